@@ -20,7 +20,7 @@
 #include "cli/config/global_flags.h"
 #include "cli/config/suggestions.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 
 namespace lignum::cli {
 
@@ -54,7 +54,7 @@ class CommandTree {
   [[nodiscard]] CLI::App& app() { return app_; }
 
   // Validates the flags after app() has parsed the arguments.
-  [[nodiscard]] Result<CommandLine> prepare(TimeUs now) const {
+  [[nodiscard]] Result<CommandLine> prepare(WallTime now) const {
     TRY_ASSIGN(global, global_.options());
     const CLI::App* parsed = app_.get_subcommands().front();
     TRY_ASSIGN(action, owners_.at(parsed)->prepare(*parsed, now));
@@ -86,7 +86,7 @@ bool asks_read_to_follow(const CLI::App& app, const std::vector<std::string>& ar
 }  // namespace
 
 Result<std::variant<CommandLine, HelpText>> parse_command_line(
-    const std::vector<std::string>& arguments, TimeUs now) {
+    const std::vector<std::string>& arguments, WallTime now) {
   if (arguments.size() >= 1 && arguments.front() == "__complete") {
     CommandLine line;
     // An invalid environment variable only means that no names are offered.

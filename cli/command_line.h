@@ -10,7 +10,7 @@
 #include "cli/config/completion.h"
 #include "cli/config/global_flags.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 
 namespace lignum::cli {
 
@@ -28,7 +28,7 @@ struct HelpText {
 // environment variables such as LOGCTL_TIMEOUT. kInvalidArgument names the invalid argument and the
 // relevant help.
 [[nodiscard]] Result<std::variant<CommandLine, HelpText>> parse_command_line(
-    const std::vector<std::string>& arguments, TimeUs now);
+    const std::vector<std::string>& arguments, WallTime now);
 
 // Returns the shell completions of the last argument: command names, flag names, and the values of
 // enumerated flags.

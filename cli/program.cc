@@ -22,7 +22,7 @@
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 
 namespace lignum::cli {
 
@@ -77,10 +77,8 @@ void hold_standard_descriptors() {
   }
 }
 
-TimeUs wall_now() {
-  return std::chrono::duration_cast<std::chrono::microseconds>(
-             std::chrono::system_clock::now().time_since_epoch())
-      .count();
+WallTime wall_now() {
+  return std::chrono::time_point_cast<Duration>(std::chrono::system_clock::now());
 }
 
 std::optional<std::string> environment(const char* name) {

@@ -18,6 +18,7 @@
 #include "jepsen/sim/run.h"
 #include "jepsen/sim/workload/workload.h"
 #include "raft/base/check.h"
+#include "raft/base/time.h"
 
 namespace lignum::jepsen {
 
@@ -65,15 +66,15 @@ std::string report_line(const RunReport& report) {
   const WorkloadCounts& counts = report.counts;
   std::string line =
       fmt::format("{} {} {} {} {} {} {} {} {} {} {} {} {} {} {} {}", report.seed,
-                  static_cast<int>(report.verdict), report.trace_hash, report.simulated,
-                  report.ended, report.steps, counts.acked, counts.requests, counts.records,
-                  counts.unknown, counts.failed, counts.mismatches, counts.reads, counts.tailed,
-                  counts.killed, report.snapshots) +
+                  static_cast<int>(report.verdict), report.trace_hash, to_micros(report.simulated),
+                  to_micros(report.ended), report.steps, counts.acked, counts.requests,
+                  counts.records, counts.unknown, counts.failed, counts.mismatches, counts.reads,
+                  counts.tailed, counts.killed, report.snapshots) +
       encode(report.faults) + encode(report.buggify_points) +
       fmt::format(" {}", report.injected.size());
   for (const InjectionRecord& injection : report.injected) {
-    line += fmt::format(" {} {} {} {} {}", injection.id.kind, injection.id.number, injection.at,
-                        injection.node, word_of(injection.what));
+    line += fmt::format(" {} {} {} {} {}", injection.id.kind, injection.id.number,
+                        to_micros(injection.at), injection.node, word_of(injection.what));
   }
   std::string what = report.what;
   std::ranges::replace(what, '\n', ' ');
@@ -85,18 +86,23 @@ RunReport parse_report(const std::string& line) {
   RunReport report;
   WorkloadCounts& counts = report.counts;
   int verdict = 0;
-  in >> report.seed >> verdict >> report.trace_hash >> report.simulated >> report.ended >>
-      report.steps >> counts.acked >> counts.requests >> counts.records >> counts.unknown >>
-      counts.failed >> counts.mismatches >> counts.reads >> counts.tailed >> counts.killed >>
-      report.snapshots;
+  std::int64_t simulated_us = 0;
+  std::int64_t ended_us = 0;
+  in >> report.seed >> verdict >> report.trace_hash >> simulated_us >> ended_us >> report.steps >>
+      counts.acked >> counts.requests >> counts.records >> counts.unknown >> counts.failed >>
+      counts.mismatches >> counts.reads >> counts.tailed >> counts.killed >> report.snapshots;
   report.verdict = static_cast<Verdict>(verdict);
+  report.simulated = Duration(simulated_us);
+  report.ended = monotonic_time(ended_us);
   report.faults = read_counts(in);
   report.buggify_points = read_counts(in);
   std::size_t injected = 0;
   in >> injected;
   for (std::size_t i = 0; i < injected; ++i) {
     InjectionRecord injection;
-    in >> injection.id.kind >> injection.id.number >> injection.at >> injection.node;
+    std::int64_t at_us = 0;
+    in >> injection.id.kind >> injection.id.number >> at_us >> injection.node;
+    injection.at = monotonic_time(at_us);
     injection.what = read_name(in);
     report.injected.push_back(injection);
   }
@@ -139,15 +145,15 @@ void print_report(const RunReport& report) {
   fmt::print("  {}{}{}\n", verdict_name(report.verdict), report.what.empty() ? "" : ": ",
              report.what);
   if (report.verdict == Verdict::kCrash) return;
-  fmt::print("  simulated {:.3f} s in {} events, trace {:016x}\n",
-             static_cast<double>(report.simulated) / 1e6, report.steps, report.trace_hash);
+  fmt::print("  simulated {:.3f} s in {} events, trace {:016x}\n", to_seconds(report.simulated),
+             report.steps, report.trace_hash);
   print_counts(report.counts, report.snapshots);
   print_by_name("faults", report.faults);
   print_by_name("rare paths", report.buggify_points);
 }
 
 void print_summary(const SeedRunnerReport& report) {
-  const double simulated = static_cast<double>(report.simulated) / 1e6;
+  const double simulated = to_seconds(report.simulated);
   if (report.interrupted) fmt::print("interrupted, after ");
   fmt::print("{} seeds, {} failed, {:.0f} s simulated in {:.1f} s by {} processes: ", report.seeds,
              report.failed.size(), simulated, report.seconds, report.jobs);

@@ -11,6 +11,7 @@
 #include "jepsen/sim/env/world.h"
 #include "jepsen/sim/run.h"
 #include "jepsen/sim/workload/workload.h"
+#include "raft/base/time.h"
 
 namespace lignum::jepsen {
 
@@ -36,7 +37,7 @@ struct SeedRunnerReport {
   // True if the user stopped before all runs had ended.
   bool interrupted = false;
   std::vector<FailedSeed> failed;
-  Moment simulated = 0;
+  Duration simulated{};
   std::uint64_t steps = 0;
   WorkloadCounts counts;
   // Seeds in which a node crashed or was disconnected under load, and the append requests that were

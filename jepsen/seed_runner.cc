@@ -31,7 +31,7 @@
 #include "jepsen/sim/workload/workload.h"
 #include "jepsen/single_run.h"
 #include "raft/base/check.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 
 namespace lignum::jepsen {
 
@@ -129,7 +129,7 @@ class SeedRunner {
     }
     if (progress_) {
       fmt::print(stderr, "\r{} of {} seeds, {} failed, {} s simulated ", report_.seeds,
-                 seeds_.size(), report_.failed.size(), report_.simulated / net::kSecond);
+                 seeds_.size(), report_.failed.size(), report_.simulated / kSecond);
     }
   }
 

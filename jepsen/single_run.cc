@@ -13,6 +13,7 @@
 #include <array>
 #include <csignal>
 #include <cstddef>
+#include <cstdint>
 #include <cstdio>
 #include <cstdlib>
 #include <istream>
@@ -32,7 +33,7 @@
 #include "jepsen/sim/shrink.h"
 #include "raft/base/check.h"
 #include "raft/base/function_ref.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 
 namespace lignum::jepsen {
 
@@ -146,7 +147,7 @@ void take_injection(const std::string& line, RunReport& report) {
   std::string what;
   std::getline(in >> std::ws, what);
   injection.what = intern_name(what);
-  injection.at = static_cast<net::Moment>(seconds * net::kSecond);
+  injection.at = monotonic_time(static_cast<std::int64_t>(seconds * 1e6));
   report.injected.push_back(injection);
 }
 

@@ -199,6 +199,7 @@ foreach(header
     net/client/logger/spdlog_sink.h
     raft/base/error.h
     raft/base/payload.h
+    raft/base/time.h
     raft/base/types.h
     storage/format/level.h
     storage/format/read_record.h

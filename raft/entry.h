@@ -11,6 +11,7 @@
 #include <cstdint>
 
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum {
@@ -34,7 +35,7 @@ struct EntryHeader {
   Offset base_offset;
   std::uint32_t record_count = 0;
   // Set by the leader from its wall clock; strictly increasing within a group's log (invariant F1).
-  TimeUs append_time = 0;
+  WallTime append_time{};
   // Bit n (1 to 24) is set if a record has severity number n, bit 0 if a record has none. Other
   // bits are zero. kLevelMaskAll: not known.
   std::uint32_t level_mask = 0;

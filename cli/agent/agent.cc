@@ -633,7 +633,7 @@ FollowState Agent::snapshot() {
     now.anchor = {.cluster = cluster_,
                   .stream = last->stream.value(),
                   .location = {.shard = last->shard.value(), .offset = last->offset.value()},
-                  .time_us = last->append_time};
+                  .append_time = last->append_time};
   } else if (!anchors_.empty()) {
     now.anchor = anchors_.back();
   }

@@ -27,6 +27,7 @@
 #include "cli/agent/log_file.h"
 #include "cli/config/text_file.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 
 namespace lignum::cli {
 
@@ -145,7 +146,7 @@ json::object anchor_object(const Anchor& anchor) {
           {"stream", anchor.stream},
           {"shard", anchor.location.shard},
           {"offset", anchor.location.offset},
-          {"time_us", anchor.time_us}};
+          {"time_us", to_micros(anchor.append_time)}};
 }
 
 Anchor anchor_of(Members& anchor) {
@@ -153,7 +154,7 @@ Anchor anchor_of(Members& anchor) {
           .stream = anchor.number("stream"),
           .location = {.shard = anchor.number<std::uint32_t>("shard"),
                        .offset = anchor.number("offset")},
-          .time_us = anchor.number<std::int64_t>("time_us")};
+          .append_time = wall_time(anchor.number<std::int64_t>("time_us"))};
 }
 
 }  // namespace

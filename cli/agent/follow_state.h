@@ -10,6 +10,7 @@
 
 #include "cli/agent/log_file.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 
 namespace lignum::cli {
 
@@ -61,8 +62,7 @@ struct Anchor {
   std::string cluster;
   std::uint64_t stream = 0;
   ShardOffset location;
-  // The append time, in microseconds since 1970.
-  std::int64_t time_us = 0;
+  WallTime append_time{};
 };
 
 // The complete state of the agent.

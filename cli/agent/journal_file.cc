@@ -22,7 +22,7 @@
 #include "net/client/client.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/text/encoding.h"
 
 namespace lignum::cli {
@@ -86,11 +86,12 @@ Result<JournalHeader> read_journal_header(const std::string& path) {
       std::string_view(bytes.data(), kSignature.size()) != kSignature) {
     return fail(Errc::kCorrupt, fmt::format("'{}' is not a journal file", path));
   }
-  return JournalHeader{.id = id_at(bytes, kFileId),
-                       .numbering = id_at(bytes, kNumbering),
-                       .last_number = number_at(bytes, kLastNumber),
-                       .first_time = static_cast<TimeUs>(number_at(bytes, kFirstTime)),
-                       .is_archived = bytes[kState] == kArchived};
+  return JournalHeader{
+      .id = id_at(bytes, kFileId),
+      .numbering = id_at(bytes, kNumbering),
+      .last_number = number_at(bytes, kLastNumber),
+      .first_time = wall_time(static_cast<std::int64_t>(number_at(bytes, kFirstTime))),
+      .is_archived = bytes[kState] == kArchived};
 }
 
 void JournalReader::Close::operator()(sd_journal* journal) const { ::sd_journal_close(journal); }
@@ -116,13 +117,13 @@ Result<JournalReader> JournalReader::open(const std::string& path, const Journal
   return reader;
 }
 
-std::optional<TimeUs> JournalReader::next_time() {
+std::optional<WallTime> JournalReader::next_time() {
   if (next_time_) return next_time_;
   std::uint64_t time = 0;
   // An error is treated as the end of the file.
   if (::sd_journal_next(journal_.get()) <= 0) return std::nullopt;
   if (::sd_journal_get_realtime_usec(journal_.get(), &time) < 0) return std::nullopt;
-  next_time_ = static_cast<TimeUs>(time);
+  next_time_ = wall_time(static_cast<std::int64_t>(time));
   return next_time_;
 }
 

@@ -12,7 +12,7 @@
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 
 struct sd_journal;  // NOLINT(readability-identifier-naming): third-party name
 
@@ -23,7 +23,7 @@ struct JournalEntry {
   // The sequence number, which increases within a file but may have gaps.
   std::uint64_t number = 0;
   // The time at which journald received the entry.
-  TimeUs time = 0;
+  WallTime time{};
   // The boot ID, the monotonic time since that boot, and a hash of the fields. Copies of an entry
   // agree in all three.
   std::string boot;
@@ -45,7 +45,7 @@ struct JournalHeader {
   std::string numbering;
   // 0: the file is empty.
   std::uint64_t last_number = 0;
-  TimeUs first_time = 0;
+  WallTime first_time{};
   // Nothing more is written to it.
   bool is_archived = false;
 };
@@ -68,7 +68,7 @@ class JournalReader {
                                                   std::uint64_t number);
 
   // Returns the receive time of the next entry, or nothing at the current end of the file.
-  [[nodiscard]] std::optional<TimeUs> next_time();
+  [[nodiscard]] std::optional<WallTime> next_time();
   // The entry that next_time() has found.
   [[nodiscard]] JournalEntry take();
 
@@ -80,7 +80,7 @@ class JournalReader {
   explicit JournalReader(Handle journal) : journal_(std::move(journal)) {}
 
   Handle journal_;
-  std::optional<TimeUs> next_time_;
+  std::optional<WallTime> next_time_;
 };
 
 }  // namespace lignum::cli

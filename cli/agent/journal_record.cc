@@ -24,6 +24,7 @@
 #include "net/client/ingest/record_builder.h"
 #include "net/client/ingest/record_parser.h"
 #include "raft/base/check.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "storage/format/record_fields.h"
@@ -140,11 +141,11 @@ std::optional<Level> priority_of(const JournalEntry& entry) {
 
 // Returns the program's own timestamp if there is one, as journalctl does.
 TimeMs time_of(const JournalEntry& entry) {
-  TimeUs time = 0;
+  std::int64_t micros = 0;
   const std::string_view source = entry.value("_SOURCE_REALTIME_TIMESTAMP");
-  std::from_chars(source.data(), source.data() + source.size(), time);
-  const std::chrono::microseconds known(time > 0 ? time : entry.time);
-  return std::chrono::floor<std::chrono::milliseconds>(known).count();
+  std::from_chars(source.data(), source.data() + source.size(), micros);
+  const WallTime known = micros > 0 ? wall_time(micros) : entry.time;
+  return std::chrono::floor<std::chrono::milliseconds>(known.time_since_epoch()).count();
 }
 
 // Parses a message into the value, the level and, for a JSON object, its members.

@@ -35,7 +35,7 @@
 #include "net/client/client.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/format/record_fields.h"
 
 namespace lignum::cli {
@@ -249,7 +249,7 @@ void JournalSet::report_if_deleted(Journal& journal) {
 
 JournalSet::Journal* JournalSet::oldest() {
   Journal* first = nullptr;
-  TimeUs first_time = 0;
+  WallTime first_time;
   for (const auto& journal : journals_) {
     if (!journal->has_more()) continue;
     // All of its entries are newer.
@@ -262,7 +262,7 @@ JournalSet::Journal* JournalSet::oldest() {
   return first;
 }
 
-std::optional<TimeUs> JournalSet::next_time(Journal& journal) {
+std::optional<WallTime> JournalSet::next_time(Journal& journal) {
   if (!journal.reader) {
     auto reader = JournalReader::open(journal.path, journal.header, journal.next);
     if (!reader) {

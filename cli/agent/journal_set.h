@@ -21,7 +21,7 @@
 #include "cli/input/multiline.h"
 #include "net/client/ingest/record_builder.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 
 namespace lignum::cli {
 
@@ -121,7 +121,7 @@ class JournalSet {
   void recall_volatile(const Journal& journal);
   // The journal with the oldest entry that was not read; null if all are read.
   [[nodiscard]] Journal* oldest();
-  [[nodiscard]] std::optional<TimeUs> next_time(Journal& journal);
+  [[nodiscard]] std::optional<WallTime> next_time(Journal& journal);
   // Adds the records that are complete.
   void add_records(Journal& journal, std::deque<FollowedRecord>& records);
   // Processes the next entry and returns its size in bytes.

@@ -6,7 +6,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <limits>
 #include <optional>
 #include <set>
 #include <string>
@@ -23,6 +22,7 @@
 #include "net/client/tail/reverse_tail.h"
 #include "net/wire/cluster_lineage.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/record_fields.h"
 
@@ -88,7 +88,7 @@ std::string_view field_of(const ReadRecord& record, std::string_view name) {
 }
 
 // The next file may exist this long before the last record of its predecessor is in the log.
-constexpr TimeUs kSlack = 1'000'000;
+constexpr Duration kSlack = kSecond;
 
 // Reconstructs the state of a followed file from one of its records.
 std::optional<TrackedFile> tracked_in(const ReadRecord& record) {
@@ -103,7 +103,7 @@ std::optional<TrackedFile> tracked_in(const ReadRecord& record) {
                      .id = {},
                      .trace = {.end = sent.tail ? sent.position : 0, .tail = sent.tail.value_or(0)},
                      .position = sent.position,
-                     .seen_ns = (record.append_time - kSlack) * kNsPerUs};
+                     .seen_ns = to_micros(record.append_time - kSlack) * kNsPerUs};
 }
 
 // Decodes the hexadecimal NodeStat::cluster_id.
@@ -128,7 +128,7 @@ Result<bool> has_record(Client& client, const std::string& stream, const Anchor&
   for (;;) {
     TRY_ASSIGN(item, tail->next(kWait));
     if (const auto* record = std::get_if<ReadRecord>(&item))
-      return record->append_time <= anchor.time_us;
+      return record->append_time <= anchor.append_time;
     if (const auto* gap = std::get_if<Gap>(&item)) return gap->reason == Errc::kTrimmed;
     if (std::holds_alternative<Tail::End>(item)) return false;
   }
@@ -148,7 +148,7 @@ Result<AnchorStatus> check_anchor(Client& client, const StreamDescription& strea
   if (is_other_log(present.error())) return AnchorStatus::kLost;
   if (present.error().code() != Errc::kPermissionDenied) return std::unexpected(present.error());
   // The offset exists, or no read would have been sent.
-  const bool is_last = stream.shards[anchor.location.shard].last_append == anchor.time_us;
+  const bool is_last = stream.shards[anchor.location.shard].last_append == anchor.append_time;
   return cluster == anchor.cluster || is_last ? AnchorStatus::kPresent : AnchorStatus::kLost;
 }
 
@@ -157,17 +157,19 @@ std::uint64_t SurvivingRecords::resume_at(const std::string& name, const Progres
   if (const auto found = sent.find(name); found != sent.end()) {
     return std::min(file.position, found->second.position);
   }
-  const bool sent_long_ago = file.active_ns / kNsPerUs < horizon_us;
+  const bool sent_long_ago = wall_time(file.active_ns / kNsPerUs) < horizon;
   return sent_long_ago ? file.position : std::min(file.position, file.start);
 }
 
 Result<SurvivingRecords> find_survivors(Client& client, const StreamDescription& stream,
                                         const Anchor& lost, std::set<std::string> names) {
   constexpr std::chrono::milliseconds kWait{100};
-  ReverseTail tail(client, {.streams = {stream.name}, .until = lost.time_us + 1, .skip_gaps = true},
-                   {}, stream.created);
+  ReverseTail tail(
+      client,
+      {.streams = {stream.name}, .until = lost.append_time + Duration(1), .skip_gaps = true}, {},
+      stream.created);
   SurvivingRecords found;
-  TimeUs oldest = 0;
+  WallTime oldest;
   std::size_t searched = 0;
   while (searched < kSearchedMax && !names.empty()) {
     TRY_ASSIGN(item, tail.next(kWait));
@@ -179,7 +181,7 @@ Result<SurvivingRecords> find_survivors(Client& client, const StreamDescription&
           .cluster = {},
           .stream = stream.id.value(),
           .location = {.shard = record->shard.value(), .offset = record->offset.value()},
-          .time_us = record->append_time};
+          .append_time = record->append_time};
     }
     oldest = record->append_time;
     const auto position = parse_file_position(field_of(*record, kPositionField));
@@ -187,7 +189,7 @@ Result<SurvivingRecords> find_survivors(Client& client, const StreamDescription&
   }
   const bool trimmed = std::ranges::any_of(
       stream.shards, [](const StreamDescription::Shard& shard) { return shard.start > Offset(0); });
-  if (trimmed || searched == kSearchedMax) found.horizon_us = oldest;
+  if (trimmed || searched == kSearchedMax) found.horizon = oldest;
   return found;
 }
 
@@ -201,7 +203,7 @@ Result<LastPositions> find_last_positions(Client& client, LostAgent agent) {
   LastPositions last;
   std::unordered_set<std::string> names;
   // Files that were rotated shortly before are needed, too.
-  TimeUs oldest = std::numeric_limits<TimeUs>::min();
+  WallTime oldest = WallTime::min();
   for (std::size_t searched = 0; searched < kSearchedMax;) {
     TRY_ASSIGN(item, tail.next(kWait));
     if (std::holds_alternative<Tail::End>(item)) break;

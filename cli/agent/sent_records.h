@@ -16,6 +16,7 @@
 #include "cli/agent/followed_file.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 
 namespace lignum::cli {
 
@@ -69,8 +70,8 @@ struct SurvivingRecords {
   std::unordered_map<std::string, FilePosition> sent{};
   // The newest record from before the loss, of any producer. Without a cluster.
   std::optional<Anchor> newest{};
-  // Records appended before this time were trimmed or not searched. 0: there are none.
-  std::int64_t horizon_us = 0;
+  // Records appended before this time were trimmed or not searched. The epoch: there are none.
+  WallTime horizon{};
 
   // Where reading must continue in a file that was sent from `start` up to `position`, and was last
   // written or first found at `active_ns`.

@@ -11,6 +11,7 @@
 
 #include "cli/input/multiline.h"
 #include "net/client/ingest/record_parser.h"
+#include "raft/base/time.h"
 
 namespace lignum::cli {
 
@@ -21,7 +22,7 @@ struct AppendOptions {
   JoinRule rule;
   std::string compression = "none";
   std::size_t batch_bytes = std::size_t{256} << 10;
-  std::chrono::microseconds linger{0};
+  Duration linger{};
   std::optional<std::uint64_t> expected_offset;
   // None if --deadline is not given.
   std::optional<std::chrono::milliseconds> deadline;

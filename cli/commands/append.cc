@@ -40,6 +40,7 @@
 #include "net/client/tail/stream_selector.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/compression.h"
 #include "storage/format/level.h"
@@ -131,7 +132,7 @@ Result<void> append_tuning(const AppendArguments& arguments, AppendOptions& opti
   }
   if (arguments.linger) {
     // Unlike other timeouts, linger may be zero, which is its default.
-    const bool none = parse_duration(*arguments.linger) == std::chrono::microseconds(0);
+    const bool none = parse_duration(*arguments.linger) == Duration::zero();
     if (!none) TRY(flag_value("--linger", parse_wait(*arguments.linger)));
     TRY_ASSIGN(linger, parse_duration(*arguments.linger));
     options.linger = linger;
@@ -821,7 +822,7 @@ class AppendCommand final : public Command {
  public:
   void declare(CLI::App& app) override { arguments_.declare(app); }
 
-  Result<Action> prepare(const CLI::App& /*parsed*/, TimeUs /*now*/) const override {
+  Result<Action> prepare(const CLI::App& /*parsed*/, WallTime /*now*/) const override {
     TRY_ASSIGN(options, resolve(arguments_));
     return [options](Runtime& runtime) { return start_append(runtime, options); };
   }

@@ -41,6 +41,7 @@
 #include "net/tls/cluster_keys.h"
 #include "net/wire/cluster_lineage.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/object/object_store.h"
 #include "storage/object/store_url.h"
@@ -162,7 +163,7 @@ Result<net::BackupKeys> keys_for_reading(const GlobalOptions& global, const Back
 json::object to_json(const std::string& name, const schema::BackupRecord& backup) {
   return {{"cluster", net::cluster_name(backup.cluster_id())},
           {"name", name},
-          {"time", rfc3339(backup.moment_us(), Zone::kUtc)},
+          {"time", rfc3339(wall_time(backup.moment_us()), Zone::kUtc)},
           {"streams", backup.streams()},
           {"records", backup.records()},
           {"bytes", backup.bytes()},
@@ -170,9 +171,10 @@ json::object to_json(const std::string& name, const schema::BackupRecord& backup
           {"missing", net::missing_in(backup)},
           {"cluster_key", backup.cluster_key()},
           {"key_id", backup.key_id().empty() ? json::value() : json::value(backup.key_id())},
-          {"locked_until", backup.locked_until_us() == 0
-                               ? json::value()
-                               : json::value(rfc3339(backup.locked_until_us(), Zone::kUtc))}};
+          {"locked_until",
+           backup.locked_until_us() == 0
+               ? json::value()
+               : json::value(rfc3339(wall_time(backup.locked_until_us()), Zone::kUtc))}};
 }
 
 void print_outcome(Terminal& terminal, const GlobalOptions& global, ListFormat format,
@@ -192,8 +194,9 @@ void print_outcome(Terminal& terminal, const GlobalOptions& global, ListFormat f
   }
   for (const std::string& remark : outcome.warnings) terminal.status("warning: " + remark);
   terminal.data(fmt::format("backup of {}: {} records, {} (copied now: {})\n",
-                            rfc3339(backup.moment_us(), global.zone), grouped(backup.records()),
-                            human_bytes(backup.bytes()), human_bytes(outcome.copied.bytes_done)));
+                            rfc3339(wall_time(backup.moment_us()), global.zone),
+                            grouped(backup.records()), human_bytes(backup.bytes()),
+                            human_bytes(outcome.copied.bytes_done)));
 }
 
 // Estimates the restore time on this machine by reading, verifying and decompressing bundles of one
@@ -258,7 +261,7 @@ std::string backup_state(const storage::StoredObject& file, const schema::Backup
 void list_unverified(const net::BackupRepository& repository, const std::string& name,
                      const schema::BackupRecord& backup, Zone zone, Listing& listing) {
   const std::string why = repository.keys().check(backup).error().message();
-  listing.table.add({rfc3339(backup.moment_us(), zone), grouped(backup.streams()),
+  listing.table.add({rfc3339(wall_time(backup.moment_us()), zone), grouped(backup.streams()),
                      grouped(backup.records()), human_bytes(backup.bytes()), "-",
                      repository.cluster(), "UNVERIFIED: " + why});
   json::object line = to_json(name, backup);
@@ -313,8 +316,8 @@ Result<void> list_cluster(net::BackupRepository& repository, Zone zone, Listing&
       return net::replaces(id, backup->cluster_id());
     });
     listing.table.add(
-        {rfc3339(backup->moment_us(), zone), grouped(backup->streams()), grouped(backup->records()),
-         human_bytes(backup->bytes()), "~" + human_duration(time),
+        {rfc3339(wall_time(backup->moment_us()), zone), grouped(backup->streams()),
+         grouped(backup->records()), human_bytes(backup->bytes()), "~" + human_duration(time),
          repository.cluster() + (replaced ? " (replaced)" : ""), backup_state(file, *backup)});
     json::object line = to_json(name, *backup);
     line["restore_seconds"] = time.count();
@@ -377,8 +380,7 @@ Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& glob
   terminal.flush();
   net::BackupRepository repository(*store, net::cluster_name(outcome->backup.cluster_id()),
                                    {.encryption = keys});
-  const auto expired = net::expire_backups(repository, outcome->name,
-                                           std::chrono::microseconds(*options.keep).count());
+  const auto expired = net::expire_backups(repository, outcome->name, *options.keep);
   // The exit code is about the new backup.
   const std::string error = expired ? expired->error : expired.error().message();
   if (!error.empty()) terminal.error("could not delete old backups: " + error);
@@ -574,7 +576,7 @@ class BackupCommand final : public Command {
  public:
   void declare(CLI::App& app) override { arguments_.declare(app); }
 
-  Result<Action> prepare(const CLI::App& parsed, TimeUs /*now*/) const override {
+  Result<Action> prepare(const CLI::App& parsed, WallTime /*now*/) const override {
     return arguments_.prepare(parsed);
   }
 

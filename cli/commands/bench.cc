@@ -37,7 +37,7 @@
 #include "cli/output/terminal.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/format/compression.h"
 #include "storage/text/units.h"
 
@@ -637,7 +637,7 @@ class BenchCommand final : public Command {
  public:
   void declare(CLI::App& app) override { arguments_.declare(app); }
 
-  Result<Action> prepare(const CLI::App& parsed, TimeUs /*now*/) const override {
+  Result<Action> prepare(const CLI::App& parsed, WallTime /*now*/) const override {
     const std::string& name = parsed.get_subcommands().front()->get_name();
     if (name == "append") {
       TRY_ASSIGN(options, arguments_.append_options());

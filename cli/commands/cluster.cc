@@ -30,6 +30,7 @@
 #include "net/client/client.h"
 #include "net/tls/cluster_keys.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/io/sleep.h"
 #include "storage/text/units.h"
@@ -324,9 +325,7 @@ namespace json = boost::json;
 
 void print(const Session& session, const ClusterChange& change, ListFormat format) {
   Terminal& terminal = session.terminal;
-  const TimeUs now = std::chrono::duration_cast<std::chrono::microseconds>(
-                         std::chrono::system_clock::now().time_since_epoch())
-                         .count();
+  const WallTime now = std::chrono::time_point_cast<Duration>(std::chrono::system_clock::now());
   if (format != ListFormat::kJson) {
     terminal.data(fmt::format("{} {}\n", short_time(now, session.global.zone), change.text));
     return;
@@ -403,7 +402,7 @@ class ClusterCommand final : public Command {
     cluster->add_subcommand("key", "Print the public key used in connection strings");
   }
 
-  Result<Action> prepare(const CLI::App& parsed, TimeUs /*now*/) const override {
+  Result<Action> prepare(const CLI::App& parsed, WallTime /*now*/) const override {
     TRY_ASSIGN(format, parse_list_format(output_));
     const std::string& name = parsed.get_subcommands().front()->get_name();
     if (name == "watch")

@@ -18,7 +18,7 @@
 #include "cli/output/terminal.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 
 namespace CLI {  // NOLINT(readability-identifier-naming): third-party name
 class App;
@@ -57,7 +57,7 @@ class Command {
   // Validates the flags after `parsed`, a top-level command that declare() added, was selected.
   // Relative times count from `now`. kInvalidArgument names the invalid flag. The action outlives
   // this object, so it must not refer to it.
-  [[nodiscard]] virtual Result<Action> prepare(const CLI::App& parsed, TimeUs now) const = 0;
+  [[nodiscard]] virtual Result<Action> prepare(const CLI::App& parsed, WallTime now) const = 0;
 };
 
 // Sets `runtime.global.access` from the flags, the environment and the configuration file.

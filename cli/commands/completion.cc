@@ -21,7 +21,7 @@
 #include "cli/output/exit_code.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 
 namespace lignum::cli {
 
@@ -86,7 +86,7 @@ class CompletionCommand final : public Command {
     completion->add_option("SHELL", shell_, "bash, zsh or fish")->required();
   }
 
-  Result<Action> prepare(const CLI::App& /*parsed*/, TimeUs /*now*/) const override {
+  Result<Action> prepare(const CLI::App& /*parsed*/, WallTime /*now*/) const override {
     return [shell = shell_](Runtime& runtime) -> Outcome {
       TRY_ASSIGN(script, completion_script(shell));
       runtime.terminal.data(script);

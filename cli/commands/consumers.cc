@@ -32,6 +32,7 @@
 #include "net/client/client.h"
 #include "net/client/tail/stream_selector.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
@@ -114,7 +115,7 @@ json::string json_text(const std::string& text) {
 struct Lag {
   // The total lag in records, and the largest lag in time.
   std::uint64_t records = 0;
-  TimeUs time_us = 0;
+  Duration time{};
   // At least one shard has a committed offset.
   bool committed = false;
   // A shard has records but no offset, so the real lag may be larger.
@@ -128,7 +129,7 @@ Lag lag_of(std::span<const Shard> shards) {
   Lag lag;
   for (const Shard& shard : shards) {
     lag.records += shard.lag_records;
-    lag.time_us = std::max(lag.time_us, shard.lag_us);
+    lag.time = std::max(lag.time, shard.lag);
     if (shard.committed) lag.committed = true;
     if (!shard.committed && shard.next > shard.start) lag.partial = true;
     if (shard.unavailable) lag.unavailable = true;
@@ -137,7 +138,7 @@ Lag lag_of(std::span<const Shard> shards) {
 }
 
 std::chrono::milliseconds lag_time(const Lag& lag) {
-  return std::chrono::ceil<std::chrono::milliseconds>(std::chrono::microseconds(lag.time_us));
+  return std::chrono::ceil<std::chrono::milliseconds>(lag.time);
 }
 
 std::string lag_cell(const Lag& lag, const std::string& value) {
@@ -176,7 +177,7 @@ json::object json_summary(const ConsumerGroup& group) {
   out["members"] = group.members.size();
   out["streams"] = std::move(streams);
   if (!group.protocol.empty()) out["protocol"] = json_text(group.protocol);
-  if (group.active != 0) out["active"] = rfc3339(group.active, Zone::kUtc);
+  if (group.active != WallTime()) out["active"] = rfc3339(group.active, Zone::kUtc);
   add_lag(lag_of(group.shards), out);
   return out;
 }
@@ -231,7 +232,7 @@ std::string headline(const ConsumerGroup& group, Zone zone) {
   if (!group.members.empty() && !group.protocol.empty()) {
     text += ", assigned by " + visible(group.protocol);
   }
-  if (group.active != 0) text += ", last active " + short_time(group.active, zone);
+  if (group.active != WallTime()) text += ", last active " + short_time(group.active, zone);
   return text + "\n";
 }
 
@@ -414,10 +415,10 @@ struct ConsumerArguments {
   // Adds the command to `app`, which keeps references to this object.
   void declare(CLI::App& app);
   // Returns the action after `app` has parsed `consumers`. Relative times count from `now`.
-  [[nodiscard]] Result<Action> prepare(const CLI::App& consumers, TimeUs now) const;
+  [[nodiscard]] Result<Action> prepare(const CLI::App& consumers, WallTime now) const;
 };
 
-Result<Action> prepare_seek(const ConsumerArguments& arguments, ListFormat format, TimeUs now) {
+Result<Action> prepare_seek(const ConsumerArguments& arguments, ListFormat format, WallTime now) {
   const std::array positions = {arguments.from.has_value(), arguments.since.has_value(),
                                 arguments.lines.has_value(), arguments.cursor_file.has_value()};
   if (std::ranges::count(positions, true) != 1) {
@@ -480,7 +481,7 @@ void ConsumerArguments::declare(CLI::App& app) {
   remove->footer(kConsumersDeleteHelp);
 }
 
-Result<Action> ConsumerArguments::prepare(const CLI::App& consumers, TimeUs now) const {
+Result<Action> ConsumerArguments::prepare(const CLI::App& consumers, WallTime now) const {
   TRY_ASSIGN(format, parse_list_format(output));
   const std::string& action = consumers.get_subcommands().front()->get_name();
   if (action == "ls")
@@ -498,7 +499,7 @@ class ConsumersCommand final : public Command {
  public:
   void declare(CLI::App& app) override { arguments_.declare(app); }
 
-  Result<Action> prepare(const CLI::App& parsed, TimeUs now) const override {
+  Result<Action> prepare(const CLI::App& parsed, WallTime now) const override {
     return arguments_.prepare(parsed, now);
   }
 

@@ -21,7 +21,7 @@
 #include "cli/output/terminal.h"
 #include "net/client/connection_string.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 
 namespace lignum::cli {
 
@@ -147,7 +147,7 @@ class ContextCommand final : public Command {
         ->required();
   }
 
-  Result<Action> prepare(const CLI::App& parsed, TimeUs /*now*/) const override {
+  Result<Action> prepare(const CLI::App& parsed, WallTime /*now*/) const override {
     ContextOptions options = options_;
     const std::string& name = parsed.get_subcommands().front()->get_name();
     TRY_ASSIGN(format, parse_list_format(output_));

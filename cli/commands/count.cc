@@ -26,7 +26,7 @@
 #include "net/client/tail/stream_selector.h"
 #include "net/client/tail/tail_query.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/query/query.h"
 #include "storage/text/time_zone.h"
 #include "storage/text/units.h"
@@ -138,7 +138,7 @@ class CountCommand final : public Command {
     command.footer(kCountHelp);
   }
 
-  Result<Action> prepare(const CLI::App& /*parsed*/, TimeUs now) const override {
+  Result<Action> prepare(const CLI::App& /*parsed*/, WallTime now) const override {
     CountOptions options;
     TRY_ASSIGN(wanted, resolve(records_, now));
     options.records = std::move(wanted);

@@ -24,7 +24,7 @@
 #include "net/client/ingest/record_parser.h"
 #include "net/client/tail/stream_selector.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 
 namespace lignum::cli {
 
@@ -161,7 +161,7 @@ class FollowCommand final : public Command {
  public:
   void declare(CLI::App& app) override { arguments_.declare(app); }
 
-  Result<Action> prepare(const CLI::App& /*parsed*/, TimeUs /*now*/) const override {
+  Result<Action> prepare(const CLI::App& /*parsed*/, WallTime /*now*/) const override {
     TRY_ASSIGN(options, follow_options(arguments_));
     return [options](Runtime& runtime) {
       return run_with_client(

@@ -28,7 +28,7 @@
 #include "net/client/client.h"
 #include "net/client/connection_string.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 
 namespace lignum::cli {
 
@@ -257,7 +257,7 @@ class LoginCommand final : public Command {
     app.add_subcommand("whoami", "Show the current user and its permissions");
   }
 
-  Result<Action> prepare(const CLI::App& parsed, TimeUs /*now*/) const override {
+  Result<Action> prepare(const CLI::App& parsed, WallTime /*now*/) const override {
     if (parsed.get_name() == "whoami") {
       return [](Runtime& runtime) { return run_with_client(runtime, run_whoami); };
     }

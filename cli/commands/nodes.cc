@@ -26,6 +26,7 @@
 #include "net/client/admin/cluster_view.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/io/sleep.h"
 
@@ -234,7 +235,7 @@ class NodesCommand final : public Command {
         ->required();
   }
 
-  Result<Action> prepare(const CLI::App& parsed, TimeUs /*now*/) const override {
+  Result<Action> prepare(const CLI::App& parsed, WallTime /*now*/) const override {
     if (parsed.get_name() == "groups") return prepare_groups();
     const std::string& name = parsed.get_subcommands().front()->get_name();
     if (name == "log-level") return with_client(run_log_level, log_level_);

@@ -38,6 +38,7 @@
 #include "net/client/tail/tail_cursor.h"
 #include "net/client/tail/tail_query.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "storage/query/condition.h"
@@ -245,7 +246,7 @@ std::unexpected<Error> offset_without_shard(std::string_view flag) {
 }
 
 // Starts with the records from `since` on.
-void start_since(TimeUs since, const ReadArguments& arguments, ReadOptions& options) {
+void start_since(WallTime since, const ReadArguments& arguments, ReadOptions& options) {
   options.start = {.kind = TailStart::Kind::kTime, .time = since};
   if (arguments.by == "append") return;
   options.event_since = since;
@@ -253,7 +254,7 @@ void start_since(TimeUs since, const ReadArguments& arguments, ReadOptions& opti
 }
 
 // Resolves --from, which is an offset in one shard or a time.
-Result<void> start_at(std::string_view from, const ReadArguments& arguments, TimeUs now,
+Result<void> start_at(std::string_view from, const ReadArguments& arguments, WallTime now,
                       ReadOptions& options) {
   if (from == "start" || from == "end") {
     options.start.kind = from == "end" ? TailStart::Kind::kLatest : TailStart::Kind::kEarliest;
@@ -276,7 +277,7 @@ Result<void> start_at(std::string_view from, const ReadArguments& arguments, Tim
 //
 // Records with earlier event times can be appended at any later time, so an event time limit ends
 // the tail only if it follows.
-Result<void> end_at(TimeUs until, TimeUs now, const ReadArguments& arguments,
+Result<void> end_at(WallTime until, WallTime now, const ReadArguments& arguments,
                     ReadOptions& options) {
   const bool has_since = options.start.kind == TailStart::Kind::kTime;
   if (has_since && until < options.start.time) {
@@ -292,7 +293,7 @@ Result<void> end_at(TimeUs until, TimeUs now, const ReadArguments& arguments,
   return {};
 }
 
-Result<void> resolve_end(const ReadArguments& arguments, TimeUs now, ReadOptions& options) {
+Result<void> resolve_end(const ReadArguments& arguments, WallTime now, ReadOptions& options) {
   if (arguments.until) {
     TRY_ASSIGN(until, flag_value("--until", parse_time(*arguments.until, now)));
     TRY(end_at(until, now, arguments, options));
@@ -313,7 +314,7 @@ Result<void> resolve_end(const ReadArguments& arguments, TimeUs now, ReadOptions
   return end_at(time, now, arguments, options);
 }
 
-Result<void> resolve_start(const ReadArguments& arguments, TimeUs now, ReadOptions& options) {
+Result<void> resolve_start(const ReadArguments& arguments, WallTime now, ReadOptions& options) {
   options.start = {.kind = TailStart::Kind::kEarliest};
   std::optional<std::uint64_t> lines;
   const bool all = arguments.lines == "all";
@@ -449,7 +450,7 @@ void ReadArguments::declare(CLI::App& app) {
   command.footer(is_tail ? kTailHelp : kReadHelp);
 }
 
-Result<ReadOptions> resolve(ReadArguments arguments, TimeUs now) {
+Result<ReadOptions> resolve(ReadArguments arguments, WallTime now) {
   if (arguments.from && arguments.since) {
     return fail(Errc::kInvalidArgument, "--from and --since both set the start; use only one");
   }
@@ -609,12 +610,11 @@ class Reader {
 
   // The last N records are read from the newest one, and printed in reverse.
   Result<std::unique_ptr<Tail>> tail_by_event_time(TailOptions wanted) {
-    const std::chrono::microseconds now = std::chrono::duration_cast<std::chrono::microseconds>(
-        std::chrono::system_clock::now().time_since_epoch());
+    const WallTime now = std::chrono::time_point_cast<Duration>(std::chrono::system_clock::now());
     return EventTimeTail::open(session_.client, std::move(wanted),
                                {.newest_first = options_.reverse || keep_last_,
                                 .limit = keep_last_ ? options_.last_max : options_.count_max},
-                               now.count());
+                               now);
   }
 
   Result<std::unique_ptr<Tail>> tail_backwards(TailOptions wanted) {
@@ -831,7 +831,7 @@ class Reader {
   // The positions of the cursor that the read resumed from, if any.
   net::TailPositions begins_;
   // Append time of the record before to_offset, once it was read.
-  std::optional<TimeUs> end_after_;
+  std::optional<WallTime> end_after_;
   bool resumed_ = false;
   // The terminal has output that is not flushed.
   bool hidden_ = false;
@@ -880,7 +880,7 @@ class ReadCommand final : public Command {
     tail_.declare(app);
   }
 
-  Result<Action> prepare(const CLI::App& parsed, TimeUs now) const override {
+  Result<Action> prepare(const CLI::App& parsed, WallTime now) const override {
     TRY_ASSIGN(options, resolve(parsed.get_name() == "tail" ? tail_ : read_, now));
     return with_client(run_read, std::move(options));
   }

@@ -12,7 +12,7 @@
 #include "cli/output/record_printer.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 
 namespace CLI {  // NOLINT(readability-identifier-naming): third-party name
 class App;
@@ -25,7 +25,7 @@ struct ReadOptions {
   std::vector<std::string> streams;
   TailStart start;
   bool follow = false;
-  std::optional<TimeUs> until;
+  std::optional<WallTime> until;
   // Exclusive; read STREAM/SHARD only.
   std::optional<std::uint64_t> to_offset;
   // Print at most this many records.
@@ -35,7 +35,7 @@ struct ReadOptions {
   // Print only records that match this valid query. Empty: all.
   std::string query;
   // Print only records with an event time at or after this. Ignored when resuming from a cursor.
-  std::optional<TimeUs> event_since;
+  std::optional<WallTime> event_since;
   std::optional<std::string> highlight;
   // Also print the records around a match.
   ContextSize context;
@@ -102,7 +102,7 @@ struct ReadArguments {
 };
 
 // Validates the flags. kInvalidArgument names the invalid one.
-[[nodiscard]] Result<ReadOptions> resolve(ReadArguments arguments, TimeUs now);
+[[nodiscard]] Result<ReadOptions> resolve(ReadArguments arguments, WallTime now);
 
 [[nodiscard]] Outcome run_read(Session& session, const ReadOptions& options);
 

@@ -29,6 +29,7 @@
 #include "net/client/client.h"
 #include "net/client/tail/stream_selector.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/text/units.h"
 
@@ -155,7 +156,7 @@ json::array json_moves(const std::vector<Balance::Move>& moves) {
                         {"from", move.from.value()},
                         {"to", move.to.value()},
                         {"reason", move.reason}};
-    if (move.time != 0) out["time"] = rfc3339(move.time, Zone::kUtc);
+    if (move.time != WallTime()) out["time"] = rfc3339(move.time, Zone::kUtc);
     all.push_back(std::move(out));
   }
   return all;
@@ -194,7 +195,7 @@ std::string move_lines(std::span<const Balance::Move> moves, const char* command
   std::string text;
   for (const Balance::Move& move : moves) {
     text += fmt::format("  {}{} {} from group {} to {}: {}\n",
-                        move.time == 0 ? "" : short_time(move.time, zone) + "  ",
+                        move.time == WallTime() ? "" : short_time(move.time, zone) + "  ",
                         name_of(move.stream, move.shard), command, move.from.value(),
                         move.to.value(), move.reason);
   }
@@ -366,7 +367,7 @@ class ShardsCommand final : public Command {
  public:
   void declare(CLI::App& app) override { arguments_.declare(app); }
 
-  Result<Action> prepare(const CLI::App& parsed, TimeUs /*now*/) const override {
+  Result<Action> prepare(const CLI::App& parsed, WallTime /*now*/) const override {
     return arguments_.prepare(parsed);
   }
 

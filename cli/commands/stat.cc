@@ -22,6 +22,7 @@
 #include "cli/output/terminal.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/text/units.h"
 
@@ -150,7 +151,7 @@ json::object json_stat(const NodeStat& stat) {
   out["disk_free_bytes"] = stat.disk_free_bytes;
   out["disk_full"] = stat.disk_full;
   out["resident_bytes"] = stat.resident_bytes;
-  out["cpu_us"] = stat.cpu.count();
+  out["cpu_us"] = to_micros(stat.cpu);
   out["connections"] = stat.connections;
   out["appended_records"] = stat.appended_records;
   out["appended_bytes"] = stat.appended_bytes;
@@ -207,7 +208,7 @@ class StatCommand final : public Command {
     stat->add_option("-o,--output", output_, "table or json [table]");
   }
 
-  Result<Action> prepare(const CLI::App& /*parsed*/, TimeUs /*now*/) const override {
+  Result<Action> prepare(const CLI::App& /*parsed*/, WallTime /*now*/) const override {
     TRY_ASSIGN(format, parse_list_format(output_));
     return with_client(run_stat, StatOptions{.format = format});
   }

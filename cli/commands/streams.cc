@@ -30,6 +30,7 @@
 #include "net/client/tail/stream_selector.h"
 #include "net/client/tail/tail_cursor.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/text/units.h"
 
@@ -110,7 +111,7 @@ struct StreamsSetOptions {
 struct StreamsTrimOptions {
   std::string stream;        // or STREAM/SHARD
   std::uint64_t before = 0;  // an offset; used if there is no time
-  std::optional<TimeUs> before_time = std::nullopt;
+  std::optional<WallTime> before_time = std::nullopt;
   bool yes = false;
   bool dry_run = false;
 };
@@ -316,7 +317,9 @@ Outcome run_streams_describe(Session& session, const StreamsDescribeOptions& opt
                std::to_string(shard.start.value()), std::to_string(shard.next.value()),
                std::to_string(shard.next - shard.start), human_bytes(shard.bytes),
                std::to_string(shard.producers),
-               shard.last_append == 0 ? "-" : short_time(shard.last_append, session.global.zone)});
+               shard.last_append == WallTime()
+                   ? "-"
+                   : short_time(shard.last_append, session.global.zone)});
   }
   session.terminal.data(table.text());
   return ExitCode::kOk;
@@ -392,7 +395,7 @@ Result<void> cut_at_offset(const StreamsTrimOptions& options, Cut& cut) {
 }
 
 // Cuts each shard at its first record at or after `time`, using the start positions of a tail.
-Result<void> cut_at_time(Session& session, const ShardName& name, TimeUs time,
+Result<void> cut_at_time(Session& session, const ShardName& name, WallTime time,
                          std::vector<Cut>& cuts) {
   TRY_ASSIGN(tail, session.client.tail({.streams = {name.stream},
                                         .shard = name.shard,
@@ -598,7 +601,7 @@ Result<Action> prepare_set(const StreamsArguments& arguments) {
   return with_client(run_streams_set, options);
 }
 
-Result<Action> prepare_trim(const StreamsArguments& arguments, TimeUs now) {
+Result<Action> prepare_trim(const StreamsArguments& arguments, WallTime now) {
   StreamsTrimOptions options = arguments.trim;
   if (arguments.before.find_first_not_of("0123456789") != std::string::npos) {
     TRY_ASSIGN(time, flag_value("--before", parse_time(arguments.before, now)));
@@ -611,7 +614,7 @@ Result<Action> prepare_trim(const StreamsArguments& arguments, TimeUs now) {
 }
 
 Result<Action> prepare_streams(const CLI::App& streams, const StreamsArguments& arguments,
-                               TimeUs now) {
+                               WallTime now) {
   const std::string& name = streams.get_subcommands().front()->get_name();
   if (name == "create") return prepare_create(arguments);
   if (name == "set") return prepare_set(arguments);
@@ -627,7 +630,7 @@ class StreamsCommand final : public Command {
  public:
   void declare(CLI::App& app) override { declare_streams(app, arguments_); }
 
-  Result<Action> prepare(const CLI::App& parsed, TimeUs now) const override {
+  Result<Action> prepare(const CLI::App& parsed, WallTime now) const override {
     return prepare_streams(parsed, arguments_, now);
   }
 

@@ -34,7 +34,7 @@
 #include "net/client/client.h"
 #include "net/client/connection_string.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/text/spelling.h"
 #include "storage/text/units.h"
 
@@ -214,7 +214,7 @@ json::object json_user(const User& user) {
   json::array keys;
   for (const User::Key& key : user.keys) {
     json::object out = {{"number", key.number}, {"created", rfc3339(key.created, Zone::kUtc)}};
-    if (key.used != 0) out["used"] = rfc3339(key.used, Zone::kUtc);
+    if (key.used != WallTime()) out["used"] = rfc3339(key.used, Zone::kUtc);
     keys.push_back(std::move(out));
   }
   json::object out = {{"name", json::string(user.name)}, {"permissions", std::move(rules)}};
@@ -229,7 +229,7 @@ json::object json_user(const User& user) {
 // Formats the last use of a key, which nodes track to the hour: "Nov 23 10:00".
 std::string time_of_use(const User::Key& key, Zone zone) {
   constexpr std::size_t kMinutes = 12;
-  return key.used == 0 ? "never" : short_time(key.used, zone).substr(0, kMinutes);
+  return key.used == WallTime() ? "never" : short_time(key.used, zone).substr(0, kMinutes);
 }
 
 // Returns the permissions, followed by the quotas that have no column.
@@ -559,7 +559,7 @@ class UsersCommand final : public Command {
  public:
   void declare(CLI::App& app) override { arguments_.declare(app); }
 
-  Result<Action> prepare(const CLI::App& parsed, TimeUs /*now*/) const override {
+  Result<Action> prepare(const CLI::App& parsed, WallTime /*now*/) const override {
     return arguments_.prepare(parsed);
   }
 

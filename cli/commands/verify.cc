@@ -24,7 +24,7 @@
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/io/data_layout.h"
 #include "storage/io/file.h"
 #include "storage/io/posix_file.h"
@@ -254,7 +254,7 @@ class VerifyCommand final : public Command {
     verify->add_option("-o,--output", output_, "table or json [table]");
   }
 
-  Result<Action> prepare(const CLI::App& /*parsed*/, TimeUs /*now*/) const override {
+  Result<Action> prepare(const CLI::App& /*parsed*/, WallTime /*now*/) const override {
     TRY_ASSIGN(format, parse_list_format(output_));
     VerifyOptions options = options_;
     if (options.directory.empty() != cluster_) {

@@ -13,7 +13,7 @@
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 
 namespace lignum::cli {
 
@@ -34,7 +34,7 @@ class VersionCommand final : public Command {
         ->add_option("-o,--output", output_, "table or json [table]");
   }
 
-  Result<Action> prepare(const CLI::App& /*parsed*/, TimeUs /*now*/) const override {
+  Result<Action> prepare(const CLI::App& /*parsed*/, WallTime /*now*/) const override {
     TRY_ASSIGN(format, parse_list_format(output_));
     return [format](Runtime& runtime) { return print_version(runtime.terminal, format); };
   }

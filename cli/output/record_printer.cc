@@ -20,7 +20,7 @@
 #include "net/client/logger/log_formatter.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/format/level.h"
 #include "storage/format/record_fields.h"
 #include "storage/parse/line_parser.h"
@@ -156,8 +156,9 @@ void pretty(const json::object& object, std::string& out, std::size_t depth) {
 }
 
 // Returns the event time, or the append time if the event time cannot be formatted.
-TimeUs time_of(const ReadRecord& record) {
-  return has_rfc3339(record.event_time) ? record.event_time * 1000 : record.append_time;
+WallTime time_of(const ReadRecord& record) {
+  return has_rfc3339(record.event_time) ? WallTime(record.event_time * kMillisecond)
+                                        : record.append_time;
 }
 
 // Returns the delay between the event and its append if it exceeds one second. The delay is
@@ -165,7 +166,7 @@ TimeUs time_of(const ReadRecord& record) {
 std::optional<std::chrono::milliseconds> delay_of(const ReadRecord& record) {
   constexpr std::chrono::milliseconds kNotable{1000};
   if (!has_rfc3339(record.event_time)) return std::nullopt;
-  const std::chrono::milliseconds delay(record.append_time / 1000 - record.event_time);
+  const std::chrono::milliseconds delay(to_millis(record.append_time) - record.event_time);
   return delay > kNotable || delay < -kNotable ? std::optional(delay) : std::nullopt;
 }
 
@@ -185,7 +186,7 @@ std::string print_logfmt(const ReadRecord& record, const PrintOptions& options) 
 
 // Formats the event time. Includes the year if it differs from the year of the append.
 std::string time_text(const ReadRecord& record, const PrintOptions& options) {
-  const TimeUs event = time_of(record);
+  const WallTime event = time_of(record);
   std::string whole = rfc3339(event, options.zone);
   if (options.format == OutputFormat::kShortIso) return whole;
   std::string text = short_time(event, options.zone);
@@ -250,7 +251,7 @@ std::string expand_letter(char letter, const ReadRecord& record) {
     case 'o':
       return fmt::format("{}", record.offset.value());
     case 'T':
-      return fmt::format("{}", record.append_time / 1000);
+      return fmt::format("{}", to_millis(record.append_time));
     case 'E':
       return fmt::format("{}", record.event_time);
     case 'k':

@@ -15,10 +15,10 @@
 //                  .returned = 220}, values);                      // a linearizable read
 //   shard.add_log({.replica = 1, .start = Offset(0)}, values);     // each replica's final log
 //
-// All times come from one clock, read before a request is sent and after its reply has arrived. The
-// unit does not matter. Items may be added in any order, except for the events of one tail, the
-// watermarks of one replica and the chunks of one replica's log. A plain value without threads or
-// IO. Needs 40 to 64 bytes per operation.
+// All moments come from one clock, read before a request is sent and after its reply has arrived.
+// Items may be added in any order, except for the events of one tail, the watermarks of one replica
+// and the chunks of one replica's log. A plain value without threads or IO. Needs 40 to 64 bytes
+// per operation.
 
 #include <compare>
 #include <cstddef>
@@ -30,11 +30,12 @@
 #include <vector>
 
 #include "raft/base/check.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen {
 
-// A point in time on the clock of the run.
+// A reading of the clock of the run. The checks only compare moments, so the unit does not matter.
 using Moment = std::int64_t;
 // For operations that had not returned when the run ended.
 inline constexpr Moment kNever = std::numeric_limits<Moment>::max();
@@ -142,8 +143,8 @@ struct Label {
 struct Wanted {
   std::uint32_t labels = kAllLabels;
   // Append times: at or after `since`, and before `until`.
-  TimeUs since = std::numeric_limits<TimeUs>::min();
-  TimeUs until = std::numeric_limits<TimeUs>::max();
+  WallTime since = WallTime::min();
+  WallTime until = WallTime::max();
   // Only records whose append was called later than this.
   Moment called_after = kAlways;
   friend bool operator==(const Wanted&, const Wanted&) = default;
@@ -173,13 +174,13 @@ struct AppendTimes {
   std::uint32_t who = 0;  // client or tail, for the report
   Offset from;
   std::uint32_t count = 1;
-  TimeUs time = 0;
+  WallTime time;
 };
 
 // A search for the first record appended at or after `time`, and its reply.
 struct Search {
   std::uint32_t client = 0;
-  TimeUs time = 0;
+  WallTime time;
   // The records that were searched: [start, end).
   Offset start;
   Offset end;

@@ -17,6 +17,7 @@
 #include "jepsen/check/history_tokens.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen {
@@ -53,8 +54,9 @@ class Line {
   }
   Line& wanted(const Wanted& wanted) {
     if (wanted == Wanted{}) return *this;
-    return token("only:" + std::to_string(wanted.labels) + "," + std::to_string(wanted.since) +
-                 "," + std::to_string(wanted.until) + "," + std::to_string(wanted.called_after));
+    return token(
+        "only:" + std::to_string(wanted.labels) + "," + std::to_string(to_micros(wanted.since)) +
+        "," + std::to_string(to_micros(wanted.until)) + "," + std::to_string(wanted.called_after));
   }
   Line& hash(const Hash128& hash) { return token(hex(hash.high) + hex(hash.low)); }
   Line& value(Value value) {
@@ -100,12 +102,12 @@ void write_times(std::ostream& out, const ShardKey& key, const ShardHistory& his
         .number(reported_times.who)
         .offset(reported_times.from)
         .number(reported_times.count)
-        .token(std::to_string(reported_times.time));
+        .token(std::to_string(to_micros(reported_times.time)));
   }
   for (const Search& search : history.searches()) {
     Line(out, "search", key)
         .number(search.client)
-        .token(std::to_string(search.time))
+        .token(std::to_string(to_micros(search.time)))
         .offset(search.start)
         .offset(search.end)
         .offset(search.found)

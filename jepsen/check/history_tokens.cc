@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "jepsen/check/history.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen {
@@ -86,11 +87,11 @@ Moment HistoryTokenizer::moment() {
   return moment;
 }
 
-TimeUs HistoryTokenizer::time() {
+WallTime HistoryTokenizer::time() {
   const std::string_view text = token();
-  TimeUs time = 0;
-  if (!parse_whole(text, time)) complain(text, "an append time");
-  return time;
+  std::int64_t micros = 0;
+  if (!parse_whole(text, micros)) complain(text, "an append time");
+  return wall_time(micros);
 }
 
 Wanted HistoryTokenizer::wanted() {
@@ -103,10 +104,13 @@ Wanted HistoryTokenizer::wanted() {
     text = separator == std::string_view::npos ? std::string_view() : text.substr(separator + 1);
     return parse_whole(text.substr(0, text.find(',')), number);
   };
-  if (!next(wanted.labels) || !next(wanted.since) || !next(wanted.until) ||
-      !next(wanted.called_after)) {
+  std::int64_t since_us = 0;
+  std::int64_t until_us = 0;
+  if (!next(wanted.labels) || !next(since_us) || !next(until_us) || !next(wanted.called_after)) {
     complain(whole, "what is wanted: only:LABELS,SINCE,UNTIL,CALLED");
   }
+  wanted.since = wall_time(since_us);
+  wanted.until = wall_time(until_us);
   return wanted;
 }
 

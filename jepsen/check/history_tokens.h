@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "jepsen/check/history.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen {
@@ -38,7 +39,7 @@ class HistoryTokenizer {
   Offset offset();
   std::optional<Offset> offset_or_none();
   Moment moment();
-  TimeUs time();
+  WallTime time();
   // Returns a filter that matches everything if the next token is not a filter.
   Wanted wanted();
   ShardKey shard();

@@ -4,7 +4,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <iterator>
-#include <limits>
 #include <map>
 #include <string>
 #include <utility>
@@ -13,6 +12,7 @@
 #include "jepsen/check/final_log.h"
 #include "jepsen/check/history.h"
 #include "jepsen/check/violation.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen {
@@ -99,7 +99,7 @@ void check_trims(const ShardHistory& history, Violations& found) {
 
 namespace {
 
-constexpr TimeUs kUnknownTime = std::numeric_limits<TimeUs>::min();
+constexpr WallTime kUnknownTime = WallTime::min();
 
 class ReaderCheck {
  public:
@@ -124,19 +124,19 @@ class ReaderCheck {
         if (times_[at] == reported_times.time) continue;
         found_.add(Rule::kTime, Offset(at), [&] {
           return std::to_string(reported_times.who) + " was given the append time " +
-                 std::to_string(reported_times.time) + ", another one " +
-                 std::to_string(times_[at]);
+                 std::to_string(to_micros(reported_times.time)) + ", another one " +
+                 std::to_string(to_micros(times_[at]));
         });
         break;
       }
     }
-    TimeUs latest = kUnknownTime;
+    WallTime latest = kUnknownTime;
     for (std::size_t at = 0; at < times_.size(); ++at) {
       if (times_[at] == kUnknownTime) continue;
       if (times_[at] < latest) {
         found_.add(Rule::kTime, Offset(at), [&] {
-          return "appended at " + std::to_string(times_[at]) + ", after a record of " +
-                 std::to_string(latest);
+          return "appended at " + std::to_string(to_micros(times_[at])) + ", after a record of " +
+                 std::to_string(to_micros(latest));
         });
       }
       latest = std::max(latest, times_[at]);
@@ -157,7 +157,7 @@ class ReaderCheck {
   [[nodiscard]] bool wanted(std::size_t at, const Wanted& wanted) const {
     if (log_.values[at] == kUnknownValue || (labels_[at] & wanted.labels) == 0) return false;
     const bool any_time = wanted.since == Wanted{}.since && wanted.until == Wanted{}.until;
-    const TimeUs time = times_[at];
+    const WallTime time = times_[at];
     if (!any_time && (time == kUnknownTime || time < wanted.since || time >= wanted.until)) {
       return false;
     }
@@ -219,18 +219,18 @@ class ReaderCheck {
     for (std::size_t at = search.start.value(); at < end; ++at) {
       if (times_[at] == kUnknownTime || times_[at] < search.time) continue;
       return report_event(search, Offset(at),
-                          "passed by a record of " + std::to_string(times_[at]));
+                          "passed by a record of " + std::to_string(to_micros(times_[at])));
     }
     if (!search.found || !search.exact || first.value() >= log_.size()) return;
-    const TimeUs time = times_[first.value()];
+    const WallTime time = times_[first.value()];
     if (time == kUnknownTime || time >= search.time) return;
-    report_event(search, first, "found a record of " + std::to_string(time));
+    report_event(search, first, "found a record of " + std::to_string(to_micros(time)));
   }
 
   void report_event(const Search& search, Offset at, const std::string& what) {
     found_.add(Rule::kTime, at, [&] {
       return "client " + std::to_string(search.client) + " searched for " +
-             std::to_string(search.time) + " and " + what;
+             std::to_string(to_micros(search.time)) + " and " + what;
     });
   }
 
@@ -239,7 +239,7 @@ class ReaderCheck {
   Violations& found_;
   const HighestStart trims_;
   // By offset.
-  std::vector<TimeUs> times_;
+  std::vector<WallTime> times_;
   std::vector<std::uint32_t> labels_;
 };
 

@@ -215,8 +215,8 @@ void reset_clock(FaultContext& fault_context, const Nodes& nodes) {
   move_clock<0>(fault_context, nodes);
 }
 
-constexpr std::int64_t kHour = 3600;
-constexpr std::int64_t kYear = std::int64_t{365} * 24 * kHour;
+constexpr std::int64_t kSecondsPerHour = 3600;
+constexpr std::int64_t kSecondsPerYear = std::int64_t{365} * 24 * kSecondsPerHour;
 
 using enum FaultKind::Track;
 using enum FaultKind::Choice;
@@ -361,14 +361,14 @@ constexpr std::array kKinds = {
               .ends = "on time again",
               .track = kClock,
               .choice = kAny,
-              .begin = move_clock<-3 * kHour>,
+              .begin = move_clock<-3 * kSecondsPerHour>,
               .end = reset_clock},
     FaultKind{.name = "clock-year",
               .begins = "a year ahead",
               .ends = "on time again",
               .track = kClock,
               .choice = kAny,
-              .begin = move_clock<kYear>,
+              .begin = move_clock<kSecondsPerYear>,
               .end = reset_clock},
     FaultKind{.name = "streams",
               .begins = "asked to create, change and trim streams",

@@ -15,6 +15,7 @@
 #include "jepsen/live/workload.h"
 #include "net/client/client.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen::live {
@@ -48,7 +49,7 @@ class Follower {
   // Consecutive records of a shard, which are added to the history together.
   struct ShardPosition {
     Offset next;
-    TimeUs time = 0;
+    WallTime time;
     std::vector<Value> run;
   };
   // Opens a tail at the cursor.
@@ -71,7 +72,7 @@ class Follower {
   std::string cursor_;
   std::map<ShardKey, ShardPosition> positions_;
   // The last record in the order of merged tails.
-  TimeUs last_time_ = 0;
+  WallTime last_time_;
   ShardKey last_shard_;
 };
 

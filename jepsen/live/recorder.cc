@@ -14,6 +14,7 @@
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen::live {
@@ -85,7 +86,7 @@ void Recorder::end(ShardKey shard, Append append, const Result<AppendAck>& outco
       violations_.emplace_back("an append was acknowledged in another shard");
     }
     note_ack(shard, append, outcome->offset);
-    if (outcome->append_time != 0) {
+    if (outcome->append_time != WallTime()) {
       history_.shard(shard).add(AppendTimes{.who = append.value.client(),
                                             .from = outcome->offset,
                                             .count = append.count,

@@ -31,7 +31,7 @@
 #include "jepsen/sim/workload/move_workload.h"
 #include "jepsen/sim/workload/workload.h"
 #include "net/peer/peer_message.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/membership.h"
 #include "server/group/data/data_group.h"
@@ -44,16 +44,17 @@ namespace lignum::jepsen {
 namespace {
 
 // Clients have timed out by then, so no request is in flight.
-constexpr Moment kDrainMax = 60 * net::kSecond;
-constexpr Moment kSetupMax = 60 * net::kSecond;
+constexpr Duration kDrainMax = 60 * kSecond;
+constexpr Duration kSetupMax = 60 * kSecond;
 
 void add_violation(const World& world, RunReport& report) {
   const auto& violation = world.violation();
   if (!violation) return;
   report.verdict = violation->verdict;
   report.ended = violation->at;
-  report.what = fmt::format("at {}.{:06} s: {}", violation->at / net::kSecond,
-                            violation->at % net::kSecond, violation->what);
+  const Duration at = violation->at.time_since_epoch();
+  report.what =
+      fmt::format("at {}.{:06} s: {}", at / kSecond, to_micros(at % kSecond), violation->what);
 }
 
 // Runs in a separate world.
@@ -62,7 +63,7 @@ void roll_back(const RunPlan& plan, std::FILE* trace_output, RunReport& report) 
   Rollback fault_context(world, plan.node);
   fault_context.play();
   report.trace_hash = report.trace_hash * 31 + world.trace.hash();
-  report.simulated += world.now();
+  report.simulated += world.elapsed();
   report.steps += world.queue.steps();
   for (const auto& [fault, count] : world.faults) report.faults[fault] += count;
   add_violation(world, report);
@@ -82,15 +83,15 @@ class Run final : public NodeObserver {
     }
     checks_.watch(all_nodes());
     // After running out of descriptors a replica may have to reopen its log, as after corruption.
-    if (plan.faults.corruption > 0 || plan.faults.fd_exhaustion > 0) {
+    if (plan.faults.corruption > Duration::zero() || plan.faults.fd_exhaustion > Duration::zero()) {
       checks_.expect_corruption(plan.faults.beyond);
     }
-    if (plan.faults.placement > 0) checks_.expect_moves();
+    if (plan.faults.placement > Duration::zero()) checks_.expect_moves();
     faults_ = std::make_unique<SimNemesis>(world_, network_, all_nodes(), plan.faults);
     clocks_ = std::make_unique<ClockSkewNemesis>(world_, all_nodes(), plan.clock_skew);
     promotions_ = std::make_unique<LeaderPromoter>(world_, all_nodes());
     auth_workload_ = std::make_unique<AuthWorkload>(world_, all_nodes(), *workload_);
-    if (plan.moves > 0)
+    if (plan.moves > Duration::zero())
       moves_ = std::make_unique<MoveWorkload>(world_, network_, all_nodes(), plan.moves);
   }
 
@@ -101,7 +102,7 @@ class Run final : public NodeObserver {
                      .verdict = Verdict::kClean,
                      .what = {},
                      .trace_hash = world_.trace.hash(),
-                     .simulated = world_.now(),
+                     .simulated = world_.elapsed(),
                      .steps = world_.queue.steps(),
                      .counts = workload_->counts(),
                      .snapshots = checks_.counts().snapshots,
@@ -127,7 +128,7 @@ class Run final : public NodeObserver {
   }
   // A crash alone never corrupts synced data.
   void on_repairing(SimNode& node, std::size_t groups) override {
-    if (plan_.faults.corruption > 0 || node.disk().faults_injected() > 0) return;
+    if (plan_.faults.corruption > Duration::zero() || node.disk().faults_injected() > 0) return;
     world_.violate(Verdict::kSafety,
                    fmt::format("node {} reports {} logs as corrupt, but no corruption was injected",
                                node.number(), groups));
@@ -136,7 +137,7 @@ class Run final : public NodeObserver {
 
  private:
   // Runs until `done`. Returns false if `until` is reached or a violation occurs.
-  bool steps(Moment until, const std::function<bool()>& done) {
+  bool steps(MonotonicTime until, const std::function<bool()>& done) {
     while (!done()) {
       if (world_.violation()) return false;
       const auto next = world_.queue.next();
@@ -145,10 +146,10 @@ class Run final : public NodeObserver {
     }
     return true;
   }
-  bool wait(Moment span) {
+  bool wait(Duration span) {
     bool passed = false;
     world_.queue.after(span, [&passed] { passed = true; });
-    return steps(world_.now() + span + 1, [&passed] { return passed; });
+    return steps(world_.now() + span + Duration(1), [&passed] { return passed; });
   }
   void phase(std::uint64_t number, const char* name) {
     world_.trace_event(TraceKind::kPhase, 0, number, 0, [name] { return std::string(name); });
@@ -191,7 +192,7 @@ class Run final : public NodeObserver {
     if (!plan_.faults.beyond) auth_workload_->begin();
     if (moves_) moves_->begin();
     if (plan_.backups) {
-      BackupWorkload(world_, all_nodes(), *workload_, plan_.moves > 0)
+      BackupWorkload(world_, all_nodes(), *workload_, plan_.moves > Duration::zero())
           .make_until(world_.now() + plan_.fault_duration);
       if (world_.violation()) return;
     } else if (!wait(plan_.fault_duration)) {
@@ -221,7 +222,7 @@ class Run final : public NodeObserver {
     }
     if (!rest()) return;
     if (!together() || !change_permissions_phase() || !replace()) return;
-    if (plan_.faults.corruption > 0 && !heal()) return;
+    if (plan_.faults.corruption > Duration::zero() && !heal()) return;
     audit();
   }
 
@@ -230,10 +231,10 @@ class Run final : public NodeObserver {
   bool rest() {
     workload_->finish();
     std::string left;
-    Moment next_check = 0;
+    MonotonicTime next_check;
     const auto nothing_left = [&] {
       if (world_.now() < next_check) return false;
-      next_check = world_.now() + 100 * net::kMillisecond;
+      next_check = world_.now() + 100 * kMillisecond;
       left.clear();
       for (const auto& node : nodes_) {
         const std::string work = node->pending_counts();
@@ -268,7 +269,7 @@ class Run final : public NodeObserver {
     };
     const std::uint64_t before = lives();
     const bool known =
-        steps(world_.now() + net::kSecond, [this] { return auth_workload_->known_everywhere(); });
+        steps(world_.now() + kSecond, [this] { return auth_workload_->known_everywhere(); });
     // The last disk fault may only take effect now.
     if (!known && lives() == before) {
       late("a permission change has not reached every node after 1 s");
@@ -280,7 +281,7 @@ class Run final : public NodeObserver {
   // With automatic placement, a node that stays down is replaced, and gets new replicas when it
   // returns.
   bool replace() {
-    if (plan_.faults.placement == 0) return true;
+    if (plan_.faults.placement == Duration::zero()) return true;
     SimNode& node = *nodes_[world_.stream("away").below(nodes_.size())];
     faults_->hold_down(node);
     if (!steps(world_.now() + plan_.recovery_time_max,
@@ -304,10 +305,10 @@ class Run final : public NodeObserver {
       node->start();
     }
     std::string where;
-    Moment next_check = 0;
+    MonotonicTime next_check;
     const auto whole = [&] {
       if (world_.now() < next_check) return false;
-      next_check = world_.now() + net::kSecond;
+      next_check = world_.now() + kSecond;
       if (const auto found = apart()) {
         where = found->describe();
         return false;
@@ -367,12 +368,12 @@ class Run final : public NodeObserver {
   }
 
   std::string unfinished() const {
-    std::string left =
-        plan_.faults.placement > 0 ? faults_->placement().unfinished() : std::string();
+    std::string left = plan_.faults.placement > Duration::zero() ? faults_->placement().unfinished()
+                                                                 : std::string();
     return left.empty() && moves_ ? moves_->unfinished() : left;
   }
   bool lacks_groups(std::size_t replicas) const {
-    return plan_.faults.placement == 0 && replicas != plan_.node.data_groups + 1;
+    return plan_.faults.placement == Duration::zero() && replicas != plan_.node.data_groups + 1;
   }
 
   std::optional<GroupId> leaking(SimNode& node) const {
@@ -422,7 +423,7 @@ class Run final : public NodeObserver {
   // Surviving groups must keep serving; groups corrupted beyond the fault tolerance may stay
   // halted.
   void play_rest() {
-    const Moment until = world_.now() + plan_.recovery_time_max;
+    const MonotonicTime until = world_.now() + plan_.recovery_time_max;
     (void)steps(until, [this, until] { return world_.now() >= until; });
     if (world_.violation()) return;
     if (!steps(world_.now() + kDrainMax, [this] { return workload_->idle(); })) {
@@ -430,7 +431,8 @@ class Run final : public NodeObserver {
     }
     phase(4, "audit");
     workload_->finish();
-    Audit(world_, *workload_, all_nodes(), plan_.faults.corruption > 0).check_remaining();
+    Audit(world_, *workload_, all_nodes(), plan_.faults.corruption > Duration::zero())
+        .check_remaining();
   }
 
   void audit() {
@@ -439,7 +441,7 @@ class Run final : public NodeObserver {
     for (const auto& node : nodes_) {
       if (node->state() != SimNode::State::kServing) return late("a node does not serve");
     }
-    Audit(world_, *workload_, all_nodes(), plan_.faults.corruption > 0).check_all();
+    Audit(world_, *workload_, all_nodes(), plan_.faults.corruption > Duration::zero()).check_all();
   }
 
   [[nodiscard]] std::vector<SimNode*> all_nodes() const {

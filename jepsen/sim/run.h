@@ -19,6 +19,7 @@
 #include "jepsen/sim/nemesis/sim_nemesis.h"
 #include "jepsen/sim/run_plan.h"
 #include "jepsen/sim/workload/workload.h"
+#include "raft/base/time.h"
 
 namespace lignum::jepsen {
 
@@ -28,7 +29,7 @@ struct RunReport {
   // The violation in one sentence, with the simulated time.
   std::string what;
   std::uint64_t trace_hash = 0;
-  Moment simulated = 0;
+  Duration simulated{};
   std::uint64_t steps = 0;
   WorkloadCounts counts;
   // Snapshots that followers have installed.
@@ -40,7 +41,7 @@ struct RunReport {
   // The injections that occurred, in order.
   std::vector<InjectionRecord> injected;
   // When the run ended or was aborted.
-  Moment ended = 0;
+  MonotonicTime ended;
 };
 
 // `trace_output` receives the trace as text. May be null.

@@ -18,8 +18,8 @@
 #include "jepsen/sim/workload/workload.h"
 #include "net/peer/snapshot_messages.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/options.h"
 #include "server/group/host/group_files.h"
 #include "server/replica/repair/log_repairer.h"
@@ -36,9 +36,6 @@ namespace lignum::jepsen {
 
 namespace {
 
-using net::kMillisecond;
-using net::kSecond;
-
 constexpr std::uint32_t kSmallBurstMax = 8;
 constexpr std::size_t kSmallestSegmentBytes = std::size_t{68} << 10;
 
@@ -49,9 +46,9 @@ T pick(Random& random, const std::array<T, n>& values) {
 }
 
 // Returns a mean time between injections or, in half of all cases, never.
-Moment draw_mean(Random& random, Moment least, Moment most) {
-  const Moment mean = draw_between(random, least, most);
-  return random.chance(1, 2) ? mean : 0;
+Duration draw_mean(Random& random, Duration least, Duration most) {
+  const Duration mean = draw_between(random, least, most);
+  return random.chance(1, 2) ? mean : Duration::zero();
 }
 
 std::uint32_t draw_rate(Random& random, std::uint32_t most) {
@@ -69,8 +66,8 @@ NodePlan draw_node(Random& random) {
       plan.segments.segment_bytes_min * pick(random, std::array<std::size_t, 3>{1, 1, 4});
   plan.segments.early_flush_bytes =
       pick(random, std::array<std::size_t, 3>{1, 4096, storage::kEarlyFlushBytes});
-  plan.pace.least = draw_between(random, 1, 200);
-  plan.pace.most = plan.pace.least + draw_between(random, 1, 5'000);
+  plan.pace.least = draw_between(random, Duration(1), Duration(200));
+  plan.pace.most = plan.pace.least + draw_between(random, Duration(1), 5 * kMillisecond);
   plan.pace.stall_rate = draw_rate(random, 20'000);
   plan.pace.flush_workers = static_cast<std::uint32_t>(1 + random.below(8));
   plan.pace.refuse_rate = draw_rate(random, 50'000);
@@ -85,7 +82,7 @@ NodePlan draw_node(Random& random) {
 
 void draw_raft(Random& random, NodePlan& plan) {
   raft::Options& raft = plan.raft;
-  plan.tick_us = draw_between(random, 20, 200) * kMillisecond;
+  plan.tick = draw_between(random, 20, 200) * kMillisecond;
   raft.election_ticks = static_cast<raft::Ticks>(4 + random.below(10));
   // With one entry per message and many messages in flight, reordering would cause endless
   // retransmission.
@@ -116,7 +113,8 @@ WorkloadPlan draw_workload(Random& random) {
   plan.streams = static_cast<std::uint32_t>(1 + random.below(2));
   plan.shards = static_cast<std::uint32_t>(1 + random.below(3));
   // Busy or almost idle: bugs that occur between operations need a low rate.
-  plan.pause_max = (draw_between(random, 10, 30) * kMillisecond) << random.below(6);
+  plan.pause_max = draw_between(random, 10, 30) * kMillisecond;
+  plan.pause_max *= std::int64_t{1} << random.below(6);
   plan.in_flight_max = pick(random, std::array<std::uint32_t, 3>{1, 8, 64});
   plan.burst_max = static_cast<std::uint32_t>(1 + random.below(kSmallBurstMax));
   plan.value_bytes_max = pick(random, std::array<std::size_t, 4>{12, 100, 500, 3000});
@@ -127,7 +125,7 @@ WorkloadPlan draw_workload(Random& random) {
   plan.kill_rate = draw_rate(random, 5'000);
   // One, a few or many records per batch.
   plan.producer.batch_bytes = pick(random, std::array<std::size_t, 4>{1, 1, 2000, 256 << 10});
-  plan.producer.linger = random.chance(1, 4) ? 5 * kMillisecond : 0;
+  plan.producer.linger = random.chance(1, 4) ? 5 * kMillisecond : Duration::zero();
   // Large, infrequent bursts, because the cost of a run depends mostly on its simulated time.
   if (random.chance(2, 3)) {
     plan.in_flight_max = 512;
@@ -183,9 +181,9 @@ FaultPlan draw_faults(Random& random) {
 // next leader's entries overlap with writes in progress.
 void draw_disruptions(Random& random, RunPlan& plan) {
   NodePlan& node = plan.node;
-  node.tick_us = draw_between(random, 20, 60) * kMillisecond;
+  node.tick = draw_between(random, 20, 60) * kMillisecond;
   node.raft.election_ticks = static_cast<raft::Ticks>(4 + random.below(4));
-  const Moment election = node.tick_us * static_cast<Moment>(node.raft.election_ticks);
+  const Duration election = node.tick * node.raft.election_ticks;
   // Slow the disks only during the fault phase; otherwise setup might never complete.
   plan.faults.pace.most += draw_between(random, election / 8, election);
   plan.faults.pace.stall_rate = static_cast<std::uint32_t>(random.below(200'000));
@@ -201,19 +199,19 @@ void draw_corruption(std::uint64_t seed, RunPlan& plan) {
   if (plan.nodes >= 3 && corruption.chance(1, 3)) {
     plan.faults.corruption = draw_between(corruption, 500 * kMillisecond, 8 * kSecond);
     plan.node.scrub = {.chunk_bytes = std::size_t{1} << 20,
-                       .chunk_interval_us = 200 * kMillisecond,
-                       .pass_interval_us = 2 * kSecond};
+                       .chunk_interval = 200 * kMillisecond,
+                       .pass_interval = 2 * kSecond};
   }
   Random beyond(seed, "beyond");
   // A single node has no peer to repair from, so all corruption is beyond its fault tolerance.
   Random alone(seed, "one copy");
   const bool exceeds_tolerance = beyond.chance(1, 8) || (plan.nodes == 1 && alone.chance(3, 7));
-  if (plan.faults.corruption == 0 && exceeds_tolerance) {
+  if (plan.faults.corruption == Duration::zero() && exceeds_tolerance) {
     plan.faults.beyond = true;
     plan.faults.corruption = draw_between(beyond, 200 * kMillisecond, 5 * kSecond);
     plan.node.scrub = {.chunk_bytes = std::size_t{1} << 20,
-                       .chunk_interval_us = 200 * kMillisecond,
-                       .pass_interval_us = 2 * kSecond};
+                       .chunk_interval = 200 * kMillisecond,
+                       .pass_interval = 2 * kSecond};
   }
 }
 
@@ -256,16 +254,18 @@ void draw_resource_faults(std::uint64_t seed, FaultPlan& faults) {
 // known only without other clock faults.
 void draw_clock_skew(std::uint64_t seed, RunPlan& plan) {
   Random clock_skew(seed, "astray");
-  if (plan.faults.clock_jump > 0 || plan.faults.clock_drift > 0 || clock_skew.chance(1, 2)) return;
-  const Moment proof = draw_between(clock_skew, 2, 6) * kSecond;
-  plan.node.clock_proof_us = proof;
+  if (plan.faults.clock_jump > Duration::zero() || plan.faults.clock_drift > Duration::zero() ||
+      clock_skew.chance(1, 2))
+    return;
+  const Duration proof = draw_between(clock_skew, 2, 6) * kSecond;
+  plan.node.clock_proof = proof;
   plan.workload.retention_time = draw_between(clock_skew, 4, 12) * kSecond;
   plan.clock_skew.every = draw_between(clock_skew, 500, 5'000) * kMillisecond;
   plan.clock_skew.duration_max = proof * 9 / 10;
   // Where the voters change, those with wrong clocks may become the majority.
   if (plan.faults.changes_members()) return;
   if (clock_skew.chance(2, 3)) plan.clock_skew.always = (plan.nodes - 1) / 2;
-  if (clock_skew.chance(1, 3) || plan.faults.corruption > 0) return;
+  if (clock_skew.chance(1, 3) || plan.faults.corruption > Duration::zero()) return;
   plan.clock_skew.down_at = proof + draw_between(clock_skew, 2, 5) * kSecond;
   plan.clock_skew.down_for = draw_between(clock_skew, 2, 12) * kSecond;
 }
@@ -276,7 +276,7 @@ void draw_placement(std::uint64_t seed, RunPlan& plan) {
   if (!placement.chance(1, 4)) return;
   plan.nodes = static_cast<std::uint32_t>(4 + placement.below(3));
   plan.node.members = pick(placement, std::array<std::uint32_t, 3>{1, 3, 3});
-  plan.node.replace_after_us = draw_between(placement, 2, 6) * kSecond;
+  plan.node.replace_after = draw_between(placement, 2, 6) * kSecond;
   // Unresponsive nodes are detected only if leaders check for them, as they do in production.
   plan.node.raft.pre_vote = true;
   plan.node.raft.check_quorum = true;
@@ -286,12 +286,12 @@ void draw_placement(std::uint64_t seed, RunPlan& plan) {
   plan.node.raft.reads_max = std::max(plan.node.raft.reads_max, kReadsMin);
   FaultPlan& faults = plan.faults;
   faults.placement = draw_between(placement, 500, 5'000) * kMillisecond;
-  faults.members = faults.wipe = faults.quorum = faults.corruption = 0;
+  faults.members = faults.wipe = faults.quorum = faults.corruption = Duration::zero();
   faults.beyond = false;
   plan.held_down = 0;
   // Those with wrong clocks may become the majority.
   plan.clock_skew.always = 0;
-  plan.clock_skew.down_at = 0;
+  plan.clock_skew.down_at = Duration::zero();
   // It goes to groups that were added.
   plan.workload.recreates = true;
   plan.fault_duration = std::max(plan.fault_duration, 20 * kSecond);
@@ -299,8 +299,9 @@ void draw_placement(std::uint64_t seed, RunPlan& plan) {
 
 LinkConditions draw_link_conditions(Random& random) {
   LinkConditions link_conditions;
-  link_conditions.delay_min = draw_between(random, 10, 2'000);
-  link_conditions.delay_max = link_conditions.delay_min + draw_between(random, 1, 20'000);
+  link_conditions.delay_min = draw_between(random, Duration(10), 2 * kMillisecond);
+  link_conditions.delay_max =
+      link_conditions.delay_min + draw_between(random, Duration(1), 20 * kMillisecond);
   link_conditions.tail_rate = draw_rate(random, 20'000);
   link_conditions.tail = draw_between(random, 10, 500) * kMillisecond;
   link_conditions.loss_rate = draw_rate(random, 50'000);
@@ -313,8 +314,8 @@ LinkConditions draw_link_conditions(Random& random) {
 }
 
 // A group that failed to open is retried after a delay in ticks, and ticks may be long.
-Moment longest_recovery(const NodePlan& node) {
-  return 60 * kSecond + server::LogRepairer::kReopenTicksMax * node.tick_us;
+Duration longest_recovery(const NodePlan& node) {
+  return 60 * kSecond + server::LogRepairer::kReopenTicksMax * node.tick;
 }
 
 void draw_transfer_pace(std::uint64_t seed, NodePlan& node) {
@@ -341,7 +342,7 @@ void draw_operator(std::uint64_t seed, RunPlan& plan) {
     plan.node.data_groups = std::max(plan.node.data_groups, 2U);
   }
   // A recovered group compares its sections with the cluster metadata before it accepts appends.
-  if (plan.faults.quorum > 0) plan.recovery_time_max += 15 * kSecond;
+  if (plan.faults.quorum > Duration::zero()) plan.recovery_time_max += 15 * kSecond;
 }
 
 }  // namespace
@@ -387,21 +388,22 @@ RunPlan draw_plan(std::uint64_t seed) {
   draw_faulty_disks(seed, plan.faults);
   draw_blackout(seed, plan.faults);
   draw_resource_faults(seed, plan.faults);
-  plan.workload.unreadable = plan.faults.corruption > 0 || plan.faults.disk_error > 0 ||
-                             plan.faults.fd_exhaustion > 0 ||
-                             plan.faults.error_in_recovery_rate > 0;
-  if (plan.nodes < 3) plan.faults.members = 0;
+  plan.workload.unreadable =
+      plan.faults.corruption > Duration::zero() || plan.faults.disk_error > Duration::zero() ||
+      plan.faults.fd_exhaustion > Duration::zero() || plan.faults.error_in_recovery_rate > 0;
+  if (plan.nodes < 3) plan.faults.members = Duration::zero();
   // A group that is left with few members may need every one of them.
-  if (random.chance(1, 3) && plan.faults.members == 0) plan.held_down = (plan.nodes - 1) / 2;
+  if (random.chance(1, 3) && plan.faults.members == Duration::zero())
+    plan.held_down = (plan.nodes - 1) / 2;
   Random wipes(seed, "wipes");
-  if (plan.nodes >= 3 && plan.faults.corruption == 0 && wipes.chance(1, 3)) {
+  if (plan.nodes >= 3 && plan.faults.corruption == Duration::zero() && wipes.chance(1, 3)) {
     plan.faults.wipe = draw_between(wipes, 1 * kSecond, 10 * kSecond);
     // Lost nodes and held-down nodes together would exceed a group's fault tolerance.
     plan.held_down = 0;
   }
   Random quorum(seed, "quorum");
-  if (plan.nodes % 2 == 0 && plan.faults.corruption == 0 && !plan.faults.changes_members() &&
-      quorum.chance(1, 2)) {
+  if (plan.nodes % 2 == 0 && plan.faults.corruption == Duration::zero() &&
+      !plan.faults.changes_members() && quorum.chance(1, 2)) {
     plan.faults.quorum = draw_between(quorum, 4 * kSecond, 20 * kSecond);
     plan.held_down = 0;
   }
@@ -427,12 +429,12 @@ std::string RunPlan::describe() const {
       "{} users, {} streams x {} shards, {} producers remembered, "
       "pauses up to {} ms, bursts of {}, {} in flight, batches of {} bytes, values of {} bytes, {} "
       "s of faults",
-      seed, nodes, nodes == 1 ? "" : "s", node.tick_us / kMillisecond,
-      node.raft.inflight_messages_max, node.raft.append_bytes_max, node.data_groups,
-      node.segments.segment_bytes_min >> 10, node.segments.segment_bytes_max >> 10, workload.users,
-      workload.streams, workload.shards, node.producer_sessions_max,
-      workload.pause_max / kMillisecond, workload.burst_max, workload.in_flight_max,
-      workload.producer.batch_bytes, workload.value_bytes_max, fault_duration / kSecond);
+      seed, nodes, nodes == 1 ? "" : "s", node.tick / kMillisecond, node.raft.inflight_messages_max,
+      node.raft.append_bytes_max, node.data_groups, node.segments.segment_bytes_min >> 10,
+      node.segments.segment_bytes_max >> 10, workload.users, workload.streams, workload.shards,
+      node.producer_sessions_max, workload.pause_max / kMillisecond, workload.burst_max,
+      workload.in_flight_max, workload.producer.batch_bytes, workload.value_bytes_max,
+      fault_duration / kSecond);
 }
 
 }  // namespace lignum::jepsen

@@ -12,7 +12,7 @@
 #include "jepsen/sim/nemesis/clock_skew.h"
 #include "jepsen/sim/nemesis/sim_nemesis.h"
 #include "jepsen/sim/workload/workload.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 
 namespace lignum::jepsen {
 
@@ -28,16 +28,16 @@ struct RunPlan {
   BuggifyRates buggify_points{};
   ClockSkewPlan clock_skew{};
   // Duration of the faults.
-  Moment fault_duration = 60 * net::kSecond;
+  Duration fault_duration = 60 * kSecond;
   // After the faults everything is healed, except for this minority of nodes, which stay down.
   // Within `recovery_time_max` every shard must accept appends again.
   std::uint32_t held_down = 0;
-  Moment recovery_time_max = 0;
+  Duration recovery_time_max{};
 
   // Backups are made during the faults.
   bool backups = false;
   // Mean time between two moves of shards; 0: there are none.
-  Moment moves = 0;
+  Duration moves{};
 
   // After the run, also plays the scenario of rollback.h in a world of its own.
   bool rolls_back = false;

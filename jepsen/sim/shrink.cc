@@ -20,7 +20,7 @@
 #include "jepsen/sim/run_plan.h"
 #include "raft/base/check.h"
 #include "raft/base/function_ref.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 
 namespace lignum::jepsen {
 
@@ -189,14 +189,13 @@ std::string ShrinkResult::describe() const {
       fmt::format(
           "\n  links: delay {}..{} us, of a million: tail {}, loss {}, double {}, replay {}, "
           "corrupt {}, reset {}",
-          plan.link_conditions.delay_min, plan.link_conditions.delay_max,
+          to_micros(plan.link_conditions.delay_min), to_micros(plan.link_conditions.delay_max),
           plan.link_conditions.tail_rate, plan.link_conditions.loss_rate,
           plan.link_conditions.duplicate_rate, plan.link_conditions.replay_rate,
           plan.link_conditions.corrupt_rate, plan.link_conditions.reset_rate);
   for (const InjectionRecord& injection : report.injected) {
-    text +=
-        fmt::format("\n  {:.6f} s: {}, node {}", static_cast<double>(injection.at) / net::kSecond,
-                    injection.what, injection.node);
+    text += fmt::format("\n  {:.6f} s: {}, node {}", to_seconds(injection.at.time_since_epoch()),
+                        injection.what, injection.node);
   }
   text += fmt::format("\n  after {} runs", runs);
   // A crashed run could not report this.

@@ -34,8 +34,8 @@
 #include "net/wire/search_requests.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/compression.h"
 #include "storage/format/record_batch.h"
@@ -46,8 +46,6 @@ namespace {
 
 // Outcomes of at least this size are reported in two halves if no other batch is in flight.
 constexpr std::size_t kHalvedFrom = std::size_t{128} << 10;
-
-Moment to_monotonic_us(std::chrono::microseconds duration) { return duration.count(); }
 
 std::uint64_t random_seed() {
   std::random_device device;
@@ -63,7 +61,7 @@ ClientCore::Options core_options(const ClientOptions& options, const ClientAcces
           .own_name = own_name,
           .only_endpoints = options.only_endpoints,
           .forward_to = options.forward_to,
-          .connect_timeout = to_monotonic_us(options.connect_timeout),
+          .connect_timeout = options.connect_timeout,
           .backoff = {},
           .seed = random_seed()};
 }
@@ -72,8 +70,8 @@ Producer::Options producer_options(const ClientOptions& options) {
   Producer::Options producer;
   producer.settings.batch_bytes =
       std::clamp<std::size_t>(options.batch_bytes, 1, kBatchBytesMax - kRecordBytesMax);
-  producer.settings.linger = to_monotonic_us(options.linger);
-  producer.settings.append_deadline = to_monotonic_us(options.append_deadline);
+  producer.settings.linger = options.linger;
+  producer.settings.append_deadline = options.append_deadline;
   producer.settings.stop_at_failure = options.stop_at_failure;
   producer.settings.stop_at_lost_session = options.stop_at_lost_session;
   producer.settings.wait_while_halted = options.wait_while_halted;
@@ -85,10 +83,9 @@ Producer::Options producer_options(const ClientOptions& options) {
 
 }  // namespace
 
-Moment AsioClient::monotonic_now_us() {
-  return std::chrono::duration_cast<std::chrono::microseconds>(
-             std::chrono::steady_clock::now().time_since_epoch())
-      .count();
+MonotonicTime AsioClient::monotonic_now() {
+  return MonotonicTime(
+      std::chrono::duration_cast<Duration>(std::chrono::steady_clock::now().time_since_epoch()));
 }
 
 AsioClient::AsioClient(ClientOptions options, std::string own_name)
@@ -132,7 +129,7 @@ Result<void> AsioClient::start() {
     // The caller does not wait for this connection, but it discovers the other nodes of the
     // cluster.
     boost::asio::post(*io_, [this] {
-      core_.start([](const std::optional<Error>&) {}, monotonic_now_us());
+      core_.start([](const std::optional<Error>&) {}, monotonic_now());
       turn();
     });
     return {};
@@ -140,7 +137,7 @@ Result<void> AsioClient::start() {
   std::promise<std::optional<Error>> connected;
   boost::asio::post(*io_, [&] {
     core_.start([&](std::optional<Error> error) { connected.set_value(std::move(error)); },
-                monotonic_now_us());
+                monotonic_now());
     turn();
   });
   if (const auto error = connected.get_future().get()) {
@@ -186,7 +183,7 @@ void AsioClient::shut_down() {
 void AsioClient::turn() {
   bool busy = true;
   while (busy) {
-    const Moment now = monotonic_now_us();
+    const MonotonicTime now = monotonic_now();
     busy = turn_core(now);
     busy = turn_producer(now) || busy;
     if (!busy) {
@@ -199,7 +196,7 @@ void AsioClient::turn() {
   arm_timer();
 }
 
-bool AsioClient::turn_core(Moment now) {
+bool AsioClient::turn_core(MonotonicTime now) {
   if (core_.next_wakeup() <= now) {
     core_.on_tick(now);
   }
@@ -238,7 +235,7 @@ void AsioClient::apply_effect(ClientCore::Effect effect) {
   }
 }
 
-bool AsioClient::turn_producer(Moment now) {
+bool AsioClient::turn_producer(MonotonicTime now) {
   Producer::Output output;
   {
     const MutexLock lock(producer_mutex_);
@@ -286,7 +283,7 @@ bool AsioClient::deliver_outcomes() {
   return true;
 }
 
-void AsioClient::send_batches(std::vector<SendBatch> sends, Moment now) {
+void AsioClient::send_batches(std::vector<SendBatch> sends, MonotonicTime now) {
   for (SendBatch& send : sends) {
     Call call;
     call.request.set_acts_for(own_name_);
@@ -304,14 +301,14 @@ void AsioClient::send_batches(std::vector<SendBatch> sends, Moment now) {
     call.done = [this, shard = send.shard, attempt = send.attempt](const CallResult& result) {
       --batches_out_;
       const MutexLock lock(producer_mutex_);
-      producer_.on_reply(shard, attempt, result, monotonic_now_us());
+      producer_.on_reply(shard, attempt, result, monotonic_now());
       if (result.error) progress_.notify_all();
     };
     core_.call(std::move(call), now);
   }
 }
 
-void AsioClient::resolve_for_producer(const std::string& name, Moment now) {
+void AsioClient::resolve_for_producer(const std::string& name, MonotonicTime now) {
   Call call;
   call.request.set_acts_for(own_name_);
   call.request.mutable_resolve()->add_names(name);
@@ -319,7 +316,7 @@ void AsioClient::resolve_for_producer(const std::string& name, Moment now) {
     const MutexLock lock(producer_mutex_);
     producer_.on_setup_retry(error);
   };
-  call.deadline = now + to_monotonic_us(options_.append_deadline);
+  call.deadline = now + options_.append_deadline;
   call.done = [this, name](const CallResult& result) {
     const MutexLock lock(producer_mutex_);
     const auto& streams = result.response.resolve().streams();
@@ -336,7 +333,7 @@ void AsioClient::resolve_for_producer(const std::string& name, Moment now) {
   core_.call(std::move(call), now);
 }
 
-void AsioClient::init_producer(Moment now) {
+void AsioClient::init_producer(MonotonicTime now) {
   Call call;
   call.request.set_acts_for(own_name_);
   call.request.mutable_init_producer();
@@ -344,11 +341,11 @@ void AsioClient::init_producer(Moment now) {
     const MutexLock lock(producer_mutex_);
     producer_.on_setup_retry(error);
   };
-  call.deadline = now + to_monotonic_us(options_.append_deadline);
+  call.deadline = now + options_.append_deadline;
   call.done = [this](const CallResult& result) {
     const MutexLock lock(producer_mutex_);
     if (result.error || !result.response.has_init_producer()) {
-      producer_.on_identity_failed(monotonic_now_us());
+      producer_.on_identity_failed(monotonic_now());
       return;
     }
     const wire::InitProducerReply& reply = result.response.init_producer();
@@ -381,12 +378,12 @@ void AsioClient::on_tail_turn_requested(const std::shared_ptr<TailState>& state)
     *tail->cancelled = true;
     tails_.erase(tail);
   } else {
-    turn_tail(*tail, monotonic_now_us());
+    turn_tail(*tail, monotonic_now());
   }
   turn();
 }
 
-void AsioClient::turn_tail(OpenTail& tail, Moment now) {
+void AsioClient::turn_tail(OpenTail& tail, MonotonicTime now) {
   std::vector<TailRequest> requests;
   {
     const MutexLock lock(tail.state->mutex);
@@ -416,16 +413,16 @@ void AsioClient::turn_tail(OpenTail& tail, Moment now) {
       }
       {
         const MutexLock lock(state->mutex);
-        state->core.on_reply(token, result, monotonic_now_us());
+        state->core.on_reply(token, result, monotonic_now());
       }
-      turn_tail(*open, monotonic_now_us());
+      turn_tail(*open, monotonic_now());
     };
     core_.call(std::move(call), now);
   }
 }
 
 void AsioClient::arm_timer() {
-  Moment at = core_.next_wakeup();
+  MonotonicTime at = core_.next_wakeup();
   {
     const MutexLock lock(producer_mutex_);
     at = std::min(at, producer_.next_wakeup());
@@ -436,11 +433,11 @@ void AsioClient::arm_timer() {
   if (timer_at_ && *timer_at_ <= at) {
     return;  // the timer fires early enough and is set again then
   }
-  if (at == kMomentMax) {
+  if (at == MonotonicTime::max()) {
     return;
   }
   timer_at_ = at;
-  timer_.expires_at(std::chrono::steady_clock::time_point(std::chrono::microseconds(at)));
+  timer_.expires_at(std::chrono::steady_clock::time_point(at.time_since_epoch()));
   timer_.async_wait([this](boost::system::error_code error) {
     if (!error) {
       timer_at_.reset();
@@ -450,23 +447,23 @@ void AsioClient::arm_timer() {
 }
 
 void AsioClient::on_connected(SocketId name) {
-  core_.on_connected(name.connection, name.generation, monotonic_now_us());
+  core_.on_connected(name.connection, name.generation, monotonic_now());
   turn();
 }
 
 void AsioClient::on_lost(SocketId name, Error error) {
-  core_.on_lost(name.connection, name.generation, error, monotonic_now_us());
+  core_.on_lost(name.connection, name.generation, error, monotonic_now());
   turn();
 }
 
 void AsioClient::on_bytes(SocketId name) {
-  core_.on_bytes(name.connection, name.generation, monotonic_now_us());
+  core_.on_bytes(name.connection, name.generation, monotonic_now());
 }
 
 void AsioClient::on_messages(SocketId name, std::vector<ClientSocket::Message> messages) {
   for (ClientSocket::Message& message : messages) {
     core_.on_message(name.connection, name.generation, std::move(message.response),
-                     std::move(message.payload), monotonic_now_us());
+                     std::move(message.payload), monotonic_now());
   }
   turn();
 }

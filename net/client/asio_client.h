@@ -29,9 +29,9 @@
 #include "net/client/tail/client_tail.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
@@ -75,7 +75,7 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
                                                            Retry retry, Payload payload) override;
   // Sends a request asynchronously. `call.done` runs on the client's thread within `time_limit`.
   // The callback is dropped if the client is closed before the request starts.
-  void start_call(Call call, std::chrono::microseconds time_limit);
+  void start_call(Call call, Duration time_limit);
   // Like tail(), but on behalf of `user`, with searches charged to `account` (Request.account). An
   // error from `check` aborts the wait for the start position.
   [[nodiscard]] Result<std::unique_ptr<Tail>> tail_for(
@@ -83,7 +83,7 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
       const std::function<Result<void>()>& check = {});
 
   // The time that the client passes to its cores.
-  [[nodiscard]] static Moment monotonic_now_us();
+  [[nodiscard]] static MonotonicTime monotonic_now();
 
  private:
   // A tail, and the next time at which its core must run. Used by the client's thread.
@@ -91,7 +91,7 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
     std::shared_ptr<TailState> state;
     // As Request.acts_for.
     std::string user;
-    Moment wakeup = kMomentMax;
+    MonotonicTime wakeup = MonotonicTime::max();
     // As Request.account.
     std::string account{};
     // As Call::cancelled, for all its searches. Set when the user has destroyed the tail.
@@ -111,18 +111,18 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
   // Redirects new records to the new stream when a deleted stream's name has been reused.
   void learn_streams(const wire::Response& response);
   void turn();
-  [[nodiscard]] bool turn_core(Moment now);
-  [[nodiscard]] bool turn_producer(Moment now);
+  [[nodiscard]] bool turn_core(MonotonicTime now);
+  [[nodiscard]] bool turn_producer(MonotonicTime now);
   // Delivers outcomes to the waiting callers. If no other batch is in flight, a large outcome is
   // delivered in two halves, and appends triggered by the first half are sent before the second is
   // delivered. Otherwise the node and a caller that appends after each acknowledgement would
   // alternate instead of overlapping.
   [[nodiscard]] bool deliver_outcomes();
-  void send_batches(std::vector<SendBatch> sends, Moment now);
-  void resolve_for_producer(const std::string& name, Moment now);
-  void init_producer(Moment now);
+  void send_batches(std::vector<SendBatch> sends, MonotonicTime now);
+  void resolve_for_producer(const std::string& name, MonotonicTime now);
+  void init_producer(MonotonicTime now);
   void on_tail_turn_requested(const std::shared_ptr<TailState>& state);
-  void turn_tail(OpenTail& tail, Moment now);
+  void turn_tail(OpenTail& tail, MonotonicTime now);
   void apply_effect(ClientCore::Effect effect);
   void arm_timer();
   void fail_all_pending();
@@ -144,7 +144,7 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
   ClientCore core_;
   std::map<ClientCore::ConnectionId, std::shared_ptr<ClientSocket>> sockets_;
   std::vector<OpenTail> tails_;
-  std::optional<Moment> timer_at_;
+  std::optional<MonotonicTime> timer_at_;
   std::uint64_t next_tail_seed_ = 0;
   // Append requests in flight.
   std::size_t batches_out_ = 0;
@@ -158,7 +158,7 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
   // Outcomes have been taken, and not all of their callbacks have returned.
   bool delivering_ GUARDED_BY(producer_mutex_) = false;
   // When the wall clock was last read, and its value.
-  Moment wall_read_at_ GUARDED_BY(producer_mutex_) = 0;
+  MonotonicTime wall_read_at_ GUARDED_BY(producer_mutex_);
   TimeMs wall_read_ GUARDED_BY(producer_mutex_) = 0;
   ConditionVariable progress_;
 };

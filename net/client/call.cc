@@ -9,7 +9,7 @@
 #include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
@@ -105,7 +105,7 @@ std::optional<std::string> leader_hint_of(const wire::Response& response) {
   return std::nullopt;
 }
 
-Moment retry_after_of(const wire::Response& response) {
+Duration retry_after_of(const wire::Response& response) {
   return response.failure().retry_ms() * kMillisecond;
 }
 
@@ -145,11 +145,12 @@ std::uint64_t draw(std::uint64_t& state) {
 
 }  // namespace
 
-Moment Backoff::next() {
-  const Moment range = std::max<Moment>(next_, 2);
-  const Moment half = range / 2;
+Duration Backoff::next() {
+  const Duration range = std::max(next_, Duration(2));
+  const Duration half = range / 2;
   next_ = std::min(options_.most, range * 2);
-  return half + static_cast<Moment>(draw(random_) % static_cast<std::uint64_t>(half));
+  const std::uint64_t jitter = draw(random_) % static_cast<std::uint64_t>(to_micros(half));
+  return half + Duration(static_cast<std::int64_t>(jitter));
 }
 
 }  // namespace lignum::net

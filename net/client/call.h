@@ -11,8 +11,8 @@
 
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
@@ -46,7 +46,7 @@ struct Call {
   std::optional<ShardKey> shard;
   // Send to this host:port, and to no other node. Only with Retry::kNever.
   std::string address;
-  Moment deadline = kMomentMax;
+  MonotonicTime deadline = MonotonicTime::max();
   Retry retry = Retry::kIdempotent;
   CallHandler done;
   // Receives the error of each attempt that is retried. Runs on the same thread as `done`; may be
@@ -75,7 +75,7 @@ struct Call {
 [[nodiscard]] std::optional<std::string> leader_hint_of(const wire::Response& response);
 
 // Returns the retry delay requested by the server, or 0 if there is none.
-[[nodiscard]] Moment retry_after_of(const wire::Response& response);
+[[nodiscard]] Duration retry_after_of(const wire::Response& response);
 
 // True if the node rejects this client's connections, or the client must not connect to the node. A
 // retry would fail the same way.
@@ -95,20 +95,20 @@ void mark_outcome_unknown(const Call& call, CallResult& result);
 class Backoff {
  public:
   struct Options {
-    Moment first = 10 * kMillisecond;
-    Moment most = kSecond;
+    Duration first = 10 * kMillisecond;
+    Duration most = kSecond;
   };
   Backoff(Options options, std::uint64_t seed)
       : options_(options), next_(options.first), random_(seed) {}
 
-  // Returns the delay before the next attempt in microseconds, at least half of `first`.
-  [[nodiscard]] Moment next();
+  // Returns the delay before the next attempt, at least half of `first`.
+  [[nodiscard]] Duration next();
   // Restores the initial delay. Call after a success.
   void reset() { next_ = options_.first; }
 
  private:
   Options options_;
-  Moment next_;
+  Duration next_;
   std::uint64_t random_;
 };
 

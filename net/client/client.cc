@@ -27,9 +27,9 @@
 #include "net/proto/client.pb.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/compression.h"
 
@@ -40,7 +40,7 @@ namespace net {
 namespace {
 
 // Record times are in milliseconds, so the wall clock is read at most once per millisecond.
-constexpr Moment kWallReadEvery = kMillisecond;
+constexpr Duration kWallReadEvery = kMillisecond;
 
 Result<void> check_options(const ClientOptions& options) {
   if (options.endpoints.empty()) {
@@ -56,7 +56,7 @@ Result<void> check_options(const ClientOptions& options) {
 }  // namespace
 
 Producer::Now AsioClient::now_for_append() {
-  const Moment moment = monotonic_now_us();
+  const MonotonicTime moment = monotonic_now();
   if (moment - wall_read_at_ >= kWallReadEvery) {
     const auto wall = std::chrono::system_clock::now().time_since_epoch();
     wall_read_ = std::chrono::duration_cast<std::chrono::milliseconds>(wall).count();
@@ -179,15 +179,13 @@ Result<std::unique_ptr<Tail>> AsioClient::tail_for(const std::string& user, Tail
                                                    const std::string& account,
                                                    const std::function<Result<void>()>& check) {
   CHECK(std::this_thread::get_id() != thread_.get_id());
-  TailReader::Options reader{
-      .tail = std::move(options),
-      .request_timeout =
-          std::chrono::duration_cast<std::chrono::microseconds>(options_.request_timeout).count(),
-      .backoff = {},
-      .seed = 0};
+  TailReader::Options reader{.tail = std::move(options),
+                             .request_timeout = options_.request_timeout,
+                             .backoff = {},
+                             .seed = 0};
   const auto state = std::make_shared<TailState>(std::move(reader));
   boost::asio::post(*io_, [this, state, user, account] {
-    tails_.push_back({.state = state, .user = user, .wakeup = 0, .account = account});
+    tails_.push_back({.state = state, .user = user, .wakeup = MonotonicTime(), .account = account});
     turn();
   });
   // The tail keeps the io_context alive. After the client is destroyed, posted tasks are not run.
@@ -212,14 +210,14 @@ std::future<CallResult> AsioClient::send_request_async(wire::Request request,
   return reply->get_future();
 }
 
-void AsioClient::start_call(Call call, std::chrono::microseconds time_limit) {
+void AsioClient::start_call(Call call, Duration time_limit) {
   call.done = [this, done = std::move(call.done)](CallResult result) {
     learn_streams(result.response);
     done(std::move(result));
   };
   boost::asio::post(*io_, [this, call = std::move(call), time_limit]() mutable {
-    const Moment now = monotonic_now_us();
-    call.deadline = now + time_limit.count();
+    const MonotonicTime now = monotonic_now();
+    call.deadline = now + time_limit;
     core_.call(std::move(call), now);
     turn();
   });

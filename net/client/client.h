@@ -33,6 +33,7 @@
 #include "net/client/admin/admin_types.h"  // IWYU pragma: export
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "storage/format/read_record.h"  // IWYU pragma: export
@@ -83,7 +84,7 @@ struct AppendAck {
   StreamId stream;
   ShardNumber shard;
   Offset offset;
-  TimeUs append_time = 0;
+  WallTime append_time{};
 };
 
 // Receives the outcomes of append_view, with one or two calls for each batch. Owned by the caller;
@@ -128,7 +129,7 @@ struct ClientOptions {
   // it is sent as soon as fewer than two batches are in flight for its shard, so a single append
   // goes out immediately and a burst accumulates into large batches.
   std::size_t batch_bytes = 256 << 10;
-  std::chrono::microseconds linger{0};
+  Duration linger{};
   // If a group has halted because of corruption, keep retrying until the deadline in case an
   // operator repairs it. If false, appends to the group fail immediately with kHalted.
   bool wait_while_halted = false;
@@ -167,7 +168,7 @@ struct StreamDescription {
   std::string name;
   std::optional<std::chrono::milliseconds> retention;
   std::optional<std::uint64_t> retention_bytes;
-  TimeUs created = 0;
+  WallTime created{};
   struct Shard {
     ShardNumber number;
     GroupId group;
@@ -175,7 +176,7 @@ struct StreamDescription {
     Offset start;
     Offset next;
     std::uint64_t bytes = 0;
-    TimeUs last_append = 0;
+    WallTime last_append{};
     std::uint32_t producers = 0;
     // The hash chain over all records below `next`, in hexadecimal. Two nodes report the same value
     // only if they have the same records.
@@ -208,7 +209,7 @@ struct Gap {
 struct TailStart {
   enum class Kind : std::uint8_t { kEarliest, kLatest, kTime, kLast, kOffset, kCursor };
   Kind kind = Kind::kLatest;
-  TimeUs time = 0;          // kTime: first record appended at or after
+  WallTime time{};          // kTime: first record appended at or after
   std::uint64_t count = 0;  // kLast: this many records of the merged order (after the filter)
   Offset offset;            // kOffset: one shard only
   std::string cursor;       // kCursor: text from Tail::cursor()
@@ -227,7 +228,7 @@ struct TailOptions {
   // start.
   bool follow = false;
   // Return only records appended before this time.
-  std::optional<TimeUs> until;
+  std::optional<WallTime> until;
   // Return only records with these levels. The server skips whole batches.
   std::uint32_t level_mask = 0xFFFFFFFFU;
   // Return only records for which this is true. Called by one thread at a time; must not block.

@@ -17,8 +17,8 @@
 #include "net/proto/client.pb.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
@@ -27,7 +27,7 @@ namespace {
 
 // Token of the requests that start() sends. Calls count from 1.
 constexpr std::uint64_t kStartToken = 0;
-constexpr Moment kRefreshTimeout = 5 * kSecond;
+constexpr Duration kRefreshTimeout = 5 * kSecond;
 
 bool suggests_stale_routing(const Call& call, const CallResult& result) {
   if (!result.error) return false;
@@ -50,7 +50,7 @@ ClientCore::ClientCore(Options options)
   CHECK(!endpoints_.empty());
 }
 
-void ClientCore::start(std::function<void(std::optional<Error>)> done, Moment now) {
+void ClientCore::start(std::function<void(std::optional<Error>)> done, MonotonicTime now) {
   starting_ = Starting{.done = std::move(done), .errors = {}, .tried = 0};
   wire::Request request;
   request.set_acts_for(options_.own_name);
@@ -63,7 +63,7 @@ void ClientCore::start(std::function<void(std::optional<Error>)> done, Moment no
   drain(now);
 }
 
-void ClientCore::on_start_result(CallResult result, Moment now) {
+void ClientCore::on_start_result(CallResult result, MonotonicTime now) {
   if (!starting_) {
     return;
   }
@@ -116,11 +116,11 @@ void ClientCore::end_start(std::optional<Error> error) {
            .error = std::move(error), .maybe_processed = false, .response = {}, .payload = {}}});
 }
 
-void ClientCore::call(Call call, Moment now) {
+void ClientCore::call(Call call, MonotonicTime now) {
   if (!options_.forward_to.empty()) call.retry = Retry::kNever;
   const std::uint64_t token = next_token_++;
   Pending pending{.call = std::move(call),
-                  .retry_at = kMomentMax,
+                  .retry_at = MonotonicTime::max(),
                   .backoff = Backoff(options_.backoff, next_seed()),
                   .maybe_processed = false,
                   .error = std::nullopt};
@@ -187,7 +187,7 @@ ConnectionCore& ClientCore::endpoint(std::size_t index) {
   return *connections_.at(*id);
 }
 
-std::optional<ClientCore::ConnectionId> ClientCore::any_connection(Moment now) {
+std::optional<ClientCore::ConnectionId> ClientCore::any_connection(MonotonicTime now) {
   const std::size_t count = endpoints_.size();
   std::optional<std::size_t> chosen;
   for (std::size_t i = 0; i < count; ++i) {
@@ -206,7 +206,7 @@ std::optional<ClientCore::ConnectionId> ClientCore::any_connection(Moment now) {
   return connection_to(endpoints_.at(*chosen));
 }
 
-ClientCore::Route ClientCore::route_for(const Call& call, Moment now) {
+ClientCore::Route ClientCore::route_for(const Call& call, MonotonicTime now) {
   if (!call.address.empty()) return {.connection = connection_to(call.address)};
   if (options_.only_endpoints)
     return {.connection = any_connection(now), .forward_to = options_.forward_to};
@@ -228,8 +228,8 @@ ClientCore::Route ClientCore::route_for(const Call& call, Moment now) {
   return {.connection = id, .forward_to = addresses_differ_ ? *leader : std::string_view()};
 }
 
-void ClientCore::attempt(std::uint64_t token, Pending& pending, Moment now) {
-  pending.retry_at = kMomentMax;
+void ClientCore::attempt(std::uint64_t token, Pending& pending, MonotonicTime now) {
+  pending.retry_at = MonotonicTime::max();
   const Route route = route_for(pending.call, now);
   pending.endpoint_index = current_endpoint_;
   pending.connection = route.connection;
@@ -249,7 +249,7 @@ void ClientCore::attempt(std::uint64_t token, Pending& pending, Moment now) {
     return;
   }
   pending.error = result.error;
-  Moment until = kMomentMax;
+  MonotonicTime until = MonotonicTime::max();
   for (const auto& connection : connections_) {
     until = connection->usable() ? until : std::min(until, connection->pause_end());
   }
@@ -267,7 +267,7 @@ std::optional<Error> ClientCore::common_error() {
   return error;
 }
 
-void ClientCore::park(std::uint64_t token, Pending& pending, Moment until) {
+void ClientCore::park(std::uint64_t token, Pending& pending, MonotonicTime until) {
   pending.retry_at = std::min(until, pending.call.deadline);
   parked_.emplace(pending.retry_at, token);
   if (!pending.call.on_retry || !pending.error) return;
@@ -300,7 +300,7 @@ bool ClientCore::should_try_another_node(Pending& pending, const CallResult& res
   return pending.call.retry != Retry::kNever && pending.refused++ < endpoints_.size();
 }
 
-void ClientCore::on_result(std::uint64_t token, CallResult result, Moment now) {
+void ClientCore::on_result(std::uint64_t token, CallResult result, MonotonicTime now) {
   if (token == kStartToken) {
     on_start_result(std::move(result), now);
     return;
@@ -336,7 +336,7 @@ void ClientCore::on_result(std::uint64_t token, CallResult result, Moment now) {
   end(token, std::move(result));
 }
 
-void ClientCore::observe(const wire::Response& response, Moment now) {
+void ClientCore::observe(const wire::Response& response, MonotonicTime now) {
   routing_.observe(response);
   if (options_.only_endpoints || !response.has_routing()) return;
   // Refresh even in a single-node cluster, because other nodes may join.
@@ -355,7 +355,7 @@ void ClientCore::observe(const wire::Response& response, Moment now) {
       still == endpoints_.end() ? 0 : static_cast<std::size_t>(still - endpoints_.begin());
 }
 
-void ClientCore::learn(const Pending& pending, const CallResult& result, Moment now) {
+void ClientCore::learn(const Pending& pending, const CallResult& result, MonotonicTime now) {
   if (!result.error) {
     observe(result.response, now);
     return;
@@ -389,7 +389,7 @@ void ClientCore::leave_endpoint() {
   current_endpoint_ = (current_endpoint_ + 1) % endpoints_.size();
 }
 
-void ClientCore::refresh_routing(Moment now) {
+void ClientCore::refresh_routing(MonotonicTime now) {
   if (stopped_) return;
   // Schedule the next refresh even if this one fails.
   if (!options_.only_endpoints) refresh_at_ = now + kRefreshEvery;
@@ -403,7 +403,7 @@ void ClientCore::refresh_routing(Moment now) {
   const std::uint64_t token = next_token_++;
   const auto [at, inserted] =
       pending_.emplace(token, Pending{.call = std::move(refresh),
-                                      .retry_at = kMomentMax,
+                                      .retry_at = MonotonicTime::max(),
                                       .backoff = Backoff(options_.backoff, next_seed()),
                                       .maybe_processed = false,
                                       .error = std::nullopt,
@@ -419,7 +419,7 @@ void ClientCore::end(std::uint64_t token, CallResult result) {
   cancellable_.erase(token);
 }
 
-void ClientCore::end_cancelled_calls(Moment now) {
+void ClientCore::end_cancelled_calls(MonotonicTime now) {
   for (const std::uint64_t token : std::vector(cancellable_.begin(), cancellable_.end())) {
     const Pending& pending = pending_.at(token);
     if (!*pending.call.cancelled) continue;
@@ -432,7 +432,7 @@ void ClientCore::end_cancelled_calls(Moment now) {
       connections_.at(*pending.connection)->cancel(token);
     }
   }
-  cancel_poll_at_ = cancellable_.empty() ? kMomentMax : now + kCancelPollEvery;
+  cancel_poll_at_ = cancellable_.empty() ? MonotonicTime::max() : now + kCancelPollEvery;
 }
 
 void ClientCore::expire(std::uint64_t token, const Pending& pending) {
@@ -444,7 +444,7 @@ void ClientCore::expire(std::uint64_t token, const Pending& pending) {
 
 void ClientCore::stop(const Error& error) {
   stopped_ = true;
-  refresh_at_ = kMomentMax;
+  refresh_at_ = MonotonicTime::max();
   parked_.clear();
   if (starting_) {
     end_start(error);
@@ -461,23 +461,24 @@ void ClientCore::stop(const Error& error) {
   }
 }
 
-void ClientCore::on_connected(ConnectionId connection, std::uint64_t generation, Moment now) {
+void ClientCore::on_connected(ConnectionId connection, std::uint64_t generation,
+                              MonotonicTime now) {
   connections_.at(connection)->on_connected(generation, now);
   drain(now);
 }
 
 void ClientCore::on_lost(ConnectionId connection, std::uint64_t generation, const Error& error,
-                         Moment now) {
+                         MonotonicTime now) {
   connections_.at(connection)->on_lost(generation, error, now);
   drain(now);
 }
 
-void ClientCore::on_bytes(ConnectionId connection, std::uint64_t generation, Moment now) {
+void ClientCore::on_bytes(ConnectionId connection, std::uint64_t generation, MonotonicTime now) {
   connections_.at(connection)->on_bytes(generation, now);
 }
 
 void ClientCore::on_message(ConnectionId connection, std::uint64_t generation,
-                            wire::Response response, Payload payload, Moment now) {
+                            wire::Response response, Payload payload, MonotonicTime now) {
   ConnectionCore& core = *connections_.at(connection);
   const bool is_hello = response.has_hello();
   core.on_message(generation, std::move(response), std::move(payload), now);
@@ -491,7 +492,7 @@ void ClientCore::on_message(ConnectionId connection, std::uint64_t generation,
   drain(now);
 }
 
-void ClientCore::on_tick(Moment now) {
+void ClientCore::on_tick(MonotonicTime now) {
   if (now >= cancel_poll_at_) end_cancelled_calls(now);
   if (now >= refresh_at_) refresh_routing(now);
   for (const auto& connection : connections_) {
@@ -510,7 +511,7 @@ void ClientCore::on_tick(Moment now) {
   drain(now);
 }
 
-void ClientCore::drain(Moment now) {
+void ClientCore::drain(MonotonicTime now) {
   // A result may start an attempt on another connection, which may also end immediately. The loop
   // ends, because each round parks or ends a call.
   for (bool busy = true; busy;) {
@@ -532,8 +533,8 @@ void ClientCore::drain(Moment now) {
   }
 }
 
-Moment ClientCore::next_wakeup() const {
-  Moment at = parked_.empty() ? refresh_at_ : std::min(refresh_at_, parked_.begin()->first);
+MonotonicTime ClientCore::next_wakeup() const {
+  MonotonicTime at = parked_.empty() ? refresh_at_ : std::min(refresh_at_, parked_.begin()->first);
   at = std::min(at, cancel_poll_at_);
   for (const auto& connection : connections_) {
     at = std::min(at, connection->next_wakeup());

@@ -19,8 +19,8 @@
 #include "net/client/routing_cache.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
@@ -53,7 +53,7 @@ class ClientCore {
     // As in ClientOptions.
     bool only_endpoints = false;
     std::string forward_to{};
-    Moment connect_timeout = 5 * kSecond;
+    Duration connect_timeout = 5 * kSecond;
     Backoff::Options backoff;
     // Seed for the backoff jitter.
     std::uint64_t seed = 0;
@@ -72,9 +72,9 @@ class ClientCore {
   // Maximum number of endpoints tracked at a time, even in a larger cluster.
   static constexpr std::size_t kEndpointsMax = 64;
   // How often the client refreshes the cluster membership.
-  static constexpr Moment kRefreshEvery = 10 * kSecond;
+  static constexpr Duration kRefreshEvery = 10 * kSecond;
   // How often Call::cancelled is read.
-  static constexpr Moment kCancelPollEvery = 200 * kMillisecond;
+  static constexpr Duration kCancelPollEvery = 200 * kMillisecond;
 
   // Largest number of unfinished calls. Further calls fail with kOverloaded.
   static constexpr std::size_t kCallsMax = 65536;
@@ -87,21 +87,22 @@ class ClientCore {
   // Must be called first, once. Tries each endpoint once until one completes the handshake, then
   // calls `done` without an error. If none does, the error is kUnavailable and names the problem of
   // each endpoint.
-  void start(std::function<void(std::optional<Error>)> done, Moment now);
+  void start(std::function<void(std::optional<Error>)> done, MonotonicTime now);
 
-  void call(Call call, Moment now);
+  void call(Call call, MonotonicTime now);
 
   // Ends all calls with `error`. maybe_processed is set for those that had been sent.
   void stop(const Error& error);
 
-  void on_connected(ConnectionId connection, std::uint64_t generation, Moment now);
-  void on_lost(ConnectionId connection, std::uint64_t generation, const Error& error, Moment now);
+  void on_connected(ConnectionId connection, std::uint64_t generation, MonotonicTime now);
+  void on_lost(ConnectionId connection, std::uint64_t generation, const Error& error,
+               MonotonicTime now);
   // A part of an incomplete message arrived.
-  void on_bytes(ConnectionId connection, std::uint64_t generation, Moment now);
+  void on_bytes(ConnectionId connection, std::uint64_t generation, MonotonicTime now);
   void on_message(ConnectionId connection, std::uint64_t generation, wire::Response response,
-                  Payload payload, Moment now);
-  void on_tick(Moment now);
-  [[nodiscard]] Moment next_wakeup() const;
+                  Payload payload, MonotonicTime now);
+  void on_tick(MonotonicTime now);
+  [[nodiscard]] MonotonicTime next_wakeup() const;
 
   [[nodiscard]] std::vector<Effect> take_effects() { return std::exchange(effects_, {}); }
   [[nodiscard]] std::vector<Ended> take_ended() { return std::exchange(ended_, {}); }
@@ -112,8 +113,8 @@ class ClientCore {
  private:
   struct Pending {
     Call call;
-    // When the backoff ends; kMomentMax while an attempt is in progress.
-    Moment retry_at = kMomentMax;
+    // When the backoff ends; MonotonicTime::max() while an attempt is in progress.
+    MonotonicTime retry_at = MonotonicTime::max();
     Backoff backoff;
     // An attempt was sent and got no reply.
     bool maybe_processed = false;
@@ -142,18 +143,18 @@ class ClientCore {
   };
 
   // The view in the result is valid until the routing cache changes.
-  [[nodiscard]] Route route_for(const Call& call, Moment now);
+  [[nodiscard]] Route route_for(const Call& call, MonotonicTime now);
   // Prefers endpoints that are not known to be unreachable, and probes those that it skips.
-  [[nodiscard]] std::optional<ConnectionId> any_connection(Moment now);
+  [[nodiscard]] std::optional<ConnectionId> any_connection(MonotonicTime now);
   [[nodiscard]] ConnectionCore& endpoint(std::size_t index);
   // Returns nothing if the connection limit is reached and none can be reused.
   [[nodiscard]] std::optional<ConnectionId> connection_to(std::string_view address);
   // An idle connection that is not to an endpoint.
   [[nodiscard]] std::optional<ConnectionId> spare_connection() const;
   [[nodiscard]] bool is_endpoint(std::string_view address) const;
-  void attempt(std::uint64_t token, Pending& pending, Moment now);
-  void park(std::uint64_t token, Pending& pending, Moment until);
-  void on_result(std::uint64_t token, CallResult result, Moment now);
+  void attempt(std::uint64_t token, Pending& pending, MonotonicTime now);
+  void park(std::uint64_t token, Pending& pending, MonotonicTime until);
+  void on_result(std::uint64_t token, CallResult result, MonotonicTime now);
   [[nodiscard]] bool should_retry(const Pending& pending, const CallResult& result) const;
   // True if no connection was accepted, and another node may accept one.
   [[nodiscard]] bool should_try_another_node(Pending& pending, const CallResult& result) const;
@@ -162,19 +163,19 @@ class ClientCore {
   [[nodiscard]] std::optional<Error> common_error();
   void end(std::uint64_t token, CallResult result);
   void expire(std::uint64_t token, const Pending& pending);
-  void end_cancelled_calls(Moment now);
-  void learn(const Pending& pending, const CallResult& result, Moment now);
+  void end_cancelled_calls(MonotonicTime now);
+  void learn(const Pending& pending, const CallResult& result, MonotonicTime now);
   // Makes the next endpoint in the list the current one.
   void leave_endpoint();
-  void refresh_routing(Moment now);
+  void refresh_routing(MonotonicTime now);
   // Collects the results of all connections and retries calls that failed on them.
-  void drain(Moment now);
-  void on_start_result(CallResult result, Moment now);
+  void drain(MonotonicTime now);
+  void on_start_result(CallResult result, MonotonicTime now);
   void end_start(std::optional<Error> error);
   [[nodiscard]] std::uint64_t next_seed() { return seed_ += 0x9E3779B97F4A7C15ULL; }
 
   // Updates the cached cluster state from a reply.
-  void observe(const wire::Response& response, Moment now);
+  void observe(const wire::Response& response, MonotonicTime now);
 
   const Options options_;
   std::uint64_t seed_;
@@ -192,15 +193,15 @@ class ClientCore {
   // differently from here, as with the local port of a tunnel, so every call names its target node.
   bool addresses_differ_ = false;
   // When to refresh the cluster membership.
-  Moment refresh_at_ = kMomentMax;
+  MonotonicTime refresh_at_ = MonotonicTime::max();
   bool stopped_ = false;
   std::uint64_t next_token_ = 1;
   std::map<std::uint64_t, Pending> pending_;
   // Calls that are backing off, ordered by retry time.
-  std::set<std::pair<Moment, std::uint64_t>> parked_;
+  std::set<std::pair<MonotonicTime, std::uint64_t>> parked_;
   // The calls with Call::cancelled, and when to read it next.
   std::set<std::uint64_t> cancellable_;
-  Moment cancel_poll_at_ = kMomentMax;
+  MonotonicTime cancel_poll_at_ = MonotonicTime::max();
   std::vector<Effect> effects_;
   std::vector<Ended> ended_;
 };

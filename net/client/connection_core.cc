@@ -13,22 +13,22 @@
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
 namespace {
 
 // Longer deadlines are clamped to this value on the wire.
-constexpr Moment kDeadlineMsMax = 3'600'000;
+constexpr std::int64_t kDeadlineMsMax = 3'600'000;
 // A tick this late means that the client itself was stalled and may have unread replies, so the
 // node is pinged again.
-constexpr Moment kLate = kSecond;
+constexpr Duration kLate = kSecond;
 
-std::uint32_t wire_deadline(Moment deadline, Moment now) {
-  const Moment left_ms = (deadline - now + kMillisecond - 1) / kMillisecond;
-  return static_cast<std::uint32_t>(std::clamp<Moment>(left_ms, 1, kDeadlineMsMax));
+std::uint32_t wire_deadline(MonotonicTime deadline, MonotonicTime now) {
+  const std::int64_t left_ms = to_millis(deadline - now + kMillisecond - Duration(1));
+  return static_cast<std::uint32_t>(std::clamp<std::int64_t>(left_ms, 1, kDeadlineMsMax));
 }
 
 }  // namespace
@@ -39,7 +39,7 @@ ConnectionCore::ConnectionCore(Options options)
       attempt_timeout_(std::min(kInitialConnectTimeout, options_.connect_timeout)) {}
 
 void ConnectionCore::submit(std::uint64_t token, wire::Request request, Payload payload,
-                            Moment deadline, Moment now) {
+                            MonotonicTime deadline, MonotonicTime now) {
   if (state_ == State::kBackoff) {
     CHECK(last_error_.has_value());
     finish(token, *last_error_, false);
@@ -94,7 +94,7 @@ void ConnectionCore::move_to(std::string address) {
   }
   options_.address = std::move(address);
   state_ = State::kIdle;
-  timer_ = kMomentMax;
+  timer_ = MonotonicTime::max();
   backoff_.reset();
   attempt_timeout_ = std::min(kInitialConnectTimeout, options_.connect_timeout);
   last_error_.reset();
@@ -102,14 +102,14 @@ void ConnectionCore::move_to(std::string address) {
   limits_ = {};
 }
 
-void ConnectionCore::open(Moment now) {
+void ConnectionCore::open(MonotonicTime now) {
   state_ = State::kConnecting;
   ++generation_;
   timer_ = now + attempt_timeout_;
   effects_.emplace_back(OpenSocket{.generation = generation_, .address = options_.address});
 }
 
-void ConnectionCore::transmit(Waiting waiting, Moment now) {
+void ConnectionCore::transmit(Waiting waiting, MonotonicTime now) {
   const std::uint64_t id = next_id_++;
   waiting.request.set_id(id);
   waiting.request.set_deadline_ms(wire_deadline(waiting.deadline, now));
@@ -126,14 +126,14 @@ void ConnectionCore::transmit(Waiting waiting, Moment now) {
                                     .payload = std::move(waiting.payload)});
 }
 
-void ConnectionCore::on_connected(std::uint64_t generation, Moment now) {
+void ConnectionCore::on_connected(std::uint64_t generation, MonotonicTime now) {
   if (generation != generation_ || state_ != State::kConnecting) {
     return;
   }
   handshake(now);
 }
 
-void ConnectionCore::handshake(Moment now) {
+void ConnectionCore::handshake(MonotonicTime now) {
   state_ = State::kHandshaking;
   timer_ = now + attempt_timeout_;
   hello_id_ = next_id_++;
@@ -151,7 +151,7 @@ void ConnectionCore::handshake(Moment now) {
       SendMessage{.generation = generation_, .request = std::move(request), .payload = {}});
 }
 
-void ConnectionCore::on_hello(const wire::Response& response, Moment now) {
+void ConnectionCore::on_hello(const wire::Response& response, MonotonicTime now) {
   if (const auto error = failure_of(response)) {
     lose(*error, now);
     return;
@@ -172,7 +172,7 @@ void ConnectionCore::on_hello(const wire::Response& response, Moment now) {
   take(limits_.record_bytes, hello.record_bytes_max());
   state_ = State::kReady;
   reached_ = true;
-  timer_ = kMomentMax;
+  timer_ = MonotonicTime::max();
   last_error_.reset();
   backoff_.reset();
   attempt_timeout_ = std::min(kInitialConnectTimeout, options_.connect_timeout);
@@ -181,19 +181,19 @@ void ConnectionCore::on_hello(const wire::Response& response, Moment now) {
   }
 }
 
-bool ConnectionCore::admit_cluster(Moment now) {
+bool ConnectionCore::admit_cluster(MonotonicTime now) {
   const auto admitted = options_.admit_cluster ? options_.admit_cluster(cluster_) : Result<void>();
   if (admitted) return true;
   lose(Error(admitted.error().code(), options_.address + " " + admitted.error().message()), now);
   return false;
 }
 
-void ConnectionCore::check_cluster(Moment now) {
+void ConnectionCore::check_cluster(MonotonicTime now) {
   if (state_ == State::kReady) admit_cluster(now);
 }
 
 void ConnectionCore::on_message(std::uint64_t generation, wire::Response response, Payload payload,
-                                Moment now) {
+                                MonotonicTime now) {
   if (generation != generation_ || (state_ != State::kHandshaking && state_ != State::kReady)) {
     return;
   }
@@ -228,21 +228,21 @@ void ConnectionCore::on_message(std::uint64_t generation, wire::Response respons
   sent_.erase(found);
 }
 
-void ConnectionCore::on_bytes(std::uint64_t generation, Moment now) {
+void ConnectionCore::on_bytes(std::uint64_t generation, MonotonicTime now) {
   if (generation == generation_) {
     quiet_since_ = now;
     pinged_at_.reset();
   }
 }
 
-void ConnectionCore::on_lost(std::uint64_t generation, const Error& error, Moment now) {
+void ConnectionCore::on_lost(std::uint64_t generation, const Error& error, MonotonicTime now) {
   if (generation != generation_ || state_ == State::kIdle || state_ == State::kBackoff) {
     return;
   }
   lose(error, now);
 }
 
-void ConnectionCore::lose(const Error& error, Moment now) {
+void ConnectionCore::lose(const Error& error, MonotonicTime now) {
   // Keep the original message, but use a code that allows a retry.
   last_error_ = is_refusal(error) ? error : Error(Errc::kUnavailable, error.message());
   effects_.emplace_back(CloseSocket{.generation = generation_});
@@ -269,11 +269,11 @@ void ConnectionCore::finish(std::uint64_t token, Error error, bool maybe_process
                                   .payload = {}}});
 }
 
-void ConnectionCore::on_tick(Moment now) {
+void ConnectionCore::on_tick(MonotonicTime now) {
   if (now >= timer_) {
     if (state_ == State::kBackoff) {
       state_ = State::kIdle;
-      timer_ = kMomentMax;
+      timer_ = MonotonicTime::max();
     } else {
       attempt_timeout_ = std::min(2 * attempt_timeout_, options_.connect_timeout);
       lose(Error(Errc::kUnavailable, options_.address + " did not respond in time"), now);
@@ -283,7 +283,7 @@ void ConnectionCore::on_tick(Moment now) {
   }
   expire_waiting(now);
   const bool missed = expire_sent(now);
-  const Moment end = silence_end();
+  const MonotonicTime end = silence_end();
   if (missed || (pinged_at_ && now >= end && now < end + kLate)) {
     lose(Error(Errc::kUnavailable, options_.address + " stopped responding"), now);
   } else if (now >= end) {
@@ -291,14 +291,14 @@ void ConnectionCore::on_tick(Moment now) {
   }
 }
 
-Moment ConnectionCore::silence_end() const {
+MonotonicTime ConnectionCore::silence_end() const {
   if (state_ != State::kReady || sent_.empty() || sent_.size() >= kPingOutstandingMax) {
-    return kMomentMax;
+    return MonotonicTime::max();
   }
   return pinged_at_ ? *pinged_at_ + options_.ping_timeout : quiet_since_ + options_.ping_after;
 }
 
-void ConnectionCore::ping(Moment now) {
+void ConnectionCore::ping(MonotonicTime now) {
   // The reply only shows liveness, like any other message, so the ping is not tracked.
   wire::Request request;
   request.set_id(next_id_++);
@@ -309,7 +309,7 @@ void ConnectionCore::ping(Moment now) {
   pinged_at_ = now;
 }
 
-void ConnectionCore::expire_waiting(Moment now) {
+void ConnectionCore::expire_waiting(MonotonicTime now) {
   std::erase_if(waiting_, [&](const Waiting& waiting) {
     if (waiting.deadline > now) {
       return false;
@@ -321,7 +321,7 @@ void ConnectionCore::expire_waiting(Moment now) {
   });
 }
 
-bool ConnectionCore::expire_sent(Moment now) {
+bool ConnectionCore::expire_sent(MonotonicTime now) {
   bool silent = false;
   while (!sent_deadlines_.empty() && sent_deadlines_.begin()->first <= now) {
     const auto found = sent_.find(sent_deadlines_.begin()->second);
@@ -334,8 +334,8 @@ bool ConnectionCore::expire_sent(Moment now) {
   return silent;
 }
 
-Moment ConnectionCore::next_wakeup() const {
-  Moment at = std::min(timer_, silence_end());
+MonotonicTime ConnectionCore::next_wakeup() const {
+  MonotonicTime at = std::min(timer_, silence_end());
   for (const Waiting& waiting : waiting_) {
     at = std::min(at, waiting.deadline);
   }

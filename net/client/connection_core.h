@@ -16,8 +16,8 @@
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
@@ -56,9 +56,9 @@ class ConnectionCore {
     std::string user;         // empty if unauthenticated
     std::string key;
     bool acts_for_others = false;  // as in HelloRequest
-    Moment connect_timeout = 5 * kSecond;
-    Moment ping_after = kSecond;
-    Moment ping_timeout = kSecond + kSecond / 2;
+    Duration connect_timeout = 5 * kSecond;
+    Duration ping_after = kSecond;
+    Duration ping_timeout = kSecond + kSecond / 2;
     Backoff::Options backoff;
     std::uint64_t seed = 0;
     // Called with the cluster ID from each hello reply, before any request is sent. An error closes
@@ -102,14 +102,14 @@ class ConnectionCore {
   // With this many outstanding requests the node is not pinged, because a server stops reading
   // until it has replied to some (docs/wire_protocol.md).
   static constexpr std::size_t kPingOutstandingMax = 4096;
-  static constexpr Moment kInitialConnectTimeout = kSecond;
+  static constexpr Duration kInitialConnectTimeout = kSecond;
 
   explicit ConnectionCore(Options options);
 
   // Sends the request, immediately or after the handshake, and produces exactly one
   // Finished{token}. During backoff the request fails immediately with kUnavailable.
-  void submit(std::uint64_t token, wire::Request request, Payload payload, Moment deadline,
-              Moment now);
+  void submit(std::uint64_t token, wire::Request request, Payload payload, MonotonicTime deadline,
+              MonotonicTime now);
 
   // Ends an unfinished request with kCancelled. If it was sent, asks the node to stop it.
   void cancel(std::uint64_t token);
@@ -119,27 +119,28 @@ class ConnectionCore {
   // Gives the next connection attempt the full connect_timeout.
   void use_full_connect_timeout() { attempt_timeout_ = options_.connect_timeout; }
   // Connects without a request, unless already connected or backing off.
-  void probe(Moment now) {
+  void probe(MonotonicTime now) {
     if (state_ == State::kIdle) open(now);
   }
   // Closes the socket and connects to another address from now on. Only while !busy().
   void move_to(std::string address);
 
   // Events of the socket with this generation.
-  void on_connected(std::uint64_t generation, Moment now);
+  void on_connected(std::uint64_t generation, MonotonicTime now);
   // The socket could not connect, or was closed; `error` is the reason.
-  void on_lost(std::uint64_t generation, const Error& error, Moment now);
-  void on_message(std::uint64_t generation, wire::Response response, Payload payload, Moment now);
+  void on_lost(std::uint64_t generation, const Error& error, MonotonicTime now);
+  void on_message(std::uint64_t generation, wire::Response response, Payload payload,
+                  MonotonicTime now);
   // A part of an incomplete message arrived.
-  void on_bytes(std::uint64_t generation, Moment now);
+  void on_bytes(std::uint64_t generation, MonotonicTime now);
   // Closes an established connection if admit_cluster no longer accepts its node.
-  void check_cluster(Moment now);
+  void check_cluster(MonotonicTime now);
   // Ends all unfinished requests with `error`. maybe_processed is set for those that were sent.
   void abandon(const Error& error);
   // Handles deadlines, the connect timeout, the end of a pause, and silent nodes.
-  void on_tick(Moment now);
+  void on_tick(MonotonicTime now);
   // When on_tick() must be called next.
-  [[nodiscard]] Moment next_wakeup() const;
+  [[nodiscard]] MonotonicTime next_wakeup() const;
 
   [[nodiscard]] State state() const { return state_; }
   // True unless the connection is backing off after a failure.
@@ -147,7 +148,7 @@ class ConnectionCore {
   // True if attempts to connect have failed, and none has ever succeeded.
   [[nodiscard]] bool unreachable() const { return !reached_ && last_error_.has_value(); }
   // When the backoff ends. Only valid while !usable().
-  [[nodiscard]] Moment pause_end() const { return timer_; }
+  [[nodiscard]] MonotonicTime pause_end() const { return timer_; }
   // Why the last connection ended.
   [[nodiscard]] const std::optional<Error>& last_error() const { return last_error_; }
   [[nodiscard]] const Limits& limits() const { return limits_; }
@@ -162,46 +163,46 @@ class ConnectionCore {
     std::uint64_t token;
     wire::Request request;
     Payload payload;
-    Moment deadline;
+    MonotonicTime deadline;
   };
   struct Sent {
     std::uint64_t token;
-    Moment deadline;
+    MonotonicTime deadline;
     // messages_received_ when it was sent.
     std::uint64_t received_before;
   };
 
-  void open(Moment now);
-  void transmit(Waiting waiting, Moment now);
-  void handshake(Moment now);
-  void on_hello(const wire::Response& response, Moment now);
+  void open(MonotonicTime now);
+  void transmit(Waiting waiting, MonotonicTime now);
+  void handshake(MonotonicTime now);
+  void on_hello(const wire::Response& response, MonotonicTime now);
   // False if the connection was closed instead.
-  bool admit_cluster(Moment now);
+  bool admit_cluster(MonotonicTime now);
   // Fails all unfinished requests with kUnavailable and starts the backoff.
-  void lose(const Error& error, Moment now);
+  void lose(const Error& error, MonotonicTime now);
   void finish(std::uint64_t token, Error error, bool maybe_processed);
-  void expire_waiting(Moment now);
+  void expire_waiting(MonotonicTime now);
   // True if no complete message has arrived since an expired request was sent.
-  [[nodiscard]] bool expire_sent(Moment now);
+  [[nodiscard]] bool expire_sent(MonotonicTime now);
   // When the node must be pinged, or the connection is lost because the node is silent.
-  [[nodiscard]] Moment silence_end() const;
-  void ping(Moment now);
+  [[nodiscard]] MonotonicTime silence_end() const;
+  void ping(MonotonicTime now);
 
   Options options_;
   Backoff backoff_;
   State state_ = State::kIdle;
   // Time limit for connecting, and again for the handshake.
-  Moment attempt_timeout_;
+  Duration attempt_timeout_;
   // When the connection attempt, handshake or backoff ends, depending on the state.
-  Moment timer_ = kMomentMax;
+  MonotonicTime timer_ = MonotonicTime::max();
   std::uint64_t generation_ = 0;
   std::uint64_t next_id_ = 1;
   std::uint64_t hello_id_ = 0;
   std::uint64_t messages_received_ = 0;
   // When bytes last arrived, or when the first request after them was sent.
-  Moment quiet_since_ = 0;
+  MonotonicTime quiet_since_;
   // When the node was pinged after that.
-  std::optional<Moment> pinged_at_;
+  std::optional<MonotonicTime> pinged_at_;
   Limits limits_;
   // The id in the last reply to a hello.
   std::string cluster_;
@@ -211,7 +212,7 @@ class ConnectionCore {
   std::vector<Waiting> waiting_;
   // Outstanding requests by id.
   std::map<std::uint64_t, Sent> sent_;
-  std::set<std::pair<Moment, std::uint64_t>> sent_deadlines_;
+  std::set<std::pair<MonotonicTime, std::uint64_t>> sent_deadlines_;
   std::vector<Effect> effects_;
   std::vector<Finished> finished_;
 };

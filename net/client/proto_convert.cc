@@ -12,6 +12,7 @@
 #include "net/proto/counts.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "storage/text/encoding.h"
@@ -34,7 +35,7 @@ StreamDescription description_of(const wire::StreamInfo& stream) {
                                 .name = stream.name(),
                                 .retention = std::nullopt,
                                 .retention_bytes = std::nullopt,
-                                .created = stream.created_us(),
+                                .created = wall_time(stream.created_us()),
                                 .shards = {},
                                 .unreadable = stream.unreadable()};
   if (stream.retention_ms() >= 0) {
@@ -68,7 +69,7 @@ StreamDescription description_of(const wire::DescribeStreamReply& reply) {
     found->start = Offset(status.start_offset());
     found->next = Offset(status.next_offset());
     found->bytes = status.bytes();
-    found->last_append = status.last_append_us();
+    found->last_append = wall_time(status.last_append_us());
     found->producers = status.producers();
     found->chain = encode_hex(status.chain());
     if (status.has_unavailable()) {
@@ -106,11 +107,11 @@ NodeStat stat_of(const wire::StatReply& reply) {
   stat.data_directory = reply.data_directory();
   stat.disk_free_bytes = reply.disk_free_bytes();
   if (reply.has_clock_ahead_us()) {
-    stat.clock_ahead = std::chrono::microseconds(reply.clock_ahead_us());
+    stat.clock_ahead = Duration(reply.clock_ahead_us());
   }
   stat.disk_full = reply.disk_full();
   stat.resident_bytes = reply.resident_bytes();
-  stat.cpu = std::chrono::microseconds(reply.cpu_us());
+  stat.cpu = Duration(reply.cpu_us());
   stat.connections = reply.connections();
   stat.connections_without_login = reply.connections_without_login();
   stat.insecure = reply.insecure();
@@ -169,7 +170,7 @@ Result<Counts> counts_of(Bytes message) {
   }
   Counts counts;
   for (const wire::Counts::Group& group : decoded.groups()) {
-    RecordGroup key{.time = group.time_us()};
+    RecordGroup key{.time = wall_time(group.time_us())};
     const std::uint32_t level = group.level();
     if (level > 0 && level <= static_cast<std::uint32_t>(Level::kFatal4)) {
       key.level = static_cast<Level>(level);

@@ -8,6 +8,7 @@
 
 #include "net/proto/peer.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/membership.h"
@@ -25,7 +26,7 @@ EntryHeader header_of(const peer::EntryHeader& in) {
   header.shard = {.stream = StreamId(in.stream()), .shard = ShardNumber(in.shard())};
   header.base_offset = Offset(in.base_offset());
   header.record_count = in.record_count();
-  header.append_time = in.append_time_us();
+  header.append_time = wall_time(in.append_time_us());
   header.level_mask = in.level_mask();
   header.event_time_min = in.event_time_min_ms();
   header.event_time_max = in.event_time_max_ms();
@@ -51,7 +52,7 @@ void put(const storage::LogPosition& position, peer::LogPosition& out) {
   put(position.id, *out.mutable_id());
   out.set_chain_low(position.chain.low);
   out.set_chain_high(position.chain.high);
-  out.set_append_time_us(position.append_time);
+  out.set_append_time_us(to_micros(position.append_time));
 }
 
 void put(const EntryHeader& header, peer::EntryHeader& out) {
@@ -61,7 +62,7 @@ void put(const EntryHeader& header, peer::EntryHeader& out) {
   out.set_shard(header.shard.shard.value());
   out.set_base_offset(header.base_offset.value());
   out.set_record_count(header.record_count);
-  out.set_append_time_us(header.append_time);
+  out.set_append_time_us(to_micros(header.append_time));
   out.set_level_mask(header.level_mask);
   out.set_event_time_min_ms(header.event_time_min);
   out.set_event_time_max_ms(header.event_time_max);
@@ -95,7 +96,7 @@ LogId log_id_of(const peer::LogId& in) {
 storage::LogPosition log_position_of(const peer::LogPosition& in) {
   return {.id = log_id_of(in.id()),
           .chain = {.low = in.chain_low(), .high = in.chain_high()},
-          .append_time = in.append_time_us()};
+          .append_time = wall_time(in.append_time_us())};
 }
 
 Result<raft::Membership> membership_of(const peer::Membership& in) {

@@ -12,6 +12,7 @@
 
 #include "net/peer/repair_messages.h"
 #include "net/peer/snapshot_messages.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/messages.h"
 
@@ -69,12 +70,12 @@ struct KnownAddress {
 // One reading of the sender's clocks, with an echo of the receiver's last reading. From these the
 // receiver computes the clock offset and the round-trip time.
 struct ClockReading {
-  TimeUs wall_us = 0;
-  std::int64_t monotonic_us = 0;
-  // `monotonic_us` of the receiver's last reading; empty if there was none.
-  std::optional<std::int64_t> echo_us;
+  WallTime wall{};
+  MonotonicTime monotonic;
+  // `monotonic` of the receiver's last reading; empty if there was none.
+  std::optional<MonotonicTime> echo;
   // How long ago that reading arrived.
-  std::int64_t held_us = 0;
+  Duration held{};
   friend bool operator==(const ClockReading&, const ClockReading&) = default;
 };
 
@@ -102,7 +103,7 @@ struct NodeGossip {
 
 // A run of consecutive whole batches.
 struct OldChunk {
-  TimeUs last = 0;  // append time of the last batch
+  WallTime last{};  // append time of the last batch
   std::uint64_t bytes = 0;
   bool one_batch = false;
   friend bool operator==(const OldChunk&, const OldChunk&) = default;
@@ -120,7 +121,7 @@ struct ShardSize {
 // The records of a shard up to this append time are deleted, or will be.
 struct ShardCut {
   ShardNumber shard;
-  TimeUs up_to = 0;
+  WallTime up_to{};
   friend bool operator==(const ShardCut&, const ShardCut&) = default;
 };
 
@@ -128,7 +129,7 @@ struct SizeReport {
   struct Shard {
     ShardKey key;
     // The records up to this time are not counted any more; 0 if there was no cut.
-    TimeUs cut = 0;
+    WallTime cut{};
     ShardSize size;
     friend bool operator==(const Shard&, const Shard&) = default;
   };
@@ -163,11 +164,11 @@ struct PeerMessage {
   GroupIncarnation incarnation;
   // The highest append time that the sender's node has seen in any group (server/replica/clocks.h);
   // 0 if the message does not carry it.
-  TimeUs max_append_time = 0;
+  WallTime max_append_time{};
   // Only a leader sends it: the confirmed time of the group (server/replica/clocks.h).
-  std::optional<std::int64_t> confirmed_us{};
+  std::optional<WallTime> confirmed{};
   // How far the sender's wall clock is ahead of it, if that is proven.
-  std::optional<std::int64_t> wall_ahead_us{};
+  std::optional<Duration> wall_ahead{};
   std::variant<raft::Message, SnapshotOffer, SnapshotPull, SnapshotLogChunk, SnapshotFileChunk,
                RepairRequest, RepairReply, RepairSnapshotFileRequest, RepairSnapshotFile,
                LeaveRequest, LeaveReply, SizeReport, SizeCuts, KeyUse, StalledLearner, NodeGossip>

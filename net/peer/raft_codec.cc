@@ -15,6 +15,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/messages.h"
@@ -104,10 +105,10 @@ class Encoder {
 
 void put(const NodeGossip& gossip, peer::NodeGossip& out) {
   CHECK(gossip.addresses.size() <= NodeGossip::kAddressesMax);
-  out.set_wall_us(gossip.clock.wall_us);
-  out.set_monotonic_us(gossip.clock.monotonic_us);
-  if (gossip.clock.echo_us) out.set_echo_us(*gossip.clock.echo_us);
-  out.set_held_us(gossip.clock.held_us);
+  out.set_wall_us(to_micros(gossip.clock.wall));
+  out.set_monotonic_us(to_micros(gossip.clock.monotonic));
+  if (gossip.clock.echo) out.set_echo_us(to_micros(*gossip.clock.echo));
+  out.set_held_us(to_micros(gossip.clock.held));
   out.set_addresses_hash(gossip.addresses_hash);
   for (const KnownAddress& each : gossip.addresses) {
     peer::KnownAddress& known = *out.add_addresses();
@@ -161,11 +162,11 @@ Result<NodeGossip> decode(const peer::PeerHeader& header) {
   }
   NodeGossip out{.from = replica_of(header.from()),
                  .to = replica_of(header.to()),
-                 .clock = {.wall_us = in.wall_us(),
-                           .monotonic_us = in.monotonic_us(),
-                           .held_us = in.held_us()},
+                 .clock = {.wall = wall_time(in.wall_us()),
+                           .monotonic = monotonic_time(in.monotonic_us()),
+                           .held = Duration(in.held_us())},
                  .addresses_hash = in.addresses_hash()};
-  if (in.has_echo_us()) out.clock.echo_us = in.echo_us();
+  if (in.has_echo_us()) out.clock.echo = monotonic_time(in.echo_us());
   for (const peer::KnownAddress& each : in.addresses()) {
     out.addresses.push_back(
         {.node = NodeId(each.node()), .address = each.address(), .start = each.start()});
@@ -262,9 +263,9 @@ EncodedPeerMessage encode_peer_message(const PeerMessage& message) {
   peer::PeerHeader header;
   header.set_group(message.group.value());
   header.set_incarnation(message.incarnation.value());
-  header.set_max_append_time_us(message.max_append_time);
-  if (message.confirmed_us) header.set_confirmed_us(*message.confirmed_us);
-  if (message.wall_ahead_us) header.set_wall_ahead_us(*message.wall_ahead_us);
+  header.set_max_append_time_us(to_micros(message.max_append_time));
+  if (message.confirmed) header.set_confirmed_us(to_micros(*message.confirmed));
+  if (message.wall_ahead) header.set_wall_ahead_us(to_micros(*message.wall_ahead));
   put(message.from(), *header.mutable_from());
   put(message.to(), *header.mutable_to());
   if (const auto* const sent = std::get_if<raft::Message>(&message.body)) {
@@ -291,10 +292,10 @@ Result<PeerMessage> decode_peer_message(Bytes bytes, const Payload& payload) {
   }
   PeerMessage message{.group = GroupId(header.group()),
                       .incarnation = GroupIncarnation(header.incarnation()),
-                      .max_append_time = header.max_append_time_us(),
+                      .max_append_time = wall_time(header.max_append_time_us()),
                       .body = {}};
-  if (header.has_confirmed_us()) message.confirmed_us = header.confirmed_us();
-  if (header.has_wall_ahead_us()) message.wall_ahead_us = header.wall_ahead_us();
+  if (header.has_confirmed_us()) message.confirmed = wall_time(header.confirmed_us());
+  if (header.has_wall_ahead_us()) message.wall_ahead = Duration(header.wall_ahead_us());
   if (holds_snapshot(header)) {
     TRY(decode_snapshot(header, payload, message));
     return message;

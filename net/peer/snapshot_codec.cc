@@ -14,6 +14,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/messages.h"
@@ -107,11 +108,11 @@ class Encoder {
       peer::SizedShard& out = *out_.mutable_size_report()->add_shards();
       out.set_stream(shard.key.stream.value());
       out.set_shard(shard.key.shard.value());
-      out.set_cut_us(shard.cut);
+      out.set_cut_us(to_micros(shard.cut));
       out.set_bytes(shard.size.bytes);
       for (const OldChunk& chunk : shard.size.oldest) {
         peer::OldChunk& old = *out.add_oldest();
-        old.set_last_us(chunk.last);
+        old.set_last_us(to_micros(chunk.last));
         old.set_bytes(chunk.bytes);
         old.set_one_batch(chunk.one_batch);
       }
@@ -126,7 +127,7 @@ class Encoder {
       out.set_bytes(stream.bytes);
       for (const ShardCut& cut : stream.cuts) {
         out.add_cuts()->set_shard(cut.shard.value());
-        out.mutable_cuts()->rbegin()->set_up_to_us(cut.up_to);
+        out.mutable_cuts()->rbegin()->set_up_to_us(to_micros(cut.up_to));
       }
     }
     out_.mutable_size_cuts();
@@ -303,15 +304,16 @@ Result<SizeReport> size_report_of(const peer::SizeReport& in, const ReplicaId& f
     if (!is_time(each.cut_us())) return broken("a time out of bounds");
     SizeReport::Shard& shard = out.shards.emplace_back();
     shard.key = {.stream = StreamId(each.stream()), .shard = ShardNumber(each.shard())};
-    shard.cut = each.cut_us();
+    shard.cut = wall_time(each.cut_us());
     shard.size.bytes = each.bytes();
     std::uint64_t left = each.bytes();
     for (const peer::OldChunk& chunk : each.oldest()) {
       if (chunk.bytes() > left) return broken("chunks are larger than their shard");
       if (!is_time(chunk.last_us())) return broken("a time out of bounds");
       left -= chunk.bytes();
-      shard.size.oldest.push_back(
-          {.last = chunk.last_us(), .bytes = chunk.bytes(), .one_batch = chunk.one_batch()});
+      shard.size.oldest.push_back({.last = wall_time(chunk.last_us()),
+                                   .bytes = chunk.bytes(),
+                                   .one_batch = chunk.one_batch()});
     }
   }
   return out;
@@ -330,7 +332,8 @@ Result<SizeCuts> size_cuts_of(const peer::SizeCuts& in, const ReplicaId& from,
                                                                  .cuts = {}});
     for (const peer::ShardCut& cut : each.cuts()) {
       if (!is_time(cut.up_to_us())) return broken("a time out of bounds");
-      stream.cuts.push_back({.shard = ShardNumber(cut.shard()), .up_to = cut.up_to_us()});
+      stream.cuts.push_back(
+          {.shard = ShardNumber(cut.shard()), .up_to = wall_time(cut.up_to_us())});
     }
   }
   return out;

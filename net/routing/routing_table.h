@@ -24,6 +24,7 @@
 #include <vector>
 
 #include "net/routing/sections.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
@@ -38,7 +39,7 @@ struct StreamRoute {
   std::vector<GroupId> shards;
   std::int64_t retention_ms = -1;     // -1: forever
   std::int64_t retention_bytes = -1;  // -1: unlimited
-  TimeUs created = 0;
+  WallTime created{};
   std::map<ShardNumber, MovedShard> moved{};
   // Only the settings that were set explicitly.
   StreamConfig config{};

@@ -14,6 +14,7 @@
 #include <string>
 #include <vector>
 
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
@@ -41,15 +42,15 @@ struct Section {
   // The first offset of the section, even if those records were deleted.
   Offset first{};
   // Its records were appended after this time, and those of older sections before it.
-  TimeUs after = 0;
+  WallTime after{};
   // When it was recorded in the cluster metadata; 0 until then.
-  TimeUs listed = 0;
+  WallTime listed{};
   friend bool operator==(const Section&, const Section&) = default;
 };
 
 struct PlannedMove {
   GroupId to;
-  TimeUs since = 0;
+  WallTime since{};
   std::string reason;
   friend bool operator==(const PlannedMove&, const PlannedMove&) = default;
 };

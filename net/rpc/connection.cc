@@ -29,8 +29,8 @@
 #include "net/wire/login_slots.h"
 #include "net/wire/session.h"
 #include "raft/base/check.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
@@ -45,9 +45,9 @@ constexpr auto kAwait = asio::as_tuple(asio::use_awaitable);
 // The completion handler of a loop. Only allocation failures throw, and they terminate the process.
 void end_loop(const std::exception_ptr& thrown) { CHECK(thrown == nullptr); }
 
-Moment steady_moment() {
+MonotonicTime steady_moment() {
   const auto now = std::chrono::steady_clock::now().time_since_epoch();
-  return std::chrono::duration_cast<std::chrono::microseconds>(now).count();
+  return MonotonicTime(std::chrono::duration_cast<Duration>(now));
 }
 
 // The scheduler of a reactor, which its io_context owns.
@@ -126,7 +126,7 @@ void Connection::close() {
   on_closed_();
 }
 
-void Connection::on_tick(Moment now, const LoginSlots& logins, bool requires_login) {
+void Connection::on_tick(MonotonicTime now, const LoginSlots& logins, bool requires_login) {
   if (closed()) return;
   if (lingering_) {
     if (!linger_end_) linger_end_ = now + kLingerDeadline;
@@ -145,8 +145,8 @@ void Connection::on_tick(Moment now, const LoginSlots& logins, bool requires_log
   }
 }
 
-bool Connection::misses_login(Moment now, const LoginSlots& logins, bool requires_login) {
-  constexpr Moment kProvisionalDeadline = 2 * kSecond;
+bool Connection::misses_login(MonotonicTime now, const LoginSlots& logins, bool requires_login) {
+  constexpr Duration kProvisionalDeadline = 2 * kSecond;
   if (session_->is_trusted() || !(requires_login || info_.provisional)) {
     slot_.reset();
     return false;

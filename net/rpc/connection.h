@@ -16,7 +16,7 @@
 #include "net/rpc/turn_scheduler.h"
 #include "net/wire/login_slots.h"
 #include "net/wire/session.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
@@ -30,7 +30,7 @@ namespace lignum::net {
 // kLingerDeadline to read them. A plain close() could cause a reset that discards them.
 class Connection : public std::enable_shared_from_this<Connection> {
  public:
-  static constexpr Moment kLingerDeadline = 1 * kSecond;
+  static constexpr Duration kLingerDeadline = 1 * kSecond;
 
   // Sets `info.closed`. `on_closed` is called once, on the reactor, possibly during an iteration
   // over the connections, so it must not remove the connection.
@@ -47,7 +47,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void close();
   // Checks deadlines and releases the memory of idle connections. If `requires_login`, a session
   // that is not trusted takes one of `logins`, and is closed after kLoginDeadline.
-  void on_tick(Moment now, const LoginSlots& logins, bool requires_login);
+  void on_tick(MonotonicTime now, const LoginSlots& logins, bool requires_login);
   [[nodiscard]] bool closed() const { return closed_->load(std::memory_order_relaxed); }
 
  private:
@@ -56,7 +56,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   static constexpr std::size_t kRoundsMax = 16;
 
   // True if the session has missed its deadline to become trusted.
-  [[nodiscard]] bool misses_login(Moment now, const LoginSlots& logins, bool requires_login);
+  [[nodiscard]] bool misses_login(MonotonicTime now, const LoginSlots& logins, bool requires_login);
   // Charges the buffers to the login slot or the client. Closes the connection if they do not fit.
   void charge_buffers();
   // The loops keep the connection alive.
@@ -81,7 +81,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   boost::asio::ip::tcp::socket socket_;
   TurnScheduler& turns_;
   // Start time of the current turn.
-  Moment turn_start_ = 0;
+  MonotonicTime turn_start_;
   std::shared_ptr<std::atomic<bool>> closed_;
   ConnectionInfo info_;
   const SessionFactory& make_session_;
@@ -95,10 +95,10 @@ class Connection : public std::enable_shared_from_this<Connection> {
   bool pump_posted_ = false;
   // Everything was sent; what the peer still sends is discarded.
   bool lingering_ = false;
-  std::optional<Moment> linger_end_;
+  std::optional<MonotonicTime> linger_end_;
   // Held while the session has to become trusted, which must happen by login_end_.
   std::optional<LoginSlots::Slot> slot_;
-  Moment login_end_ = 0;
+  MonotonicTime login_end_;
   // Bytes arrived since the last tick.
   bool active_ = false;
 };

@@ -36,8 +36,8 @@
 #include "net/wire/session.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
@@ -128,10 +128,9 @@ class ListenerReactor : public std::enable_shared_from_this<ListenerReactor> {
 
 namespace asio = boost::asio;
 
-Moment read_clock() {
-  return std::chrono::duration_cast<std::chrono::microseconds>(
-             std::chrono::steady_clock::now().time_since_epoch())
-      .count();
+MonotonicTime read_clock() {
+  const auto now = std::chrono::steady_clock::now().time_since_epoch();
+  return MonotonicTime(std::chrono::duration_cast<Duration>(now));
 }
 
 void ListenerReactor::add(asio::ip::tcp::socket socket, ConnectionInfo info, std::string address) {
@@ -189,7 +188,7 @@ asio::awaitable<void> ListenerReactor::run_ticking(std::shared_ptr<ListenerReact
   while (!self->connections_.empty()) {
     self->timer_.expires_after(self->shared_->tick);
     co_await self->timer_.async_wait(asio::as_tuple(asio::use_awaitable));
-    const Moment now = read_clock();
+    const MonotonicTime now = read_clock();
     // After stop(), the owner of the function may be gone.
     const bool requires_login =
         !self->closed_ && !self->connections_.empty() && self->shared_->requires_login();

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "raft/base/check.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
@@ -27,8 +28,8 @@ struct Reactors::Reactor {
   asio::executor_work_guard<asio::io_context::executor_type> work = asio::make_work_guard(io);
   std::thread thread;
 
-  void run(std::chrono::microseconds spin) {
-    if (spin.count() == 0) {
+  void run(Duration spin) {
+    if (spin == Duration::zero()) {
       io.run();
       return;
     }
@@ -66,7 +67,7 @@ void Reactors::post(std::size_t reactor, Task task) {
   asio::post(context(reactor), std::move(task));
 }
 
-void Reactors::post_after(std::size_t reactor, std::chrono::microseconds delay, Task task) {
+void Reactors::post_after(std::size_t reactor, Duration delay, Task task) {
   auto timer = std::make_unique<asio::steady_timer>(context(reactor), delay);
   asio::steady_timer& waiting = *timer;
   waiting.async_wait([timer = std::move(timer),

@@ -9,11 +9,12 @@
 //
 // Only the two context() methods expose Asio, for the files that open sockets.
 
-#include <chrono>
 #include <cstddef>
 #include <functional>
 #include <memory>
 #include <vector>
+
+#include "raft/base/time.h"
 
 namespace boost::asio {
 class io_context;  // NOLINT(readability-identifier-naming): Asio's
@@ -26,7 +27,7 @@ struct ReactorsOptions {
   std::size_t count = 1;
   // How long an idle reactor polls before it sleeps; zero: not at all. Waking up costs 40-80 us at
   // the next message, and polling uses that much CPU time after each burst.
-  std::chrono::microseconds spin{0};
+  Duration spin{};
 };
 
 class Reactors {
@@ -48,7 +49,7 @@ class Reactors {
   // object.
   void post(std::size_t reactor, Task task);
   // Like post(), but not before `delay` has passed.
-  void post_after(std::size_t reactor, std::chrono::microseconds delay, Task task);
+  void post_after(std::size_t reactor, Duration delay, Task task);
 
   // The event loop of a reactor. Lives as long as this object.
   [[nodiscard]] boost::asio::io_context& context(std::size_t reactor);

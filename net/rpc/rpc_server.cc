@@ -14,20 +14,19 @@
 #include "net/wire/rpc_session.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
 namespace {
 
 // The maximum delay in detecting a missed deadline.
-constexpr Moment kTickMax = 1 * kSecond;
+constexpr Duration kTickMax = 1 * kSecond;
 
 std::chrono::milliseconds tick_of(const ServerSession::Options& session) {
-  const Moment shortest = std::min(session.handshake_deadline, session.stall_deadline);
-  return std::chrono::milliseconds(std::clamp<Moment>(shortest / 4, kMillisecond, kTickMax) /
-                                   kMillisecond);
+  const Duration shortest = std::min(session.handshake_deadline, session.stall_deadline);
+  return std::chrono::milliseconds(to_millis(std::clamp(shortest / 4, kMillisecond, kTickMax)));
 }
 
 // Connections may outlive the server, so the factory co-owns their shared state.

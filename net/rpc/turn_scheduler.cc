@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "net/wire/session_account.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
@@ -23,7 +23,7 @@ TurnScheduler::AccountState& TurnScheduler::account_state_of(std::string_view ac
   return found != account_states_.end() ? found->second : account_states_[std::string(account)];
 }
 
-void TurnScheduler::charge(std::string_view account, Moment duration) {
+void TurnScheduler::charge(std::string_view account, Duration duration) {
   if (account == Identity::kInternalAccount) duration /= kInternalWeight;
   AccountState& account_state = account_state_of(account);
   account_state.used = std::min(account_state.used + duration, kDebtMax);
@@ -52,8 +52,9 @@ void TurnScheduler::run_round() {
       turn();
     }
     if (account_state.used >= kQuantum || !account_state.waiting.empty()) post_round();
-    next = account_state.used == 0 && account_state.waiting.empty() ? account_states_.erase(next)
-                                                                    : std::next(next);
+    next = account_state.used == Duration::zero() && account_state.waiting.empty()
+               ? account_states_.erase(next)
+               : std::next(next);
   }
 }
 

@@ -15,7 +15,7 @@
 #include <string_view>
 #include <utility>
 
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
@@ -24,12 +24,12 @@ class TurnScheduler {
  public:
   using Task = std::move_only_function<void()>;
 
-  static constexpr Moment kQuantum = 2 * kMillisecond;
+  static constexpr Duration kQuantum = 2 * kMillisecond;
   // A longer turn was probably preempted by the system, which is not the account's fault.
-  static constexpr Moment kDebtMax = 10 * kQuantum;
+  static constexpr Duration kDebtMax = 10 * kQuantum;
 
   // Identity::kInternalAccount gets as much time as this many users.
-  static constexpr Moment kInternalWeight = 8;
+  static constexpr int kInternalWeight = 8;
 
   // `post` runs a task on the reactor, after those that are ready now. It must not run one after
   // the scheduler was destroyed.
@@ -38,7 +38,7 @@ class TurnScheduler {
   // False if a connection of the account has to wait().
   [[nodiscard]] bool may_run(std::string_view account) const;
   // Records the duration of a turn.
-  void charge(std::string_view account, Moment duration);
+  void charge(std::string_view account, Duration duration);
   // Calls `turn` once the account may work again, after its turns that wait already.
   void wait(std::string_view account, Task turn);
 
@@ -47,7 +47,7 @@ class TurnScheduler {
   static constexpr std::size_t kIdleAccountsMax = 1024;
 
   struct AccountState {
-    Moment used = 0;
+    Duration used{};
     std::deque<Task> waiting;
   };
 

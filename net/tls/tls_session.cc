@@ -15,8 +15,8 @@
 #include "net/wire/session.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
@@ -97,7 +97,7 @@ void TlsSession::sent(std::size_t bytes) {
   if (inner_ && engine_->output().empty()) encrypt();
 }
 
-bool TlsSession::on_tick(Moment now) {
+bool TlsSession::on_tick(MonotonicTime now) {
   if (!opened_) opened_ = now;
   if (engine_->output().empty() || std::exchange(made_progress_, false)) {
     waiting_.reset();

@@ -15,8 +15,8 @@
 #include "net/tls/tls_engine.h"
 #include "net/wire/session.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
@@ -42,7 +42,7 @@ class TlsSession final : public Session {
   [[nodiscard]] bool advance() override;
   [[nodiscard]] std::size_t output(std::span<Bytes> buffers) const override;
   void sent(std::size_t bytes) override;
-  [[nodiscard]] bool on_tick(Moment now) override;
+  [[nodiscard]] bool on_tick(MonotonicTime now) override;
   void drain() override;
   [[nodiscard]] bool finished() const override;
   [[nodiscard]] bool is_trusted() const override { return inner_ && inner_->is_trusted(); }
@@ -59,9 +59,9 @@ class TlsSession final : public Session {
   void close() override;
 
  private:
-  static constexpr Moment kHandshakeDeadline = 5 * kSecond;
+  static constexpr Duration kHandshakeDeadline = 5 * kSecond;
   // Time within which the peer must read some output. The inner session cannot see this stall.
-  static constexpr Moment kStallDeadline = 60 * kSecond;
+  static constexpr Duration kStallDeadline = 60 * kSecond;
   // Number of the inner session's output buffers that are encrypted together.
   static constexpr std::size_t kGatherMax = 64;
 
@@ -75,9 +75,9 @@ class TlsSession final : public Session {
   MakeSession make_;
   std::move_only_function<void(const Error&)> on_error_;
   std::unique_ptr<Session> inner_;
-  std::optional<Moment> opened_;
+  std::optional<MonotonicTime> opened_;
   // The time since which output has been pending.
-  std::optional<Moment> waiting_;
+  std::optional<MonotonicTime> waiting_;
   bool made_progress_ = false;
   // The inner session has more to do at once.
   bool more_ = false;

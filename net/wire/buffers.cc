@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "raft/base/check.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
@@ -160,7 +160,7 @@ void SendQueue::clear() {
   begin_ = bytes_ = 0;
 }
 
-bool Progress::stalled(std::uint64_t now_at, Moment now, Moment deadline) {
+bool Progress::stalled(std::uint64_t now_at, MonotonicTime now, Duration deadline) {
   if (!since || position != now_at) {
     since = now;
     position = now_at;

@@ -10,8 +10,8 @@
 #include <span>
 #include <vector>
 
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
@@ -131,9 +131,9 @@ class SendQueue {
 // Detects stalls: tracks a counter and the time at which it last advanced.
 struct Progress {
   std::uint64_t position = 0;
-  std::optional<Moment> since;
+  std::optional<MonotonicTime> since;
   // True if the counter has not advanced for `deadline`.
-  [[nodiscard]] bool stalled(std::uint64_t now_at, Moment now, Moment deadline);
+  [[nodiscard]] bool stalled(std::uint64_t now_at, MonotonicTime now, Duration deadline);
 };
 
 }  // namespace lignum::net

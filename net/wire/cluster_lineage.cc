@@ -2,11 +2,12 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <cstdint>
 #include <string>
 #include <string_view>
 
 #include "raft/base/check.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
@@ -18,25 +19,25 @@ constexpr std::string_view kRestoredTag = "LGN";
 constexpr std::size_t kRestoredTimeAt = kFamilyBytes + kRestoredTag.size();
 
 // 0 for a cluster that has replaced none.
-TimeUs restored_at(std::string_view id) {
-  if (id.substr(kFamilyBytes, kRestoredTag.size()) != kRestoredTag) return 0;
-  TimeUs time = 0;
+WallTime restored_at(std::string_view id) {
+  if (id.substr(kFamilyBytes, kRestoredTag.size()) != kRestoredTag) return {};
+  std::int64_t micros = 0;
   for (const char byte : id.substr(kRestoredTimeAt)) {
-    time = time * 256 + static_cast<unsigned char>(byte);
+    micros = micros * 256 + static_cast<unsigned char>(byte);
   }
-  return time;
+  return wall_time(micros);
 }
 
 }  // namespace
 
-std::string successor_id(std::string_view old, TimeUs now) {
+std::string successor_id(std::string_view old, WallTime now) {
   CHECK(old.size() == kClusterIdBytes);
   std::string id(old.substr(0, kFamilyBytes));
   id += kRestoredTag;
   id.resize(kClusterIdBytes);
-  TimeUs time = std::max(now, restored_at(old) + 1);
-  for (std::size_t i = kClusterIdBytes; i > kRestoredTimeAt; --i, time /= 256) {
-    id[i - 1] = static_cast<char>(time % 256);
+  std::int64_t micros = to_micros(std::max(now, restored_at(old) + Duration(1)));
+  for (std::size_t i = kClusterIdBytes; i > kRestoredTimeAt; --i, micros /= 256) {
+    id[i - 1] = static_cast<char>(micros % 256);
   }
   return id;
 }

@@ -11,13 +11,13 @@
 #include <string>
 #include <string_view>
 
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
 // Returns the id of a cluster that replaces `old` (16 bytes; CHECKed) at time `now`. The result
 // supersedes `old` even if the clock is wrong.
-[[nodiscard]] std::string successor_id(std::string_view old, TimeUs now);
+[[nodiscard]] std::string successor_id(std::string_view old, WallTime now);
 
 // True if the cluster `newer` replaces `older`, directly or through intermediate restores. If a
 // cluster is restored twice, the later restore replaces the earlier one. False for invalid ids.

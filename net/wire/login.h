@@ -4,10 +4,11 @@
 
 #include <array>
 #include <cstddef>
-#include <cstdint>
 #include <string>
 #include <string_view>
 #include <utility>
+
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
@@ -31,19 +32,19 @@ struct Login {
 // are refused from the first moment on, and the delay lets those refusals reach the client.
 class RevocationTimer {
  public:
-  // Called on each tick of the connection, with a monotonic time in µs. Calls `is_revoked` once in
-  // kCheckEveryUs. Returns true if the connection must be closed.
-  [[nodiscard]] bool expired(std::int64_t now_us, const auto& is_revoked) {
-    if (now_us < check_at_us_) return false;
-    check_at_us_ = now_us + kCheckEveryUs;
+  // Called on each tick of the connection. Calls `is_revoked` once in kCheckEvery. Returns true if
+  // the connection must be closed.
+  [[nodiscard]] bool expired(MonotonicTime now, const auto& is_revoked) {
+    if (now < check_at_) return false;
+    check_at_ = now + kCheckEvery;
     const bool before = std::exchange(revoked_, is_revoked());
     return before && revoked_;
   }
 
  private:
-  static constexpr std::int64_t kCheckEveryUs = 4'000'000;
+  static constexpr Duration kCheckEvery = 4 * kSecond;
 
-  std::int64_t check_at_us_ = 0;
+  MonotonicTime check_at_;
   bool revoked_ = false;
 };
 

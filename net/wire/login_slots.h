@@ -11,12 +11,12 @@
 #include <functional>
 #include <memory>
 
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
 // The time in which a connection must authenticate.
-inline constexpr Moment kLoginDeadline = 5 * kSecond;
+inline constexpr Duration kLoginDeadline = 5 * kSecond;
 // The largest message or body that a connection may send before that.
 inline constexpr std::size_t kUnauthenticatedBytesMax = std::size_t{16} << 10;
 

@@ -11,8 +11,8 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/message.h"
 #include "raft/base/check.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
@@ -77,7 +77,7 @@ void ProtocolDetector::release_idle() {
   if (inner_) inner_->release_idle();
 }
 
-bool ProtocolDetector::on_tick(Moment now) {
+bool ProtocolDetector::on_tick(MonotonicTime now) {
   if (inner_) return inner_->on_tick(now);
   if (!opened_) opened_ = now;
   late_ = now - *opened_ >= kHelloDeadline;

@@ -12,8 +12,8 @@
 #include <vector>
 
 #include "net/wire/session.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
@@ -46,7 +46,7 @@ class ProtocolDetector final : public Session {
     return inner_ ? inner_->output(buffers) : 0;
   }
   void sent(std::size_t bytes) override { inner_->sent(bytes); }
-  [[nodiscard]] bool on_tick(Moment now) override;
+  [[nodiscard]] bool on_tick(MonotonicTime now) override;
   void drain() override;
   [[nodiscard]] bool finished() const override;
   [[nodiscard]] bool is_trusted() const override { return inner_ && inner_->is_trusted(); }
@@ -63,7 +63,7 @@ class ProtocolDetector final : public Session {
   void close() override;
 
  private:
-  static constexpr Moment kHelloDeadline = 5 * kSecond;
+  static constexpr Duration kHelloDeadline = 5 * kSecond;
 
   // Passes the bytes that were already read to the inner session.
   void forward_first_bytes(Bytes first);
@@ -72,7 +72,7 @@ class ProtocolDetector final : public Session {
   std::unique_ptr<Session> inner_;
   std::vector<std::byte> first_;
   std::size_t filled_ = 0;
-  std::optional<Moment> opened_;
+  std::optional<MonotonicTime> opened_;
   bool draining_ = false;
   bool late_ = false;
 };

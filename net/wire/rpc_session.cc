@@ -17,8 +17,8 @@
 #include "net/wire/session_account.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
@@ -130,7 +130,7 @@ bool RpcSession::advance() {
   return woken || stops_early || (at_bound && session_.wants_read());
 }
 
-bool RpcSession::on_tick(Moment now) {
+bool RpcSession::on_tick(MonotonicTime now) {
   if (session_.handshaken() && !session_.broken()) {
     session_.set_identity(shared_.handler.identify(context_));
     // The reason must be sent.

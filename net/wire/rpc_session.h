@@ -21,9 +21,9 @@
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
 #include "net/wire/session_account.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
@@ -193,7 +193,7 @@ class RpcSession final : public Session {
     return session_.output(buffers);
   }
   void sent(std::size_t bytes) override { session_.sent(bytes); }
-  [[nodiscard]] bool on_tick(Moment now) override;
+  [[nodiscard]] bool on_tick(MonotonicTime now) override;
   void drain() override { session_.drain(); }
   [[nodiscard]] bool finished() const override { return session_.finished(); }
   [[nodiscard]] bool is_trusted() const override {

@@ -20,8 +20,8 @@
 #include "net/wire/session_account.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
@@ -283,7 +283,7 @@ void ServerSession::sent(std::size_t bytes) {
   account_.sent(output_.bytes_sent());
 }
 
-bool ServerSession::on_tick(Moment now) {
+bool ServerSession::on_tick(MonotonicTime now) {
   std::optional<Error> late;
   if (!started_) started_ = now;
   if (!handshaken_ && now - *started_ >= options_.handshake_deadline) {

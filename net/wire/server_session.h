@@ -41,8 +41,8 @@
 #include "net/wire/message.h"
 #include "net/wire/session_account.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
@@ -66,10 +66,10 @@ class ServerSession {
     // The pools that all sessions share.
     Budgets budgets = unlimited_budgets();
     // Time from the first tick to the end of the handshake.
-    Moment handshake_deadline = 5 * kSecond;
+    Duration handshake_deadline = 5 * kSecond;
     // Time from the first byte of a message to its last one. Also the time in which a client must
     // read some of its replies, and the longest wait for memory.
-    Moment stall_deadline = 60 * kSecond;
+    Duration stall_deadline = 60 * kSecond;
   };
 
   struct Incoming {
@@ -125,7 +125,7 @@ class ServerSession {
   // Checks the deadlines. True if the client missed one: close the socket. broken() says which one.
   // Called when the connection opens and then regularly; a deadline is noticed at the first call
   // after it.
-  [[nodiscard]] bool on_tick(Moment now);
+  [[nodiscard]] bool on_tick(MonotonicTime now);
 
   // Requests that are read from now on get kShuttingDown. Outstanding requests still get their
   // replies. Idempotent.
@@ -168,7 +168,7 @@ class ServerSession {
   std::size_t outstanding_bytes_ = 0;
   SendQueue output_;
   std::uint64_t messages_read_ = 0;
-  std::optional<Moment> started_;
+  std::optional<MonotonicTime> started_;
   Progress reading_;
   Progress writing_;
 };

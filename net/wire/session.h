@@ -17,8 +17,8 @@
 #include <string>
 #include <string_view>
 
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
@@ -60,7 +60,7 @@ class Session {
 
   // True if the peer missed a deadline: close the connection. Called when the connection opens and
   // then regularly; a deadline is noticed at the first call after it.
-  [[nodiscard]] virtual bool on_tick(Moment now) = 0;
+  [[nodiscard]] virtual bool on_tick(MonotonicTime now) = 0;
   // The node is stopping: finish outstanding work, accept nothing new.
   virtual void drain() = 0;
   // True if nothing is left to do: close the connection when the output has been sent.

@@ -9,7 +9,7 @@
 
 #include "net/wire/budget.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
@@ -50,7 +50,7 @@ Result<bool> SessionAccount::reserve(Account::Direction direction, std::size_t b
   return !waiting_;
 }
 
-bool SessionAccount::has_waited(Moment now, Moment limit) {
+bool SessionAccount::has_waited(MonotonicTime now, Duration limit) {
   if (!request_ || request_->ready()) return false;
   if (!waiting_since_) waiting_since_ = now;
   return now - *waiting_since_ >= limit;

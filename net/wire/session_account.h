@@ -13,7 +13,7 @@
 
 #include "net/wire/budget.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
@@ -74,7 +74,7 @@ class SessionAccount {
   [[nodiscard]] Result<bool> reserve(Account::Direction direction, std::size_t bytes);
   [[nodiscard]] bool waiting() const { return waiting_; }
   // True once the current wait has lasted for `limit`. Called at each tick.
-  [[nodiscard]] bool has_waited(Moment now, Moment limit);
+  [[nodiscard]] bool has_waited(MonotonicTime now, Duration limit);
   // Ends the reservation and returns its grant, which has no pool if nothing was reserved.
   [[nodiscard]] Grant take();
 
@@ -104,7 +104,7 @@ class SessionAccount {
   Grant connection_;
   std::optional<Grant> request_;
   bool waiting_ = false;
-  std::optional<Moment> waiting_since_;
+  std::optional<MonotonicTime> waiting_since_;
   std::deque<HeldReply> replies_;
   std::size_t reply_bytes_ = 0;
   std::optional<Grant> buffers_;

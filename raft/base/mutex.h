@@ -53,8 +53,8 @@ class ConditionVariable {
     lock.release();
   }
   // False if the deadline passed first.
-  template <class Clock, class Duration>
-  bool wait_until(Mutex& mutex, const std::chrono::time_point<Clock, Duration>& deadline)
+  template <class Clock, class Unit>
+  bool wait_until(Mutex& mutex, const std::chrono::time_point<Clock, Unit>& deadline)
       REQUIRES(mutex) {
     std::unique_lock<std::mutex> lock(mutex.mutex_, std::adopt_lock);
     const bool in_time = condition_.wait_until(lock, deadline) == std::cv_status::no_timeout;

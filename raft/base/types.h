@@ -73,8 +73,6 @@ using ProducerId = Id<struct ProducerIdTag, std::int64_t>;
 
 inline constexpr GroupId kMetaGroup{0};
 
-// Microseconds since the Unix epoch. Only adapters read clocks; all other code is passed the time.
-using TimeUs = std::int64_t;
 // Milliseconds since the Unix epoch, as in Kafka record batches.
 using TimeMs = std::int64_t;
 

@@ -15,7 +15,7 @@
 
 #include "net/wire/login.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "server/access/caller.h"
 
 namespace lignum::server {
@@ -52,8 +52,8 @@ struct Rule {
 struct UserKey {
   std::uint32_t number = 0;
   net::KeyHash hash{};
-  TimeUs created = 0;
-  TimeUs used = 0;  // last use, to the hour; 0: never
+  WallTime created{};
+  WallTime used{};  // last use, to the hour; 0: never
   friend bool operator==(const UserKey&, const UserKey&) = default;
 };
 
@@ -87,9 +87,9 @@ struct AccessPolicy {
   bool reachable = false;
   // The node serves unauthenticated callers (--insecure).
   bool insecure = false;
-  // How long the user table stays trusted after the metadata group has confirmed it, in µs. Empty:
-  // no limit.
-  std::optional<std::int64_t> staleness_max_us{};
+  // How long the user table stays trusted after the metadata group has confirmed it. Empty: no
+  // limit.
+  std::optional<Duration> staleness_max{};
 };
 
 // What the metadata group has recorded about a cluster token.

@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 
 namespace lignum::server {
 
@@ -22,26 +23,26 @@ class RateLimits {
   // The last two count microseconds of CPU time and producer ids instead of bytes.
   enum class Flow : std::uint8_t { kWrite, kRead, kSearchCpu, kProducerIds };
 
-  // Returns the delay in µs after which the user may proceed. Deducts `bytes` only if that is at
-  // most `wait_max_us`. `rate` is in bytes per second; 0: no limit. `now_us` is monotonic.
-  [[nodiscard]] std::int64_t admit(std::string_view user, Flow flow, std::uint64_t rate,
-                                   std::uint64_t bytes, std::int64_t now_us,
-                                   std::int64_t wait_max_us = 0) EXCLUDES(mutex_);
+  // Returns the delay after which the user may proceed. Deducts `bytes` only if that is at
+  // most `wait_max`. `rate` is in bytes per second; 0: no limit.
+  [[nodiscard]] Duration admit(std::string_view user, Flow flow, std::uint64_t rate,
+                               std::uint64_t bytes, MonotonicTime now, Duration wait_max = {})
+      EXCLUDES(mutex_);
   // Deducts bytes that were not yet known when the request was admitted.
   void charge(std::string_view user, Flow flow, std::uint64_t rate, std::uint64_t bytes,
-              std::int64_t now_us) EXCLUDES(mutex_);
+              MonotonicTime now) EXCLUDES(mutex_);
 
  private:
   struct Bucket {
     double bytes = 0;
-    std::int64_t at_us = 0;
+    MonotonicTime at{};
   };
   // A full bucket carries no information, so full buckets are evicted at this size, including those
   // of removed users.
   static constexpr std::size_t kBucketsMax = 4096;
 
   [[nodiscard]] Bucket& refill(std::string_view user, Flow flow, std::uint64_t rate,
-                               std::int64_t now_us) REQUIRES(mutex_);
+                               MonotonicTime now) REQUIRES(mutex_);
 
   Mutex mutex_;
   std::map<Flow, std::map<std::string, Bucket, std::less<>>> buckets_ GUARDED_BY(mutex_);

@@ -32,6 +32,7 @@
 #include "net/wire/session.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/app/front_ends.h"
@@ -171,7 +172,7 @@ void App::Impl::watch_directory() {
     front_ends_->clients().on_tick();
     if (http_) http_->on_tick();
     if (backups_ && services_) backups_->on_tick(*services_, bound_address(), logging_);
-    certificate_->on_tick(keys_.keys().get(), clock_.now().wall_us / 1000);
+    certificate_->on_tick(keys_.keys().get(), to_millis(clock_.now().wall));
     return;
   }
   end(Error(there.error().code(), there.error().message() +
@@ -260,8 +261,8 @@ Result<void> App::Impl::open_groups() {
                           .member_bytes = resources_->memory().consumer_members,
                           .memory = resources_->budgets().memory},
       .raft = raft_options(generate_number()),
-      .tick_us = kTickUs,
-      .replace_after_us = std::chrono::microseconds(options.replace_after).count(),
+      .tick = kTick,
+      .replace_after = options.replace_after,
       .begin_repair = repair_segmented_log({})});
   host_->router().set_cluster_token(token_file_->token());
   TRY_ASSIGN(report, host_->open());
@@ -270,7 +271,7 @@ Result<void> App::Impl::open_groups() {
   certificate_ = std::make_unique<CertificateManager>(
       options, *keys_.server(),
       [this](const std::string& text) { logging_.write(Severity::kWarn, text); });
-  TRY(certificate_->start(keys_.keys().get(), clock_.now().wall_us / 1000));
+  TRY(certificate_->start(keys_.keys().get(), to_millis(clock_.now().wall)));
   TRY(forget_joining(storage_->root()));
   TRY_ASSIGN(start, count_start(storage_->root(), generate_number()));
   TRY(connect_cluster(joined, start));
@@ -295,7 +296,7 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
                      .address_of = [this](NodeId node) { return links_->address_of(node); },
                      .access = access_policy(settings_.options),
                      .budgets = resources_->budgets(),
-                     .thread_cpu_us = thread_cpu_us});
+                     .thread_cpu_time = thread_cpu_time});
   front_ends_ = std::make_unique<FrontEnds>(
       FrontEnds::Deps{.node = *services_,
                       .logging = logging_,
@@ -326,7 +327,7 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
       .hello = options.session.hello,
       .report = [this](const std::string& text) { logging_.write(Severity::kWarn, text); },
       .clock = read_clocks,
-      .correct_clock = [this](std::optional<std::int64_t> ahead_us) { clock_.correct(ahead_us); },
+      .correct_clock = [this](std::optional<Duration> ahead) { clock_.correct(ahead); },
       .outdated = [this](const Error& why) { end(why); }});
   return {};
 }
@@ -367,7 +368,7 @@ NodeInfo App::Impl::node_info() {
       .disk_free_bytes = [this] { return storage_->root().free_bytes().value_or(0); },
       .disk_use = [this] { return disk_use(settings_.options.data); },
       .resident_bytes = resident_bytes,
-      .cpu_us = process_cpu_us,
+      .cpu_time = process_cpu_time,
       .connections =
           [this] {
             return static_cast<std::uint32_t>(server_->counters().connections_open.load());
@@ -375,7 +376,7 @@ NodeInfo App::Impl::node_info() {
       .connections_without_login =
           [this] { return server_->without_login() + unauthenticated_.count(); },
       .insecure = settings_.options.insecure,
-      .clock_ahead_us = [this] { return links_->clock_ahead_us(); },
+      .clock_ahead = [this] { return links_->clock_ahead(); },
       .set_log_level = [this](std::string_view level) { return change_log_level(level); },
       .make_user_key = generate_user_key,
       .cluster_key = [this] { return keys_.public_key(); },

@@ -1,6 +1,5 @@
 #include "server/app/front_ends.h"
 
-#include <chrono>
 #include <functional>
 #include <memory>
 #include <string>
@@ -11,7 +10,7 @@
 #include "net/wire/login.h"
 #include "net/wire/rpc_session.h"
 #include "net/wire/session.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 #include "server/access/access_table.h"
 #include "server/app/service_handler.h"
 #include "server/base/env.h"
@@ -59,8 +58,8 @@ void FrontEnds::set_endpoint(std::string endpoint) {
   clients_ = std::make_unique<InternalClients>(broker_.node, std::move(endpoint));
 }
 
-void FrontEnds::call_cluster(net::Call call, net::Moment time_limit) {
-  clients_->now()->start_call(std::move(call), std::chrono::microseconds(time_limit));
+void FrontEnds::call_cluster(net::Call call, Duration time_limit) {
+  clients_->now()->start_call(std::move(call), time_limit);
 }
 
 void FrontEnds::cancel_clients() {

@@ -8,7 +8,7 @@
 
 #include "net/client/call.h"
 #include "net/rpc/rpc_server.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/app/service_handler.h"
 #include "server/group/meta/meta_group.h"
@@ -49,7 +49,7 @@ class FrontEnds {
   // Valid after set_endpoint().
   [[nodiscard]] InternalClients& clients() { return *clients_; }
   // See AsioClient::start_call(). Valid after set_endpoint().
-  void call_cluster(net::Call call, net::Moment time_limit);
+  void call_cluster(net::Call call, Duration time_limit);
   // Cancels all current and future requests of the internal client.
   void cancel_clients();
   // Stops the internal client's thread. Call it after the reactors have stopped and before they are

@@ -18,6 +18,7 @@
 #include "net/wire/session_account.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
 #include "server/process/access_log.h"
@@ -224,21 +225,22 @@ void ServiceHandler::handle(const net::RequestContext& context, wire::Request re
 void ServiceHandler::serve(Call call, Respond respond) {
   if (!open_) return respond(failure(Error(Errc::kUnavailable, "the node is starting; retry")));
   const wire::Request& request = call.request;
-  const std::int64_t append_from = request.has_append() ? context_.router.now().monotonic_us : 0;
+  const MonotonicTime append_from =
+      request.has_append() ? context_.router.now().monotonic : MonotonicTime();
   // Appends and reads are too frequent to prepare an audit entry that only a refusal needs.
   const std::uint64_t stream = request.append().stream() + request.read().stream();
   AuditedAction audited{.action = {}, .changes = false};
   if (stream == 0) audited = audited_action_of(request, *context_.router.table());
   Respond noted = [this, audited = std::move(audited), caller = call.caller, append_from, stream,
                    respond = std::move(respond)](ServiceReply result) mutable {
-    if (append_from != 0) {
-      latencies_.append.add(context_.router.now().monotonic_us - append_from);
+    if (append_from != MonotonicTime()) {
+      latencies_.append.add(to_micros(context_.router.now().monotonic - append_from));
       if (result.response.has_failure()) ++latencies_.failed_appends;
     }
     const bool refused = is_refusal(result.response);
     // Every holder of the token can act for others, so such changes are logged here, too.
     if (refused ? !(caller.acts_for_others && caller.has_token) : audited.changes) {
-      if (stream != 0) audited = stream_action(stream, append_from != 0);
+      if (stream != 0) audited = stream_action(stream, append_from != MonotonicTime());
       const auto error = net::failure_of(result.response);
       log_.note(caller, {.action = audited.action,
                          .name = audited.name,

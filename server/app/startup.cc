@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include <array>
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <cstdlib>
@@ -361,7 +360,7 @@ AccessPolicy access_policy(const Options& options) {
       is_loopback(parse_host_port(options.listen)->host) && (!http || is_loopback(http->host));
   AccessPolicy policy{.reachable = !local, .insecure = options.insecure};
   if (options.access_max_staleness) {
-    policy.staleness_max_us = std::chrono::microseconds(*options.access_max_staleness).count();
+    policy.staleness_max = *options.access_max_staleness;
   }
   return policy;
 }

@@ -13,6 +13,7 @@
 #include "net/wire/message.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 #include "raft/options.h"
 #include "server/access/access_table.h"
 #include "server/group/host/group_files.h"
@@ -96,7 +97,7 @@ class NodeStorage {
 // The Raft tick. It is long enough that idle groups send few heartbeats; an unresponsive leader is
 // replaced after one to two seconds. A killed leader is replaced sooner, because its connections
 // close.
-inline constexpr std::int64_t kTickUs = 200'000;
+inline constexpr Duration kTick = 200 * kMillisecond;
 
 // `seed` must differ at every start.
 [[nodiscard]] raft::Options raft_options(std::uint64_t seed);

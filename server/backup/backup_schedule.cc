@@ -27,6 +27,7 @@
 #include "net/proto/cluster.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/process/internal_client.h"
@@ -64,12 +65,11 @@ class BackupSchedule::Worker {
 
  private:
   using Clock = std::chrono::steady_clock;
-  using Duration = std::chrono::microseconds;
-  static constexpr Duration kCheckIntervalMin = std::chrono::milliseconds(500);
-  static constexpr Duration kCheckIntervalMax = std::chrono::minutes(5);
-  static constexpr Duration kCheckIntervalWhileDue = std::chrono::seconds(30);
+  static constexpr Duration kCheckIntervalMin = 500 * kMillisecond;
+  static constexpr Duration kCheckIntervalMax = 5 * kMinute;
+  static constexpr Duration kCheckIntervalWhileDue = 30 * kSecond;
   // The backoff after a failure doubles, up to the check interval.
-  static constexpr Duration kFirstRetry = std::chrono::seconds(5);
+  static constexpr Duration kFirstRetry = 5 * kSecond;
 
   // Returns the node's state for the next iteration, or nothing if the thread should exit.
   std::optional<Node> wait_until(Clock::time_point time) EXCLUDES(mutex_);
@@ -104,7 +104,7 @@ class BackupSchedule::Worker {
   // The error of the last iteration, and the warnings of the last backup.
   std::string failure_ GUARDED_BY(mutex_);
   std::string warnings_ GUARDED_BY(mutex_);
-  TimeUs warnings_of_ GUARDED_BY(mutex_) = 0;
+  WallTime warnings_of_ GUARDED_BY(mutex_);
   std::string progress_ GUARDED_BY(mutex_);
 };
 
@@ -122,9 +122,10 @@ void BackupSchedule::Worker::run() {
     if (due) {
       retry = kFirstRetry;
       // If a backup is due, another node is making it, or the cluster has no streams yet.
-      pause = std::min(
-          *due > Duration(0) || (node->leads && node->has_streams) ? *due : kCheckIntervalWhileDue,
-          pause);
+      pause = std::min(*due > Duration::zero() || (node->leads && node->has_streams)
+                           ? *due
+                           : kCheckIntervalWhileDue,
+                       pause);
       const MutexLock lock(mutex_);
       failure_.clear();
     } else if (due.error().code() != Errc::kCancelled) {
@@ -150,7 +151,7 @@ std::optional<BackupSchedule::Worker::Node> BackupSchedule::Worker::wait_until(
   return node_;
 }
 
-Result<BackupSchedule::Worker::Duration> BackupSchedule::Worker::turn(const Node& node) {
+Result<Duration> BackupSchedule::Worker::turn(const Node& node) {
   // Reopened each time, so that new credentials and keys take effect without a restart.
   TRY_ASSIGN(store, storage::open_store(options_.backup_to, interrupted_));
   net::BackupKeys keys{.clusters = {node.cluster_key}};
@@ -164,7 +165,7 @@ Result<BackupSchedule::Worker::Duration> BackupSchedule::Worker::turn(const Node
     is_needed = is_needed || ages_.newest;
     if (!is_needed) age_from_ = Clock::now();
   }
-  if (due > Duration(0) || !node.leads || !is_needed) return due;
+  if (due > Duration::zero() || !node.leads || !is_needed) return due;
   const auto made = back_up(*store, node, keys);
   {
     const MutexLock lock(mutex_);
@@ -174,17 +175,17 @@ Result<BackupSchedule::Worker::Duration> BackupSchedule::Worker::turn(const Node
   return check_backups(*store, keys);
 }
 
-Result<BackupSchedule::Worker::Duration> BackupSchedule::Worker::check_backups(
-    storage::ObjectStore& store, const net::BackupKeys& keys) {
+Result<Duration> BackupSchedule::Worker::check_backups(storage::ObjectStore& store,
+                                                       const net::BackupKeys& keys) {
   net::BackupRepository repository(store, cluster_, keys);
   TRY_ASSIGN(ages, net::read_ages(repository));
   TRY_ASSIGN(now, store.now());
   const MutexLock lock(mutex_);
-  if (ages.complete) age_from_ = Clock::now() - Duration(std::max<TimeUs>(now - *ages.complete, 0));
+  if (ages.complete) age_from_ = Clock::now() - std::max(now - *ages.complete, Duration::zero());
   // The warnings concern a backup that is no longer the newest.
   if (ages.newest > warnings_of_) warnings_.clear();
   ages_ = std::move(ages);
-  return Duration(ages_.due(now, Duration(options_.backup_every).count()) - now);
+  return ages_.due(now, options_.backup_every) - now;
 }
 
 Result<void> BackupSchedule::Worker::back_up(storage::ObjectStore& store, const Node& node,
@@ -230,9 +231,9 @@ void BackupSchedule::Worker::expire(net::BackupRepository repository, const std:
   if (Clock::now() < next_expiry_) return;
   // Even with keep = forever, interrupted backups leave orphan objects.
   const Duration keep = options_.backup_keep.value_or(std::chrono::days(36500));
-  const auto expired = net::expire_backups(repository, newest, keep.count());
+  const auto expired = net::expire_backups(repository, newest, keep);
   if (!expired && expired.error().code() == Errc::kCancelled) return;
-  next_expiry_ = Clock::now() + std::min<Duration>(keep, std::chrono::days(30)) / kExpiriesPerKeep;
+  next_expiry_ = Clock::now() + std::min(keep, 30 * kDay) / kExpiriesPerKeep;
   const std::string error = expired ? expired->error : expired.error().message();
   if (!error.empty()) report(Severity::kWarn, "cannot delete old backups: " + error);
   const std::string deleted = expired ? net::describe(*expired) : "";

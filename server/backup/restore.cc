@@ -24,6 +24,7 @@
 #include "net/routing/routing_table.h"
 #include "net/routing/sections.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/config_history.h"
 #include "raft/entry.h"
@@ -74,7 +75,7 @@ class GroupWriter {
   [[nodiscard]] Result<void> add(Entry batch);
   // Advances the group's closed time to `closed`, and makes the log and a snapshot file of
   // `machine` durable. Only the destructor may be called afterwards.
-  [[nodiscard]] Result<void> finish(TimeUs closed, const StateMachine& machine);
+  [[nodiscard]] Result<void> finish(WallTime closed, const StateMachine& machine);
 
  private:
   explicit GroupWriter(const Deps& deps) : deps_(deps) {}
@@ -146,10 +147,10 @@ Result<void> GroupWriter::write_items() {
   return {};
 }
 
-Result<void> GroupWriter::finish(TimeUs closed, const StateMachine& machine) {
+Result<void> GroupWriter::finish(WallTime closed, const StateMachine& machine) {
   Entry closed_time_entry;
   closed_time_entry.header.kind = EntryKind::kNoOp;
-  closed_time_entry.header.append_time = std::max(closed, position_.append_time + 1);
+  closed_time_entry.header.append_time = std::max(closed, position_.append_time + Duration(1));
   closed_time_entry.header.payload_crc = crc32c(closed_time_entry.payload.bytes());
   TRY(add(std::move(closed_time_entry)));
   if (!items_.empty()) TRY(write_items());
@@ -299,13 +300,13 @@ class Restore {
                                   .segments = options_.segments});
     };
     TRY_ASSIGN(meta, begin_group(kMetaGroup));
-    TRY(meta->finish(backup_.moment_us(), metadata_));
+    TRY(meta->finish(wall_time(backup_.moment_us()), metadata_));
     for (const GroupId group : metadata_.data_groups()) {
       TRY_ASSIGN(writer, begin_group(group));
       TRY(copy_batches(group, *writer));
       TRY_ASSIGN(shards, make_shards(group));
       TRY(add_consumers(group, *shards));
-      TRY(writer->finish(backup_.moment_us(), *shards));
+      TRY(writer->finish(wall_time(backup_.moment_us()), *shards));
     }
     TRY(logs->sync());
     return snapshot_files->sync();
@@ -370,11 +371,12 @@ class Restore {
         empty.end.set_start(empty.end.next());
       }
       Part& part = parts.at(number);
-      part.section = {.number = number,
-                      .group = part.group,
-                      .first = Offset(number == 0 ? 0 : part.end.start()),
-                      .after = before == nullptr ? 0 : before->end.last_append_us(),
-                      .listed = number == 0 ? 0 : backup_.moment_us()};
+      part.section = {
+          .number = number,
+          .group = part.group,
+          .first = Offset(number == 0 ? 0 : part.end.start()),
+          .after = before == nullptr ? WallTime() : wall_time(before->end.last_append_us()),
+          .listed = number == 0 ? WallTime() : wall_time(backup_.moment_us())};
       if (before != nullptr) before->successor = part.section;
       sections.push_back(part.section);
       before = &part;
@@ -432,9 +434,10 @@ class Restore {
         shard.start = Offset(part.end.start());
         shard.next = Offset(part.end.next());
         shard.chain = {.low = part.end.chain_low(), .high = part.end.chain_high()};
-        shard.last_append = part.end.last_append_us();
+        shard.last_append = wall_time(part.end.last_append_us());
         for (const Part& each : std::views::values(parts)) {
-          shard.event_time_lead = std::max(shard.event_time_lead, each.end.event_lead_us());
+          shard.event_time_lead =
+              std::max(shard.event_time_lead, Duration(each.end.event_lead_us()));
         }
         shard.first = part.section.first;
         shard.after = part.section.after;

@@ -27,6 +27,7 @@
 #include "net/tls/cluster_keys.h"
 #include "net/wire/cluster_lineage.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/backup/restore.h"
@@ -149,26 +150,26 @@ Result<void> check_not_rotated(net::BackupRepository& repository, const std::str
 }
 
 // The latest time of a backup that --at allows, if it was given.
-Result<std::optional<TimeUs>> latest_time(const RestoreRequest& request, TimeUs now) {
+Result<std::optional<WallTime>> latest_time(const RestoreRequest& request, WallTime now) {
   if (request.at.empty()) return std::nullopt;
   TRY_ASSIGN(time, parse_time(request.at, now));
   // 18:00:05 also means a backup of 18:00:05.3.
-  constexpr TimeUs kSecondUs = 1'000'000;
-  return time % kSecondUs == 0 ? time + kSecondUs - 1 : time;
+  return time.time_since_epoch() % kSecond == Duration::zero() ? time + kSecond - Duration(1)
+                                                               : time;
 }
 
 // Names begin with the time, so a corrupt backup after `until` does not matter.
 bool is_later(const Result<schema::BackupRecord>& backup, const std::string& name,
-              std::optional<TimeUs> until) {
+              std::optional<WallTime> until) {
   if (!until) return false;
-  if (backup) return backup->moment_us() > *until;
+  if (backup) return wall_time(backup->moment_us()) > *until;
   return name.substr(0, name.find('-')) > net::backup_time(*until);
 }
 
 // The newest backup that fits the request.
 Result<Chosen> choose(const RestoreRequest& request, const RestoreDeps& deps,
                       storage::ObjectStore& store, const net::BackupKeys& keys) {
-  TRY_ASSIGN(until, latest_time(request, deps.now.wall_us));
+  TRY_ASSIGN(until, latest_time(request, deps.now.wall));
   TRY_ASSIGN(cluster, choose_cluster(request, store));
   net::BackupRepository repository(store, cluster, keys);
   TRY_ASSIGN(files, repository.objects(net::BackupRepository::Part::kBackups));
@@ -192,7 +193,7 @@ Result<Chosen> choose(const RestoreRequest& request, const RestoreDeps& deps,
     ++incomplete;
     deps.warn(fmt::format(
         "skipping the backup of {} because it lacks records; use --incomplete to restore it",
-        rfc3339(backup.moment_us(), Zone::kLocal)));
+        rfc3339(wall_time(backup.moment_us()), Zone::kLocal)));
   }
   return fail(Errc::kNotFound, fmt::format("{} has no {}backup{}; see 'logctl backup ls'",
                                            request.url, incomplete > 0 ? "complete " : "",
@@ -268,7 +269,7 @@ Result<storage::ClusterId> make_cluster_id(const RestoreRequest& request, const 
   if (backup.cluster_id().size() != id.bytes.size()) {
     return fail(Errc::kCorrupt, "the backup has no valid cluster id");
   }
-  const std::string successor = net::successor_id(backup.cluster_id(), deps.now.wall_us);
+  const std::string successor = net::successor_id(backup.cluster_id(), deps.now.wall);
   std::memcpy(id.bytes.data(), successor.data(), id.bytes.size());
   return id;
 }
@@ -282,7 +283,7 @@ void print_outcome(const RestoreRequest& request, const RestoreDeps& deps,
   deps.print(fmt::format("restored {} records ({}) of {}, as they were at {}\n",
                          grouped(outcome.records), human_bytes(outcome.bytes),
                          counted_streams(outcome.streams),
-                         rfc3339(backup.moment_us(), Zone::kLocal)));
+                         rfc3339(wall_time(backup.moment_us()), Zone::kLocal)));
   if (!outcome.users.empty()) {
     deps.print(fmt::format("restored users (including any deleted since the backup): {}\n",
                            fmt::join(outcome.users, ", ")));
@@ -314,8 +315,8 @@ Result<void> run_restore(const RestoreRequest& request, const RestoreDeps& deps)
   TRY_ASSIGN(token, choose_token(request, deps, backup));
   if (!net::is_complete(backup)) deps.print("INCOMPLETE: " + net::missing_in(backup) + "\n");
   deps.print(fmt::format("backup of {}: {} records, {}, cluster {}\n",
-                         rfc3339(backup.moment_us(), Zone::kLocal), grouped(backup.records()),
-                         human_bytes(backup.bytes()), chosen.cluster));
+                         rfc3339(wall_time(backup.moment_us()), Zone::kLocal),
+                         grouped(backup.records()), human_bytes(backup.bytes()), chosen.cluster));
   if (keys.empty()) {
     deps.warn(fmt::format(
         "warning: this backup is not authenticated, so its records and user permissions may be "

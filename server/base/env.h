@@ -12,15 +12,15 @@
 
 #include "net/peer/peer_message.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 
 namespace lignum::server {
 
 // One reading of both clocks. The wall clock is for append times and retention, the monotonic clock
 // for timeouts.
 struct Now {
-  TimeUs wall_us = 0;
-  std::int64_t monotonic_us = 0;
+  WallTime wall{};
+  MonotonicTime monotonic{};
 };
 
 // Runs once, on a reactor.
@@ -112,8 +112,8 @@ class Env {
 
   // Sets the callback of the timer. Called once, by the replica, before the first wake_at().
   virtual void on_wake(std::function<void()> callback) = 0;
-  // Calls the timer's callback once, at `monotonic_us` or soon after. Replaces the earlier request.
-  virtual void wake_at(std::int64_t monotonic_us) = 0;
+  // Calls the timer's callback once, at `monotonic` or soon after. Replaces the earlier request.
+  virtual void wake_at(MonotonicTime monotonic) = 0;
 
   // Sends a message to another node. Never blocks or fails, but the message may be lost,
   // duplicated, delayed or reordered; it is never altered. If too many messages wait for a node,

@@ -4,7 +4,6 @@
 #include <cstdint>
 #include <deque>
 #include <expected>
-#include <limits>
 #include <map>
 #include <optional>
 #include <utility>
@@ -12,15 +11,16 @@
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/output.h"
 
 namespace lignum::server {
 
-void Waiters::add(LogId id, std::int64_t deadline_monotonic_us, Callback callback) {
+void Waiters::add(LogId id, MonotonicTime deadline, Callback callback) {
   CHECK(!full());
-  earliest_ = waiters_.empty() ? deadline_monotonic_us : std::min(earliest_, deadline_monotonic_us);
-  Waiter waiter{.id = id, .deadline = deadline_monotonic_us, .callback = std::move(callback)};
+  earliest_ = waiters_.empty() ? deadline : std::min(earliest_, deadline);
+  Waiter waiter{.id = id, .deadline = deadline, .callback = std::move(callback)};
   if (waiters_.empty() || waiters_.back().id.index <= id.index) {
     waiters_.push_back(std::move(waiter));
     return;
@@ -52,13 +52,13 @@ void Waiters::fail_all() {
   for (Waiter& waiter : all) waiter.callback(ProposalOutcome::kUnknown);
 }
 
-void Waiters::expire(std::int64_t monotonic_us) {
-  if (waiters_.empty() || monotonic_us < earliest_) return;
+void Waiters::expire(MonotonicTime monotonic) {
+  if (waiters_.empty() || monotonic < earliest_) return;
   std::deque<Waiter> all = std::exchange(waiters_, {});
   std::vector<Waiter> late;
-  earliest_ = std::numeric_limits<std::int64_t>::max();
+  earliest_ = MonotonicTime::max();
   for (Waiter& waiter : all) {
-    if (waiter.deadline <= monotonic_us) {
+    if (waiter.deadline <= monotonic) {
       late.push_back(std::move(waiter));
     } else {
       earliest_ = std::min(earliest_, waiter.deadline);
@@ -68,17 +68,16 @@ void Waiters::expire(std::int64_t monotonic_us) {
   for (Waiter& waiter : late) waiter.callback(ProposalOutcome::kUnknown);
 }
 
-std::optional<std::int64_t> Waiters::earliest_deadline() const {
+std::optional<MonotonicTime> Waiters::earliest_deadline() const {
   if (waiters_.empty()) return std::nullopt;
   return earliest_;
 }
 
-void ReadWaiters::add(std::uint64_t id, std::int64_t deadline_monotonic_us, Callback callback) {
+void ReadWaiters::add(std::uint64_t id, MonotonicTime deadline, Callback callback) {
   CHECK(!full());
-  earliest_ = std::min(earliest_, deadline_monotonic_us);
+  earliest_ = std::min(earliest_, deadline);
   const bool fresh =
-      unconfirmed_
-          .emplace(id, Waiter{.deadline = deadline_monotonic_us, .callback = std::move(callback)})
+      unconfirmed_.emplace(id, Waiter{.deadline = deadline, .callback = std::move(callback)})
           .second;
   CHECK(fresh);
 }
@@ -107,13 +106,13 @@ void ReadWaiters::applied(Index index) {
   }
 }
 
-void ReadWaiters::expire(std::int64_t monotonic_us) {
-  if (monotonic_us < earliest_) return;
-  earliest_ = std::numeric_limits<std::int64_t>::max();
+void ReadWaiters::expire(MonotonicTime monotonic) {
+  if (monotonic < earliest_) return;
+  earliest_ = MonotonicTime::max();
   std::vector<Waiter> late;
   const auto take_expired = [&](auto& waiters) {
     for (auto at = waiters.begin(); at != waiters.end();) {
-      if (at->second.deadline > monotonic_us) {
+      if (at->second.deadline > monotonic) {
         earliest_ = std::min(earliest_, at->second.deadline);
         ++at;
       } else {
@@ -136,7 +135,7 @@ void ReadWaiters::fail_all(const Error& error) {
   for (auto& [index, waiter] : ready) waiter.callback(std::unexpected(error));
 }
 
-std::optional<std::int64_t> ReadWaiters::earliest_deadline() const {
+std::optional<MonotonicTime> ReadWaiters::earliest_deadline() const {
   if (unconfirmed_.empty() && ready_.empty()) return std::nullopt;
   return earliest_;
 }
@@ -171,8 +170,8 @@ void EpochWaiters::reached(Epoch epoch) {
   end_if(waiters_, [epoch](const Waiter& each) { return each.above < epoch; });
 }
 
-void EpochWaiters::expire(std::int64_t monotonic_us) {
-  end_if(waiters_, [=](const Waiter& each) { return each.deadline_monotonic_us <= monotonic_us; });
+void EpochWaiters::expire(MonotonicTime monotonic) {
+  end_if(waiters_, [=](const Waiter& each) { return each.deadline <= monotonic; });
 }
 
 void EpochWaiters::stop() {
@@ -180,10 +179,9 @@ void EpochWaiters::stop() {
   end_if(waiters_, [](const Waiter& /*each*/) { return true; });
 }
 
-std::optional<std::int64_t> EpochWaiters::earliest_deadline() const {
+std::optional<MonotonicTime> EpochWaiters::earliest_deadline() const {
   if (waiters_.empty()) return std::nullopt;
-  return std::ranges::min_element(waiters_, {}, &Waiter::deadline_monotonic_us)
-      ->deadline_monotonic_us;
+  return std::ranges::min_element(waiters_, {}, &Waiter::deadline)->deadline;
 }
 
 }  // namespace lignum::server

@@ -8,13 +8,13 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
-#include <limits>
 #include <map>
 #include <memory>
 #include <optional>
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/output.h"
 
@@ -43,7 +43,7 @@ class Waiters {
 
   // Precondition: !full(). Several waiters may share one entry: a duplicate has the outcome of its
   // original.
-  void add(LogId id, std::int64_t deadline_monotonic_us, Callback callback);
+  void add(LogId id, MonotonicTime deadline, Callback callback);
 
   // The entry `id` was applied. Ends every waiter at or below its index.
   void applied(LogId id);
@@ -51,21 +51,21 @@ class Waiters {
   void skipped_to(Index index);
   // Leadership ended or the replica stops. All waiters end with kUnknown.
   void fail_all();
-  // Waiters whose deadline is at or before `monotonic_us` end with kUnknown.
-  void expire(std::int64_t monotonic_us);
+  // Waiters whose deadline is at or before `monotonic` end with kUnknown.
+  void expire(MonotonicTime monotonic);
   // A lower bound for all deadlines. Empty if there are no waiters.
-  [[nodiscard]] std::optional<std::int64_t> earliest_deadline() const;
+  [[nodiscard]] std::optional<MonotonicTime> earliest_deadline() const;
 
  private:
   struct Waiter {
     LogId id;
-    std::int64_t deadline = 0;
+    MonotonicTime deadline{};
     Callback callback;
   };
   // Ordered by index. Almost every waiter is added at the back.
   std::deque<Waiter> waiters_;
   // A lower bound, recomputed by expire().
-  std::int64_t earliest_ = 0;
+  MonotonicTime earliest_;
 };
 
 // Pending linearizable reads. A read first waits until the Raft core confirms that this replica
@@ -84,25 +84,25 @@ class ReadWaiters {
   [[nodiscard]] std::size_t size() const { return unconfirmed_.size() + ready_.size(); }
 
   // Precondition: !full(); `id` is new.
-  void add(std::uint64_t id, std::int64_t deadline_monotonic_us, Callback callback);
+  void add(std::uint64_t id, MonotonicTime deadline, Callback callback);
   // The core has confirmed the leadership for a read, or reported its loss.
   void on_read_ready(const raft::ReadState& read, Index applied);
   // The state has been applied up to this index.
   void applied(Index index);
-  void expire(std::int64_t monotonic_us);
+  void expire(MonotonicTime monotonic);
   void fail_all(const Error& error);
   // A lower bound for all deadlines. Empty if no read waits.
-  [[nodiscard]] std::optional<std::int64_t> earliest_deadline() const;
+  [[nodiscard]] std::optional<MonotonicTime> earliest_deadline() const;
 
  private:
   struct Waiter {
-    std::int64_t deadline = 0;
+    MonotonicTime deadline{};
     Callback callback;
   };
   std::map<std::uint64_t, Waiter> unconfirmed_;
   std::multimap<Index, Waiter> ready_;
   // A lower bound, recomputed by expire().
-  std::int64_t earliest_ = std::numeric_limits<std::int64_t>::max();
+  MonotonicTime earliest_ = MonotonicTime::max();
 };
 
 // Clients that wait for newer cluster metadata: the long poll behind `logctl cluster watch`.
@@ -116,7 +116,7 @@ class EpochWaiters {
 
   struct Waiter {
     Epoch above;
-    std::int64_t deadline_monotonic_us = 0;
+    MonotonicTime deadline{};
     // Becomes true when the client's connection closes. Null if that is not known.
     std::shared_ptr<const std::atomic<bool>> closed;
     // Receives success even if nothing has changed, or kOverloaded if there are too many waiters.
@@ -128,12 +128,12 @@ class EpochWaiters {
   void add(Waiter waiter);
   // Completes the waiters that are satisfied by the new metadata epoch.
   void reached(Epoch epoch);
-  // Ends the waiters whose deadline is at or before `monotonic_us`.
-  void expire(std::int64_t monotonic_us);
+  // Ends the waiters whose deadline is at or before `monotonic`.
+  void expire(MonotonicTime monotonic);
   // Ends all waiters.
   void stop();
   // Empty if there are no waiters.
-  [[nodiscard]] std::optional<std::int64_t> earliest_deadline() const;
+  [[nodiscard]] std::optional<MonotonicTime> earliest_deadline() const;
 
  private:
   std::vector<Waiter> waiters_;

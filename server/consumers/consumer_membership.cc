@@ -14,13 +14,13 @@
 #include <vector>
 
 #include "net/proto/commands.pb.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::server {
 
 namespace {
 
-constexpr std::int64_t kMillisecondUs = 1000;
 // The protocol type does not count in bytes().
 constexpr std::size_t kProtocolTypeBytesMax = 255;
 
@@ -48,9 +48,9 @@ void fail_waiting(CoordinatorCallback<T>& callback, Value value) {
 
 }  // namespace
 
-std::optional<std::int64_t> ConsumerMembership::Member::expiry() const {
+std::optional<MonotonicTime> ConsumerMembership::Member::expiry() const {
   if (joining || syncing) return std::nullopt;
-  return last_seen_at + record.session_ms() * kMillisecondUs;
+  return last_seen_at + record.session_ms() * kMillisecond;
 }
 
 std::size_t ConsumerMembership::bytes_of(const schema::ConsumerMember& member) {
@@ -70,7 +70,7 @@ std::size_t ConsumerMembership::bytes_replaced_by(const schema::ConsumerMember& 
   return former == members_.end() ? 0 : former->second.bytes;
 }
 
-ConsumerMembership::ConsumerMembership(const schema::ConsumerMembers& stored, std::int64_t now)
+ConsumerMembership::ConsumerMembership(const schema::ConsumerMembers& stored, MonotonicTime now)
     : phase_(stored.members().empty() ? Phase::kEmpty : Phase::kStable),
       generation_(stored.generation()),
       protocol_type_(stored.protocol_type()),
@@ -106,7 +106,7 @@ CoordinatorResult<ConsumerMembership::Member*> ConsumerMembership::find(
 }
 
 CoordinatorResult<ConsumerMembership::Member*> ConsumerMembership::renew_session(
-    const MemberIdentity& claim, std::int64_t now) {
+    const MemberIdentity& claim, MonotonicTime now) {
   const CoordinatorResult<Member*> member = find(claim);
   if (!member) return member;
   if (claim.generation != generation_) return std::unexpected(CoordinatorError::kOtherGeneration);
@@ -140,7 +140,7 @@ CoordinatorResult<void> ConsumerMembership::admit(const JoinParams& params,
   return {};
 }
 
-void ConsumerMembership::join(JoinParams params, std::string new_id, std::int64_t now,
+void ConsumerMembership::join(JoinParams params, std::string new_id, MonotonicTime now,
                               CoordinatorCallback<Generation> callback) {
   const bool is_new = params.member.id().empty();
   auto former = members_.end();
@@ -186,16 +186,16 @@ ConsumerMembership::Members::iterator ConsumerMembership::remove(Members::iterat
   return members_.erase(member);
 }
 
-std::int64_t ConsumerMembership::phase_end(std::int64_t now) const {
+MonotonicTime ConsumerMembership::phase_end(MonotonicTime now) const {
   std::int32_t longest_ms = 0;
   for (const auto& [id, member] : members_) {
     longest_ms = std::max(longest_ms, member.record.rebalance_ms());
   }
-  return now + std::max(longest_ms, kSessionMinMs) * kMillisecondUs;
+  return now + std::max(longest_ms, kSessionMinMs) * kMillisecond;
 }
 
-void ConsumerMembership::begin_rebalance(std::int64_t now) {
-  if (phase_ == Phase::kEmpty) gather_until_ = now + kFirstJoinUs;
+void ConsumerMembership::begin_rebalance(MonotonicTime now) {
+  if (phase_ == Phase::kEmpty) gather_until_ = now + kFirstJoin;
   if (phase_ != Phase::kJoining) phase_end_ = phase_end(now);
   phase_ = Phase::kJoining;
   // An assignment that has not been proposed yet is obsolete.
@@ -207,7 +207,7 @@ void ConsumerMembership::begin_rebalance(std::int64_t now) {
   complete_join_if_due(now);
 }
 
-void ConsumerMembership::complete_join_if_due(std::int64_t now) {
+void ConsumerMembership::complete_join_if_due(MonotonicTime now) {
   if (gather_until_ && now < *gather_until_ && !members_.empty()) return;
   gather_until_.reset();
   const auto has_joined = [](const auto& each) { return each.second.joining != nullptr; };
@@ -276,7 +276,7 @@ Generation ConsumerMembership::generation_for(const std::string& member) const {
 }
 
 void ConsumerMembership::sync(const MemberIdentity& claim, std::vector<Assignment> assignments,
-                              std::int64_t now, CoordinatorCallback<std::string> callback) {
+                              MonotonicTime now, CoordinatorCallback<std::string> callback) {
   const CoordinatorResult<Member*> found = renew_session(claim, now);
   if (!found) return callback(std::unexpected(found.error()));
   Member& member = **found;
@@ -301,10 +301,10 @@ void ConsumerMembership::assign(std::vector<Assignment> assignments) {
     }
   }
   assigned_ = unsaved_ = true;
-  save_at_ = 0;
+  save_at_ = MonotonicTime();
 }
 
-std::optional<std::string> ConsumerMembership::take_unsaved(std::int64_t now) {
+std::optional<std::string> ConsumerMembership::take_unsaved(MonotonicTime now) {
   if (!unsaved_ || saving_ || now < save_at_) return std::nullopt;
   unsaved_ = false;
   // A generation without members is followed by one with a higher number.
@@ -312,11 +312,11 @@ std::optional<std::string> ConsumerMembership::take_unsaved(std::int64_t now) {
   return assigned_ ? record().SerializeAsString() : std::string();
 }
 
-void ConsumerMembership::saved(CoordinatorResult<void> outcome, std::int64_t now) {
+void ConsumerMembership::saved(CoordinatorResult<void> outcome, MonotonicTime now) {
   const bool current = std::exchange(saving_, std::nullopt) == generation_;
   if (current && phase_ == Phase::kEmpty && !outcome) {
     unsaved_ = true;
-    save_at_ = now + kSaveRetryUs;
+    save_at_ = now + kSaveRetry;
   }
   if (!current || !assigned_) return;
   for (auto& [id, member] : members_) {
@@ -335,14 +335,14 @@ void ConsumerMembership::saved(CoordinatorResult<void> outcome, std::int64_t now
 }
 
 CoordinatorResult<void> ConsumerMembership::heartbeat(const MemberIdentity& claim,
-                                                      std::int64_t now) {
+                                                      MonotonicTime now) {
   if (const auto member = renew_session(claim, now); !member)
     return std::unexpected(member.error());
   if (phase_ == Phase::kJoining) return std::unexpected(CoordinatorError::kRebalancing);
   return {};
 }
 
-CoordinatorResult<void> ConsumerMembership::leave(const MemberIdentity& claim, std::int64_t now) {
+CoordinatorResult<void> ConsumerMembership::leave(const MemberIdentity& claim, MonotonicTime now) {
   auto member = members_.find(claim.member);
   if (claim.member.empty() && claim.instance) {
     member = find_instance(*claim.instance);
@@ -356,7 +356,7 @@ CoordinatorResult<void> ConsumerMembership::leave(const MemberIdentity& claim, s
 }
 
 CoordinatorResult<void> ConsumerMembership::check_commit(const MemberIdentity& claim,
-                                                         std::int64_t now) {
+                                                         MonotonicTime now) {
   if (claim.generation < 0 && members_.empty()) return {};
   if (const auto member = renew_session(claim, now); !member)
     return std::unexpected(member.error());
@@ -365,7 +365,7 @@ CoordinatorResult<void> ConsumerMembership::check_commit(const MemberIdentity& c
   return {};
 }
 
-void ConsumerMembership::on_timer(std::int64_t now) {
+void ConsumerMembership::on_timer(MonotonicTime now) {
   const bool unassigned = phase_ == Phase::kAssigning && !assigned_ && now >= phase_end_;
   const std::size_t before = members_.size();
   for (auto each = members_.begin(); each != members_.end();) {
@@ -376,9 +376,9 @@ void ConsumerMembership::on_timer(std::int64_t now) {
   if (members_.size() < before || phase_ == Phase::kJoining) begin_rebalance(now);
 }
 
-std::optional<std::int64_t> ConsumerMembership::deadline() const {
-  std::optional<std::int64_t> first;
-  const auto consider = [&first](std::optional<std::int64_t> time) {
+std::optional<MonotonicTime> ConsumerMembership::deadline() const {
+  std::optional<MonotonicTime> first;
+  const auto consider = [&first](std::optional<MonotonicTime> time) {
     if (time && (!first || *time < *first)) first = time;
   };
   for (const auto& [id, member] : members_) consider(member.expiry());

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "net/proto/commands.pb.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::server {
@@ -96,8 +97,8 @@ struct Assignment {
 // A member learns its assignment only after it is stored. A new coordinator therefore resumes with
 // the stored members, and no two members of a generation own the same shard.
 //
-// Owned by a Coordinator. Does no I/O; the caller passes times in monotonic microseconds. After
-// each call the owner must check take_unsaved() and deadline().
+// Owned by a Coordinator. Does no I/O; the caller passes the time. After each call the owner must
+// check take_unsaved() and deadline().
 class ConsumerMembership {
  public:
   enum class Phase : std::uint8_t { kEmpty, kJoining, kAssigning, kStable };
@@ -109,38 +110,39 @@ class ConsumerMembership {
   static constexpr std::int32_t kSessionMinMs = 1000;
   static constexpr std::int32_t kSessionMaxMs = 3'600'000;
   // Delay of the first rebalance, so that members that start together share it.
-  static constexpr std::int64_t kFirstJoinUs = 300'000;
-  static constexpr std::int64_t kSaveRetryUs = 1'000'000;
+  static constexpr Duration kFirstJoin = 300 * kMillisecond;
+  static constexpr Duration kSaveRetry = kSecond;
 
   ConsumerMembership() = default;
   // Resumes a stored generation. All session timeouts restart.
-  ConsumerMembership(const schema::ConsumerMembers& stored, std::int64_t now);
+  ConsumerMembership(const schema::ConsumerMembers& stored, MonotonicTime now);
 
   // A new member gets `new_id`, which must never have been used. Replies when the rebalance is
   // complete.
-  void join(JoinParams params, std::string new_id, std::int64_t now,
+  void join(JoinParams params, std::string new_id, MonotonicTime now,
             CoordinatorCallback<Generation> callback);
   // Replies with the member's assignment. Only the leader's `assignments` count.
-  void sync(const MemberIdentity& claim, std::vector<Assignment> assignments, std::int64_t now,
+  void sync(const MemberIdentity& claim, std::vector<Assignment> assignments, MonotonicTime now,
             CoordinatorCallback<std::string> callback);
-  [[nodiscard]] CoordinatorResult<void> heartbeat(const MemberIdentity& claim, std::int64_t now);
+  [[nodiscard]] CoordinatorResult<void> heartbeat(const MemberIdentity& claim, MonotonicTime now);
   // The claim needs an id or an instance; its generation does not matter.
-  [[nodiscard]] CoordinatorResult<void> leave(const MemberIdentity& claim, std::int64_t now);
+  [[nodiscard]] CoordinatorResult<void> leave(const MemberIdentity& claim, MonotonicTime now);
   // Checks whether offsets may be committed: by a member of this generation, or by any client while
   // there are no members.
-  [[nodiscard]] CoordinatorResult<void> check_commit(const MemberIdentity& claim, std::int64_t now);
+  [[nodiscard]] CoordinatorResult<void> check_commit(const MemberIdentity& claim,
+                                                     MonotonicTime now);
 
   // Removes members whose sessions have expired, and ends phases that have timed out.
-  void on_timer(std::int64_t now);
+  void on_timer(MonotonicTime now);
   // Returns the earliest time at which on_timer() may have work. Empty: never.
-  [[nodiscard]] std::optional<std::int64_t> deadline() const;
+  [[nodiscard]] std::optional<MonotonicTime> deadline() const;
   // Replies to all pending requests. Only the destructor may be called afterwards.
   void resign();
 
   // Returns the members, encoded as StoredConsumers::members, if they need to be stored. Returns
   // nothing more until the owner reports the outcome with saved().
-  [[nodiscard]] std::optional<std::string> take_unsaved(std::int64_t now);
-  void saved(CoordinatorResult<void> outcome, std::int64_t now);
+  [[nodiscard]] std::optional<std::string> take_unsaved(MonotonicTime now);
+  void saved(CoordinatorResult<void> outcome, MonotonicTime now);
   // True if there are no members and nothing is left to store.
   [[nodiscard]] bool is_over() const { return members_.empty() && !unsaved_ && !saving_; }
 
@@ -158,14 +160,14 @@ class ConsumerMembership {
     schema::ConsumerMember record;
     std::size_t bytes = 0;
     // The session does not expire while the member waits for a reply.
-    std::int64_t last_seen_at = 0;
+    MonotonicTime last_seen_at{};
     CoordinatorCallback<Generation> joining = nullptr;
     CoordinatorCallback<std::string> syncing = nullptr;
     // Set until the member has received its id.
     std::shared_ptr<const std::atomic<bool>> closed{};
     // The member was stored by an earlier coordinator and has not contacted this one yet.
     bool inherited = false;
-    [[nodiscard]] std::optional<std::int64_t> expiry() const;
+    [[nodiscard]] std::optional<MonotonicTime> expiry() const;
   };
   using Members = std::map<std::string, Member, std::less<>>;
 
@@ -174,18 +176,18 @@ class ConsumerMembership {
   [[nodiscard]] CoordinatorResult<Member*> find(const MemberIdentity& claim);
   // Like find(), but also checks the generation and renews the session.
   [[nodiscard]] CoordinatorResult<Member*> renew_session(const MemberIdentity& claim,
-                                                         std::int64_t now);
+                                                         MonotonicTime now);
   // `former` is the member that the joining one replaces, or null.
   [[nodiscard]] CoordinatorResult<void> admit(const JoinParams& params, const Member* former) const;
   // Fails the member's pending request, if any, with `why`.
   Members::iterator remove(Members::iterator member, CoordinatorError why);
-  void begin_rebalance(std::int64_t now);
-  void complete_join_if_due(std::int64_t now);
+  void begin_rebalance(MonotonicTime now);
+  void complete_join_if_due(MonotonicTime now);
   void assign(std::vector<Assignment> assignments);
   [[nodiscard]] std::string choose_protocol() const;
   [[nodiscard]] Generation generation_for(const std::string& member) const;
   // Returns the deadline of a phase that begins now, as set by the slowest member.
-  [[nodiscard]] std::int64_t phase_end(std::int64_t now) const;
+  [[nodiscard]] MonotonicTime phase_end(MonotonicTime now) const;
 
   Members members_;
   std::size_t bytes_ = 0;
@@ -195,13 +197,13 @@ class ConsumerMembership {
   std::string protocol_;
   std::string leader_;
   // The deadline of kJoining or kAssigning.
-  std::int64_t phase_end_ = 0;
+  MonotonicTime phase_end_;
   // kJoining does not end before this.
-  std::optional<std::int64_t> gather_until_;
+  std::optional<MonotonicTime> gather_until_;
   // kAssigning: the leader has sent the assignment.
   bool assigned_ = false;
   bool unsaved_ = false;
-  std::int64_t save_at_ = 0;
+  MonotonicTime save_at_;
   // The generation that is being stored.
   std::optional<std::int32_t> saving_;
 };

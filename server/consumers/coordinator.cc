@@ -20,6 +20,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/base/stream_settings.h"
@@ -35,7 +36,7 @@ namespace lignum::server {
 namespace {
 
 // Minimum interval between sweeps over all consumer groups.
-constexpr std::int64_t kSweepEveryUs = 50'000;
+constexpr Duration kSweepEvery = 50 * kMillisecond;
 // Maximum number of commands that one cleanup round proposes.
 constexpr std::size_t kCleanupCommandsMax = 256;
 // Maximum length of the client name within a member id.
@@ -76,12 +77,12 @@ void Coordinator::charge_memory() {
 
 void Coordinator::begin() {
   end();
-  cleanup_at_ = now_us() + kCleanupIntervalUs;
+  cleanup_at_ = monotonic_now() + kCleanupInterval;
   for (const auto& [key, stored] : state_.consumers().groups()) {
     schema::ConsumerMembers members;
     if (stored.members.empty() || !members.ParseFromString(stored.members)) continue;
     settle(active_groups_
-               .emplace(key, ActiveGroup{.members = ConsumerMembership(members, now_us()),
+               .emplace(key, ActiveGroup{.members = ConsumerMembership(members, monotonic_now()),
                                          .creator = stored.creator})
                .first);
   }
@@ -111,7 +112,7 @@ void Coordinator::settle(ActiveGroups::iterator live) {
   creator_bytes_[creator] += added;
   if (creator_bytes_.at(creator) == 0) creator_bytes_.erase(creator);
   charge_memory();
-  if (auto unsaved = members.take_unsaved(now_us())) {
+  if (auto unsaved = members.take_unsaved(monotonic_now())) {
     const bool empty = unsaved->empty();
     if (empty) unsaved = encode_empty(live->first, members.protocol_type());
     // The callback may run immediately, and calls settle() again.
@@ -122,7 +123,7 @@ void Coordinator::settle(ActiveGroups::iterator live) {
           if (leadership_epoch != leadership_epoch_) return;
           // The empty record is smaller than any member list, so kFull means that none is stored.
           if (empty && !outcome && outcome.error() == CoordinatorError::kFull) outcome = {};
-          live->second.members.saved(outcome, now_us());
+          live->second.members.saved(outcome, monotonic_now());
           settle(live);
         });
   }
@@ -167,7 +168,7 @@ void Coordinator::propose(ShardKey home, Payload command, EntryUse use,
                                           : CoordinatorError::kNotCoordinator));
   }
   const auto waits =
-      replica_.wait_for(*id, now_us() + kDeadlineUs,
+      replica_.wait_for(*id, monotonic_now() + kDeadline,
                         [this, home, callback = std::move(callback)](ProposalOutcome fate) mutable {
                           if (fate != ProposalOutcome::kApplied)
                             return callback(std::unexpected(CoordinatorError::kNotCoordinator));
@@ -213,8 +214,8 @@ void Coordinator::join(const ConsumerKey& key, JoinParams params,
   // The time distinguishes it from the ids of other leaders, and of the cluster before a restore.
   std::string id =
       fmt::format("{}-{:x}-{:x}", params.member.client().substr(0, kClientInIdBytesMax),
-                  env_.now().wall_us, ++members_created_);
-  live->second.members.join(std::move(params), std::move(id), now_us(), std::move(callback));
+                  to_micros(env_.now().wall), ++members_created_);
+  live->second.members.join(std::move(params), std::move(id), monotonic_now(), std::move(callback));
   settle(live);
 }
 
@@ -227,7 +228,7 @@ void Coordinator::sync(const ConsumerKey& key, const MemberIdentity& claim,
   const auto live = active_groups_.find(key);
   if (live == active_groups_.end())
     return callback(std::unexpected(CoordinatorError::kUnknownMember));
-  live->second.members.sync(claim, std::move(assignments), now_us(), std::move(callback));
+  live->second.members.sync(claim, std::move(assignments), monotonic_now(), std::move(callback));
   settle(live);
 }
 
@@ -237,14 +238,14 @@ CoordinatorResult<void> Coordinator::heartbeat(const ConsumerKey& key,
   const auto live = active_groups_.find(key);
   if (live == active_groups_.end()) return std::unexpected(CoordinatorError::kUnknownMember);
   // A heartbeat only extends a deadline, so settle() is not needed.
-  return live->second.members.heartbeat(claim, now_us());
+  return live->second.members.heartbeat(claim, monotonic_now());
 }
 
 CoordinatorResult<void> Coordinator::leave(const ConsumerKey& key, const MemberIdentity& claim) {
   TRY(check_serving(key.home));
   const auto live = active_groups_.find(key);
   if (live == active_groups_.end()) return std::unexpected(CoordinatorError::kUnknownMember);
-  const CoordinatorResult<void> left = live->second.members.leave(claim, now_us());
+  const CoordinatorResult<void> left = live->second.members.leave(claim, monotonic_now());
   settle(live);
   return left;
 }
@@ -254,8 +255,9 @@ void Coordinator::commit(const ConsumerKey& key, const MemberIdentity& claim,
   CoordinatorResult<void> allowed = check_serving(key.home);
   if (allowed) {
     const auto live = active_groups_.find(key);
-    allowed = live == active_groups_.end() ? ConsumerMembership().check_commit(claim, now_us())
-                                           : live->second.members.check_commit(claim, now_us());
+    allowed = live == active_groups_.end()
+                  ? ConsumerMembership().check_commit(claim, monotonic_now())
+                  : live->second.members.check_commit(claim, monotonic_now());
   }
   if (!allowed || offsets.empty()) return callback(allowed);
   propose(key.home, encode_commit_offsets(key, offsets, claim.user, limits_.shard_bytes),
@@ -268,7 +270,7 @@ void Coordinator::forget(const ConsumerKey& key, CoordinatorCallback<void> callb
         if (!current) return callback(current);
         // A session that has just ended must not wait for the next sweep.
         if (const auto due = active_groups_.find(key); due != active_groups_.end()) {
-          due->second.members.on_timer(now_us());
+          due->second.members.on_timer(monotonic_now());
           settle(due);
         }
         const auto live = active_groups_.find(key);
@@ -295,8 +297,8 @@ void Coordinator::forget_offsets(const ConsumerKey& key, const std::set<ShardKey
 void Coordinator::when_current(CoordinatorCallback<void> callback) {
   if (!replica_.admitting()) return callback(std::unexpected(CoordinatorError::kNotCoordinator));
   if (replica_.leads_alone()) return callback({});
-  replica_.confirm_read(now_us() + kDeadlineUs, [this, callback = std::move(callback)](
-                                                    const Result<void>& confirmed) mutable {
+  replica_.confirm_read(monotonic_now() + kDeadline, [this, callback = std::move(callback)](
+                                                         const Result<void>& confirmed) mutable {
     if (confirmed && replica_.admitting()) return callback({});
     callback(std::unexpected(CoordinatorError::kNotCoordinator));
   });
@@ -341,7 +343,7 @@ std::vector<std::string> Coordinator::names(ShardKey home) const {
   return {names.begin(), names.end()};
 }
 
-std::optional<std::int64_t> Coordinator::on_timer(const Now& now) {
+std::optional<MonotonicTime> Coordinator::on_timer(const Now& now) {
   // This covers startup, snapshot installation and loss of leadership.
   charge_memory();
   if (!replica_.admitting()) {
@@ -349,29 +351,28 @@ std::optional<std::int64_t> Coordinator::on_timer(const Now& now) {
     if (!active_groups_.empty()) end();
     return std::nullopt;
   }
-  if (now.monotonic_us >= cleanup_at_) {
-    cleanup_at_ =
-        now.monotonic_us + (cleanup() ? kCleanupIntervalUs : ConsumerMembership::kSaveRetryUs);
+  if (now.monotonic >= cleanup_at_) {
+    cleanup_at_ = now.monotonic + (cleanup() ? kCleanupInterval : ConsumerMembership::kSaveRetry);
   }
-  if (!due_at_ || now.monotonic_us < *due_at_) return due_at_;
+  if (!due_at_ || now.monotonic < *due_at_) return due_at_;
   due_at_.reset();
   for (auto each = active_groups_.begin(); each != active_groups_.end();) {
     const auto live = each++;
-    live->second.members.on_timer(now.monotonic_us);
+    live->second.members.on_timer(now.monotonic);
     settle(live);
   }
-  if (due_at_) due_at_ = std::max(*due_at_, now.monotonic_us + kSweepEveryUs);
+  if (due_at_) due_at_ = std::max(*due_at_, now.monotonic + kSweepEvery);
   return due_at_;
 }
 
 bool Coordinator::cleanup() {
   if (state_.consumers().groups().empty()) return true;
-  const std::optional<TimeUs> with_offsets = hooks_.appended_before(kOffsetRetentionMs);
-  const std::optional<TimeUs> without_offsets = hooks_.appended_before(kEmptyRetentionMs);
+  const std::optional<WallTime> with_offsets = hooks_.appended_before(kOffsetRetentionMs);
+  const std::optional<WallTime> without_offsets = hooks_.appended_before(kEmptyRetentionMs);
   std::vector<std::pair<ShardKey, Payload>> commands;
   for (const auto& [key, stored] : state_.consumers().groups()) {
     if (commands.size() == kCleanupCommandsMax) break;
-    const std::optional<TimeUs> idle_since =
+    const std::optional<WallTime> idle_since =
         stored.offsets.empty() ? without_offsets : with_offsets;
     if (idle_since && stored.active <= *idle_since && !active_groups_.contains(key)) {
       commands.emplace_back(key.home, encode_forget_consumers(key, idle_since));

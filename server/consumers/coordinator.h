@@ -16,6 +16,7 @@
 #include "net/wire/budget.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/base/stream_settings.h"
@@ -46,7 +47,7 @@ struct ConsumerGroupView {
   schema::ConsumerMembers members;
   CommittedOffsets offsets;
   // Time of the last commit or rebalance.
-  TimeUs active = 0;
+  WallTime active{};
 };
 
 // Memory limits for consumer groups on a node, in bytes.
@@ -74,15 +75,15 @@ class Coordinator {
   // A consumer group without members or offsets expires after this long, as in Kafka.
   static constexpr std::int64_t kEmptyRetentionMs = 600'000;
   // Timeout for a commit or a leadership confirmation.
-  static constexpr std::int64_t kDeadlineUs = 5'000'000;
-  static constexpr std::int64_t kCleanupIntervalUs = 60'000'000;
+  static constexpr Duration kDeadline = 5 * kSecond;
+  static constexpr Duration kCleanupInterval = 60 * kSecond;
 
   struct Hooks {
     std::function<Result<LogId>(Payload, EntryUse)> propose;
     // True if it is certain that the stream was deleted.
     std::function<bool(StreamId)> is_deleted;
     // As AgeTracker::appended_before(). It uses confirmed time, so a wrong clock expires nothing.
-    std::function<std::optional<TimeUs>(std::int64_t age_ms)> appended_before;
+    std::function<std::optional<WallTime>(std::int64_t age_ms)> appended_before;
   };
 
   // The references must outlive this object.
@@ -92,8 +93,8 @@ class Coordinator {
   // Called when this replica starts and stops admitting proposals as leader.
   void begin();
   void end();
-  // Returns when to call it next, in monotonic microseconds.
-  std::optional<std::int64_t> on_timer(const Now& now);
+  // Returns when to call it next.
+  std::optional<MonotonicTime> on_timer(const Now& now);
 
   // Updates the charge to the memory pool. Called on every replica after its state has changed.
   void charge_memory();
@@ -150,7 +151,7 @@ class Coordinator {
   void propose(ShardKey home, Payload command, EntryUse use, CoordinatorCallback<void> callback);
   // Deletes idle consumer groups and the offsets of deleted streams. Returns false if work remains.
   [[nodiscard]] bool cleanup();
-  [[nodiscard]] std::int64_t now_us() const { return env_.now().monotonic_us; }
+  [[nodiscard]] MonotonicTime monotonic_now() const { return env_.now().monotonic; }
 
   Replica& replica_;
   Env& env_;
@@ -166,8 +167,8 @@ class Coordinator {
   // Incremented by end(), so that outcomes from an earlier leadership are ignored.
   std::uint64_t leadership_epoch_ = 0;
   std::uint64_t members_created_ = 0;
-  std::optional<std::int64_t> due_at_;
-  std::int64_t cleanup_at_ = 0;
+  std::optional<MonotonicTime> due_at_;
+  MonotonicTime cleanup_at_;
 };
 
 }  // namespace lignum::server

@@ -8,6 +8,7 @@
 
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/env.h"
@@ -41,7 +42,7 @@ Refusal Group::not_admitting() const {
   return {.error = replica_.refusal(), .leader = replica_.other_leader()};
 }
 
-Result<LogId> Group::propose_entry(Payload command, TimeUs min_append_time) {
+Result<LogId> Group::propose_entry(Payload command, WallTime min_append_time) {
   Entry entry;
   entry.header.kind = EntryKind::kCommand;
   entry.header.payload_bytes = static_cast<std::uint32_t>(command.size());

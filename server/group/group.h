@@ -12,6 +12,7 @@
 #include "net/peer/peer_message.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/base/pending_counts.h"
@@ -84,7 +85,7 @@ class Group : public ReplicaOwner {
   // The refusal for requests while the replica does not admit.
   [[nodiscard]] Refusal not_admitting() const;
   // The caller has checked that there is space. Fails like Replica::propose.
-  Result<LogId> propose_entry(Payload command, TimeUs min_append_time = 0);
+  Result<LogId> propose_entry(Payload command, WallTime min_append_time = WallTime());
 
   Env& env_;
 

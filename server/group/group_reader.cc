@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstddef>
-#include <cstdint>
 #include <expected>
 #include <functional>
 #include <optional>
@@ -16,6 +15,7 @@
 #include "net/proto/commands.pb.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/env.h"
@@ -43,8 +43,8 @@ void add_shard(const ShardState& shards, ShardKey key, schema::GroupState& state
   end.set_shard(key.shard.value());
   end.set_start(shard->start.value());
   end.set_next(shard->next.value());
-  end.set_last_append_us(shard->last_append);
-  end.set_event_lead_us(shard->event_time_lead);
+  end.set_last_append_us(to_micros(shard->last_append));
+  end.set_event_lead_us(to_micros(shard->event_time_lead));
   end.set_chain_low(shard->chain.low);
   end.set_chain_high(shard->chain.high);
 }
@@ -79,18 +79,18 @@ GroupReader::GroupReader(Replica& replica, Env& env, const StateMachine& machine
       machine_(machine),
       shards_(dynamic_cast<const ShardState*>(&machine)) {}
 
-void GroupReader::closed_time(std::int64_t deadline_monotonic_us, Reply<TimeUs> reply) {
-  replica_.confirm_read(deadline_monotonic_us, [this, reply = std::move(reply)](
-                                                   const Result<void>& confirmed) mutable {
+void GroupReader::closed_time(MonotonicTime deadline, Reply<WallTime> reply) {
+  replica_.confirm_read(deadline, [this, reply = std::move(reply)](
+                                      const Result<void>& confirmed) mutable {
     if (confirmed) return reply(replica_.closed_time());
     reply(std::unexpected(Refusal{.error = confirmed.error(), .leader = replica_.other_leader()}));
   });
 }
 
-void GroupReader::state(const std::string& after_key, std::int64_t deadline_monotonic_us,
+void GroupReader::state(const std::string& after_key, MonotonicTime deadline,
                         Reply<GroupStatePage> reply) {
-  closed_time(deadline_monotonic_us, [this, after_key, reply = std::move(reply)](
-                                         const std::expected<TimeUs, Refusal>& closed) mutable {
+  closed_time(deadline, [this, after_key, reply = std::move(reply)](
+                            const std::expected<WallTime, Refusal>& closed) mutable {
     if (!closed) return reply(std::unexpected(closed.error()));
     reply(page_after(after_key));
   });
@@ -156,7 +156,7 @@ void GroupReader::close(const GroupBatchesRequest& request, Reply<GroupBatches> 
   const auto id = replica_.propose_at_least(request.until, std::move(closed_time_entry));
   if (!id) return reply(refuse(id.error()));
   const auto waits = replica_.wait_for(
-      *id, request.deadline_monotonic_us,
+      *id, request.deadline,
       [this, request, reply = std::move(reply)](ProposalOutcome outcome) mutable {
         if (outcome == ProposalOutcome::kApplied) return fetch(request, std::move(reply));
         reply(refuse(Errc::kUnavailable, "the group could not advance its closed time; retry"));
@@ -195,12 +195,12 @@ void GroupReader::finish(const GroupBatchesRequest& request,
   }
   GroupBatches found{
       .batches = {}, .next_after = request.until, .closed_time = replica_.closed_time()};
-  TimeUs last = request.after;
+  WallTime last = request.after;
   Index reached;
   for (storage::RetainedItem& item : *items) {
     if (found.batches.size() == kBatchesMax) break;
     const EntryHeader& header = item.entry.header;
-    const TimeUs time = item.skip_to ? item.skip_to->append_time : header.append_time;
+    const WallTime time = item.skip_to ? item.skip_to->append_time : header.append_time;
     reached = item.skip_to ? item.skip_to->id.index : header.index;
     if (time > request.until) {
       reached = to;

@@ -3,7 +3,6 @@
 // Reads the state and the batches of an entire group, for backups.
 
 #include <cstddef>
-#include <cstdint>
 #include <memory>
 #include <optional>
 #include <string>
@@ -11,6 +10,7 @@
 #include <vector>
 
 #include "net/proto/backup.pb.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/env.h"
@@ -27,21 +27,21 @@ struct GroupStatePage {
   // There are greater keys.
   bool more = false;
   Index applied;
-  TimeUs closed_time = 0;
+  WallTime closed_time{};
 };
 
 struct GroupBatchesRequest {
   // Append times: later than `after`, up to and including `until`.
-  TimeUs after = 0;
-  TimeUs until = 0;
-  std::int64_t deadline_monotonic_us = 0;
+  WallTime after{};
+  WallTime until{};
+  MonotonicTime deadline{};
 };
 
 struct GroupBatches {
   std::vector<Entry> batches;  // by append time
   // `after` of the next request; `until` if there are no more.
-  TimeUs next_after = 0;
-  TimeUs closed_time = 0;
+  WallTime next_after{};
+  WallTime closed_time{};
 };
 
 // Reads a group's state by key, and its batches by append time.
@@ -58,13 +58,12 @@ class GroupReader {
   GroupReader(Replica& replica, Env& env, const StateMachine& machine);
 
   // The node's wall clock.
-  [[nodiscard]] TimeUs now() const { return env_.now().wall_us; }
+  [[nodiscard]] WallTime now() const { return env_.now().wall; }
   // Replies with the closed time, after everything that was committed before this call was applied.
-  void closed_time(std::int64_t deadline_monotonic_us, Reply<TimeUs> reply);
+  void closed_time(MonotonicTime deadline, Reply<WallTime> reply);
   // Like closed_time(), and also returns a page of the pairs that belong in a backup and whose keys
   // are greater than `after_key`.
-  void state(const std::string& after_key, std::int64_t deadline_monotonic_us,
-             Reply<GroupStatePage> reply);
+  void state(const std::string& after_key, MonotonicTime deadline, Reply<GroupStatePage> reply);
   // Replies when no later record can get an append time up to `until`; the leader commits a
   // closed-time entry if necessary. Omits trimmed batches. Errors: kNotLeader, kSkew if `until` is
   // ahead of every clock, and kCorrupt or kIo if the log cannot be read.

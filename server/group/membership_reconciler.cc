@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "net/routing/routing_table.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
 #include "raft/membership.h"
@@ -127,10 +128,10 @@ bool MembershipReconciler::complete() const {
          members.learners.size() == wanted.learners.size();
 }
 
-std::optional<std::int64_t> MembershipReconciler::on_timer(const Now& now) {
+std::optional<MonotonicTime> MembershipReconciler::on_timer(const Now& now) {
   if (!replica_.admitting() || complete()) return std::nullopt;
-  if (next_tick_ <= now.monotonic_us) {
-    next_tick_ = now.monotonic_us + kTickUs;
+  if (next_tick_ <= now.monotonic) {
+    next_tick_ = now.monotonic + kTick;
     // Stale metadata must not remove a member that has just joined.
     metadata_.when_current(lifetime_.guard([this] { step(); }));
   }
@@ -207,19 +208,19 @@ ReplicaId LeaderBalancer::preferred() const {
 }
 
 void LeaderBalancer::on_tick(const Now& now) {
-  if (!replica_.admitting()) return ready_since_us_.reset();
-  if (now.monotonic_us < next_check_us_) return;
-  next_check_us_ = now.monotonic_us + kCheckIntervalUs;
+  if (!replica_.admitting()) return ready_since_.reset();
+  if (now.monotonic < next_check_) return;
+  next_check_ = now.monotonic + kCheckInterval;
   const ReplicaId preferred = this->preferred();
   if (!successor_ready(preferred)) {
-    if (now.monotonic_us - ready_at_us_ > kSilenceUs) ready_since_us_.reset();
+    if (now.monotonic - ready_at_ > kSilence) ready_since_.reset();
     return;
   }
-  ready_at_us_ = now.monotonic_us;
-  if (!ready_since_us_) ready_since_us_ = now.monotonic_us;
-  if (now.monotonic_us - *ready_since_us_ < pause_us_) return;
-  ready_since_us_.reset();
-  pause_us_ = std::min(2 * pause_us_, kPauseMaxUs);
+  ready_at_ = now.monotonic;
+  if (!ready_since_) ready_since_ = now.monotonic;
+  if (now.monotonic - *ready_since_ < pause_) return;
+  ready_since_.reset();
+  pause_ = std::min(2 * pause_, kPauseMax);
   // A refused transfer is retried after the next pause.
   static_cast<void>(replica_.transfer_leadership(preferred));
 }

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "net/routing/routing_table.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
 #include "raft/membership.h"
@@ -54,11 +55,11 @@ struct DesiredMembers {
 // and becomes a voter once it has caught up.
 //
 // Owned by a group; called on its reactor. Only the leader acts. It takes one step at a time and
-// retries every kTickUs until the membership matches. A member that is no longer desired stays
+// retries every kTick until the membership matches. A member that is no longer desired stays
 // until its successor votes; the two are swapped in one joint consensus change.
 class MembershipReconciler {
  public:
-  static constexpr std::int64_t kTickUs = 1'000'000;
+  static constexpr Duration kTick = kSecond;
   // Maximum lag, in entries, at which a learner is promoted. Commits may wait for it afterwards.
   static constexpr std::uint64_t kLagMax = 1000;
 
@@ -79,7 +80,7 @@ class MembershipReconciler {
   [[nodiscard]] bool complete() const;
   // Takes the next step if this replica leads and a step is due. Returns when to call it again, or
   // nothing if no member is missing.
-  std::optional<std::int64_t> on_timer(const Now& now);
+  std::optional<MonotonicTime> on_timer(const Now& now);
 
  private:
   void step();
@@ -93,7 +94,7 @@ class MembershipReconciler {
 
   Replica& replica_;
   const ClusterMetadata metadata_;
-  std::int64_t next_tick_ = 0;
+  MonotonicTime next_tick_;
   Lifetime lifetime_;
 };
 
@@ -111,12 +112,12 @@ class MembershipReconciler {
 // Owned by a group; called on its reactor.
 class LeaderBalancer {
  public:
-  static constexpr std::int64_t kCheckIntervalUs = 1'000'000;
-  static constexpr std::int64_t kPauseUs = 30'000'000;
-  static constexpr std::int64_t kPauseMaxUs = 3'600'000'000;
+  static constexpr Duration kCheckInterval = kSecond;
+  static constexpr Duration kPause = 30 * kSecond;
+  static constexpr Duration kPauseMax = kHour;
   // The preferred leader may seem inactive for this long, because a leader forgets at every
   // election timeout which members have replied.
-  static constexpr std::int64_t kSilenceUs = 2'000'000;
+  static constexpr Duration kSilence = 2 * kSecond;
 
   // `wanted` returns the replicas that the cluster metadata specifies, the preferred leader first.
   LeaderBalancer(Replica& replica, std::function<std::vector<ReplicaId>()> wanted)
@@ -133,11 +134,10 @@ class LeaderBalancer {
 
   Replica& replica_;
   const std::function<std::vector<ReplicaId>()> wanted_;
-  std::int64_t next_check_us_ = 0;
-  // Monotonic times.
-  std::optional<std::int64_t> ready_since_us_;
-  std::int64_t ready_at_us_ = 0;
-  std::int64_t pause_us_ = kPauseUs;
+  MonotonicTime next_check_;
+  std::optional<MonotonicTime> ready_since_;
+  MonotonicTime ready_at_;
+  Duration pause_ = kPause;
 };
 
 }  // namespace lignum::server

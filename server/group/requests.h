@@ -18,6 +18,7 @@
 #include "net/wire/budget.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/state/shard/producer_table.h"
@@ -41,16 +42,16 @@ struct ShardBounds {
   Offset start;
   Offset next;  // the watermark: first offset not yet committed
   // Append time of the record before `next`, if there ever was one.
-  std::optional<TimeUs> last_append = std::nullopt;
+  std::optional<WallTime> last_append = std::nullopt;
   // Append time of the record before `start`, if an older section has handed it over.
-  std::optional<TimeUs> before_start = std::nullopt;
+  std::optional<WallTime> before_start = std::nullopt;
   // Set if the bounds belong to a sealed section.
   std::optional<net::Section> successor = std::nullopt;
   // As in Shard.
-  TimeUs event_time_lead = 0;
+  Duration event_time_lead{};
 
   // The closed time of the shard, given that of its group.
-  [[nodiscard]] TimeUs closed_time(TimeUs of_group) const {
+  [[nodiscard]] WallTime closed_time(WallTime of_group) const {
     return successor ? std::min(of_group, successor->after) : of_group;
   }
 };
@@ -86,7 +87,7 @@ struct AppendRequest {
   // The result of batch validation.
   BatchSummary summary;
   std::optional<Offset> expected_offset;
-  std::int64_t deadline_monotonic_us = 0;
+  MonotonicTime deadline{};
   EvictionRecovery eviction_recovery = EvictionRecovery::kNewId;
   // As in AdmissionRequest.
   Offset retained_from{};
@@ -98,14 +99,14 @@ struct AppendRequest {
   std::shared_ptr<const std::atomic<bool>> abandoned = {};
   // The account for fair queueing. The appends of one account keep their order.
   std::string account{};
-  // The append waits until this monotonic time, because its user has exceeded the write quota.
+  // The append waits until this time, because its user has exceeded the write quota.
   // These times never decrease for one user, so the order of its appends is preserved.
-  std::int64_t not_before_us = 0;
+  MonotonicTime not_before{};
 };
 
 struct AppendOutcome {
   Offset base_offset;
-  TimeUs append_time = 0;
+  WallTime append_time{};
   Hash128 shard_chain;
   bool duplicate = false;
   // The first offset that the shard keeps. Empty if it may lie in an older section.
@@ -116,19 +117,19 @@ struct ReadRequest {
   ShardKey shard;
   Offset from;
   // Append time of the record before `from`, if the reader knows it.
-  std::optional<TimeUs> after = std::nullopt;
+  std::optional<WallTime> after = std::nullopt;
   std::size_t bytes_max = 0;
   // Waits at the watermark until this time. Does not wait if it is in the past.
-  std::int64_t deadline_monotonic_us = 0;
+  MonotonicTime deadline{};
   std::uint32_t level_mask = kLevelMaskAll;
   // Filters the batches. May be null.
   std::shared_ptr<SearchStep> search = {};
   // Also replies once the group's closed time has reached this.
-  std::optional<TimeUs> close;
+  std::optional<WallTime> close;
   // The reply contains everything that was appended before the request, on any node. kTimeout if no
-  // majority confirms that by `confirm_by_monotonic_us`.
+  // majority confirms that by `confirm_by`.
   bool linearizable = false;
-  std::int64_t confirm_by_monotonic_us = 0;
+  MonotonicTime confirm_by{};
   // The reply has no batches. Its bounds show whether there are any.
   bool bounds_only = false;
   // Once this is true, the read does not wait any more; see DataGroup::wake_reads(). May be null.
@@ -142,17 +143,17 @@ struct ReadOutcome {
   std::vector<Entry> batches;
   // `from` and `after` of the next read.
   Offset next;
-  std::optional<TimeUs> next_after;
+  std::optional<WallTime> next_after;
   ShardBounds bounds;
-  TimeUs closed_time = 0;
+  WallTime closed_time{};
 };
 
 struct OffsetsRequest {
   ShardKey shard;
-  std::optional<TimeUs> at;
+  std::optional<WallTime> at;
   // As in ReadRequest.
   bool linearizable = false;
-  std::int64_t confirm_by_monotonic_us = 0;
+  MonotonicTime confirm_by{};
   // Alternative to `at`: find the first retained record at or after this offset.
   std::optional<Offset> from = std::nullopt;
   bool with_bytes = false;
@@ -161,9 +162,9 @@ struct OffsetsRequest {
 struct OffsetsOutcome {
   ShardBounds bounds;
   std::optional<Offset> offset;
-  TimeUs closed_time = 0;
+  WallTime closed_time{};
   // Append time of the record at `offset`, if known.
-  std::optional<TimeUs> offset_time = std::nullopt;
+  std::optional<WallTime> offset_time = std::nullopt;
   // As in ShardStatusOutcome, if requested.
   std::uint64_t bytes = 0;
 };
@@ -175,7 +176,7 @@ struct TrimOutcome {
 struct ShardStatusOutcome {
   ShardBounds bounds;
   std::uint64_t bytes = 0;  // also 0 if the size is currently unknown
-  TimeUs last_append = 0;
+  WallTime last_append{};
   Hash128 chain;
   std::uint32_t producers = 0;
 };

@@ -16,6 +16,7 @@
 #include "net/routing/sections.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
 #include "server/base/env.h"
@@ -79,9 +80,9 @@ net::Section Router::newest_section(const net::StreamRoute& stream, ShardNumber 
   return has_learned_ ? sections(stream, shard).back() : stream.newest(shard);
 }
 
-void Router::send_request(net::Call call, std::int64_t limit_us) const {
+void Router::send_request(net::Call call, Duration limit) const {
   call.request.set_acts_for(Caller::kNode);
-  if (internal_client_) return internal_client_(std::move(call), limit_us);
+  if (internal_client_) return internal_client_(std::move(call), limit);
   net::CallResult result;
   result.error = Error(Errc::kUnavailable, "this node has no internal client to reach other nodes");
   call.done(std::move(result));
@@ -107,19 +108,18 @@ void Router::set_users(UsersPtr users) {
   users_ = std::move(users);
 }
 
-bool Router::knows_users_within(std::int64_t age_us) const {
-  return knows_users() && now().monotonic_us - users_confirmed_us_.load() <= age_us;
+bool Router::knows_users_within(Duration age) const {
+  return knows_users() && now().monotonic - users_confirmed_at_.load() <= age;
 }
 
-void Router::note_users_known(std::int64_t requested_us) const {
-  users_confirmed_us_.store(std::max(requested_us, users_confirmed_us_.load()));
+void Router::note_users_known(MonotonicTime requested_at) const {
+  users_confirmed_at_.store(std::max(requested_at, users_confirmed_at_.load()));
 }
 
-bool Router::may_note_key(std::int64_t monotonic_us) const {
-  constexpr std::int64_t kIntervalUs = 50'000;
-  std::int64_t next = next_key_note_us_.load();
-  return monotonic_us >= next &&
-         next_key_note_us_.compare_exchange_strong(next, monotonic_us + kIntervalUs);
+bool Router::may_note_key(MonotonicTime monotonic) const {
+  constexpr Duration kInterval = 50 * kMillisecond;
+  MonotonicTime next = next_key_note_.load();
+  return monotonic >= next && next_key_note_.compare_exchange_strong(next, monotonic + kInterval);
 }
 
 Router::HostedGroupsPtr Router::hosted_groups() const {

@@ -19,6 +19,7 @@
 #include "net/routing/sections.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/base/env.h"
@@ -89,15 +90,15 @@ class Router {
 
   // False until the metadata group has confirmed, once since the start, that the users are current:
   // a checkpoint may be older than the first user. May be called from any thread.
-  [[nodiscard]] bool knows_users() const { return users_confirmed_us_.load() != kUnconfirmed; }
-  // True if users() contains all changes that were committed more than `age_us` ago.
-  [[nodiscard]] bool knows_users_within(std::int64_t age_us) const;
-  // Records that the metadata group has confirmed a read index requested at this monotonic time.
+  [[nodiscard]] bool knows_users() const { return users_confirmed_at_.load() != kUnconfirmed; }
+  // True if users() contains all changes that were committed more than `age` ago.
+  [[nodiscard]] bool knows_users_within(Duration age) const;
+  // Records that the metadata group has confirmed a read index requested at this time.
   // Called on the metadata group's reactor.
-  void note_users_known(std::int64_t requested_us) const;
+  void note_users_known(MonotonicTime requested_at) const;
   // Rate-limits reports of key use to the metadata group: returns true at most 20 times per second.
   // May be called from any thread.
-  [[nodiscard]] bool may_note_key(std::int64_t monotonic_us) const;
+  [[nodiscard]] bool may_note_key(MonotonicTime monotonic) const;
 
   // Returns the sections of a shard of `stream`: those in the cluster metadata, and later ones
   // known to the local groups. A shard therefore stays available without the metadata group. May be
@@ -110,11 +111,11 @@ class Router {
   void learn_section(ShardKey shard, const net::Section& section) EXCLUDES(mutex_);
 
   // Sends a request through this node's internal client, which finds leaders and retries. The
-  // request completes within `limit_us`, and `call.done` runs on an arbitrary thread. May be called
+  // request completes within `limit`, and `call.done` runs on an arbitrary thread. May be called
   // from any thread.
-  void send_request(net::Call call, std::int64_t limit_us) const;
+  void send_request(net::Call call, Duration limit) const;
   // Set before the groups start. Without a client, send_request() fails with kUnavailable.
-  using InternalClient = std::function<void(net::Call, std::int64_t limit_us)>;
+  using InternalClient = std::function<void(net::Call, Duration limit)>;
   void set_internal_client(InternalClient client) { internal_client_ = std::move(client); }
 
   // Runs `use` on the reactor of `group`. If this node has no replica of it the refusal is
@@ -152,9 +153,9 @@ class Router {
   std::atomic<bool> alone_ = true;
   std::atomic<std::int64_t> producers_end_ = 0;
   mutable std::atomic<std::size_t> next_replica_node_ = 0;
-  mutable std::atomic<std::int64_t> next_key_note_us_ = 0;
-  static constexpr std::int64_t kUnconfirmed = INT64_MIN;
-  mutable std::atomic<std::int64_t> users_confirmed_us_ = kUnconfirmed;
+  mutable std::atomic<MonotonicTime> next_key_note_ = MonotonicTime();
+  static constexpr MonotonicTime kUnconfirmed = MonotonicTime::min();
+  mutable std::atomic<MonotonicTime> users_confirmed_at_ = kUnconfirmed;
   std::atomic<TokenState> token_state_ = TokenState::kNew;
   std::atomic<bool> missed_rotation_ = false;
   AppendCounters appended_;

@@ -7,13 +7,14 @@
 
 #include "net/peer/peer_message.h"
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::server {
 
-TimeUs StreamSizes::cut(ShardKey shard, std::uint64_t limit) const {
+WallTime StreamSizes::cut(ShardKey shard, std::uint64_t limit) const {
   const MutexLock lock(mutex_);
-  TimeUs cut = 0;
+  WallTime cut;
   // A decision made for a different limit is obsolete.
   const auto entry = shards_.find(shard);
   if (entry != shards_.end() && entry->second.limit == limit) cut = entry->second.report_data.cut;
@@ -37,13 +38,13 @@ std::uint64_t StreamSizes::retained(ShardKey shard, std::uint64_t limit) const {
 }
 
 void StreamSizes::report(const net::SizeReport::Shard& shard, std::uint64_t limit,
-                         std::int64_t now_us) {
+                         MonotonicTime now) {
   const MutexLock lock(mutex_);
   Entry& entry = shards_[shard.key];
-  if (entry.report_data != shard) entry.sent_us.reset();
+  if (entry.report_data != shard) entry.sent_at.reset();
   entry.report_data = shard;
   entry.limit = limit;
-  entry.reported_us = now_us;
+  entry.reported_at = now;
 }
 
 void StreamSizes::forget(ShardKey shard) {
@@ -51,16 +52,14 @@ void StreamSizes::forget(ShardKey shard) {
   shards_.erase(shard);
 }
 
-std::vector<net::SizeReport::Shard> StreamSizes::take_updates(std::int64_t now_us) {
+std::vector<net::SizeReport::Shard> StreamSizes::take_updates(MonotonicTime now) {
   const MutexLock lock(mutex_);
-  std::erase_if(shards_,
-                [&](const auto& each) { return each.second.reported_us + kSilentUs < now_us; });
-  std::erase_if(excess_,
-                [&](const auto& each) { return each.second.received_us + kExcessUs < now_us; });
+  std::erase_if(shards_, [&](const auto& each) { return each.second.reported_at + kSilent < now; });
+  std::erase_if(excess_, [&](const auto& each) { return each.second.received_at + kExcess < now; });
   std::vector<net::SizeReport::Shard> updates;
   for (auto& [key, entry] : shards_) {
-    if (entry.sent_us && *entry.sent_us + kRepeatUs > now_us) continue;
-    entry.sent_us = now_us;
+    if (entry.sent_at && *entry.sent_at + kRepeat > now) continue;
+    entry.sent_at = now;
     updates.push_back(entry.report_data);
   }
   return updates;
@@ -68,13 +67,13 @@ std::vector<net::SizeReport::Shard> StreamSizes::take_updates(std::int64_t now_u
 
 void StreamSizes::resend_all() {
   const MutexLock lock(mutex_);
-  for (auto& [key, entry] : shards_) entry.sent_us.reset();
+  for (auto& [key, entry] : shards_) entry.sent_at.reset();
 }
 
-void StreamSizes::apply_decisions(std::span<const net::StreamExcess> streams, std::int64_t now_us) {
+void StreamSizes::apply_decisions(std::span<const net::StreamExcess> streams, MonotonicTime now) {
   const MutexLock lock(mutex_);
   for (const net::StreamExcess& stream : streams) {
-    excess_.insert_or_assign(stream.stream, Excess{.report_data = stream, .received_us = now_us});
+    excess_.insert_or_assign(stream.stream, Excess{.report_data = stream, .received_at = now});
   }
 }
 

@@ -10,6 +10,7 @@
 
 #include "net/peer/peer_message.h"
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::server {
@@ -23,45 +24,45 @@ namespace lignum::server {
 class StreamSizes {
  public:
   // A shard is sent again after this time, even if nothing has changed.
-  static constexpr std::int64_t kRepeatUs = 5'000'000;
+  static constexpr Duration kRepeat = 5 * kSecond;
   // A shard that is no longer reported, because its group has halted, is forgotten after this time.
-  static constexpr std::int64_t kSilentUs = 60'000'000;
+  static constexpr Duration kSilent = 60 * kSecond;
   // A stream counts as too large for this long after the metadata leader last said so.
-  static constexpr std::int64_t kExcessUs = 10'000'000;
+  static constexpr Duration kExcess = 10 * kSecond;
 
   // Returns the append time up to which the records of the shard must be deleted, so that its
-  // stream keeps within `limit`; 0 if none must be deleted.
-  [[nodiscard]] TimeUs cut(ShardKey shard, std::uint64_t limit) const EXCLUDES(mutex_);
+  // stream keeps within `limit`; the epoch if none must be deleted.
+  [[nodiscard]] WallTime cut(ShardKey shard, std::uint64_t limit) const EXCLUDES(mutex_);
   // Returns how many of the newest bytes of the shard will certainly stay: its part of the stream
   // if only records of this shard were deleted.
   [[nodiscard]] std::uint64_t retained(ShardKey shard, std::uint64_t limit) const EXCLUDES(mutex_);
   // Reports a shard of a stream with this limit. Its size does not count the records up to its cut,
   // which its leader deletes.
-  void report(const net::SizeReport::Shard& shard, std::uint64_t limit, std::int64_t now_us)
+  void report(const net::SizeReport::Shard& shard, std::uint64_t limit, MonotonicTime now)
       EXCLUDES(mutex_);
   // The shard was dropped, or this node does not lead its group any more.
   void forget(ShardKey shard) EXCLUDES(mutex_);
 
   // Returns the shards to report to the metadata leader: those that have changed since the last
-  // call, and all others every kRepeatUs.
-  [[nodiscard]] std::vector<net::SizeReport::Shard> take_updates(std::int64_t now_us)
+  // call, and all others every kRepeat.
+  [[nodiscard]] std::vector<net::SizeReport::Shard> take_updates(MonotonicTime now)
       EXCLUDES(mutex_);
   // Schedules all shards to be sent again, because the metadata leader has changed.
   void resend_all() EXCLUDES(mutex_);
   // Stores the decisions of the metadata leader.
-  void apply_decisions(std::span<const net::StreamExcess> streams, std::int64_t now_us)
+  void apply_decisions(std::span<const net::StreamExcess> streams, MonotonicTime now)
       EXCLUDES(mutex_);
 
  private:
   struct Entry {
     net::SizeReport::Shard report_data;
     std::uint64_t limit = 0;
-    std::int64_t reported_us = 0;
-    std::optional<std::int64_t> sent_us;
+    MonotonicTime reported_at{};
+    std::optional<MonotonicTime> sent_at;
   };
   struct Excess {
     net::StreamExcess report_data;
-    std::int64_t received_us = 0;
+    MonotonicTime received_at{};
   };
 
   mutable Mutex mutex_;

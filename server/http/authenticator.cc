@@ -5,7 +5,6 @@
 #include <openssl/evp.h>
 
 #include <algorithm>
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
@@ -23,8 +22,8 @@
 #include "net/wire/login.h"
 #include "net/wire/login_slots.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/group/router.h"
@@ -38,7 +37,7 @@ namespace lignum::server::http {
 
 namespace {
 
-constexpr std::chrono::microseconds kConfirmWithin = std::chrono::seconds(5);
+constexpr Duration kConfirmWithin = 5 * kSecond;
 
 // The messages in access_table.cc are written for `logctl`.
 constexpr const char* kLoginWanted =
@@ -128,9 +127,9 @@ Result<void> Authenticator::admit(Exchange& exchange, Permission permission) con
 void Authenticator::confirm(const Caller& caller, Error refusal,
                             AuthorizationCallback confirmed) const {
   // Shorter than the login deadline, so that the client still gets the reply.
-  constexpr std::int64_t kWithinUs = net::kLoginDeadline - net::kSecond;
+  constexpr Duration kWithin = net::kLoginDeadline - kSecond;
   confirm_refusal(
-      node_.router, caller, std::move(refusal), node_.router.now().monotonic_us + kWithinUs,
+      node_.router, caller, std::move(refusal), node_.router.now().monotonic + kWithin,
       [] { return Result<void>(); }, std::move(confirmed));
 }
 
@@ -220,8 +219,7 @@ Result<void> Authenticator::check(const Caller& caller, const Requirement& requi
     // Shared, because the reply may arrive after the wait has timed out.
     const auto reply = std::make_shared<std::promise<Result<void>>>();
     auto future = reply->get_future();
-    authorize(router, node_.access, caller, requirement,
-              router.now().monotonic_us + kConfirmWithin.count(),
+    authorize(router, node_.access, caller, requirement, router.now().monotonic + kConfirmWithin,
               [reply](Result<void> decided) { reply->set_value(std::move(decided)); });
     if (future.wait_for(2 * kConfirmWithin) != std::future_status::ready) {
       return fail(Errc::kUnavailable, "cannot look up permissions now; retry later");

@@ -12,7 +12,6 @@
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/system/error_code.hpp>
 #include <cerrno>
-#include <chrono>
 #include <cstddef>
 #include <functional>
 #include <memory>
@@ -95,7 +94,7 @@ void Connection::clear_account() {
   account_.clear();
   unit_ = {};
   memory_ = {};
-  login_deadline_ = Clock::now() + std::chrono::microseconds(net::kLoginDeadline);
+  login_deadline_ = Clock::now() + net::kLoginDeadline;
   limit_unsent(socket(), kUnsentBytesBeforeLogin);
   const auto evict = [weak = weak_from_this()] {
     const std::shared_ptr<Connection> self = weak.lock();

@@ -16,6 +16,7 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/access/rate_limits.h"
@@ -167,9 +168,9 @@ class HttpService::Impl final : public Application {
              });
   }
 
-  Reply quota_exceeded_reply(RateLimits::Flow flow, std::int64_t wait_us) {
+  Reply quota_exceeded_reply(RateLimits::Flow flow, Duration wait) {
     if (flow == RateLimits::Flow::kWrite) ++rejections_.rate_limited_requests;
-    const std::int64_t seconds = (wait_us + 999'999) / 1'000'000;
+    const std::int64_t seconds = std::chrono::ceil<std::chrono::seconds>(wait).count();
     Reply reply = reply_to(
         Error(Errc::kOverloaded, "the user has exceeded its quota on this node; retry later"));
     reply.headers = {{"Retry-After", std::to_string(seconds)}};
@@ -182,18 +183,18 @@ class HttpService::Impl final : public Application {
     using Flow = RateLimits::Flow;
     const bool writes = required_permission(exchange.request()) == Permission::kWrite;
     const Flow flow = writes ? Flow::kWrite : Flow::kRead;
-    const std::int64_t wait_us = admit_bytes(deps_.node, exchange.caller(), flow, 0);
-    if (wait_us <= (writes ? kWriteDelayMaxUs : 0)) return true;
-    exchange.reply(quota_exceeded_reply(flow, wait_us));
+    const Duration wait = admit_bytes(deps_.node, exchange.caller(), flow, 0);
+    if (wait <= (writes ? kWriteDelayMax : Duration::zero())) return true;
+    exchange.reply(quota_exceeded_reply(flow, wait));
     return false;
   }
 
   // See Backend::admit_write. A write is admitted as a whole, so the quota never splits it.
   [[nodiscard]] std::optional<Reply> admit_write(Exchange& exchange, std::uint64_t bytes) {
-    const std::int64_t wait_us = admit_bytes(deps_.node, exchange.caller(),
-                                             RateLimits::Flow::kWrite, bytes, kWriteDelayMaxUs);
-    if (wait_us > kWriteDelayMaxUs) return quota_exceeded_reply(RateLimits::Flow::kWrite, wait_us);
-    std::chrono::milliseconds left((wait_us + 999) / 1000);
+    const Duration wait =
+        admit_bytes(deps_.node, exchange.caller(), RateLimits::Flow::kWrite, bytes, kWriteDelayMax);
+    if (wait > kWriteDelayMax) return quota_exceeded_reply(RateLimits::Flow::kWrite, wait);
+    std::chrono::milliseconds left = std::chrono::ceil<std::chrono::milliseconds>(wait);
     for (; left.count() > 0; left -= kPollInterval) {
       if (exchange.is_stopping()) {
         return reply_to(Error(Errc::kShuttingDown, "the node is stopping; use another node"));

@@ -28,6 +28,7 @@
 
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "storage/parse/json_members.h"
 #include "storage/text/time_parser.h"
 #include "storage/text/utf8.h"
@@ -195,10 +196,10 @@ PushTime time_of(const json::value* value) {
   if (number >= kMinNs) return {.ns = number};
   std::string text = number ? std::to_string(*number) : text_of(*value);
   // Only dates without a year depend on the current time.
-  const auto time = storage::read_time(text, 0);
+  const auto time = storage::read_time(text, WallTime());
   constexpr std::int64_t kNsPerUs = 1'000;
-  if (time && *time < std::numeric_limits<std::int64_t>::max() / kNsPerUs) {
-    return {.ns = *time * kNsPerUs};
+  if (time && to_micros(*time) < std::numeric_limits<std::int64_t>::max() / kNsPerUs) {
+    return {.ns = to_micros(*time) * kNsPerUs};
   }
   return {.unknown = std::move(text)};
 }

@@ -4,13 +4,13 @@
 
 #include <algorithm>
 #include <chrono>
-#include <cstdint>
 #include <future>
 #include <memory>
 #include <optional>
 #include <utility>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "server/http/exchange.h"
 #include "server/service/dispatch.h"
 #include "server/service/quota.h"
@@ -45,10 +45,10 @@ const Result<void>& QueryWatchdog::poll() {
   return guard_.poll();
 }
 
-std::int64_t QueryWatchdog::charge() {
-  const std::int64_t before_us = std::exchange(cpu_us_, node_.thread_cpu_us());
-  if (std::exchange(work_, guard_.work()) == guard_.work()) return 0;
-  return charge_search_cpu(node_, account(), cpu_us_ - before_us);
+Duration QueryWatchdog::charge() {
+  const Duration before = std::exchange(cpu_time_, node_.thread_cpu_time());
+  if (std::exchange(work_, guard_.work()) == guard_.work()) return Duration::zero();
+  return charge_search_cpu(node_, account(), cpu_time_ - before);
 }
 
 bool QueryWatchdog::release_slot() { return std::exchange(slot_, std::nullopt).has_value(); }
@@ -84,7 +84,7 @@ Result<void> QueryWatchdog::wait_for_slot() {
 
 Result<void> QueryWatchdog::check() {
   release_slot();
-  const Clock::time_point resume_at = Clock::now() + std::chrono::microseconds(charge());
+  const Clock::time_point resume_at = Clock::now() + charge();
   TRY(check_wanted());
   for (Clock::time_point now = Clock::now(); now < resume_at; now = Clock::now()) {
     interruptible_sleep(

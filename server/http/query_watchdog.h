@@ -14,6 +14,7 @@
 
 #include "net/wire/budget.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "server/http/exchange.h"
 #include "server/service/dispatch.h"
 #include "storage/query/match_guard.h"
@@ -53,9 +54,9 @@ class QueryWatchdog {
   // Fails if the client has disconnected or the time limit has expired.
   [[nodiscard]] Result<void> check_wanted() const;
   [[nodiscard]] Result<void> wait_for_slot();
-  // Charges the CPU time since the last call, if anything was matched in it. Returns the µs for
-  // which the user must wait.
-  std::int64_t charge();
+  // Charges the CPU time since the last call, if anything was matched in it. Returns how long
+  // the user must wait.
+  Duration charge();
 
   const ServiceContext& node_;
   Exchange& exchange_;
@@ -63,7 +64,7 @@ class QueryWatchdog {
   const Clock::time_point started_ = Clock::now();
   Clock::time_point poll_at_ = started_;
   // At the last charge().
-  std::int64_t cpu_us_ = node_.thread_cpu_us();
+  Duration cpu_time_ = node_.thread_cpu_time();
   std::uint64_t work_ = 0;
   // The work count at the handler's last request for a slot.
   std::uint64_t slot_work_ = 0;

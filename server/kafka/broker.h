@@ -11,8 +11,8 @@
 #include <string>
 
 #include "net/client/call.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
 #include "server/group/meta/meta_group.h"
@@ -25,18 +25,18 @@ namespace lignum::server::kafka {
 // Caches the leaders of the groups that have no replica on this node. Thread-safe.
 class RemoteLeaders {
  public:
-  static constexpr std::int64_t kFreshUs = 1'000'000;
+  static constexpr Duration kFresh = kSecond;
 
-  // Returns true at most once per kFreshUs for each group. The caller then looks up the leader and
+  // Returns true at most once per kFresh for each group. The caller then looks up the leader and
   // calls set().
-  [[nodiscard]] bool is_due(GroupId group, std::int64_t monotonic_us) EXCLUDES(mutex_);
+  [[nodiscard]] bool is_due(GroupId group, MonotonicTime now) EXCLUDES(mutex_);
   void set(GroupId group, std::optional<NodeId> leader) EXCLUDES(mutex_);
   [[nodiscard]] std::optional<NodeId> get(GroupId group) EXCLUDES(mutex_);
 
  private:
   struct Known {
     std::optional<NodeId> leader;
-    std::int64_t due_at = 0;
+    MonotonicTime due_at;
   };
   Mutex mutex_;
   std::map<GroupId, Known> known_ GUARDED_BY(mutex_);
@@ -48,7 +48,7 @@ class Warnings {
  public:
   static constexpr std::size_t kPerMinuteMax = 30;
 
-  [[nodiscard]] bool is_new(const std::string& text, std::int64_t monotonic_us) EXCLUDES(mutex_);
+  [[nodiscard]] bool is_new(const std::string& text, MonotonicTime now) EXCLUDES(mutex_);
 
  private:
   Mutex mutex_;
@@ -65,7 +65,7 @@ struct Broker {
   // Serves a native protocol request on this node, and logs it as usual.
   std::function<void(Call, Respond)> serve;
   // Sends a native request to the node that can serve it, through the internal client.
-  std::function<void(net::Call, net::Moment time_limit)> call_cluster;
+  std::function<void(net::Call, Duration time_limit)> call_cluster;
   // False for a node that has been silent for some seconds.
   std::function<bool(NodeId)> is_alive;
   // Write to the node's log.

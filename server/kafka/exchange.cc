@@ -19,9 +19,9 @@
 #include "net/routing/sections.h"
 #include "net/wire/budget.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/rate_limits.h"
@@ -57,11 +57,11 @@ Code retry_code(Permission permission) {
 
 }  // namespace
 
-bool RemoteLeaders::is_due(GroupId group, std::int64_t monotonic_us) {
+bool RemoteLeaders::is_due(GroupId group, MonotonicTime now) {
   const MutexLock lock(mutex_);
   Known& known = known_[group];
-  if (monotonic_us < known.due_at) return false;
-  known.due_at = monotonic_us + kFreshUs;
+  if (now < known.due_at) return false;
+  known.due_at = now + kFresh;
   return true;
 }
 
@@ -75,8 +75,8 @@ std::optional<NodeId> RemoteLeaders::get(GroupId group) {
   return known_[group].leader;
 }
 
-bool Warnings::is_new(const std::string& text, std::int64_t monotonic_us) {
-  const std::int64_t minute = monotonic_us / (60 * net::kSecond);
+bool Warnings::is_new(const std::string& text, MonotonicTime now) {
+  const std::int64_t minute = now.time_since_epoch() / kMinute;
   const MutexLock lock(mutex_);
   if (std::exchange(minute_, minute) != minute) logged_.clear();
   return logged_.size() < kPerMinuteMax && logged_.insert(text).second;
@@ -87,7 +87,7 @@ void ConnectionState::warn(std::string_view what) {
   std::ranges::replace_if(name, [](char each) { return each < ' ' || each > '~'; }, '?');
   const std::string text = fmt::format("Kafka client '{}' at {}: {}", name,
                                        caller.address.substr(0, caller.address.rfind(':')), what);
-  if (broker.warnings.is_new(text, broker.node.router.now().monotonic_us)) broker.warn(text);
+  if (broker.warnings.is_new(text, broker.node.router.now().monotonic)) broker.warn(text);
 }
 
 void Exchange::start() {
@@ -199,15 +199,17 @@ std::int32_t Exchange::throttle_ms(RateLimits::Flow flow) const {
   // Clients would treat a longer pause as a failure. The node enforces the rest of the delay
   // itself.
   constexpr std::int64_t kThrottleMaxMs = 10'000;
-  const std::int64_t wait_us = admit_bytes(broker().node, link_->caller, flow, 0);
+  const Duration wait = admit_bytes(broker().node, link_->caller, flow, 0);
   return static_cast<std::int32_t>(
-      std::min((wait_us + net::kMillisecond - 1) / net::kMillisecond, kThrottleMaxMs));
+      std::min((wait + kMillisecond - Duration(1)) / kMillisecond, kThrottleMaxMs));
 }
 
 void Exchange::call_node(wire::Request request, Payload payload,
                          std::move_only_function<void(const wire::Response&)> then,
                          std::optional<net::Section> section) {
-  if (request.deadline_ms() == 0) request.set_deadline_ms(kCallTimeout / net::kMillisecond);
+  if (request.deadline_ms() == 0) {
+    request.set_deadline_ms(static_cast<std::uint32_t>(to_millis(kCallTimeout)));
+  }
   // A compressed batch may grow when its timestamps are set, possibly on another reactor.
   std::shared_ptr<net::Grant> growth;
   if (link_->has_decompressed) {
@@ -229,7 +231,7 @@ void Exchange::call_node(wire::Request request, Payload payload,
                      }));
 }
 
-void Exchange::call_cluster(net::Call call, net::Moment time_limit,
+void Exchange::call_cluster(net::Call call, Duration time_limit,
                             std::move_only_function<void(Result<wire::Response>)> then) {
   if (call.request.acts_for().empty()) {
     call.request.set_acts_for(name_to_act_for(*router().users(), link_->caller));

@@ -25,8 +25,8 @@
 #include "net/wire/budget.h"
 #include "net/wire/rpc_session.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
@@ -92,8 +92,8 @@ struct ConnectionState {
   std::string account{};
   // True if a compressed batch was validated since the last yield to the reactor.
   bool has_decompressed = false;
-  // After a reply that was empty for lack of memory: no fetch begins before this monotonic time.
-  std::int64_t fetch_from_us = 0;
+  // After a reply that was empty for lack of memory: no fetch begins before this time.
+  MonotonicTime fetch_from{};
   // Requests no longer wait: the node is stopping, or the client has closed its side.
   bool draining = false;
   // No further request is served. The connection is closed after the replies so far.
@@ -110,7 +110,7 @@ struct ConnectionState {
 class Exchange : public std::enable_shared_from_this<Exchange> {
  public:
   // Time limit of a request to another node, and of a confirmation.
-  static constexpr net::Moment kCallTimeout = 5 * net::kSecond;
+  static constexpr Duration kCallTimeout = 5 * kSecond;
 
   // Delivers one result from any thread to the connection's reactor. If it is destroyed without
   // being called, the result is empty: the group is not on this node, or has just been removed.
@@ -174,7 +174,7 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   [[nodiscard]] Broker& broker() const { return link_->broker; }
   [[nodiscard]] const Router& router() const { return link_->broker.node.router; }
   [[nodiscard]] const RequestHeader& header() const { return header_; }
-  [[nodiscard]] std::int64_t now_us() const { return router().now().monotonic_us; }
+  [[nodiscard]] MonotonicTime now() const { return router().now().monotonic; }
   // The routing table. It changes only when confirm() completes.
   [[nodiscard]] const net::RoutingTable& table() const { return *table_; }
 
@@ -210,7 +210,7 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
                  std::optional<net::Section> section = std::nullopt);
   // Sends a native request to the node that can serve it, and retries as `call` specifies. It acts
   // for the client's user, unless it names Caller::kNode.
-  void call_cluster(net::Call call, net::Moment time_limit,
+  void call_cluster(net::Call call, Duration time_limit,
                     std::move_only_function<void(Result<wire::Response>)> then);
   // Refreshes table() and the users.
   void confirm();

@@ -18,7 +18,7 @@
 #include "net/routing/sections.h"
 #include "net/wire/budget.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/access/access_table.h"
@@ -49,7 +49,7 @@ constexpr std::int32_t kNoMemoryMs = 200;
 constexpr std::size_t kReadsAtOnceMax = 8;
 constexpr std::int32_t kWaitMaxMs = 60'000;
 // A group scans all its waiting reads at each deadline, so deadlines are rounded to this grid.
-constexpr net::Moment kDeadlineGrid = 50 * net::kMillisecond;
+constexpr Duration kDeadlineGrid = 50 * kMillisecond;
 
 std::size_t size_from(std::int32_t bytes) { return static_cast<std::size_t>(std::max(bytes, 0)); }
 
@@ -73,12 +73,14 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
                      }
                    });
     limit_ = std::min(size_from(job_.request.bytes_max), kFetchBytesMax);
-    const net::Moment wait = std::min(job_.request.wait_ms, kWaitMaxMs) * net::kMillisecond;
+    const Duration wait = std::min(job_.request.wait_ms, kWaitMaxMs) * kMillisecond;
     std::size_t requested = 0;
     for (const auto& topic : job_.request.topics) requested += topic.partitions.size();
     // Errors are reported at once.
-    if (job_.request.bytes_min > 0 && parts_.size() == requested) deadline_ = job_.now_us() + wait;
-    if (deadline_ > 0 && wait >= 2 * kDeadlineGrid) deadline_ -= deadline_ % kDeadlineGrid;
+    if (job_.request.bytes_min > 0 && parts_.size() == requested) deadline_ = job_.now() + wait;
+    if (deadline_ > MonotonicTime() && wait >= 2 * kDeadlineGrid) {
+      deadline_ -= deadline_.time_since_epoch() % kDeadlineGrid;
+    }
     job_.on_stop_waiting([weak = weak_from_this()] {
       if (const auto self = weak.lock()) self->stop_waiting();
     });
@@ -127,7 +129,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
     return {.shard = part.shard,
             .from = std::max(part.next, part.first),
             .close = std::nullopt,
-            .confirm_by_monotonic_us = job_.now_us() + Exchange::kCallTimeout};
+            .confirm_by = job_.now() + Exchange::kCallTimeout};
   }
 
   // Notes the bounds of the shard, or the error.
@@ -153,7 +155,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
   }
 
   void poll() {
-    if (job_.link().draining) deadline_ = 0;
+    if (job_.link().draining) deadline_ = MonotonicTime();
     wait_cancelled_ = std::make_shared<std::atomic<bool>>(false);
     polling_ = parts_.size();
     for (const auto& [group, indexes] : by_group_) {
@@ -162,7 +164,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
       for (const std::size_t index : indexes) {
         ReadRequest request = request_for(parts_[index]);
         // With records of an older section to read, there is nothing to wait for.
-        if (request.from == parts_[index].next) request.deadline_monotonic_us = deadline_;
+        if (request.from == parts_[index].next) request.deadline = deadline_;
         request.bounds_only = true;
         request.canceled = wait_cancelled_;
         reads.emplace_back(std::move(request),
@@ -187,7 +189,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
 
   // Cancels the reads that are still waiting, because a group limits their number.
   void cancel_wait() {
-    if (polling_ == 0 || wait_cancelled_->exchange(true) || deadline_ == 0) return;
+    if (polling_ == 0 || wait_cancelled_->exchange(true) || deadline_ == MonotonicTime()) return;
     for (const auto& [group, indexes] : by_group_) {
       std::vector<ShardKey> shards;
       shards.reserve(indexes.size());
@@ -201,7 +203,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
 
   void stop_waiting() {
     cancel_wait();
-    deadline_ = 0;
+    deadline_ = MonotonicTime();
   }
 
   // Reads the next few parts that have new records.
@@ -240,7 +242,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
   void read_older(const Part& part, const ReadRequest& request, Exchange::Completion<Read> back) {
     Call call{.request = {},
               .payload = {},
-              .deadline_monotonic_us = job_.now_us() + Exchange::kCallTimeout,
+              .deadline = job_.now() + Exchange::kCallTimeout,
               .memory = request.memory};
     wire::ReadRequest& wanted = *call.request.mutable_read();
     wanted.set_stream(part.shard.stream.value());
@@ -286,7 +288,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
     complete_ = complete_ || full_;
     if (!wave_.empty()) return read_from(next_index);
     const bool enough = bytes_ >= std::min(size_from(job_.request.bytes_min), limit_);
-    if (complete_ || enough || job_.now_us() >= deadline_) return finish();
+    if (complete_ || enough || job_.now() >= deadline_) return finish();
     poll();
   }
 
@@ -333,7 +335,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
       }
     }
     const bool starved = full_ && bytes_ == 0;
-    if (starved) job_.link().fetch_from_us = job_.now_us() + kNoMemoryMs * net::kMillisecond / 2;
+    if (starved) job_.link().fetch_from = job_.now() + kNoMemoryMs * kMillisecond / 2;
     job_.response.throttle_ms = starved ? kNoMemoryMs : job_.throttle_ms(RateLimits::Flow::kRead);
   }
 
@@ -343,8 +345,8 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
   // Indexes into parts_.
   std::map<GroupId, std::vector<std::size_t>> by_group_;
   std::size_t limit_ = 0;
-  // 0: it does not wait.
-  std::int64_t deadline_ = 0;
+  // The epoch if it does not wait.
+  MonotonicTime deadline_;
   // For the current poll(): the number of shards that have not replied, and the flag that cancels
   // their wait.
   std::size_t polling_ = 0;

@@ -20,8 +20,8 @@
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
 #include "net/wire/session_account.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "server/access/caller.h"
 #include "server/access/rate_limits.h"
 #include "server/base/env.h"
@@ -227,10 +227,10 @@ bool KafkaSession::start_next() {
 bool KafkaSession::is_within_rate(const Waiting& next) {
   const bool writes = next.header.key == kProduceKey;
   if (!writes && next.header.key != kFetchKey) return true;
-  if (!writes && link_->broker.node.router.now().monotonic_us < link_->fetch_from_us) return false;
+  if (!writes && link_->broker.node.router.now().monotonic < link_->fetch_from) return false;
   return admit_bytes(link_->broker.node, link_->caller,
                      writes ? RateLimits::Flow::kWrite : RateLimits::Flow::kRead,
-                     writes ? next.body.size() : 0) == 0;
+                     writes ? next.body.size() : 0) == Duration::zero();
 }
 
 void KafkaSession::start(Waiting request) {
@@ -315,7 +315,7 @@ void KafkaSession::release_idle() {
   output_.release_idle();
 }
 
-bool KafkaSession::on_tick(net::Moment now) {
+bool KafkaSession::on_tick(MonotonicTime now) {
   const auto& login = link_->caller.login;
   if (revocation_.expired(now,
                           [&] { return login && is_revoked(link_->broker.node.router, *login); })) {
@@ -326,7 +326,7 @@ bool KafkaSession::on_tick(net::Moment now) {
   account_.settle_buffers();
   if (throttled_ || broken_) link_->inbox.put([] {});
   const net::ServerSession::Options& options = link_->shared->options;
-  const net::Moment timeout = options.stall_deadline;
+  const Duration timeout = options.stall_deadline;
   if (account_.has_waited(now, timeout)) {
     abort_session(account_.memory().exhausted().message());
     return true;

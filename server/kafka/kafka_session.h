@@ -18,8 +18,8 @@
 #include "net/wire/rpc_session.h"
 #include "net/wire/session.h"
 #include "net/wire/session_account.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "server/kafka/broker.h"
 #include "server/kafka/exchange.h"
 #include "server/kafka/protocol/codec.h"
@@ -61,7 +61,7 @@ class KafkaSession final : public net::Session {
     return output_.output(buffers);
   }
   void sent(std::size_t bytes) override;
-  [[nodiscard]] bool on_tick(net::Moment now) override;
+  [[nodiscard]] bool on_tick(MonotonicTime now) override;
   void drain() override;
   [[nodiscard]] bool finished() const override;
   [[nodiscard]] bool is_trusted() const override { return account_.is(net::Identity::Kind::kUser); }

@@ -15,8 +15,8 @@
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/kafka/exchange.h"
 #include "server/kafka/handlers.h"
@@ -41,7 +41,7 @@ class TimeSearch : public std::enable_shared_from_this<TimeSearch> {
   // Partitions that are searched together. Each holds one reply of a read.
   static constexpr std::size_t kAtOnceMax = 4;
   // The time limit of the whole request. Partitions that are not done by then get error 7.
-  static constexpr net::Moment kTimeLimit = 60 * net::kSecond;
+  static constexpr Duration kTimeLimit = 60 * kSecond;
 
   struct Part {
     ShardKey shard;
@@ -52,7 +52,7 @@ class TimeSearch : public std::enable_shared_from_this<TimeSearch> {
   };
 
   explicit TimeSearch(Exchange& exchange)
-      : exchange_(exchange), deadline_(exchange.now_us() + kTimeLimit) {}
+      : exchange_(exchange), deadline_(exchange.now() + kTimeLimit) {}
 
   void add(const Part& part) { parts_.push_back(part); }
 
@@ -86,13 +86,13 @@ class TimeSearch : public std::enable_shared_from_this<TimeSearch> {
       return false;
     }
     const ConnectionState& link = exchange_.link();
-    if (exchange_.now_us() >= deadline_ || link.draining) {
+    if (exchange_.now() >= deadline_ || link.draining) {
       part.response->error = link.draining ? Code::kNotLeaderOrFollower : Code::kRequestTimedOut;
       return false;
     }
     Call call{.request = {},
               .payload = {},
-              .deadline_monotonic_us = deadline_,
+              .deadline = deadline_,
               .caller = link.caller,
               .cancelled = link.closed};
     wire::ReadRequest& read = *call.request.mutable_read();
@@ -147,7 +147,7 @@ class TimeSearch : public std::enable_shared_from_this<TimeSearch> {
   }
 
   Exchange& exchange_;
-  const std::int64_t deadline_;
+  const MonotonicTime deadline_;
   std::vector<Part> parts_;
   std::size_t started_ = 0;
 };

@@ -17,7 +17,7 @@
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
@@ -64,12 +64,12 @@ std::optional<BrokerInfo> broker_info(const Exchange& exchange, NodeId node) {
 // Looks up the leader of a group that has no replica here, unless that was done recently.
 void discover_leader(Exchange& exchange, GroupId group) {
   RemoteLeaders& leaders = exchange.broker().leaders;
-  if (exchange.router().hosted_group(group) != nullptr || !leaders.is_due(group, exchange.now_us()))
+  if (exchange.router().hosted_group(group) != nullptr || !leaders.is_due(group, exchange.now()))
     return;
   net::Call call;
   call.request.set_acts_for(Caller::kNode);
   call.request.mutable_read_group()->set_group(group.value());
-  exchange.call_cluster(std::move(call), RemoteLeaders::kFreshUs,
+  exchange.call_cluster(std::move(call), RemoteLeaders::kFresh,
                         [&leaders, group](const Result<wire::Response>& reply) {
                           std::optional<NodeId> leader;
                           if (reply && reply->read_group().has_leader_node()) {
@@ -108,7 +108,7 @@ void await_shards(Exchange& exchange, const wire::StreamInfo& stream,
     offsets.set_shard(shard);
     offsets.set_linearizable(true);
     // A failure is ignored: the client will run into the same error anyway.
-    exchange.call_cluster(std::move(call), 2 * net::kSecond, [left](const Result<wire::Response>&) {
+    exchange.call_cluster(std::move(call), 2 * kSecond, [left](const Result<wire::Response>&) {
       if (--left->first == 0) left->second();
     });
   }

@@ -17,6 +17,7 @@
 #include "net/routing/sections.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/rate_limits.h"
@@ -162,7 +163,7 @@ void append(Job<Produce>& job, Batch batch) {
     clear_broker_fields(batch.bytes.unshare());
   }
   const net::StreamRoute& stream = *job.table().find(batch.shard.stream);
-  const TimeMs now = job.router().now().wall_us / 1000;
+  const TimeMs now = to_millis(job.router().now().wall);
   if (const auto allowed = check_topic_limits(stream, batch.bytes.bytes(), now); !allowed) {
     batch.response->error = allowed.error().code;
     return job.link().warn(

@@ -2,7 +2,6 @@
 
 // Detects wall clock offsets between the nodes of a cluster.
 
-#include <cstdint>
 #include <map>
 #include <optional>
 #include <set>
@@ -11,6 +10,7 @@
 
 #include "net/peer/peer_message.h"
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 
@@ -19,7 +19,7 @@ namespace lignum::server {
 // How far a node's clock is ahead of the others. Negative if it is behind.
 struct ClockOffset {
   NodeId node;
-  std::int64_t ahead_us = 0;
+  Duration ahead{};
   friend bool operator==(const ClockOffset&, const ClockOffset&) = default;
 };
 
@@ -33,9 +33,9 @@ struct ClockOffset {
 class ClockOffsetMonitor {
  public:
   // A clock counts as wrong from this offset until the offset drops below half of it.
-  static constexpr std::int64_t kWrongUs = 1'000'000;
+  static constexpr Duration kWrong = kSecond;
   // Older readings are ignored.
-  static constexpr std::int64_t kFreshUs = 30'000'000;
+  static constexpr Duration kFresh = 30 * kSecond;
 
   explicit ClockOffsetMonitor(NodeId self) : self_(self) {}
 
@@ -43,25 +43,25 @@ class ClockOffsetMonitor {
   [[nodiscard]] net::ClockReading reading_for(NodeId node, const Now& now) const EXCLUDES(mutex_);
   void observe(NodeId from, const net::ClockReading& reading, const Now& now) EXCLUDES(mutex_);
 
-  // When the last reading of the node arrived, in monotonic microseconds; empty if none has.
-  [[nodiscard]] std::optional<std::int64_t> last_reading_at(NodeId node) const EXCLUDES(mutex_);
+  // When the last reading of the node arrived; empty if none has.
+  [[nodiscard]] std::optional<MonotonicTime> last_reading_at(NodeId node) const EXCLUDES(mutex_);
 
   // Returns this node's offset. Empty if there is no recent reading from another node.
-  [[nodiscard]] std::optional<std::int64_t> own(const Now& now) const EXCLUDES(mutex_);
+  [[nodiscard]] std::optional<Duration> own(const Now& now) const EXCLUDES(mutex_);
   // Returns a line for the operator for each clock that has become wrong or right since the last
   // call.
   [[nodiscard]] std::vector<std::string> changes(const Now& now) EXCLUDES(mutex_);
   // Returns how far this node's clock is ahead of the reference time. Empty if it counted as
   // correct at the last call of changes(), or if no majority agrees on the time.
-  [[nodiscard]] std::optional<std::int64_t> own_error(const Now& now) const EXCLUDES(mutex_);
+  [[nodiscard]] std::optional<Duration> own_error(const Now& now) const EXCLUDES(mutex_);
 
  private:
   struct Peer {
     // The last reading, to send back.
-    std::int64_t echo_us = 0;
-    std::int64_t received_us = 0;
+    MonotonicTime echo;
+    MonotonicTime received;
     // How far the clock is ahead of this node's, at least; empty before the first round trip.
-    std::optional<std::int64_t> ahead_us;
+    std::optional<Duration> ahead;
   };
 
   // This node first, then those with a recent reading.

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <cstddef>
-#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -18,6 +17,7 @@
 #include "net/wire/session.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/group/host/group_host.h"
@@ -133,12 +133,12 @@ wire::Request ClusterLinks::hello(NodeId to) const {
 
 void ClusterLinks::review_token() {
   // The grace period protects the last nodes of a rolling restart.
-  constexpr std::int64_t kGraceUs = 30'000'000;
+  constexpr Duration kGrace = 30 * kSecond;
   Router& router = host_.router();
   const std::vector<net::NodeRoute> members = members_of(host_);
   // The first node that restarts with a new token also sees other keys everywhere.
   const bool suspect =
-      router.token_state() == TokenState::kCurrent && !router.knows_users_within(kGraceUs);
+      router.token_state() == TokenState::kCurrent && !router.knows_users_within(kGrace);
   {
     const MutexLock lock(mutex_);
     std::size_t differing = 0;
@@ -216,9 +216,9 @@ void ClusterLinks::observe(const net::NodeGossip& gossip) {
 }
 
 bool ClusterLinks::is_alive(NodeId node) const {
-  constexpr std::int64_t kSilentUs = (2 * std::int64_t{kTicksPerGossip} + 2) * 1'000'000;
+  constexpr Duration kSilent = (2 * kTicksPerGossip + 2) * kSecond;
   return node == self_.replica.node ||
-         clock_().monotonic_us - clocks_.last_reading_at(node).value_or(created_at_us_) < kSilentUs;
+         clock_().monotonic - clocks_.last_reading_at(node).value_or(created_at_) < kSilent;
 }
 
 std::vector<NodeId> ClusterLinks::others() const {

@@ -22,6 +22,7 @@
 #include "net/wire/session.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/base/env.h"
@@ -66,7 +67,7 @@ class ClusterLinks {
     std::function<Now()> clock;
     // Receives how far the wall clock is ahead of the cluster's time. Empty if it is correct or the
     // offset is unknown.
-    std::function<void(std::optional<std::int64_t>)> correct_clock;
+    std::function<void(std::optional<Duration>)> correct_clock;
     // Called if this node runs on a stale copy of its data directory and must exit.
     std::function<void(const Error&)> outdated;
   };
@@ -87,7 +88,7 @@ class ClusterLinks {
   // thread.
   [[nodiscard]] bool is_alive(NodeId node) const;
   // How far this node's clock is ahead of those of the others, in µs; empty if there are none.
-  [[nodiscard]] std::optional<std::int64_t> clock_ahead_us() const { return clocks_.own(clock_()); }
+  [[nodiscard]] std::optional<Duration> clock_ahead() const { return clocks_.own(clock_()); }
   // Gossips with the other nodes, and stores their addresses if they have changed. Called by the
   // main thread about once a second.
   void on_tick();
@@ -133,9 +134,9 @@ class ClusterLinks {
   std::vector<NodeId> initial_peers_;
   AddressTable address_table_;
   const std::function<Now()> clock_;
-  const std::function<void(std::optional<std::int64_t>)> correct_clock_;
+  const std::function<void(std::optional<Duration>)> correct_clock_;
   ClockOffsetMonitor clocks_;
-  const std::int64_t created_at_us_ = clock_().monotonic_us;
+  const MonotonicTime created_at_ = clock_().monotonic;
   int ticks_ = 0;
   // True if anything was received since the last tick.
   std::atomic<bool> received_any_{false};

@@ -21,8 +21,8 @@
 #include "net/wire/message.h"
 #include "net/wire/session.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/state/meta/cluster_map.h"
 #include "storage/node/identity_file.h"
@@ -192,7 +192,7 @@ void InboundSession::sent(std::size_t bytes) { sent_ += bytes; }
 // No timeout is needed: the protocol detector has seen the hello, and the groups detect a silent
 // node. But a node that was admitted without proof of the token must reconnect with it once the
 // cluster has users.
-bool InboundSession::on_tick(net::Moment /*now*/) {
+bool InboundSession::on_tick(MonotonicTime /*now*/) {
   return from_ && !shared_.admit(info_, hello_).has_value();
 }
 

@@ -20,8 +20,8 @@
 #include "net/wire/message.h"
 #include "net/wire/session.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/node/identity_file.h"
 
@@ -80,7 +80,7 @@ class InboundSession final : public net::Session {
   [[nodiscard]] bool advance() override;
   [[nodiscard]] std::size_t output(std::span<Bytes> buffers) const override;
   void sent(std::size_t bytes) override;
-  [[nodiscard]] bool on_tick(net::Moment now) override;
+  [[nodiscard]] bool on_tick(MonotonicTime now) override;
   // Messages are received until the groups have stopped, because they transfer leadership first.
   void drain() override { finished_ = shared_.groups_stopped.load(); }
   [[nodiscard]] bool finished() const override {

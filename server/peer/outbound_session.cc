@@ -16,8 +16,8 @@
 #include "net/wire/message.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/messages.h"
 
 namespace lignum::server {
@@ -141,7 +141,7 @@ void OutboundSession::sent(std::size_t bytes) {
   }
 }
 
-bool OutboundSession::on_tick(net::Moment now) {
+bool OutboundSession::on_tick(MonotonicTime now) {
   if (!opened_) opened_ = now;
   return !welcome_ && now - *opened_ >= kHelloDeadline;
 }

@@ -16,8 +16,8 @@
 #include "net/wire/message.h"
 #include "net/wire/session.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 
 namespace lignum::server {
 
@@ -66,7 +66,7 @@ class PeerQueue {
 // the messages in the queue. Owned by its connection; the PeerLink keeps the queue.
 class OutboundSession final : public net::Session {
  public:
-  static constexpr net::Moment kHelloDeadline = 5 * net::kSecond;
+  static constexpr Duration kHelloDeadline = 5 * kSecond;
 
   // One of the two is called, once.
   struct Callbacks {
@@ -85,7 +85,7 @@ class OutboundSession final : public net::Session {
   [[nodiscard]] bool advance() override;
   [[nodiscard]] std::size_t output(std::span<Bytes> buffers) const override;
   void sent(std::size_t bytes) override;
-  [[nodiscard]] bool on_tick(net::Moment now) override;
+  [[nodiscard]] bool on_tick(MonotonicTime now) override;
   void drain() override {}
   [[nodiscard]] bool finished() const override { return broken_; }
   [[nodiscard]] bool broken() const override { return broken_; }
@@ -102,7 +102,7 @@ class OutboundSession final : public net::Session {
   net::MessageReader reader_;
   bool welcome_ = false;
   bool broken_ = false;
-  std::optional<net::Moment> opened_;
+  std::optional<MonotonicTime> opened_;
 };
 
 }  // namespace lignum::server

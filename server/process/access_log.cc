@@ -15,6 +15,7 @@
 #include "net/client/logger/log_formatter.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 #include "server/access/caller.h"
 #include "server/base/env.h"
 #include "server/process/logging.h"
@@ -64,9 +65,8 @@ std::string access_line(const AccessLog::KeyOwner& who, const Caller& caller, st
 }  // namespace
 
 void AccessLog::note(const Caller& caller, const Event& event) {
-  note_at(std::chrono::duration_cast<std::chrono::microseconds>(
-              std::chrono::steady_clock::now().time_since_epoch())
-              .count(),
+  note_at(MonotonicTime(std::chrono::duration_cast<Duration>(
+              std::chrono::steady_clock::now().time_since_epoch())),
           caller, event);
 }
 
@@ -75,7 +75,7 @@ void AccessLog::note_refusal(const Caller& caller, std::string_view action, cons
   note(caller, {.action = action, .failure = error.message(), .refused = true});
 }
 
-void AccessLog::note_at(std::int64_t now_us, const Caller& caller, const Event& event) {
+void AccessLog::note_at(MonotonicTime now, const Caller& caller, const Event& event) {
   KeyOwner who{.user = "nobody"};
   if (caller.login) who = find_key_owner_(*caller.login);
   // The token takes precedence; a login is not verified in that case.
@@ -86,21 +86,21 @@ void AccessLog::note_at(std::int64_t now_us, const Caller& caller, const Event& 
   if (!audited || event.frequent) {
     // Strip the port, which differs for each connection.
     std::string key = access_line(who, caller, address.substr(0, address.rfind(':')), event);
-    if (!admit(now_us, std::move(key), identified ? kUserLinesMax : kAnonymousLinesMax)) return;
+    if (!admit(now, std::move(key), identified ? kUserLinesMax : kAnonymousLinesMax)) return;
   }
   const std::string line = access_line(who, caller, address, event);
   if (audited) return logging_.audit(line);
   logging_.write(event.refused ? Severity::kWarn : Severity::kInfo, line);
 }
 
-bool AccessLog::admit(std::int64_t now_us, std::string key, std::size_t limit) {
+bool AccessLog::admit(MonotonicTime now, std::string key, std::size_t limit) {
   std::map<std::string, std::uint64_t, std::less<>> before;
   std::uint64_t dropped = 0;
   bool is_new = false;
   {
     const MutexLock lock(mutex_);
-    if (now_us / kMinuteUs != minute_) {
-      minute_ = now_us / kMinuteUs;
+    if (now.time_since_epoch() / kMinute != minute_) {
+      minute_ = now.time_since_epoch() / kMinute;
       before.swap(lines_);
       dropped = std::exchange(dropped_, 0);
       used_.clear();

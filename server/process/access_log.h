@@ -13,6 +13,7 @@
 #include "net/wire/login.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 #include "server/access/caller.h"
 #include "server/process/logging.h"
 
@@ -30,7 +31,6 @@ namespace lignum::server {
 // they cannot fill the disk. Thread-safe.
 class AccessLog {
  public:
-  static constexpr std::int64_t kMinuteUs = 60'000'000;
   static constexpr std::size_t kAnonymousLinesMax = 100;
   static constexpr std::size_t kUserLinesMax = 1000;
 
@@ -64,14 +64,13 @@ class AccessLog {
   // Logs that the caller was refused, if `error` says so; other errors are not logged.
   void note_refusal(const Caller& caller, std::string_view action, const Error& error)
       EXCLUDES(mutex_);
-  // Like note(), at a given monotonic time.
-  void note_at(std::int64_t now_us, const Caller& caller, const Event& event) EXCLUDES(mutex_);
+  // Like note(), at a given time.
+  void note_at(MonotonicTime now, const Caller& caller, const Event& event) EXCLUDES(mutex_);
 
  private:
   // Applies the limits to a line. `key` is the line without the port. Returns false
   // if it is only counted.
-  [[nodiscard]] bool admit(std::int64_t now_us, std::string key, std::size_t limit)
-      EXCLUDES(mutex_);
+  [[nodiscard]] bool admit(MonotonicTime now, std::string key, std::size_t limit) EXCLUDES(mutex_);
 
   Logging& logging_;
   const FindKeyOwner find_key_owner_;

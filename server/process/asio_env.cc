@@ -16,6 +16,7 @@
 #include "net/peer/peer_message.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "server/base/env.h"
 #include "server/process/logging.h"
 #include "server/process/work_pool.h"
@@ -23,13 +24,9 @@
 namespace lignum::server {
 
 Now read_clocks() {
-  using std::chrono::duration_cast;
-  using std::chrono::microseconds;
-  return {
-      .wall_us =
-          duration_cast<microseconds>(std::chrono::system_clock::now().time_since_epoch()).count(),
-      .monotonic_us =
-          duration_cast<microseconds>(std::chrono::steady_clock::now().time_since_epoch()).count()};
+  return {.wall = std::chrono::time_point_cast<Duration>(std::chrono::system_clock::now()),
+          .monotonic = MonotonicTime(std::chrono::duration_cast<Duration>(
+              std::chrono::steady_clock::now().time_since_epoch()))};
 }
 
 namespace {
@@ -49,14 +46,17 @@ Result<void> run_work(Pool pool, Work& work) {
 
 Now NodeClock::now() const {
   Now now = read_clocks();
-  const std::int64_t corrected_us = corrected_us_.load();
-  if (corrected_us != 0) now.wall_us = now.monotonic_us + corrected_us;
+  const Duration corrected = corrected_.load();
+  if (corrected != Duration::zero())
+    now.wall = WallTime(now.monotonic.time_since_epoch() + corrected);
   return now;
 }
 
-void NodeClock::correct(std::optional<std::int64_t> ahead_us) {
+void NodeClock::correct(std::optional<Duration> ahead) {
   const Now now = read_clocks();
-  corrected_us_ = ahead_us ? now.wall_us - *ahead_us - now.monotonic_us : 0;
+  // The distance between the epochs of the two clocks.
+  corrected_ = ahead ? (now.wall - *ahead).time_since_epoch() - now.monotonic.time_since_epoch()
+                     : Duration::zero();
 }
 
 AsioEnv::AsioEnv(boost::asio::io_context& reactor, const Pools& pools, const NodeClock& clock,
@@ -100,9 +100,9 @@ void AsioEnv::run(Pool pool, Work work, WorkDone done) {
   auto guard = boost::asio::make_work_guard(reactor_);
   WorkPool::Item item = [this, work = std::move(work), completion, guard = std::move(guard),
                          pool]() mutable {
-    const std::int64_t started = read_clocks().monotonic_us;
+    const MonotonicTime started = read_clocks().monotonic;
     Result<void> outcome = run_work(pool, work);
-    if (pool == Pool::kFlush) pools_.flush_times->add(read_clocks().monotonic_us - started);
+    if (pool == Pool::kFlush) pools_.flush_times->add(to_micros(read_clocks().monotonic - started));
     work = nullptr;
     // Report on this thread, so that nothing else happens after a failed sync.
     if (!outcome && pool == Pool::kFlush) disk_failed(outcome.error().describe());
@@ -120,9 +120,9 @@ void AsioEnv::run(Pool pool, Work work, WorkDone done) {
 
 void AsioEnv::on_wake(std::function<void()> callback) { on_wake_ = std::move(callback); }
 
-void AsioEnv::wake_at(std::int64_t monotonic_us) {
+void AsioEnv::wake_at(MonotonicTime monotonic) {
   const std::uint64_t generation = ++*generation_;
-  timer_.expires_at(std::chrono::steady_clock::time_point(std::chrono::microseconds(monotonic_us)));
+  timer_.expires_at(std::chrono::steady_clock::time_point(monotonic.time_since_epoch()));
   timer_.async_wait(
       [this, current = generation_, generation](const boost::system::error_code& error) {
         // The timer was reset or destroyed in the meantime, so `this` must not be accessed.

@@ -12,6 +12,7 @@
 #include <string>
 
 #include "net/peer/peer_message.h"
+#include "raft/base/time.h"
 #include "server/base/env.h"
 #include "server/process/latencies.h"
 #include "server/process/logging.h"
@@ -42,11 +43,11 @@ class NodeClock {
  public:
   [[nodiscard]] Now now() const;
   // Sets how far the wall clock is ahead of the correct time. Empty: it is correct, or unknown.
-  void correct(std::optional<std::int64_t> ahead_us);
+  void correct(std::optional<Duration> ahead);
 
  private:
   // The correct time minus the monotonic time; 0: use the wall clock.
-  std::atomic<std::int64_t> corrected_us_{0};
+  std::atomic<Duration> corrected_{Duration::zero()};
 };
 
 // Implements Env with an Asio reactor, thread pools and the system clocks.
@@ -66,7 +67,7 @@ class AsioEnv final : public Env {
   void post(Task task) override;
   void run(Pool pool, Work work, WorkDone done) override;
   void on_wake(std::function<void()> callback) override;
-  void wake_at(std::int64_t monotonic_us) override;
+  void wake_at(MonotonicTime monotonic) override;
   void send(net::PeerMessage message) override;
   void disk_failed(std::string text) override;
   void report(Severity severity, std::string text) override;

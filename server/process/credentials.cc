@@ -26,6 +26,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"
@@ -163,7 +164,7 @@ constexpr TimeMs kCertificateDayMs = TimeMs{24} * 3600 * 1000;
 
 // Returns a warning about the validity period of a chain, or an empty string.
 std::string validity_warning(const net::ChainValidity& validity, TimeMs now) {
-  const auto date = [](TimeMs time) { return rfc3339(time * 1000, Zone::kUtc); };
+  const auto date = [](TimeMs time) { return rfc3339(WallTime(time * kMillisecond), Zone::kUtc); };
   if (now > validity.not_after) {
     return fmt::format("expired at {}, so HTTPS and Kafka clients reject it; renew it",
                        date(validity.not_after));

@@ -13,13 +13,13 @@ namespace lignum::server {
 class Histogram {
  public:
   // Upper bounds in microseconds; longer durations are in the last bucket.
-  static constexpr std::array<std::int64_t, 16> kBoundsUs = {
+  static constexpr std::array<std::int64_t, 16> kBounds = {
       100,    250,     500,     1'000,   2'500,     5'000,     10'000,    25'000,
       50'000, 100'000, 250'000, 500'000, 1'000'000, 2'500'000, 5'000'000, 10'000'000};
 
   void add(std::int64_t duration_us) {
     std::size_t bucket = 0;
-    while (bucket < kBoundsUs.size() && duration_us > kBoundsUs[bucket]) ++bucket;
+    while (bucket < kBounds.size() && duration_us > kBounds[bucket]) ++bucket;
     counts_[bucket].fetch_add(1, std::memory_order_relaxed);
     sum_us_.fetch_add(duration_us, std::memory_order_relaxed);
   }
@@ -29,7 +29,7 @@ class Histogram {
   [[nodiscard]] std::int64_t sum_us() const { return sum_us_.load(std::memory_order_relaxed); }
 
  private:
-  std::array<std::atomic<std::uint64_t>, kBoundsUs.size() + 1> counts_{};
+  std::array<std::atomic<std::uint64_t>, kBounds.size() + 1> counts_{};
   std::atomic<std::int64_t> sum_us_ = 0;
 };
 

@@ -16,6 +16,7 @@
 #include "net/client/logger/sinks.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 #include "server/base/env.h"
 #include "server/settings/options.h"
 #include "storage/text/units.h"
@@ -118,7 +119,7 @@ std::string Logging::sanitize(std::string_view text) const {
 
 std::string Logging::line_of(Severity severity, std::string_view text) const {
   std::string time =
-      rfc3339(now_in<std::chrono::system_clock, std::chrono::microseconds>(), Zone::kLocal);
+      rfc3339(wall_time(now_in<std::chrono::system_clock, Duration>()), Zone::kLocal);
   if (options_.format != LogFormat::kHuman) {
     const std::string_view level = kLogLevels.at(level_of(severity));
     std::string message;

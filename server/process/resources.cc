@@ -26,6 +26,7 @@
 
 #include "net/wire/budget.h"
 #include "net/wire/login_slots.h"
+#include "raft/base/time.h"
 #include "server/base/env.h"
 #include "server/process/logging.h"
 #include "server/settings/options.h"
@@ -50,19 +51,18 @@ std::pair<std::uint64_t, std::uint64_t> disk_use(const std::string& path) {
   return {used, used + space.available};
 }
 
-std::int64_t process_cpu_us() {
+Duration process_cpu_time() {
   rusage usage{};
-  if (::getrusage(RUSAGE_SELF, &usage) != 0) return 0;
-  constexpr std::int64_t kSecond = 1'000'000;
-  return (usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) * kSecond + usage.ru_utime.tv_usec +
-         usage.ru_stime.tv_usec;
+  if (::getrusage(RUSAGE_SELF, &usage) != 0) return Duration::zero();
+  return (usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) * kSecond +
+         Duration(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec);
 }
 
-std::int64_t thread_cpu_us() {
+Duration thread_cpu_time() {
   timespec time{};
   // NOLINTNEXTLINE(misc-include-cleaner): POSIX declares both in <time.h>
-  if (::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time) != 0) return 0;
-  return std::int64_t{time.tv_sec} * 1'000'000 + time.tv_nsec / 1000;
+  if (::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time) != 0) return Duration::zero();
+  return time.tv_sec * kSecond + Duration(time.tv_nsec / 1000);
 }
 
 std::string user_name() {

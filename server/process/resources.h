@@ -12,6 +12,7 @@
 
 #include "net/wire/budget.h"
 #include "net/wire/session_account.h"
+#include "raft/base/time.h"
 #include "server/process/logging.h"
 #include "server/settings/options.h"
 
@@ -22,10 +23,10 @@ namespace lignum::server {
 // Returns the used bytes of the file system of `path`, and the sum of used and available bytes, as
 // `df` counts them. Both are 0 if unknown.
 [[nodiscard]] std::pair<std::uint64_t, std::uint64_t> disk_use(const std::string& path);
-// User and system time since the start of the process, in microseconds.
-[[nodiscard]] std::int64_t process_cpu_us();
+// User and system time since the start of the process.
+[[nodiscard]] Duration process_cpu_time();
 // The same for the calling thread.
-[[nodiscard]] std::int64_t thread_cpu_us();
+[[nodiscard]] Duration thread_cpu_time();
 
 // The user that the process runs as: its name, or its number if it has none.
 [[nodiscard]] std::string user_name();

@@ -4,10 +4,10 @@
 // uses.
 
 #include <atomic>
-#include <cstdint>
 #include <map>
 #include <optional>
 
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/membership.h"
 #include "server/base/env.h"
@@ -25,16 +25,16 @@ namespace lignum::server {
 // One per node, shared by its replicas. Thread-safe.
 class MaxAppendTime {
  public:
-  void raise(TimeUs timestamp) {
-    TimeUs known = highest_.load(std::memory_order_relaxed);
+  void raise(WallTime timestamp) {
+    WallTime known = highest_.load(std::memory_order_relaxed);
     while (known < timestamp &&
            !highest_.compare_exchange_weak(known, timestamp, std::memory_order_relaxed)) {
     }
   }
-  [[nodiscard]] TimeUs get() const { return highest_.load(std::memory_order_relaxed); }
+  [[nodiscard]] WallTime get() const { return highest_.load(std::memory_order_relaxed); }
 
  private:
-  std::atomic<TimeUs> highest_ = 0;
+  std::atomic<WallTime> highest_ = WallTime();
 };
 
 // Assigns the append times of a group's entries: strictly increasing microseconds, as close to the
@@ -42,38 +42,38 @@ class MaxAppendTime {
 //
 // append time = max(now, last append time + 1 us). "Last" includes in-flight entries and, after a
 // restart, the last entry of the log. Append time order therefore equals index order, even if the
-// wall clock is set back. If the wall clock steps by more than kStepMaxUs relative to the monotonic
+// wall clock is set back. If the wall clock steps by more than kStepMax relative to the monotonic
 // clock, the leader transfers leadership to another voter, if there is one.
 //
 // Owned by a replica; called on its reactor. Does not read a clock itself.
 class AppendClock {
  public:
-  static constexpr std::int64_t kStepMaxUs = 500'000;
+  static constexpr Duration kStepMax = 500 * kMillisecond;
 
   // All append times will be above `last`. `highest` belongs to the node and must outlive this
   // object.
-  AppendClock(TimeUs last, MaxAppendTime& highest) : highest_(highest) { advance_to(last); }
+  AppendClock(WallTime last, MaxAppendTime& highest) : highest_(highest) { advance_to(last); }
 
   // Returns the append time of the next entry.
-  [[nodiscard]] TimeUs timestamp(const Now& now);
+  [[nodiscard]] WallTime timestamp(const Now& now);
   // Like timestamp(), but returns at least `target`, so that the closed time reaches it.
-  [[nodiscard]] TimeUs next_at_least(const Now& now, TimeUs target);
+  [[nodiscard]] WallTime next_at_least(const Now& now, WallTime target);
 
   // The log has an entry with this append time, from any leader. Later append times will be above
   // it.
-  void advance_to(TimeUs timestamp);
+  void advance_to(WallTime timestamp);
 
-  // Returns by how many microseconds the wall clock stepped against the monotonic one since the
-  // last call. Empty if that is at most kStepMaxUs.
-  [[nodiscard]] std::optional<std::int64_t> observe(const Now& now);
+  // Returns by how much the wall clock stepped against the monotonic one since the
+  // last call. Empty if that is at most kStepMax.
+  [[nodiscard]] std::optional<Duration> observe(const Now& now);
   // Called at the start of a leadership: ignores clock steps before it.
   void reset_step_detection() { seen_.reset(); }
 
-  [[nodiscard]] TimeUs last() const { return last_; }
+  [[nodiscard]] WallTime last() const { return last_; }
 
  private:
   MaxAppendTime& highest_;
-  TimeUs last_ = 0;
+  WallTime last_;
   std::optional<Now> seen_;
 };
 
@@ -92,50 +92,47 @@ class AppendClock {
 class ConfirmedClock {
  public:
   // How long the distance of a wall clock must be stable before it counts as proven.
-  static constexpr std::int64_t kProofUs = 3'600'000'000;
+  static constexpr Duration kProof = kHour;
   // A wall clock that shows an earlier time is not set: 2023-01-01.
-  static constexpr TimeUs kWallMinUs = 1'672'531'200'000'000;
+  static constexpr WallTime kWallMin = WallTime(1'672'531'200 * kSecond);
 
-  // Confirmed time starts at 0. `proof_us` is kProofUs, except in tests.
-  ConfirmedClock(std::int64_t proof_us, const Now& now)
-      : proof_us_(proof_us), based_at_us_(now.monotonic_us) {}
+  // Confirmed time starts at 0. `proof` is kProof, except in tests.
+  ConfirmedClock(Duration proof, const Now& now) : proof_(proof), based_at_(now.monotonic) {}
 
-  [[nodiscard]] std::int64_t at(const Now& now) const {
-    return base_us_ + (now.monotonic_us - based_at_us_);
-  }
+  [[nodiscard]] WallTime at(const Now& now) const { return base_ + (now.monotonic - based_at_); }
   // True if all time since the group's newest record was counted, here or by the leader.
   [[nodiscard]] bool unbroken() const { return unbroken_; }
   void set_unbroken() { unbroken_ = true; }
   // An applied entry proves that confirmed time is at least this.
-  void at_least(std::int64_t confirmed_us, const Now& now);
+  void at_least(WallTime confirmed, const Now& now);
   // Adopts the count sent by the leader of `term`. A leader that has lost its count sends none and
   // continues from the newest note. The local count is then discarded too, because it would make
   // the records covered by that leader's next notes seem older than they are.
-  void follow(Term term, std::optional<std::int64_t> confirmed_us, const Now& now);
+  void follow(Term term, std::optional<WallTime> confirmed, const Now& now);
 
   // Checks whether the distance of the wall clock is stable. Called about once a second.
   void check_wall_clock(const Now& now);
   // Returns how far this node's wall clock is ahead of confirmed time. Empty if that is not proven.
-  [[nodiscard]] std::optional<std::int64_t> wall_ahead(const Now& now) const;
+  [[nodiscard]] std::optional<Duration> wall_ahead(const Now& now) const;
   // Stores what another replica reports about its wall clock.
-  void observe(ReplicaId from, std::optional<std::int64_t> wall_ahead_us, const Now& now);
+  void observe(ReplicaId from, std::optional<Duration> wall_ahead, const Now& now);
   void forget_others() { peer_distances_.clear(); }
   // Returns the largest distance that the wall clocks of a majority of the voters reach. Empty if
   // there is no majority.
-  [[nodiscard]] std::optional<std::int64_t> agreed_ahead(const raft::Membership& members,
-                                                         ReplicaId self, const Now& now) const;
+  [[nodiscard]] std::optional<Duration> agreed_ahead(const raft::Membership& members,
+                                                     ReplicaId self, const Now& now) const;
   // Distances that differ by at most this count as equal.
-  [[nodiscard]] std::int64_t tolerance_us() const { return proof_us_ / 360; }
+  [[nodiscard]] Duration tolerance() const { return proof_ / 360; }
 
  private:
   struct Distance {
-    std::int64_t ahead_us = 0;
-    std::int64_t since_us = 0;  // monotonic
+    Duration ahead{};
+    MonotonicTime since{};
   };
 
-  const std::int64_t proof_us_;
-  std::int64_t base_us_ = 0;
-  std::int64_t based_at_us_;
+  const Duration proof_;
+  WallTime base_;
+  MonotonicTime based_at_;
   bool unbroken_ = false;
   std::optional<Term> followed_;
   std::optional<Distance> wall_;

@@ -12,6 +12,7 @@
 
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/entry.h"
 #include "raft/messages.h"
 #include "server/base/env.h"
@@ -107,7 +108,7 @@ void DiskSpaceGuard::receive(raft::Message message) {
   if (incoming_bytes_ + bytes > kIncomingBytesMax) return;
   incoming_bytes_ += bytes;
   incoming_.push_back(std::move(message));
-  host_.wake_by(env_.now().monotonic_us + kIncomingPollUs);
+  host_.wake_by(env_.now().monotonic + kIncomingPoll);
 }
 
 void DiskSpaceGuard::receive_waiting() {
@@ -150,13 +151,13 @@ void DiskSpaceGuard::on_preparation() {
                 fmt::format("group {}: segments can be prepared again", group_.value()));
     return;
   }
-  const std::int64_t now = env_.now().monotonic_us;
-  retry_preparation_at_ = now + kPrepareRetryUs;
+  const MonotonicTime now = env_.now().monotonic;
+  retry_preparation_at_ = now + kPrepareRetry;
   host_.wake_by(*retry_preparation_at_);
   // Deduplicate by error code, because the numbers and file names in the message vary.
   const bool full = error->code() == Errc::kNoSpace;
   if (reported_error_ && reported_error_->code == error->code() &&
-      now < reported_error_->at + kErrorReportIntervalUs) {
+      now < reported_error_->at + kErrorReportInterval) {
     return;
   }
   reported_error_ = ReportedError{.code = error->code(), .at = now};
@@ -166,11 +167,11 @@ void DiskSpaceGuard::on_preparation() {
                           group_.value(), error->describe()));
 }
 
-std::optional<std::int64_t> DiskSpaceGuard::retry_preparation(const Now& now) {
+std::optional<MonotonicTime> DiskSpaceGuard::retry_preparation(const Now& now) {
   if (!log_.prepare_error()) retry_preparation_at_.reset();
-  if (retry_preparation_at_ && *retry_preparation_at_ <= now.monotonic_us) {
+  if (retry_preparation_at_ && *retry_preparation_at_ <= now.monotonic) {
     // Set this before the attempt, which may complete synchronously.
-    retry_preparation_at_ = now.monotonic_us + kPrepareRetryUs;
+    retry_preparation_at_ = now.monotonic + kPrepareRetry;
     log_.retry_preparation();
   }
   return retry_preparation_at_;

@@ -8,6 +8,7 @@
 #include <optional>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/messages.h"
 #include "server/base/env.h"
@@ -30,11 +31,11 @@ class DiskSpaceGuard {
   // dropped; the leader sends them again.
   static constexpr std::size_t kIncomingBytesMax = std::size_t{32} << 20;
   // How often the waiting entries are retried.
-  static constexpr std::int64_t kIncomingPollUs = 500;
+  static constexpr Duration kIncomingPoll = Duration(500);
   // Pause before a failed preparation of a segment is repeated.
-  static constexpr std::int64_t kPrepareRetryUs = 1'000'000;
+  static constexpr Duration kPrepareRetry = kSecond;
   // How often a lasting failure is reported again.
-  static constexpr std::int64_t kErrorReportIntervalUs = 60'000'000;
+  static constexpr Duration kErrorReportInterval = kMinute;
 
   // Implemented by the replica.
   class Host {
@@ -46,7 +47,7 @@ class DiskSpaceGuard {
     virtual void on_space_unavailable() = 0;
     // The disk has made progress towards providing space.
     virtual void on_space_progress() = 0;
-    virtual void wake_by(std::int64_t monotonic_us) = 0;
+    virtual void wake_by(MonotonicTime monotonic) = 0;
   };
 
   // The references must outlive this object.
@@ -84,7 +85,7 @@ class DiskSpaceGuard {
   // The preparation of a segment has failed, or works again.
   void on_preparation();
   // Repeats a failed preparation if that is due. Returns the time of the next attempt.
-  [[nodiscard]] std::optional<std::int64_t> retry_preparation(const Now& now);
+  [[nodiscard]] std::optional<MonotonicTime> retry_preparation(const Now& now);
 
  private:
   // Called when the log has no space for the entries of `message`. Keeps only the leading entries
@@ -110,10 +111,10 @@ class DiskSpaceGuard {
   // The last reported reason why the log cannot grow.
   struct ReportedError {
     Errc code;
-    std::int64_t at;
+    MonotonicTime at;
   };
   std::optional<ReportedError> reported_error_;
-  std::optional<std::int64_t> retry_preparation_at_;
+  std::optional<MonotonicTime> retry_preparation_at_;
 };
 
 }  // namespace lignum::server

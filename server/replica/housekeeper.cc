@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstddef>
-#include <cstdint>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -10,6 +9,7 @@
 #include <fmt/format.h>
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 
@@ -41,13 +41,13 @@ bool Housekeeper::backlogged(EntryUse use) const {
   return bytes_unsaved_ >= kCheckpointBacklogMax + more;
 }
 
-std::int64_t Housekeeper::force_checkpoint() {
-  const std::int64_t now = env_.now().monotonic_us;
+MonotonicTime Housekeeper::force_checkpoint() {
+  const MonotonicTime now = env_.now().monotonic;
   if (now >= next_try_ && !checkpoints_->busy()) {
-    next_try_ = now + kCheckpointRetryUs;
+    next_try_ = now + kCheckpointRetry;
     begin_routine();
   }
-  return next_try_ > now ? next_try_ : now + kCheckpointRetryUs;
+  return next_try_ > now ? next_try_ : now + kCheckpointRetry;
 }
 
 std::optional<Error> Housekeeper::stall() const {
@@ -75,9 +75,9 @@ void Housekeeper::begin_routine() {
 }
 
 void Housekeeper::make_snapshot_file() {
-  const std::int64_t now = env_.now().monotonic_us;
+  const MonotonicTime now = env_.now().monotonic;
   if (now < next_try_ || applied_.id.index == Index()) return;
-  next_try_ = now + kCheckpointRetryUs;
+  next_try_ = now + kCheckpointRetry;
   begin(Checkpoints::SnapshotFile::kNeeded);
 }
 

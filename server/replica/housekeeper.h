@@ -9,6 +9,7 @@
 #include <optional>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/base/state_machine.h"
@@ -40,7 +41,7 @@ class Housekeeper {
   static constexpr std::size_t kCheckpointBacklogMax = 2 * kCheckpointLogBytes;
   // Bounds the log that is replayed if the state store is lost: 1 GiB.
   static constexpr int kCheckpointsPerSnapshotFileMax = 32;
-  static constexpr std::int64_t kCheckpointRetryUs = 1'000'000;
+  static constexpr Duration kCheckpointRetry = kSecond;
 
   struct Deps {
     GroupId group;
@@ -81,9 +82,9 @@ class Housekeeper {
 
   // True if so much log waits for a checkpoint that entries of this use must wait, too.
   [[nodiscard]] bool backlogged(EntryUse use) const;
-  // Starts a checkpoint, unless one is running or the last attempt was less than kCheckpointRetryUs
+  // Starts a checkpoint, unless one is running or the last attempt was less than kCheckpointRetry
   // ago. Returns when to try again.
-  std::int64_t force_checkpoint();
+  MonotonicTime force_checkpoint();
   // If entries must wait (backlogged()) and the last checkpoint failed, returns its error: kNoSpace
   // or kUnavailable.
   [[nodiscard]] std::optional<Error> stall() const;
@@ -114,7 +115,7 @@ class Housekeeper {
   std::size_t bytes_being_saved_ = 0;
   int checkpoints_without_snapshot_file_ = 0;
   std::optional<Error> error_;
-  std::int64_t next_try_ = 0;
+  MonotonicTime next_try_;
   // Set while a cleaning is running.
   std::unique_ptr<storage::FlushJob> clean_job_;
   bool stopping_ = false;

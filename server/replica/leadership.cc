@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
 #include "raft/membership.h"
@@ -23,7 +24,7 @@ namespace lignum::server {
 
 Leadership::Leadership(const Deps& deps, Host& host)
     : group_(deps.group),
-      tick_us_(deps.tick_us),
+      tick_(deps.tick),
       env_(deps.env),
       core_(deps.core),
       disk_(deps.disk),
@@ -34,13 +35,13 @@ Leadership::Leadership(const Deps& deps, Host& host)
 void Leadership::begin_hand_over() {
   if (core_.role() != raft::Role::kLeader || core_.alone()) return;
   hand_overs_tried_ = 0;
-  hand_over_until_ = env_.now().monotonic_us + kHandOverUs;
+  hand_over_until_ = env_.now().monotonic + kHandOver;
   host_.wake_by(*hand_over_until_);
 }
 
 void Leadership::continue_hand_over() {
   if (!hand_over_until_) return;
-  if (env_.now().monotonic_us >= *hand_over_until_) return end_hand_over();
+  if (env_.now().monotonic >= *hand_over_until_) return end_hand_over();
   if (core_.role() == raft::Role::kLeader && !core_.transferring()) transfer_to_next();
 }
 
@@ -66,10 +67,10 @@ void Leadership::transfer_to_next() {
 
 // Invariant F1. If no voter takes over, this leader continues; its append times increase regardless
 // of the clock.
-void Leadership::on_clock_step(std::int64_t by_us) {
+void Leadership::on_clock_step(Duration by) {
   const bool others = successor().has_value();
   env_.report(Severity::kWarn, fmt::format("group {}: the wall clock stepped by {} ms; {}",
-                                           group_.value(), by_us / 1000,
+                                           group_.value(), to_millis(by),
                                            others ? "transferring leadership to another node"
                                                   : "append times remain strictly increasing"));
   if (!others || core_.transferring()) return;
@@ -177,14 +178,14 @@ void Leadership::on_disk_completion(DiskWait what) {
   stuck_ = false;
   disk_.end_stuck();
   env_.report(Severity::kInfo, fmt::format("group {}: the disk is responding again after {} ms",
-                                           group_.value(), waited * tick_us_ / 1000));
+                                           group_.value(), to_millis(waited * tick_)));
 }
 
 std::string Leadership::stuck_text() const {
   return fmt::format(
       "group {}: the disk has not responded for {} ms; until it does, this replica {}. Check this "
       "node's disk; see docs/operating/disk-failure.md",
-      group_.value(), waits_.longest() * tick_us_ / 1000,
+      group_.value(), to_millis(waits_.longest() * tick_),
       core_.alone() ? "acknowledges no appends"
                     : "acknowledges nothing and leaves leadership to the other nodes");
 }
@@ -208,8 +209,8 @@ void Leadership::on_gone(NodeId node) {
   // Stagger the campaigns to avoid split votes. The order differs by group, so that the groups of
   // the failed node spread over the others.
   const auto pos = static_cast<std::uint64_t>(self - voters.begin()) + group_.value();
-  campaign_at_ = env_.now().monotonic_us + kSuccessorNoticeUs +
-                 static_cast<std::int64_t>(pos % voters.size()) * kSuccessorPaceUs;
+  campaign_at_ = env_.now().monotonic + kSuccessorNotice +
+                 static_cast<std::int64_t>(pos % voters.size()) * kSuccessorPace;
   campaigns_left_ = kSuccessorCampaigns;
   host_.wake_by(*campaign_at_);
 }
@@ -221,8 +222,8 @@ void Leadership::on_role_change(const raft::RoleChange& change) {
   host_.schedule_pump();
 }
 
-std::optional<std::int64_t> Leadership::on_timer(const Now& now) {
-  if (!campaign_at_ || now.monotonic_us < *campaign_at_) return campaign_at_;
+std::optional<MonotonicTime> Leadership::on_timer(const Now& now) {
+  if (!campaign_at_ || now.monotonic < *campaign_at_) return campaign_at_;
   campaign_at_.reset();
   // A new term means that another candidate is already campaigning.
   if (core_.leader() || core_.term() != ended_term_ || campaigns_left_ == 0) return std::nullopt;
@@ -230,7 +231,7 @@ std::optional<std::int64_t> Leadership::on_timer(const Now& now) {
   core_.campaign();
   host_.schedule_pump();
   const auto voters = static_cast<std::int64_t>(core_.membership().voters.size());
-  campaign_at_ = now.monotonic_us + voters * kSuccessorPaceUs;
+  campaign_at_ = now.monotonic + voters * kSuccessorPace;
   return campaign_at_;
 }
 

@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
 #include "raft/options.h"
@@ -27,7 +28,7 @@ namespace lignum::server {
 class Leadership {
  public:
   // How long a stop may spend on handing leadership over: enough for two attempts.
-  static constexpr std::int64_t kHandOverUs = 1'000'000;
+  static constexpr Duration kHandOver = kSecond;
   // How many other voters a leader with a stuck disk asks to take over before it steps down. Each
   // one gets an election timeout.
   static constexpr std::size_t kStuckHandOversMax = 2;
@@ -35,9 +36,9 @@ class Leadership {
   static constexpr raft::Ticks kStuckHandOverAgain = 100;
   // Delay between the exit of the leader's process and the first campaign. By then all members have
   // noticed the exit.
-  static constexpr std::int64_t kSuccessorNoticeUs = 10'000;
+  static constexpr Duration kSuccessorNotice = 10 * kMillisecond;
   // Time between the campaigns of two members.
-  static constexpr std::int64_t kSuccessorPaceUs = 60'000;
+  static constexpr Duration kSuccessorPace = 60 * kMillisecond;
   // Campaigns of one member. The first one fails if another member has not noticed the end yet.
   static constexpr std::uint32_t kSuccessorCampaigns = 4;
 
@@ -63,13 +64,13 @@ class Leadership {
     [[nodiscard]] virtual bool awaits_space() = 0;
     // The core has received input, so its output must be drained.
     virtual void schedule_pump() = 0;
-    virtual void wake_by(std::int64_t monotonic_us) = 0;
+    virtual void wake_by(MonotonicTime monotonic) = 0;
   };
 
   // The references must outlive this object.
   struct Deps {
     GroupId group;
-    std::int64_t tick_us = 0;
+    Duration tick{};
     Env& env;
     raft::Core& core;
     DiskWatchdog& disk;
@@ -84,12 +85,12 @@ class Leadership {
   // Starts a leadership transfer, if this replica leads a group with other members.
   void begin_hand_over();
   [[nodiscard]] bool handing_over() const { return hand_over_until_.has_value(); }
-  // Tries the next candidate if the last one has failed. Gives up after kHandOverUs.
+  // Tries the next candidate if the last one has failed. Gives up after kHandOver.
   void continue_hand_over();
   void end_hand_over() { hand_over_until_.reset(); }
 
   // The wall clock has stepped by this much against the monotonic one since the last entry.
-  void on_clock_step(std::int64_t by_us);
+  void on_clock_step(Duration by);
 
   // ---- A stuck disk (disk_watchdog.h).
 
@@ -108,7 +109,7 @@ class Leadership {
   void on_gone(NodeId node);
   void on_role_change(const raft::RoleChange& change);
   // Campaigns if that is due. Returns when to call this again.
-  [[nodiscard]] std::optional<std::int64_t> on_timer(const Now& now);
+  [[nodiscard]] std::optional<MonotonicTime> on_timer(const Now& now);
 
  private:
   [[nodiscard]] std::optional<ReplicaId> successor() const;
@@ -123,14 +124,14 @@ class Leadership {
   void count_wait(DiskWait what, bool waits);
 
   const GroupId group_;
-  const std::int64_t tick_us_;
+  const Duration tick_;
   Env& env_;
   raft::Core& core_;
   DiskWatchdog& disk_;
   Host& host_;
 
   // The deadline of the transfer while a stopping leader hands over.
-  std::optional<std::int64_t> hand_over_until_;
+  std::optional<MonotonicTime> hand_over_until_;
   std::size_t hand_overs_tried_ = 0;
 
   DiskWaits waits_;
@@ -149,7 +150,7 @@ class Leadership {
   // The leader whose process has ended, its term, and when to campaign because of that.
   std::optional<NodeId> ended_leader_;
   Term ended_term_;
-  std::optional<std::int64_t> campaign_at_;
+  std::optional<MonotonicTime> campaign_at_;
   std::uint32_t campaigns_left_ = 0;
 };
 

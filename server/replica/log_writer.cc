@@ -13,6 +13,7 @@
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/hard_state.h"
@@ -24,11 +25,11 @@ namespace lignum::server {
 
 namespace {
 
-constexpr std::int64_t kSyncMarkerDelayUs = std::int64_t{storage::kSyncMarkerDelayMs} * 1000;
+constexpr Duration kSyncMarkerDelay = std::int64_t{storage::kSyncMarkerDelayMs} * kMillisecond;
 // A group that is idle for this long releases its prepared segment.
-constexpr std::int64_t kIdleUs = std::int64_t{10} * 1'000'000;
+constexpr Duration kIdle = 10 * kSecond;
 // Retry interval for a flush that lacked disk space or file descriptors.
-constexpr std::int64_t kRetryUs = 1'000'000;
+constexpr Duration kRetry = kSecond;
 
 }  // namespace
 
@@ -202,7 +203,7 @@ void LogWriter::wait_for_resources(const Error& shortage) {
                 fmt::format("group {}: cannot flush the log; retrying every second: {}",
                             group_.value(), shortage.describe()));
   }
-  retry_at_ = env_.now().monotonic_us + kRetryUs;
+  retry_at_ = env_.now().monotonic + kRetry;
   events_.wake_by(*retry_at_);
 }
 
@@ -239,9 +240,9 @@ void LogWriter::flushed(const Result<void>& outcome) {
   put_held();
   events_.on_flushed();
   if (flushes_.empty() && !broken_) {
-    const std::int64_t now = env_.now().monotonic_us;
-    sync_marker_at_ = buggify(Buggify::kServerMarkerNow) ? now : now + kSyncMarkerDelayUs;
-    idle_at_ = now + kIdleUs;
+    const MonotonicTime now = env_.now().monotonic;
+    sync_marker_at_ = buggify(Buggify::kServerMarkerNow) ? now : now + kSyncMarkerDelay;
+    idle_at_ = now + kIdle;
     events_.wake_by(*sync_marker_at_);
   }
 }
@@ -253,17 +254,17 @@ bool LogWriter::write_sync_marker() {
   return true;
 }
 
-std::optional<std::int64_t> LogWriter::on_timer(const Now& now) {
-  if (retry_at_ && *retry_at_ <= now.monotonic_us) flush_again();
-  if (sync_marker_at_ && *sync_marker_at_ <= now.monotonic_us) {
+std::optional<MonotonicTime> LogWriter::on_timer(const Now& now) {
+  if (retry_at_ && *retry_at_ <= now.monotonic) flush_again();
+  if (sync_marker_at_ && *sync_marker_at_ <= now.monotonic) {
     sync_marker_at_.reset();
     write_sync_marker();
   }
-  if (idle_at_ && *idle_at_ <= now.monotonic_us) {
+  if (idle_at_ && *idle_at_ <= now.monotonic) {
     idle_at_.reset();
     log_.release_spare();
   }
-  std::optional<std::int64_t> next;
+  std::optional<MonotonicTime> next;
   for (const auto& at : {sync_marker_at_, idle_at_, retry_at_}) {
     if (at) next = next ? std::min(*next, *at) : *at;
   }

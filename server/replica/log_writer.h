@@ -4,7 +4,6 @@
 
 #include <atomic>
 #include <cstddef>
-#include <cstdint>
 #include <deque>
 #include <functional>
 #include <memory>
@@ -14,6 +13,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/hard_state.h"
@@ -78,7 +78,7 @@ class LogWriter {
     // A write or sync of live data failed (after Env::disk_failed).
     virtual void on_disk_failed() = 0;
     // Call on_timer() at this time.
-    virtual void wake_by(std::int64_t monotonic_us) = 0;
+    virtual void wake_by(MonotonicTime monotonic) = 0;
   };
 
   struct Deps {
@@ -110,8 +110,8 @@ class LogWriter {
   // Stages the sync marker of an idle log and starts its flush. Returns false if none is needed.
   bool write_sync_marker();
 
-  // Does the work that is due. Returns when there is more, in monotonic microseconds.
-  std::optional<std::int64_t> on_timer(const Now& now);
+  // Does the work that is due. Returns when there is more.
+  std::optional<MonotonicTime> on_timer(const Now& now);
 
  private:
   struct Held {
@@ -159,11 +159,11 @@ class LogWriter {
   std::deque<PendingFlush> flushes_;
   // How many of them wait for another attempt, and when it is.
   std::size_t waiting_ = 0;
-  std::optional<std::int64_t> retry_at_;
+  std::optional<MonotonicTime> retry_at_;
   // Set by the worker whose flush must wait, so that later flushes do not start.
   std::shared_ptr<std::atomic<bool>> blocked_ = std::make_shared<std::atomic<bool>>(false);
-  std::optional<std::int64_t> sync_marker_at_;
-  std::optional<std::int64_t> idle_at_;
+  std::optional<MonotonicTime> sync_marker_at_;
+  std::optional<MonotonicTime> idle_at_;
   // Set after a divergence or a failed write.
   bool broken_ = false;
   Lifetime lifetime_;

@@ -21,6 +21,7 @@
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/config_history.h"
 #include "raft/core.h"
@@ -78,9 +79,11 @@ void Replica::step(raft::Message message) {
   schedule_pump();
 }
 
-Result<LogId> Replica::propose(Entry entry) { return propose_at_least(0, std::move(entry)); }
+Result<LogId> Replica::propose(Entry entry) {
+  return propose_at_least(WallTime(), std::move(entry));
+}
 
-Result<LogId> Replica::propose_at_least(TimeUs time, Entry entry) {
+Result<LogId> Replica::propose_at_least(WallTime time, Entry entry) {
   if (!admitting()) return std::unexpected(refusal());
   const Now now = env_.now();
   if (const auto step = clock_.observe(now)) leadership_.on_clock_step(*step);
@@ -91,7 +94,7 @@ Result<LogId> Replica::propose_at_least(TimeUs time, Entry entry) {
     early_append_times_.push_back(clock_.timestamp(now));
   }
   entry.header.append_time = clock_.next_at_least(now, time);
-  const TimeUs timestamp = entry.header.append_time;
+  const WallTime timestamp = entry.header.append_time;
   const std::size_t bytes = entry.payload.size() + kLogEntryWeight;
   auto id = core_.propose(std::move(entry));
   if (id) {
@@ -103,28 +106,27 @@ Result<LogId> Replica::propose_at_least(TimeUs time, Entry entry) {
   return id;
 }
 
-TimeUs Replica::last_append_time() const {
+WallTime Replica::last_append_time() const {
   const bool in_flight = core_.last().index > applied_.id.index;
   return in_flight ? std::max(last_proposed_, applied_.append_time) : applied_.append_time;
 }
 
-Result<void> Replica::wait_for(LogId id, std::int64_t deadline_monotonic_us,
-                               Waiters::Callback callback) {
+Result<void> Replica::wait_for(LogId id, MonotonicTime deadline, Waiters::Callback callback) {
   if (waiters_.full()) return fail(Errc::kOverloaded, "too many pending appends in this group");
-  waiters_.add(id, deadline_monotonic_us, std::move(callback));
-  wake_by(deadline_monotonic_us);
+  waiters_.add(id, deadline, std::move(callback));
+  wake_by(deadline);
   return {};
 }
 
-void Replica::confirm_read(std::int64_t deadline_monotonic_us, ReadWaiters::Callback callback) {
+void Replica::confirm_read(MonotonicTime deadline, ReadWaiters::Callback callback) {
   if (stopping_ || !corruption_.empty()) return callback(std::unexpected(refusal()));
   if (reads_.full() || buggify(Buggify::kServerReadsFull)) {
     return callback(fail(Errc::kOverloaded, "too many pending reads; retry"));
   }
   const auto id = core_.read_index();
   if (!id) return callback(std::unexpected(id.error()));
-  reads_.add(*id, deadline_monotonic_us, std::move(callback));
-  wake_by(deadline_monotonic_us);
+  reads_.add(*id, deadline, std::move(callback));
+  wake_by(deadline);
   schedule_pump();
 }
 
@@ -198,13 +200,13 @@ void Replica::stage(raft::PersistOp operation) {
   }
   for (Entry& entry : operation.append) {
     // The core has no clock, so its own entries, such as its no-op, have no append time yet.
-    TimeUs& timestamp = entry.header.append_time;
+    WallTime& timestamp = entry.header.append_time;
     const bool own = led_ == entry.header.term;
-    if (own && timestamp == 0 && !early_append_times_.empty()) {
+    if (own && timestamp == WallTime() && !early_append_times_.empty()) {
       timestamp = early_append_times_.front();
       early_append_times_.erase(early_append_times_.begin());
     }
-    if (own && timestamp == 0) timestamp = clock_.timestamp(env_.now());
+    if (own && timestamp == WallTime()) timestamp = clock_.timestamp(env_.now());
     if (own) timestamped_ = std::max(timestamped_, entry.header.index);
     if (own && entry.header.kind == EntryKind::kMembership) {
       entry.header.payload_bytes = static_cast<std::uint32_t>(entry.payload.size());
@@ -234,17 +236,16 @@ void Replica::send_or_defer(raft::Message message) {
   } else if (deferred != commit_updates_.end()) {
     *deferred = std::move(message);
   } else {
-    if (commit_updates_.empty())
-      commit_updates_at_ = env_.now().monotonic_us + kCommitUpdateDelayUs;
+    if (commit_updates_.empty()) commit_updates_at_ = env_.now().monotonic + kCommitUpdateDelay;
     commit_updates_.push_back(std::move(message));
     wake_by(commit_updates_at_);
   }
 }
 
-std::optional<std::int64_t> Replica::send_commit_updates(const Now& now) {
+std::optional<MonotonicTime> Replica::send_commit_updates(const Now& now) {
   if (quiet() || !corruption_.empty()) commit_updates_.clear();
   if (commit_updates_.empty()) return std::nullopt;
-  if (now.monotonic_us < commit_updates_at_) return commit_updates_at_;
+  if (now.monotonic < commit_updates_at_) return commit_updates_at_;
   for (raft::Message& message : std::exchange(commit_updates_, {})) send(std::move(message));
   return std::nullopt;
 }
@@ -253,8 +254,8 @@ void Replica::attach_time(net::PeerMessage& message) const {
   message.max_append_time = max_append_time_.get();
   const Now now = env_.now();
   const bool leads = core_.role() == raft::Role::kLeader;
-  if (leads && confirmed_clock_.unbroken()) message.confirmed_us = confirmed_clock_.at(now);
-  message.wall_ahead_us = confirmed_clock_.wall_ahead(now);
+  if (leads && confirmed_clock_.unbroken()) message.confirmed = confirmed_clock_.at(now);
+  message.wall_ahead = confirmed_clock_.wall_ahead(now);
 }
 
 void Replica::observe_time(const net::PeerMessage& message) {
@@ -262,11 +263,11 @@ void Replica::observe_time(const net::PeerMessage& message) {
   const auto* const sent = std::get_if<raft::Message>(&message.body);
   if (sent == nullptr) return;
   const Now now = env_.now();
-  confirmed_clock_.observe(sent->from, message.wall_ahead_us, now);
+  confirmed_clock_.observe(sent->from, message.wall_ahead, now);
   const Term term = raft::term_of(*sent);
   const bool of_leader = std::holds_alternative<raft::AppendEntries>(sent->body) ||
                          std::holds_alternative<raft::Heartbeat>(sent->body);
-  if (of_leader && term >= core_.term()) confirmed_clock_.follow(term, message.confirmed_us, now);
+  if (of_leader && term >= core_.term()) confirmed_clock_.follow(term, message.confirmed, now);
 }
 
 void Replica::supply(const raft::Fetch& fetch, Result<std::vector<Entry>> entries) {
@@ -370,7 +371,7 @@ bool Replica::replay(Index to) {
     auto entries = plan->run();
     if (!entries && is_shortage(entries.error())) {
       apply_waits_ = true;
-      wake_by(env_.now().monotonic_us + tick_us_);
+      wake_by(env_.now().monotonic + tick_);
       return false;
     }
     if (!entries) {
@@ -413,7 +414,7 @@ namespace {
 
 // An upper bound for the size of an encoded membership.
 constexpr std::size_t kMembershipBytes = std::size_t{8} << 10;
-constexpr std::int64_t kLeavePatienceUs = 5'000'000;
+constexpr Duration kLeavePatience = 5 * kSecond;
 
 }  // namespace
 
@@ -423,7 +424,7 @@ Replica::Replica(ReplicaDeps deps, AppliedPosition applied, StateMachine& machin
                  ReplicaOwner& owner)
     : group_(deps.group),
       incarnation_(deps.boot.group),
-      tick_us_(deps.tick_us),
+      tick_(deps.tick),
       env_(env),
       owner_(owner),
       machine_(machine, deps.boot.configs.front()),
@@ -431,7 +432,7 @@ Replica::Replica(ReplicaDeps deps, AppliedPosition applied, StateMachine& machin
       core_(deps.raft, std::move(deps.boot)),
       max_append_time_(deps.max_append_time),
       clock_(std::max(log_->last_append_time(), applied.append_time), max_append_time_),
-      confirmed_clock_(deps.clock_proof_us, env_.now()),
+      confirmed_clock_(deps.clock_proof, env_.now()),
       applied_(applied),
       writer_({.group = group_,
                .log = *log_,
@@ -452,9 +453,8 @@ Replica::Replica(ReplicaDeps deps, AppliedPosition applied, StateMachine& machin
                     .ended = [this] { on_housekeeping_ended(); }}),
       space_guard_({.group = group_, .env = env_, .log = *log_, .housekeeper = housekeeper_},
                    *this),
-      leadership_(
-          {.group = group_, .tick_us = tick_us_, .env = env_, .core = core_, .disk = deps.disk},
-          *this),
+      leadership_({.group = group_, .tick = tick_, .env = env_, .core = core_, .disk = deps.disk},
+                  *this),
       sender_({.group = group_,
                .incarnation = incarnation_,
                .env = env_,
@@ -483,7 +483,7 @@ Replica::Replica(ReplicaDeps deps, AppliedPosition applied, StateMachine& machin
                       .chunk_bytes = deps.snapshot_chunk_bytes,
                       .confirm =
                           [this](ReadWaiters::Callback callback) {
-                            confirm_read(env_.now().monotonic_us + kRepairConfirmUs,
+                            confirm_read(env_.now().monotonic + kRepairConfirm,
                                          std::move(callback));
                           },
                       .on_corruption = [this](const Error& error) { halt_unreadable(error); },
@@ -514,15 +514,15 @@ void Replica::start() {
 
 // ---------------------------------------------------------------- time
 
-void Replica::wake_by(std::int64_t monotonic_us) {
-  if (armed_for_ && *armed_for_ <= monotonic_us) return;
-  armed_for_ = monotonic_us;
-  env_.wake_at(monotonic_us);
+void Replica::wake_by(MonotonicTime monotonic) {
+  if (armed_for_ && *armed_for_ <= monotonic) return;
+  armed_for_ = monotonic;
+  env_.wake_at(monotonic);
 }
 
 void Replica::count_time() {
   if (tick_at_ || !ticks()) return;
-  tick_at_ = next_tick(env_.now().monotonic_us);
+  tick_at_ = next_tick(env_.now().monotonic);
   wake_by(*tick_at_);
 }
 
@@ -530,9 +530,9 @@ void Replica::on_timer() {
   const Now now = env_.now();
   armed_for_.reset();
   if (directory_sync_failed()) return;
-  waiters_.expire(now.monotonic_us);
-  reads_.expire(now.monotonic_us);
-  if (tick_at_ && *tick_at_ <= now.monotonic_us) tick(now.monotonic_us);
+  waiters_.expire(now.monotonic);
+  reads_.expire(now.monotonic);
+  if (tick_at_ && *tick_at_ <= now.monotonic) tick(now.monotonic);
   space_guard_.receive_waiting();
   if (std::exchange(apply_waits_, false)) schedule_pump();
   const auto writer_wake_at = writer_.on_timer(now);
@@ -548,16 +548,16 @@ void Replica::on_timer() {
         preparation_wake_at, commit_updates_wake_at, owner_wake_at, successor_wake_at}) {
     if (deadline) wake_by(*deadline);
   }
-  if (space_guard_.waiting()) wake_by(now.monotonic_us + DiskSpaceGuard::kIncomingPollUs);
+  if (space_guard_.waiting()) wake_by(now.monotonic + DiskSpaceGuard::kIncomingPoll);
 }
 
-std::int64_t Replica::next_tick(std::int64_t now) const {
+MonotonicTime Replica::next_tick(MonotonicTime now) const {
   // Offset the ticks by node. Otherwise nodes on one machine would campaign at the same moment.
-  const std::int64_t phase = core_.self().node.value() * tick_us_ / 3 % tick_us_;
-  return ((now - phase) / tick_us_ + 1) * tick_us_ + phase;
+  const Duration phase = core_.self().node.value() * tick_ / 3 % tick_;
+  return MonotonicTime(((now.time_since_epoch() - phase) / tick_ + 1) * tick_ + phase);
 }
 
-void Replica::tick(std::int64_t now) {
+void Replica::tick(MonotonicTime now) {
   tick_at_.reset();
   if (!ticks()) return;
   // Count one tick, however late the timer was. A pause of this process must not be blamed on
@@ -624,7 +624,7 @@ void Replica::on_leave_request(const net::LeaveRequest& request) {
                .body = net::LeaveReply{
                    .from = core_.self(), .to = request.from, .nonce = request.nonce}});
   };
-  if (admitting()) confirm_read(env_.now().monotonic_us + kLeavePatienceUs, on_read_ready);
+  if (admitting()) confirm_read(env_.now().monotonic + kLeavePatience, on_read_ready);
 }
 
 void Replica::unreachable(NodeId node) {

@@ -15,6 +15,7 @@
 #include "net/peer/peer_message.h"
 #include "net/peer/snapshot_messages.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
 #include "raft/entry.h"
@@ -59,9 +60,8 @@ class ReplicaOwner {
   virtual void on_applied(const Entry& entry) = 0;
   // A snapshot replaced state and log, up to Replica::applied().
   virtual void on_restored() = 0;
-  // The timer has fired. Returns when to call this again, in monotonic microseconds. Empty: not
-  // needed.
-  virtual std::optional<std::int64_t> on_timer(const Now& now) = 0;
+  // The timer has fired. Returns when to call this again. Empty: not needed.
+  virtual std::optional<MonotonicTime> on_timer(const Now& now) = 0;
 };
 
 // The dependencies and settings of a replica.
@@ -75,7 +75,7 @@ struct ReplicaDeps {
   std::unique_ptr<Checkpoints> checkpoints;
   raft::Options raft;
   // Length of a tick of the core.
-  std::int64_t tick_us = 50'000;
+  Duration tick = 50 * kMillisecond;
   // Size of one chunk of a snapshot, at most net::kSnapshotChunkBytes.
   std::size_t snapshot_chunk_bytes = net::kSnapshotChunkBytes;
   // Shared by the replicas of a node. They must outlive the replica.
@@ -83,7 +83,7 @@ struct ReplicaDeps {
   DiskWatchdog& disk;
   MaxAppendTime& max_append_time;
   // See ConfirmedClock.
-  std::int64_t clock_proof_us = ConfirmedClock::kProofUs;
+  Duration clock_proof = ConfirmedClock::kProof;
   // The log was repaired. It may lack records that other replicas had already deleted after a trim,
   // although this replica's state does not contain that trim yet.
   bool repaired = false;
@@ -199,20 +199,20 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   // like Core::propose, or with refusal(). The caller must have checked space().
   Result<LogId> propose(Entry entry);
   // Like propose(), with an append time of at least `time`. Used for closed-time entries.
-  Result<LogId> propose_at_least(TimeUs time, Entry entry);
+  Result<LogId> propose_at_least(WallTime time, Entry entry);
   // Calls `callback` with the outcome of the entry `id`. Fails with kOverloaded if there are too
   // many waiters.
-  Result<void> wait_for(LogId id, std::int64_t deadline_monotonic_us, Waiters::Callback callback);
+  Result<void> wait_for(LogId id, MonotonicTime deadline, Waiters::Callback callback);
   // Calls `callback` when the applied state contains everything that was committed in the group
   // before this call (Raft thesis 6.4), or with the error that prevents this. May call it
   // immediately.
-  void confirm_read(std::int64_t deadline_monotonic_us, ReadWaiters::Callback callback);
+  void confirm_read(MonotonicTime deadline, ReadWaiters::Callback callback);
   // Leader only; see Core::change_membership and Core::transfer_leadership. They fail like those,
   // or with refusal(). change_membership also fails with kUnavailable if the log has no space yet.
   Result<LogId> change_membership(std::span<const raft::MemberChange> changes);
   Result<void> transfer_leadership(ReplicaId to);
   // Makes the timer fire at this time or earlier.
-  void wake_by(std::int64_t monotonic_us) override;
+  void wake_by(MonotonicTime monotonic) override;
 
   // Halts the replica. `why` names file and byte if they are known.
   void halt(std::string why);
@@ -236,14 +236,14 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   [[nodiscard]] GroupIncarnation incarnation() const { return incarnation_; }
   [[nodiscard]] LogId applied() const { return applied_.id; }
   // Append time of the last applied entry. Every later entry has a later one.
-  [[nodiscard]] TimeUs closed_time() const { return applied_.append_time; }
+  [[nodiscard]] WallTime closed_time() const { return applied_.append_time; }
   // Append time of the last entry in flight, or closed_time() if there is none.
-  [[nodiscard]] TimeUs last_append_time() const;
+  [[nodiscard]] WallTime last_append_time() const;
   // The highest append time that this node has seen in any group or message.
-  [[nodiscard]] TimeUs max_append_time() const { return max_append_time_.get(); }
+  [[nodiscard]] WallTime max_append_time() const { return max_append_time_.get(); }
   [[nodiscard]] ConfirmedClock& confirmed_clock() { return confirmed_clock_; }
   // See ConfirmedClock::agreed_ahead.
-  [[nodiscard]] std::optional<std::int64_t> agreed_wall_ahead(const Now& now) const {
+  [[nodiscard]] std::optional<Duration> agreed_wall_ahead(const Now& now) const {
     return confirmed_clock_.agreed_ahead(core_.membership(), core_.self(), now);
   }
   [[nodiscard]] storage::Log& log() { return *log_; }
@@ -264,16 +264,16 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   // Limit for the log that waits for a durable checkpoint. At the limit, entries that take space
   // are refused. Entries that free space are admitted for another kCheckpointLogBytes.
   static constexpr std::size_t kCheckpointBacklogMax = Housekeeper::kCheckpointBacklogMax;
-  static constexpr std::int64_t kCheckpointRetryUs = Housekeeper::kCheckpointRetryUs;
+  static constexpr Duration kCheckpointRetry = Housekeeper::kCheckpointRetry;
   // Bytes read at once when the log is replayed.
   static constexpr std::size_t kReplayBytes = std::size_t{4} << 20;
   // Bytes of applied entries kept in memory for followers.
   static constexpr std::size_t kRecentBytes = std::size_t{4} << 20;
   // How long a message without entries waits for one with entries to the same follower.
-  static constexpr std::int64_t kCommitUpdateDelayUs = 2'000;
+  static constexpr Duration kCommitUpdateDelay = 2 * kMillisecond;
   // How long a leader may take to confirm that it still leads, before it tells a repairing member
   // where the log ends.
-  static constexpr std::int64_t kRepairConfirmUs = 2'000'000;
+  static constexpr Duration kRepairConfirm = 2 * kSecond;
 
  private:
   // LogWriter::Events
@@ -311,7 +311,7 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   // messages. To Raft this looks like network delay or loss.
   void send_or_defer(raft::Message message);
   // Sends the deferred messages if they are due. Otherwise returns when they will be.
-  std::optional<std::int64_t> send_commit_updates(const Now& now);
+  std::optional<MonotonicTime> send_commit_updates(const Now& now);
   void supply(const raft::Fetch& fetch, Result<std::vector<Entry>> entries);
   void on_leave_request(const net::LeaveRequest& request);
   // The whole snapshot is staged and verified.
@@ -320,8 +320,8 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   void on_timer();
   // All groups of a node tick at the same moments, so that their messages to another node leave in
   // one write, and idle groups cost little.
-  [[nodiscard]] std::int64_t next_tick(std::int64_t now) const;
-  void tick(std::int64_t now);
+  [[nodiscard]] MonotonicTime next_tick(MonotonicTime now) const;
+  void tick(MonotonicTime now);
   // True if ticks are needed: the group has other members, or an operation waits for the disk.
   [[nodiscard]] bool ticks() const {
     const bool disk = writer_.flushing() || space_guard_.missed() || leadership_.stuck();
@@ -355,7 +355,7 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
 
   const GroupId group_;
   const GroupIncarnation incarnation_;
-  const std::int64_t tick_us_;
+  const Duration tick_;
   Env& env_;
   ReplicaOwner& owner_;
   ConfiguredState machine_;
@@ -381,12 +381,12 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   // The newest term in which this replica led. Entries of that term are its own.
   std::optional<Term> led_;
   // Append time of the newest proposed entry.
-  TimeUs last_proposed_ = 0;
+  WallTime last_proposed_;
   // In the current leadership, the entries up to this index have an append time, or one reserved in
   // early_append_times_. That list, oldest first, is for entries created by the core that a
   // proposal followed before they were staged.
   Index timestamped_;
-  std::vector<TimeUs> early_append_times_;
+  std::vector<WallTime> early_append_times_;
   bool pump_posted_ = false;
   // Entries to apply could not be read because there were no free file descriptors. The timer
   // retries.
@@ -398,9 +398,9 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   bool admitting_ = false;
   // At most one for each follower.
   std::vector<raft::Message> commit_updates_;
-  std::int64_t commit_updates_at_ = 0;
-  std::optional<std::int64_t> tick_at_;
-  std::optional<std::int64_t> armed_for_;
+  MonotonicTime commit_updates_at_;
+  std::optional<MonotonicTime> tick_at_;
+  std::optional<MonotonicTime> armed_for_;
   std::string corruption_;
   bool log_corrupt_ = false;
   const bool repaired_;

@@ -12,6 +12,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/search/column_counter.h"
@@ -205,8 +206,8 @@ bool RecordCounter::count_by_header(const EntryHeader& batch) {
   ReadRecord any{.event_time = batch.event_time_min};
   const auto level = static_cast<std::uint8_t>(std::countr_zero(batch.level_mask));
   if (by.level && level != 0) any.level = Level{level};
-  if (by.interval > 0 && query::interval_start(batch.event_time_min, by) !=
-                             query::interval_start(batch.event_time_max, by)) {
+  if (by.interval > Duration::zero() && query::interval_start(batch.event_time_min, by) !=
+                                            query::interval_start(batch.event_time_max, by)) {
     return false;
   }
   add(query::group_of(by, any), std::nullopt, batch.record_count);

@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/search/column_counter.h"
@@ -56,8 +57,8 @@ class RecordCounter final : public storage::BatchCollector {
     std::uint32_t level_mask = kLevelMaskAll;
     Offset from;
     Offset below{std::numeric_limits<std::uint64_t>::max()};
-    TimeUs since = std::numeric_limits<TimeUs>::min();
-    TimeUs until = std::numeric_limits<TimeUs>::max();
+    WallTime since = WallTime::min();
+    WallTime until = WallTime::max();
   };
   RecordCounter(query::Query query, Scope scope, MemoryCheck memory = {})
       : query_(std::move(query)), scope_(std::move(scope)), memory_(std::move(memory)) {}

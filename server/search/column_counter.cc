@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/search/index_filter.h"
@@ -86,8 +87,10 @@ bool ColumnCounter::prepare(const storage::SearchIndexBatch& batch, std::size_t 
                              return key | code << shift;
                            });
   }
-  interval_ = by_.interval > 0 ? query::interval_start(batch.earliest, by_) : 0;
-  if (by_.interval > 0 && interval_ != query::interval_start(batch.latest, by_)) interval_.reset();
+  interval_ =
+      by_.interval > Duration::zero() ? query::interval_start(batch.earliest, by_) : WallTime();
+  if (by_.interval > Duration::zero() && interval_ != query::interval_start(batch.latest, by_))
+    interval_.reset();
   return interval_.has_value() || !search_index_.times().empty();
 }
 
@@ -118,7 +121,7 @@ std::size_t ColumnCounter::new_groups_max() const {
 
 void ColumnCounter::empty_dense() {
   for (const std::uint16_t key : dense_keys_) {
-    counted_[{dense_interval_, key}] += std::exchange(dense_[key], 0);
+    counted_[{to_micros(dense_interval_), key}] += std::exchange(dense_[key], 0);
   }
   dense_keys_.clear();
 }
@@ -153,15 +156,16 @@ void ColumnCounter::count(Counts& counts) {
       interval_ ? std::span<const TimeMs>() : search_index_.times().subspan(first_record_);
   for (std::size_t i = 0; i < keys.size(); ++i) {
     if (chosen[i] == 0) continue;
-    ++counted_[{interval_ ? *interval_ : query::interval_start(times[i], by_), keys[i]}];
+    const WallTime start = interval_ ? *interval_ : query::interval_start(times[i], by_);
+    ++counted_[{to_micros(start), keys[i]}];
   }
 }
 
 std::vector<ColumnCounter::Counted> ColumnCounter::take() {
   empty_dense();
   // Sorted, because the last digit of a sum depends on the order of its numbers.
-  std::vector<std::pair<std::pair<TimeUs, std::uint64_t>, std::uint64_t>> sorted(counted_.begin(),
-                                                                                 counted_.end());
+  std::vector<std::pair<std::pair<std::int64_t, std::uint64_t>, std::uint64_t>> sorted(
+      counted_.begin(), counted_.end());
   std::ranges::sort(sorted);
   std::vector<Counted> all;
   all.reserve(sorted.size());
@@ -175,7 +179,7 @@ std::vector<ColumnCounter::Counted> ColumnCounter::take() {
       return parts_.at(of).column->values[code(of) - SearchIndexColumn::kFirst];
     };
     Counted& counted = all.emplace_back();
-    counted = {.group = {.time = pos.first,
+    counted = {.group = {.time = wall_time(pos.first),
                          .level = std::nullopt,
                          .value = value(kFirstField),
                          .second_value = value(kSecondField)},

@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "server/search/field_columns.h"
 #include "storage/query/counts.h"
 #include "storage/query/query.h"
@@ -93,13 +93,13 @@ class ColumnCounter {
   std::vector<std::uint8_t> chosen_;
   std::vector<std::uint64_t> keys_;
   // The records' interval, if they all share one.
-  std::optional<TimeUs> interval_;
+  std::optional<WallTime> interval_;
   std::vector<std::uint16_t> names_to_note_;
 
-  // By interval and key.
-  boost::unordered_flat_map<std::pair<TimeUs, std::uint64_t>, std::uint64_t> counted_;
+  // By interval and key. The interval is in microseconds, because Boost cannot hash a WallTime.
+  boost::unordered_flat_map<std::pair<std::int64_t, std::uint64_t>, std::uint64_t> counted_;
   // Additional counts for one interval, indexed by key, and the keys with a nonzero count.
-  TimeUs dense_interval_ = 0;
+  WallTime dense_interval_;
   std::vector<std::uint32_t> dense_;
   std::vector<std::uint16_t> dense_keys_;
 };

@@ -11,6 +11,7 @@
 #include "net/routing/sections.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/rate_limits.h"
 #include "server/group/data/data_group.h"
@@ -36,7 +37,7 @@ ServiceReply encode(const AppendOutcome& outcome) {
   ServiceReply result;
   wire::AppendReply& reply = *result.response.mutable_append();
   reply.set_base_offset(outcome.base_offset.value());
-  reply.set_append_time_us(outcome.append_time);
+  reply.set_append_time_us(to_micros(outcome.append_time));
   reply.set_shard_chain(chain_bytes(outcome.shard_chain));
   reply.set_duplicate(outcome.duplicate);
   if (outcome.start) reply.set_start_offset(outcome.start->value());
@@ -91,7 +92,7 @@ void serve_append(const ServiceContext& context, Call call, Respond respond) {
       call.section ? *call.section : router.newest_section(**stream, shard.shard);
   auto summary = validate_batch(call.payload.bytes());
   if (call.from_kafka && summary && summary->event_time_min <= kNoTimestamp) {
-    auto timed = with_times(call.payload.bytes(), router.now().wall_us / 1000);
+    auto timed = with_times(call.payload.bytes(), to_millis(router.now().wall));
     if (!timed) return respond(failure(timed.error()));
     if (call.memory && timed->size() > call.payload.size())
       call.memory->overdraw(timed->size() - call.payload.size());
@@ -115,14 +116,14 @@ void serve_append(const ServiceContext& context, Call call, Respond respond) {
       .batch = std::move(call.payload),
       .summary = *summary,
       .expected_offset = std::nullopt,
-      .deadline_monotonic_us = call.deadline_monotonic_us,
+      .deadline = call.deadline,
       .eviction_recovery = call.from_kafka ? EvictionRecovery::kNewEpoch : EvictionRecovery::kNewId,
       .retained_from = (*stream)->oldest(shard.shard).first,
       .keeps_order = call.from_kafka,
       // A Kafka client with acks=0 may close as soon as it has sent its batches.
       .abandoned = call.from_kafka ? nullptr : call.closed,
       .account = std::move(call.account.name),
-      .not_before_us = call.not_before_us};
+      .not_before = call.not_before};
   if (wanted.has_expected_offset()) request.expected_offset = Offset(wanted.expected_offset());
   // Shared with the refusal below; exactly one of the two paths uses it.
   auto back = std::make_shared<Respond>(std::move(respond));

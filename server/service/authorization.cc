@@ -14,6 +14,7 @@
 #include "net/wire/login.h"
 #include "net/wire/session_account.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
@@ -28,7 +29,7 @@ namespace lignum::server {
 namespace {
 
 // Timeout for a confirmation from the metadata group.
-constexpr std::int64_t kConfirmUs = 2'000'000;
+constexpr Duration kConfirm = 2 * kSecond;
 
 Result<Requirement> stream_requirement(Permission permission, std::uint64_t id,
                                        const net::RoutingTable& table) {
@@ -93,15 +94,15 @@ Result<void> check_permission(const AccessTable& users, const AccessPolicy& poli
 
 bool trusts_users(const Router& router, const AccessPolicy& policy) {
   // Without other nodes, the users cannot change elsewhere.
-  if (!policy.staleness_max_us || (router.alone() && router.knows_users())) return true;
-  return router.knows_users_within(*policy.staleness_max_us);
+  if (!policy.staleness_max || (router.alone() && router.knows_users())) return true;
+  return router.knows_users_within(*policy.staleness_max);
 }
 
 void refresh_users(const Router& router) {
-  constexpr std::int64_t kRefreshWithinUs = 10'000'000;
+  constexpr Duration kRefreshWithin = 10 * kSecond;
   router.on_meta([&router](MetaGroup& meta) {
-    const std::int64_t requested = router.now().monotonic_us;
-    meta.when_current(requested + kRefreshWithinUs,
+    const MonotonicTime requested = router.now().monotonic;
+    meta.when_current(requested + kRefreshWithin,
                       [&router, requested](const Result<void>& current) {
                         if (current) router.note_users_known(requested);
                       });
@@ -147,8 +148,8 @@ void note_key_use(const Router& router, const AccessTable& users, const net::Log
   const User* const user = find_user(users, login);
   const UserKey* const key = user == nullptr ? nullptr : find_key(*user, login);
   const Now now = router.now();
-  const bool due = key != nullptr && now.wall_us - key->used >= kKeyUseStepUs;
-  if (!due || !router.may_note_key(now.monotonic_us)) return;
+  const bool due = key != nullptr && now.wall - key->used >= kKeyUseStep;
+  if (!due || !router.may_note_key(now.monotonic)) return;
   router.on_meta([name = user->name, number = key->number](MetaGroup& meta) {
     meta.note_key_use(name, number);
   });
@@ -267,8 +268,7 @@ Result<void> check_request(const Router& router, const AccessPolicy& policy, con
 }
 
 void confirm_refusal(const Router& router, const Caller& caller, Error refusal,
-                     std::int64_t deadline_monotonic_us, Check check,
-                     AuthorizationCallback decided) {
+                     MonotonicTime deadline, Check check, AuthorizationCallback decided) {
   // Newer metadata cannot admit a client without credentials, because a cluster that has users
   // never loses all of them.
   const bool unauthenticated = refusal.code() == Errc::kUnauthenticated &&
@@ -280,8 +280,8 @@ void confirm_refusal(const Router& router, const Caller& caller, Error refusal,
     return decided(fail(Errc::kUnavailable, "this node has not loaded the users yet; retry"));
   }
   // The client may have waited for records until its deadline.
-  const std::int64_t requested = router.now().monotonic_us;
-  const std::int64_t until = std::max(deadline_monotonic_us, requested + kConfirmUs);
+  const MonotonicTime requested = router.now().monotonic;
+  const MonotonicTime until = std::max(deadline, requested + kConfirm);
   const bool stale = refusal.code() == Errc::kUnavailable && !router.users()->empty();
   auto confirmed = [&router, requested, stale, refusal = std::move(refusal),
                     check = std::move(check),
@@ -299,15 +299,15 @@ void confirm_refusal(const Router& router, const Caller& caller, Error refusal,
 }
 
 void authorize(const Router& router, const AccessPolicy& policy, const Caller& caller,
-               const Requirement& requirement, std::int64_t deadline_monotonic_us,
+               const Requirement& requirement, MonotonicTime deadline,
                AuthorizationCallback decided) {
   Check check = [&router, policy, caller, requirement] {
     return check_requirement(router, policy, caller, requirement);
   };
   auto checked = check();
   if (checked) return decided({});
-  confirm_refusal(router, caller, std::move(checked).error(), deadline_monotonic_us,
-                  std::move(check), std::move(decided));
+  confirm_refusal(router, caller, std::move(checked).error(), deadline, std::move(check),
+                  std::move(decided));
 }
 
 void authorize_hello(const Router& router, const AccessPolicy& policy, const Caller& caller,
@@ -329,7 +329,7 @@ void authorize_hello(const Router& router, const AccessPolicy& policy, const Cal
   // Requests without a login are checked individually, because some need none.
   if (caller.login == nullptr) return decided({});
   authorize(router, policy, caller, {.permission = Permission::kLogin, .status_only = true},
-            router.now().monotonic_us + kConfirmUs,
+            router.now().monotonic + kConfirm,
             [decided = std::move(decided)](Result<void> checked) mutable {
               // Each request is checked again, and by then the metadata group may have a leader.
               const bool unknown = !checked && checked.error().code() == Errc::kUnavailable;

@@ -2,7 +2,6 @@
 
 // Determines the permission that each request requires, and checks whether the caller has it.
 
-#include <cstdint>
 #include <functional>
 #include <optional>
 #include <string>
@@ -12,6 +11,7 @@
 #include "net/routing/routing_table.h"
 #include "net/wire/session_account.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
@@ -40,7 +40,7 @@ inline constexpr int kResolveNamesMax = 256;
 
 // Calls check_access() with the rules that this node currently knows. Costs a few map lookups.
 // Thread-safe. Fails with kUnavailable if the metadata group has not confirmed the users since
-// startup, or within AccessPolicy::staleness_max_us. If `requirement` has an id, a refusal reveals
+// startup, or within AccessPolicy::staleness_max. If `requirement` has an id, a refusal reveals
 // the stream's name only to a user with another permission on it.
 [[nodiscard]] Result<void> check_requirement(const Router& router, const AccessPolicy& policy,
                                              const Caller& caller, const Requirement& requirement);
@@ -69,7 +69,7 @@ void refresh_users(const Router& router);
 // True if the key of `login` does not exist (any more). May be called from any thread.
 [[nodiscard]] bool is_revoked(const Router& router, const net::Login& login);
 
-// False if the users were confirmed too long ago (AccessPolicy::staleness_max_us).
+// False if the users were confirmed too long ago (AccessPolicy::staleness_max).
 [[nodiscard]] bool trusts_users(const Router& router, const AccessPolicy& policy);
 
 using Check = std::move_only_function<Result<void>()>;
@@ -80,12 +80,11 @@ using AuthorizationCallback = std::move_only_function<void(Result<void>)>;
 // kUnavailable if there is no reply. Thread-safe; `decided` is called once, on this thread or on
 // the metadata group's reactor.
 void confirm_refusal(const Router& router, const Caller& caller, Error refusal,
-                     std::int64_t deadline_monotonic_us, Check check,
-                     AuthorizationCallback decided);
+                     MonotonicTime deadline, Check check, AuthorizationCallback decided);
 
 // Decides whether `caller` meets `requirement`, using check_access() and confirm_refusal().
 void authorize(const Router& router, const AccessPolicy& policy, const Caller& caller,
-               const Requirement& requirement, std::int64_t deadline_monotonic_us,
+               const Requirement& requirement, MonotonicTime deadline,
                AuthorizationCallback decided);
 
 // Authorizes a client's hello. Permissions are checked per request, so this rejects only clients

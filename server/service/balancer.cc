@@ -7,7 +7,6 @@
 #include <cmath>
 #include <cstddef>
 #include <cstdint>
-#include <cstdlib>
 #include <expected>
 #include <map>
 #include <set>
@@ -18,6 +17,7 @@
 #include "net/proto/moves.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/sections.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/group/meta/meta_group.h"
@@ -35,14 +35,14 @@ namespace lignum::server {
 
 namespace {
 
-constexpr std::int64_t kProposeUs = 10'000'000;
+constexpr Duration kPropose = 10 * kSecond;
 // Chosen so that planned and completed moves fit into one reply.
 constexpr std::size_t kStepsShownMax = 300;
 
 void propose_move(MetaGroup& meta, const net::StreamRoute& stream, ShardNumber shard, GroupId to,
                   const std::string& reason, const Now& now) {
   // If it fails, the next tick decides again.
-  meta.change_moves(encode_plan_move(stream, shard, to, reason), now.monotonic_us + kProposeUs,
+  meta.change_moves(encode_plan_move(stream, shard, to, reason), now.monotonic + kPropose,
                     [](const std::expected<Done, Refusal>& /*outcome*/) {});
 }
 
@@ -69,19 +69,20 @@ DiskUsage disks_of(const ClusterLoad& load, bool relieve_full_disks) {
   return disks;
 }
 
-bool may_move(const net::RoutingTable& table, ShardKey shard, TimeUs now) {
+bool may_move(const net::RoutingTable& table, ShardKey shard, WallTime now) {
   const net::StreamRoute* const stream = table.find(shard);
   if (stream == nullptr) return false;
   const std::vector<net::Section> sections = stream->sections(shard.shard);
   if (!check_move(*stream, shard.shard, sections.back().group, table.groups())) return false;
   return sections.back().number == 0 ||
-         now - sections.back().listed >= Balancer::kCooldownUs << (sections.size() - 1);
+         now - sections.back().listed >=
+             Balancer::kCooldown * (std::int64_t{1} << (sections.size() - 1));
 }
 
 std::string rate_text(double load) { return human_bytes(static_cast<std::uint64_t>(load)) + "/s"; }
 
 std::string span_text(int measurements) {
-  return human_duration(std::chrono::milliseconds(measurements * Balancer::kMeasureUs / 1000));
+  return human_duration(std::chrono::milliseconds(to_millis(measurements * Balancer::kMeasure)));
 }
 
 void add_disk_warnings(const ClusterLoad& load, bool on, wire::BalanceState& state) {
@@ -109,30 +110,31 @@ void Balancer::tick(const ServiceContext& context, MetaGroup& meta) {
   if (term == Term()) return;
   const Now now = context.router.now();
   const auto table = context.router.table();
-  if (now.monotonic_us >= state_.next_measure) {
+  if (now.monotonic >= state_.next_measure) {
     // Ticks may come a little early.
-    state_.next_measure = now.monotonic_us + kMeasureUs - kMeasureUs / 20;
+    state_.next_measure = now.monotonic + kMeasure - kMeasure / 20;
     measure_cluster(context, {}, [this, &context, term](ClusterLoad load) {
       context.router.on_meta([this, term, load = std::move(load)](MetaGroup& leader) {
         if (term == state_.term) note(load, leader);
       });
     });
   }
-  if (now.monotonic_us < state_.next_move) return;
+  if (now.monotonic < state_.next_move) return;
   state_.next_move = state_.next_measure;
   const bool planned = expire_plans(*table, now, meta);
   if (!meta.moves().balance_on() || !blockers(*table).empty()) return;
   const auto& done = meta.moves().moves();
-  if (planned || (!done.empty() && std::abs(now.wall_us - done.back().time) < kPauseUs * 3 / 4)) {
-    state_.next_move = now.monotonic_us;
+  if (planned ||
+      (!done.empty() && std::chrono::abs(now.wall - done.back().time) < kPause * 3 / 4)) {
+    state_.next_move = now.monotonic;
     return;
   }
-  const std::vector<BalanceStep> steps = plan(*table, now.wall_us, 1);
+  const std::vector<BalanceStep> steps = plan(*table, now.wall, 1);
   state_.in_progress = !steps.empty();
   if (steps.empty()) return;
   const BalanceStep& step = steps.front();
   propose_move(meta, *table->find(step.shard), step.shard.shard, step.to, step.reason, now);
-  state_.next_move = now.monotonic_us + kPauseUs * 3 / 4;
+  state_.next_move = now.monotonic + kPause * 3 / 4;
 }
 
 bool Balancer::expire_plans(const net::RoutingTable& table, const Now& now, MetaGroup& meta) {
@@ -141,7 +143,7 @@ bool Balancer::expire_plans(const net::RoutingTable& table, const Now& now, Meta
     for (const auto& [shard, moved] : stream->moved) {
       if (!moved.plan) continue;
       planned = true;
-      if (std::abs(now.wall_us - moved.plan->since) < kPlanUs) continue;
+      if (std::chrono::abs(now.wall - moved.plan->since) < kPlan) continue;
       propose_move(meta, *stream, shard, moved.sections.back().group, {}, now);
     }
   }
@@ -156,7 +158,7 @@ void Balancer::note(const ClusterLoad& load, MetaGroup& meta) {
 }
 
 void Balancer::average(const ClusterLoad& load) {
-  const double retained = std::exp2(-static_cast<double>(kMeasureUs) / kHalfLifeUs);
+  const double retained = std::exp2(-to_seconds(kMeasure) / to_seconds(kHalfLife));
   for (auto& [shard, sum] : state_.shards) sum *= retained;
   for (auto& [group, sum] : state_.others) sum *= retained;
   state_.weight = state_.weight * retained + 1;
@@ -207,7 +209,7 @@ std::vector<GroupWeight> Balancer::group_weights(const net::RoutingTable& table)
   return groups;
 }
 
-std::vector<BalanceStep> Balancer::plan(const net::RoutingTable& table, TimeUs now,
+std::vector<BalanceStep> Balancer::plan(const net::RoutingTable& table, WallTime now,
                                         std::size_t steps_max) const {
   std::vector<ShardWeight> movable;
   for (const auto& [shard, sum] : state_.shards) {
@@ -269,9 +271,9 @@ wire::BalanceState Balancer::describe(const ServiceContext& context, const MetaG
     out.set_from(move.from.value());
     out.set_to(move.to.value());
     out.set_reason(move.reason);
-    out.set_time_us(move.time);
+    out.set_time_us(to_micros(move.time));
   }
-  for (const BalanceStep& step : plan(*table, context.router.now().wall_us, kStepsShownMax)) {
+  for (const BalanceStep& step : plan(*table, context.router.now().wall, kStepsShownMax)) {
     wire::BalanceMove& out = *state.add_next();
     out.set_stream(table->find(step.shard)->name);
     out.set_shard(step.shard.shard.value());

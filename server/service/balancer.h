@@ -3,7 +3,6 @@
 // Automatic rebalancing of shards (docs/operating/rebalancing.md).
 
 #include <cstddef>
-#include <cstdint>
 #include <map>
 #include <optional>
 #include <string>
@@ -11,6 +10,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/service/loads.h"
@@ -23,22 +23,22 @@ struct ServiceContext;
 
 // Balances the cluster's load while this node is the metadata leader.
 //
-// It measures all nodes every kMeasureUs and keeps a moving average per shard. It plans one move at
+// It measures all nodes every kMeasure and keeps a moving average per shard. It plans one move at
 // a time, using shard_balance.h, and reports disk usage to the ReplicaAllocator. A new leader
 // starts with no measurements. Part of the ServiceContext; its state is confined to the metadata
 // group's reactor.
 class Balancer {
  public:
-  static constexpr std::int64_t kMeasureUs = 10'000'000;
-  static constexpr std::int64_t kHalfLifeUs = 600'000'000;
+  static constexpr Duration kMeasure = 10 * kSecond;
+  static constexpr Duration kHalfLife = 10 * kMinute;
   // Number of measurements in which all nodes replied that must precede the first move.
   static constexpr int kMeasurementsMin = 12;
   // Pause between the end of a move and the start of the next.
-  static constexpr std::int64_t kPauseUs = 2'000'000;
+  static constexpr Duration kPause = 2 * kSecond;
   // A planned move that has not happened is withdrawn after this time.
-  static constexpr std::int64_t kPlanUs = 60'000'000;
+  static constexpr Duration kPlan = kMinute;
   // A shard stays this long after a move, and twice as long for each older section that it has.
-  static constexpr std::int64_t kCooldownUs = 3'600'000'000;
+  static constexpr Duration kCooldown = kHour;
   // A group receives no shards while any of its disks is fuller than this fraction.
   static constexpr double kDiskFillMax = 0.8;
 
@@ -57,15 +57,15 @@ class Balancer {
   // Returns the reasons, other than load, why no shard can move now.
   [[nodiscard]] std::vector<std::string> blockers(const net::RoutingTable& table) const;
   [[nodiscard]] std::vector<GroupWeight> group_weights(const net::RoutingTable& table) const;
-  [[nodiscard]] std::vector<BalanceStep> plan(const net::RoutingTable& table, TimeUs now,
+  [[nodiscard]] std::vector<BalanceStep> plan(const net::RoutingTable& table, WallTime now,
                                               std::size_t steps_max) const;
   [[nodiscard]] std::string why_no_move(const net::RoutingTable& table) const;
 
   // State that is valid for one leadership term.
   struct LeaderState {
     Term term;
-    std::int64_t next_measure = 0;
-    std::int64_t next_move = 0;
+    MonotonicTime next_measure{};
+    MonotonicTime next_move{};
     int measurements = 0;
     // Exponentially decaying sums of each shard's load, of each group's remaining load, and of the
     // constant 1 (the normalizing weight).

@@ -23,6 +23,7 @@
 #include "net/wire/message.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
@@ -46,7 +47,7 @@ namespace {
 // The reads of a request run in waves. A wave is twice as large as the one before, up to this.
 constexpr std::size_t kWaveMax = 32;
 // No wave starts after this time, so that slow searches do not run into the deadline.
-constexpr std::int64_t kBulkReadUs = 100'000;
+constexpr Duration kBulkRead = 100 * kMillisecond;
 // Limits for all results of a reply but the first, well below those of a message.
 constexpr std::size_t kBulkHeaderBytesMax = std::size_t{192} << 10;
 constexpr std::size_t kBulkPayloadBytesMax = std::size_t{8} << 20;
@@ -84,7 +85,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
         GroupId(request_.group()), [self = shared_from_this()](DataGroup& group) {
           if (self->request_.has_read()) return self->begin_reads(group);
           if (!self->request_.offsets().linearizable()) return self->find_offsets(group);
-          group.when_confirmed(self->call_.deadline_monotonic_us,
+          group.when_confirmed(self->call_.deadline,
                                [self, &group](const std::expected<Done, Refusal>& confirmed) {
                                  if (confirmed) return self->find_offsets(group);
                                  self->respond_(failure(confirmed.error()));
@@ -119,23 +120,23 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
 
   void find_offsets(DataGroup& group) {
     const wire::OffsetsRequest& wanted = request_.offsets();
-    const TimeUs now = context_.router.now().wall_us;
+    const WallTime now = context_.router.now().wall;
     for (const wire::BulkShard& shard : request_.shards()) {
       wire::BulkResult& result = *reply_.add_results();
       const auto section = find(group, shard, result);
       // The start of a shard that has moved may lie in another group.
       if (!section || net::section_of(section->stored) > 0) continue;
       OffsetsRequest request{.shard = section->stored, .with_bytes = wanted.with_bytes()};
-      if (wanted.has_at_us()) request.at = wanted.at_us();
+      if (wanted.has_at_us()) request.at = wall_time(wanted.at_us());
       encode_offsets(group.offsets_now(*section->state, request), now, *result.mutable_offsets());
     }
     finish();
   }
 
   void begin_reads(DataGroup& group) {
-    reply_.set_closed_time_us(group.changes().position());
+    reply_.set_closed_time_us(to_micros(group.changes().position()));
     group_alive_ = group.alive();
-    stop_at_ = context_.router.now().monotonic_us + kBulkReadUs;
+    stop_at_ = context_.router.now().monotonic + kBulkRead;
     for (int i = 0; i < request_.shards_size(); ++i) {
       const wire::BulkShard& shard = request_.shards(i);
       wire::BulkResult& result = *reply_.add_results();
@@ -143,8 +144,8 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
       if (!section) continue;
       const Shard& state = *section->state;
       const Offset from(shard.from_offset());
-      if (from == state.next && shard.has_after_us() == (state.last_append != 0) &&
-          shard.after_us() == state.last_append) {
+      if (from == state.next && shard.has_after_us() == (state.last_append != WallTime()) &&
+          wall_time(shard.after_us()) == state.last_append) {
         result.set_unchanged(true);
       } else if (from >= state.start && from <= state.next) {
         result.set_postponed(true);
@@ -158,7 +159,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
   void run_waves(DataGroup& group) {
     const std::size_t budget = std::min<std::size_t>(request_.bytes_max(), kBulkPayloadBytesMax);
     while (next_ < unread_.size()) {
-      const bool late = context_.router.now().monotonic_us >= stop_at_;
+      const bool late = context_.router.now().monotonic >= stop_at_;
       if (next_ > 0 && (full_ || late || payload_bytes_ >= budget)) break;
       const std::size_t count = std::min(wave_size_, unread_.size() - next_);
       wave_size_ = std::min(2 * wave_size_, kWaveMax);
@@ -234,7 +235,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
       const Shard* const state = group.state().find(unread.stored);
       if (state == nullptr || next >= state->next) continue;
       const auto time = group.replica().log().append_time_at(unread.stored, next);
-      if (time) result.set_next_time_us(*time);
+      if (time) result.set_next_time_us(to_micros(*time));
     }
   }
 
@@ -271,7 +272,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
   std::vector<ServiceReply> wave_;
   std::size_t wave_size_ = 1;
   std::size_t open_reads_ = 0;
-  std::int64_t stop_at_ = 0;
+  MonotonicTime stop_at_;
   std::size_t header_bytes_ = 0;
   std::size_t payload_bytes_ = 0;
   bool full_ = false;
@@ -280,7 +281,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
 ServiceReply encode_watch(const WatchOutcome& outcome, std::uint32_t access) {
   ServiceReply response;
   wire::WatchReply& reply = *response.response.mutable_watch();
-  reply.set_closed_time_us(outcome.closed_time);
+  reply.set_closed_time_us(to_micros(outcome.closed_time));
   reply.set_access_version(access);
   reply.set_reset(outcome.reset);
   for (const ShardKey key : outcome.changed) {
@@ -318,9 +319,9 @@ void serve_watch(const ServiceContext& context, const Call& call, Respond respon
   const std::uint32_t access = access_version(context, call.caller);
   // A reader whose permissions have changed rereads all its shards, and is refused there.
   const bool same_access = access == wanted.access_version();
-  const std::int64_t wait_us = same_access ? std::int64_t{wanted.wait_ms()} * 1000 : 0;
+  const Duration wait = same_access ? wanted.wait_ms() * kMillisecond : Duration::zero();
   WatchRequest request{
-      .since = wanted.since_us(),
+      .since = wall_time(wanted.since_us()),
       .wanted =
           [&router, edges = std::move(edges),
            readable = visible_streams(router, context.access, call.caller, Permission::kRead)](
@@ -332,9 +333,8 @@ void serve_watch(const ServiceContext& context, const Call& call, Respond respon
             // The readers of a deleted stream must learn that its shards are gone.
             return stream == nullptr || readable(stream->name);
           },
-      .deadline_monotonic_us =
-          std::min(router.now().monotonic_us + wait_us, call.deadline_monotonic_us)};
-  if (wanted.has_close_us()) request.close = wanted.close_us();
+      .deadline = std::min(router.now().monotonic + wait, call.deadline)};
+  if (wanted.has_close_us()) request.close = wall_time(wanted.close_us());
   const auto back = std::make_shared<Reply<WatchOutcome>>(
       [&context, caller = call.caller, access,
        respond = std::move(respond)](std::expected<WatchOutcome, Refusal> outcome) mutable {

@@ -13,6 +13,7 @@
 #include "net/routing/routing_table.h"
 #include "net/wire/message.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/options.h"
 #include "server/base/stream_settings.h"
@@ -125,7 +126,7 @@ void encode_stream(const net::StreamRoute& stream, wire::StreamInfo& info) {
   }
   info.set_retention_ms(stream.retention_ms);
   info.set_retention_bytes(stream.retention_bytes);
-  info.set_created_us(stream.created);
+  info.set_created_us(to_micros(stream.created));
   encode_config(stream.config, *info.mutable_config());
 }
 

@@ -4,7 +4,6 @@
 
 #include <atomic>
 #include <cstddef>
-#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -18,6 +17,7 @@
 #include "net/wire/budget.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
 #include "server/group/requests.h"
@@ -42,7 +42,7 @@ struct Call {
   wire::Request request;
   Payload payload;
   // The server replies with an error at this time.
-  std::int64_t deadline_monotonic_us = 0;
+  MonotonicTime deadline{};
   Caller caller{};
   // Becomes true when the connection closes. May be null.
   std::shared_ptr<const std::atomic<bool>> closed{};
@@ -53,8 +53,8 @@ struct Call {
   bool from_kafka = false;
   // For an append: the section to send it to, instead of the newest one.
   std::optional<net::Section> section{};
-  // For an append that exceeds its user's quota: the monotonic time until which it is delayed.
-  std::int64_t not_before_us = 0;
+  // For an append that exceeds its user's quota: the time until which it is delayed.
+  MonotonicTime not_before{};
   // The account that is charged for the request in ServiceContext::budgets. Set by dispatch().
   net::Account account{};
   // The grant that a read grows for its reply, before it responds. Null: not charged.
@@ -64,9 +64,9 @@ struct Call {
 };
 
 // Time limit of requests without a deadline.
-inline constexpr std::int64_t kDefaultDeadlineUs = 30'000'000;
+inline constexpr Duration kDefaultDeadline = 30 * kSecond;
 // Longest time limit of a request, including reads that wait for new records.
-inline constexpr std::int64_t kDeadlineMaxUs = 300'000'000;
+inline constexpr Duration kDeadlineMax = 5 * kMinute;
 // Limit for the bytes of an error message.
 inline constexpr std::size_t kFailureTextMax = 4096;
 

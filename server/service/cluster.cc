@@ -12,6 +12,7 @@
 #include "net/routing/hash_ring.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/base/waiters.h"
@@ -98,8 +99,7 @@ void serve_resolve(const Router& router, const AccessPolicy& access, const Call&
   }
   // Only up-to-date metadata may report that a stream does not exist.
   router.on_meta([&router, access, caller = call.caller, request = std::move(request), left,
-                  deadline = call.deadline_monotonic_us,
-                  respond = std::move(respond)](MetaGroup& meta) mutable {
+                  deadline = call.deadline, respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.when_current(
         deadline, [&router, access, caller = std::move(caller), request = std::move(request), left,
                    respond = std::move(respond)](const Result<void>& current) mutable {
@@ -110,8 +110,7 @@ void serve_resolve(const Router& router, const AccessPolicy& access, const Call&
 }
 
 void serve_init_producer(const Router& router, const Call& call, Respond respond) {
-  router.on_meta([deadline = call.deadline_monotonic_us,
-                  respond = std::move(respond)](MetaGroup& meta) mutable {
+  router.on_meta([deadline = call.deadline, respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.new_producer(deadline, [respond = std::move(respond)](
                                     const std::expected<ProducerId, Refusal>& id) mutable {
       if (!id) return respond(failure(id.error()));
@@ -134,7 +133,7 @@ void encode_node(const net::NodeRoute& node, wire::ClusterNode& out) {
 }
 
 // A client that waits for a change gets its reply this long before its deadline.
-constexpr std::int64_t kReplyMarginUs = 200'000;
+constexpr Duration kReplyMargin = 200 * kMillisecond;
 
 ServiceReply members_of_cluster(const Router& router) {
   const auto table = router.table();
@@ -153,7 +152,7 @@ void serve_cluster(const Router& router, const Call& call, Respond respond) {
   router.on_meta(
       [waiter = EpochWaiters::Waiter{
            .above = Epoch(request.above_epoch()),
-           .deadline_monotonic_us = call.deadline_monotonic_us - kReplyMarginUs,
+           .deadline = call.deadline - kReplyMargin,
            .closed = call.closed,
            .callback = [&router, respond = std::move(respond)](const Result<void>& waited) mutable {
              respond(waited ? members_of_cluster(router) : failure(waited.error()));
@@ -165,7 +164,7 @@ void serve_join(const ServiceContext& context, const Call& call, Respond respond
   AddNodeRequest request{.incarnation = NodeIncarnation(join.incarnation()),
                          .address = join.address(),
                          .command_version = join.command_version(),
-                         .deadline_monotonic_us = call.deadline_monotonic_us};
+                         .deadline = call.deadline};
   context.router.on_meta([&context, request = std::move(request), has_token = call.caller.has_token,
                           respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.add_node(request, [&context, has_token, respond = std::move(respond)](
@@ -191,8 +190,7 @@ void serve_join(const ServiceContext& context, const Call& call, Respond respond
 }
 
 void serve_remove_node(const Router& router, const Call& call, Respond respond) {
-  router.on_meta([node = NodeId(call.request.remove_node().node()),
-                  deadline = call.deadline_monotonic_us,
+  router.on_meta([node = NodeId(call.request.remove_node().node()), deadline = call.deadline,
                   respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.remove_node(
         node, deadline,
@@ -210,7 +208,7 @@ void serve_drain_node(const Router& router, const Call& call, Respond respond) {
   const DrainNodeRequest request{.node = NodeId(wanted.node()),
                                  .draining = wanted.draining(),
                                  .dry_run = wanted.dry_run(),
-                                 .deadline_monotonic_us = call.deadline_monotonic_us};
+                                 .deadline = call.deadline};
   router.on_meta([request, respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.drain_node(request,
                     [respond = std::move(respond)](
@@ -230,7 +228,7 @@ void serve_drain_node(const Router& router, const Call& call, Respond respond) {
 }
 
 void serve_add_groups(const Router& router, const Call& call, Respond respond) {
-  router.on_meta([count = call.request.add_groups().count(), deadline = call.deadline_monotonic_us,
+  router.on_meta([count = call.request.add_groups().count(), deadline = call.deadline,
                   respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.add_groups(
         count, deadline,

@@ -22,6 +22,7 @@
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/base/stream_settings.h"
@@ -88,7 +89,7 @@ ServiceReply home_reply(const net::RoutingTable& table) {
 }
 
 // Calls `use` with an up-to-date routing table.
-void with_current_table(const Router& router, std::int64_t deadline, Respond respond,
+void with_current_table(const Router& router, MonotonicTime deadline, Respond respond,
                         std::move_only_function<void(Router::TablePtr, Respond)> use) {
   router.on_meta([&router, deadline, respond = std::move(respond),
                   use = std::move(use)](MetaGroup& meta) mutable {
@@ -102,7 +103,7 @@ void with_current_table(const Router& router, std::int64_t deadline, Respond res
 
 void find_consumers(const Router& router, const Call& call, Respond respond) {
   const auto table = router.table();
-  const std::int64_t deadline = call.deadline_monotonic_us;
+  const MonotonicTime deadline = call.deadline;
   if (table->find(kConsumersStream) != nullptr) return respond(home_reply(*table));
   if (!call.request.consumers().find().create()) {
     return with_current_table(
@@ -116,7 +117,7 @@ void find_consumers(const Router& router, const Call& call, Respond respond) {
                         .shards = kConsumersShards,
                         .retention_ms = -1,
                         .retention_bytes = -1,
-                        .deadline_monotonic_us = deadline,
+                        .deadline = deadline,
                         .internal = true},
                        [&router, respond = std::move(respond)](
                            const std::expected<CreateStreamOutcome, Refusal>& made) mutable {
@@ -172,7 +173,7 @@ void encode_view(const ConsumerGroupView& view, const net::RoutingTable& table,
                  const StreamFilter& visible, wire::ConsumerGroupInfo& info) {
   info.set_state(std::string(state_name(view.phase)));
   info.set_protocol(view.members.protocol());
-  info.set_active_us(view.active);
+  info.set_active_us(to_micros(view.active));
   std::map<ShardKey, wire::ConsumedShard> shards;
   for (const auto& [key, committed] : view.offsets) {
     // Kafka clients treat a negative offset as none.
@@ -297,7 +298,7 @@ void serve_consumers(const ServiceContext& context, const Call& call, Respond re
   }
   if (request.has_find()) return find_consumers(context.router, call, std::move(respond));
   // Otherwise the offsets of a stream that this node does not know yet would be silently omitted.
-  with_current_table(context.router, call.deadline_monotonic_us, std::move(respond),
+  with_current_table(context.router, call.deadline, std::move(respond),
                      [&context, call](Router::TablePtr table, Respond back) {
                        call_coordinator(context, call, std::move(table), std::move(back));
                      });

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cstdint>
 #include <exception>
 #include <memory>
 #include <new>
@@ -15,6 +14,7 @@
 #include "net/wire/budget.h"
 #include "net/wire/session_account.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
 #include "server/group/router.h"
@@ -120,11 +120,8 @@ bool reveals_content(const wire::Request& request) {
 // If the users change or become stale while a request is served, its caller is checked again before
 // the reply is sent. A waiting read therefore ends when its permission is revoked.
 Respond checked_again(const ServiceContext& context, const Call& call, Respond respond) {
-  auto requested =
-      std::make_shared<const Call>(Call{.request = call.request,
-                                        .payload = {},
-                                        .deadline_monotonic_us = call.deadline_monotonic_us,
-                                        .caller = call.caller});
+  auto requested = std::make_shared<const Call>(Call{
+      .request = call.request, .payload = {}, .deadline = call.deadline, .caller = call.caller});
   return [&context, requested = std::move(requested), users = context.router.users(),
           respond = std::move(respond)](ServiceReply reply) mutable {
     const Router& router = context.router;
@@ -137,7 +134,7 @@ Respond checked_again(const ServiceContext& context, const Call& call, Respond r
     auto checked = check();
     if (checked) return respond(std::move(reply));
     confirm_refusal(
-        router, requested->caller, std::move(checked).error(), requested->deadline_monotonic_us,
+        router, requested->caller, std::move(checked).error(), requested->deadline,
         std::move(check),
         [reply = std::move(reply), respond = std::move(respond)](Result<void> confirmed) mutable {
           respond(confirmed ? std::move(reply) : failure(confirmed.error()));
@@ -187,10 +184,10 @@ void serve_safely(const ServiceContext& context, Call call, const std::shared_pt
 }  // namespace
 
 void dispatch(const ServiceContext& context, Call call, Respond respond) {
-  const std::int64_t requested = std::int64_t{call.request.deadline_ms()} * 1000;
-  call.deadline_monotonic_us =
-      context.router.now().monotonic_us +
-      (requested == 0 ? kDefaultDeadlineUs : std::min(requested, kDeadlineMaxUs));
+  const Duration requested = call.request.deadline_ms() * kMillisecond;
+  call.deadline =
+      context.router.now().monotonic +
+      (requested == Duration::zero() ? kDefaultDeadline : std::min(requested, kDeadlineMax));
   call.account = {.name = account_name(context.router, call.caller),
                   .direction = call.request.has_append() ? net::Account::Direction::kWrite
                                                          : net::Account::Direction::kRead};
@@ -200,7 +197,7 @@ void dispatch(const ServiceContext& context, Call call, Respond respond) {
   if (allowed) return serve_safely(context, std::move(call), back);
   const auto held = std::make_shared<Call>(std::move(call));
   confirm_refusal(
-      context.router, held->caller, std::move(allowed).error(), held->deadline_monotonic_us,
+      context.router, held->caller, std::move(allowed).error(), held->deadline,
       [&context, held] {
         return check_request(context.router, context.access, held->caller, held->request);
       },

@@ -4,13 +4,13 @@
 // (authorization.h) and within its quotas (quota.h). Runs on the connection's reactor; never blocks
 // or throws. An exception from a library becomes kInternal. Services may reply from any reactor.
 
-#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 
 #include "net/wire/budget.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/rate_limits.h"
@@ -32,8 +32,8 @@ struct ServiceContext {
   AccessPolicy access{};
   // The resource pools shared by all callers.
   net::Budgets budgets = net::unlimited_budgets();
-  // Returns the CPU time of the calling thread in microseconds. Simulations have none.
-  std::function<std::int64_t()> thread_cpu_us = [] { return std::int64_t{0}; };
+  // Returns the CPU time of the calling thread. Simulations have none.
+  std::function<Duration()> thread_cpu_time = [] { return Duration::zero(); };
   std::shared_ptr<RateLimits> rates = std::make_shared<RateLimits>();
   std::shared_ptr<Balancer> balancer = std::make_shared<Balancer>();
 };

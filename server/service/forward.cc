@@ -12,6 +12,7 @@
 #include "net/routing/routing_table.h"
 #include "net/wire/search_requests.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
@@ -71,8 +72,8 @@ void forward_request(const ServiceContext& context, Call call, Respond respond) 
     if (!result.payload.empty()) reply.payload.push_back(std::move(result.payload));
     (*back)(std::move(reply));
   };
-  const std::int64_t left_us = call.deadline_monotonic_us - context.router.now().monotonic_us;
-  context.router.send_request(std::move(inner), std::max<std::int64_t>(left_us, 1));
+  const Duration left = call.deadline - context.router.now().monotonic;
+  context.router.send_request(std::move(inner), std::max(left, Duration(1)));
 }
 
 }  // namespace lignum::server

@@ -20,6 +20,7 @@
 #include "net/proto/moves.pb.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/data/data_group.h"
 #include "server/group/router.h"
@@ -32,7 +33,7 @@ namespace {
 
 constexpr std::size_t kShardsOfGroupMax = 100;
 constexpr std::size_t kShardsOfNodeMax = 2000;
-constexpr std::int64_t kNodeUs = 2'000'000;
+constexpr Duration kNode = 2 * kSecond;
 
 void add_to(wire::AppendRate& sum, const wire::AppendRate& rate) {
   sum.set_bytes(sum.bytes() + rate.bytes());
@@ -177,7 +178,7 @@ void measure_cluster(const ServiceContext& context, const std::string& stream,
       call.request.mutable_section()->mutable_load()->set_stream(stream);
       call.address = *std::move(address);
       call.retry = net::Retry::kNever;
-      context.router.send_request(std::move(call), kNodeUs);
+      context.router.send_request(std::move(call), kNode);
     } else {
       call.done({});
     }

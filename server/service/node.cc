@@ -12,6 +12,7 @@
 #include "net/proto/cluster.pb.h"
 #include "net/wire/budget.h"
 #include "net/wire/login_slots.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/output.h"
 #include "server/access/access_table.h"
@@ -121,8 +122,8 @@ void encode_node(const NodeInfo& info, wire::StatReply& reply) {
   reply.set_connections(info.connections());
   reply.set_connections_without_login(info.connections_without_login());
   reply.set_insecure(info.insecure);
-  reply.set_cpu_us(info.cpu_us());
-  if (const auto ahead_us = info.clock_ahead_us()) reply.set_clock_ahead_us(*ahead_us);
+  reply.set_cpu_us(to_micros(info.cpu_time()));
+  if (const auto ahead = info.clock_ahead()) reply.set_clock_ahead_us(to_micros(*ahead));
   if (auto certificate = info.certificate()) {
     certificate->set_error(cut_text(certificate->error(), kFailureTextMax));
     *reply.mutable_certificate() = *std::move(certificate);

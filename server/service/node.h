@@ -12,6 +12,7 @@
 
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "server/group/router.h"
 #include "server/replica/replica.h"
 #include "server/service/call.h"
@@ -33,14 +34,14 @@ struct NodeInfo {
     return std::pair<std::uint64_t, std::uint64_t>();
   };
   std::function<std::uint64_t()> resident_bytes;
-  std::function<std::int64_t()> cpu_us;
+  std::function<Duration()> cpu_time;
   std::function<std::uint32_t()> connections;
   // The number of unauthenticated connections.
   std::function<std::uint32_t()> connections_without_login = [] { return 0U; };
   // --insecure
   bool insecure = false;
   // How far the wall clock is ahead of those of the other nodes; empty if none is known.
-  std::function<std::optional<std::int64_t>()> clock_ahead_us = [] { return std::nullopt; };
+  std::function<std::optional<Duration>()> clock_ahead = [] { return std::nullopt; };
   std::function<Result<std::string>(std::string_view)> set_log_level;
   // Generates a user key: "lgn_" and 32 random bytes as 43 characters (base64url).
   std::function<std::string()> make_user_key = nullptr;

@@ -1,6 +1,7 @@
 #include "server/service/quota.h"
 
 #include <algorithm>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -12,6 +13,7 @@
 #include "net/wire/search_requests.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/access/rate_limits.h"
@@ -29,8 +31,8 @@ std::uint64_t rate_of(const User& user, Flow flow) {
   return flow == Flow::kWrite ? user.write_rate : user.read_rate;
 }
 
-ServiceReply retry_after(std::int64_t wait_us, std::string_view reason) {
-  const std::int64_t wait_ms = (wait_us + 999) / 1000;
+ServiceReply retry_after(Duration wait, std::string_view reason) {
+  const std::int64_t wait_ms = std::chrono::ceil<std::chrono::milliseconds>(wait).count();
   ServiceReply refused =
       failure(Error(Errc::kOverloaded, fmt::format("{}; retry in {} ms", reason, wait_ms)));
   refused.response.mutable_failure()->set_retry_ms(static_cast<std::uint32_t>(wait_ms));
@@ -39,13 +41,13 @@ ServiceReply retry_after(std::int64_t wait_us, std::string_view reason) {
 
 }  // namespace
 
-std::int64_t admit_bytes(const ServiceContext& context, const Caller& caller, Flow flow,
-                         std::uint64_t bytes, std::int64_t wait_max_us) {
+Duration admit_bytes(const ServiceContext& context, const Caller& caller, Flow flow,
+                     std::uint64_t bytes, Duration wait_max) {
   const auto users = context.router.users();
   const User* const user = users->empty() ? nullptr : acting_user(*users, caller);
-  if (user == nullptr || rate_of(*user, flow) == 0) return 0;
+  if (user == nullptr || rate_of(*user, flow) == 0) return Duration::zero();
   return context.rates->admit(user->name, flow, rate_of(*user, flow), bytes,
-                              context.router.now().monotonic_us, wait_max_us);
+                              context.router.now().monotonic, wait_max);
 }
 
 std::optional<ServiceReply> enforce_rate_quota(const ServiceContext& context, Call& call) {
@@ -54,19 +56,17 @@ std::optional<ServiceReply> enforce_rate_quota(const ServiceContext& context, Ca
   if (call.from_kafka || (!writes && !reads)) return std::nullopt;
   // The node that received the HTTP request has admitted it as a whole.
   if (writes && call.caller.acts_for_others) return std::nullopt;
-  const std::int64_t now_us = context.router.now().monotonic_us;
+  const MonotonicTime now = context.router.now().monotonic;
   // Half of the time is left for the append itself. A forwarded append cannot carry a delay.
-  const std::int64_t wait_max_us =
+  const Duration wait_max =
       writes && call.request.forward_to().empty()
-          ? std::clamp<std::int64_t>((call.deadline_monotonic_us - now_us) / 2, 0, kWriteDelayMaxUs)
-          : 0;
-  const std::int64_t wait_us =
-      admit_bytes(context, call.caller, writes ? Flow::kWrite : Flow::kRead,
-                  writes ? call.payload.size() : 0, wait_max_us);
-  if (wait_us > 0) call.not_before_us = now_us + wait_us;
-  if (wait_us <= wait_max_us) return std::nullopt;
-  constexpr std::int64_t kMillisecond = 1000;
-  const std::int64_t wait_ms = (wait_us + kMillisecond - 1) / kMillisecond;
+          ? std::clamp((call.deadline - now) / 2, Duration::zero(), kWriteDelayMax)
+          : Duration::zero();
+  const Duration wait = admit_bytes(context, call.caller, writes ? Flow::kWrite : Flow::kRead,
+                                    writes ? call.payload.size() : 0, wait_max);
+  if (wait > Duration::zero()) call.not_before = now + wait;
+  if (wait <= wait_max) return std::nullopt;
+  const std::int64_t wait_ms = std::chrono::ceil<std::chrono::milliseconds>(wait).count();
   ServiceReply refused =
       failure(Error(Errc::kOverloaded,
                     fmt::format("this user has exceeded its {} quota on this node; retry in {} ms",
@@ -81,7 +81,7 @@ void charge_bytes(const ServiceContext& context, const Caller& caller, Flow flow
   const User* const user = bytes == 0 || users->empty() ? nullptr : acting_user(*users, caller);
   if (user == nullptr) return;
   context.rates->charge(user->name, flow, rate_of(*user, flow), bytes,
-                        context.router.now().monotonic_us);
+                        context.router.now().monotonic);
 }
 
 void charge_read(const ServiceContext& context, const Caller& caller,
@@ -100,36 +100,37 @@ std::string search_account(const ServiceContext& context, const Call& call) {
   return account_name(context.router, call.caller);
 }
 
-std::int64_t charge_search_cpu(const ServiceContext& context, const std::string& account,
-                               std::int64_t cpu_us) {
+Duration charge_search_cpu(const ServiceContext& context, const std::string& account,
+                           Duration cpu_time) {
   constexpr std::uint64_t kUsPerPercent = 10'000;
   const auto users = context.router.users();
   const auto user = users->find(account);
-  if (user == users->end()) return 0;
+  if (user == users->end()) return Duration::zero();
   const std::uint64_t rate = user->second.search_cpu * kUsPerPercent;
-  const std::int64_t now_us = context.router.now().monotonic_us;
-  context.rates->charge(account, Flow::kSearchCpu, rate, static_cast<std::uint64_t>(cpu_us),
-                        now_us);
-  return context.rates->admit(account, Flow::kSearchCpu, rate, 0, now_us);
+  const MonotonicTime now = context.router.now().monotonic;
+  context.rates->charge(account, Flow::kSearchCpu, rate,
+                        static_cast<std::uint64_t>(to_micros(cpu_time)), now);
+  return context.rates->admit(account, Flow::kSearchCpu, rate, 0, now);
 }
 
 std::optional<ServiceReply> enforce_quota(const ServiceContext& context, const Call& call) {
   // A cluster has only 2^34 producer ids for its lifetime.
   constexpr std::uint64_t kProducerIdsPerSecond = 1000;
   if (net::is_search(call.request)) {
-    const std::int64_t wait_us = charge_search_cpu(context, search_account(context, call), 0);
-    if (wait_us == 0) return std::nullopt;
-    return retry_after(wait_us, "this user has used up its --search-cpu on this node");
+    const Duration wait =
+        charge_search_cpu(context, search_account(context, call), Duration::zero());
+    if (wait == Duration::zero()) return std::nullopt;
+    return retry_after(wait, "this user has used up its --search-cpu on this node");
   }
   if (!call.request.has_init_producer()) return std::nullopt;
   const auto users = context.router.users();
   const User* const user = acting_user(*users, call.caller);
   if (user == nullptr) return std::nullopt;
-  const std::int64_t wait_us = context.rates->admit(
-      user->name, Flow::kProducerIds, kProducerIdsPerSecond, 1, context.router.now().monotonic_us);
-  if (wait_us == 0) return std::nullopt;
-  return retry_after(wait_us, fmt::format("a user may start at most {} producers per second",
-                                          kProducerIdsPerSecond));
+  const Duration wait = context.rates->admit(user->name, Flow::kProducerIds, kProducerIdsPerSecond,
+                                             1, context.router.now().monotonic);
+  if (wait == Duration::zero()) return std::nullopt;
+  return retry_after(
+      wait, fmt::format("a user may start at most {} producers per second", kProducerIdsPerSecond));
 }
 
 }  // namespace lignum::server

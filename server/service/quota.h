@@ -8,6 +8,7 @@
 #include <string>
 
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "server/access/caller.h"
 #include "server/access/rate_limits.h"
 #include "server/service/call.h"
@@ -17,15 +18,15 @@ namespace lignum::server {
 
 // A write that exceeds the quota is delayed for at most this long, and refused if it would wait
 // longer. Agents such as Promtail give up on a request after 10 s.
-inline constexpr std::int64_t kWriteDelayMaxUs = 5'000'000;
+inline constexpr Duration kWriteDelayMax = 5 * kSecond;
 
-// Returns the µs after which the user of `caller` may continue. Counts `bytes` only if that is at
-// most `wait_max_us`; otherwise the request must not be served.
-[[nodiscard]] std::int64_t admit_bytes(const ServiceContext& context, const Caller& caller,
-                                       RateLimits::Flow flow, std::uint64_t bytes,
-                                       std::int64_t wait_max_us = 0);
+// Returns the time after which the user of `caller` may continue. Counts `bytes` only if that is at
+// most `wait_max`; otherwise the request must not be served.
+[[nodiscard]] Duration admit_bytes(const ServiceContext& context, const Caller& caller,
+                                   RateLimits::Flow flow, std::uint64_t bytes,
+                                   Duration wait_max = Duration::zero());
 
-// Applies the user's quota to an append or read. Sets Call::not_before_us for an append that must
+// Applies the user's quota to an append or read. Sets Call::not_before for an append that must
 // wait. Returns a refusal for a read that exceeds the quota, or for an append that would wait too
 // long.
 [[nodiscard]] std::optional<ServiceReply> enforce_rate_quota(const ServiceContext& context,
@@ -43,10 +44,10 @@ void charge_read(const ServiceContext& context, const Caller& caller,
 // else the caller's own.
 [[nodiscard]] std::string search_account(const ServiceContext& context, const Call& call);
 
-// Counts `cpu_us` of CPU time against the --search-cpu of the user `account`, if there is one.
-// Returns 0, or the µs after which that user may search again.
-std::int64_t charge_search_cpu(const ServiceContext& context, const std::string& account,
-                               std::int64_t cpu_us);
+// Counts `cpu_time` against the --search-cpu of the user `account`, if there is one.
+// Returns 0, or the time after which that user may search again.
+Duration charge_search_cpu(const ServiceContext& context, const std::string& account,
+                           Duration cpu_time);
 
 // Returns the refusal of a search whose user is above its --search-cpu, or of a request for a
 // producer id whose user has taken too many.

@@ -17,6 +17,7 @@
 #include "net/wire/budget.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/group/data/data_group.h"  // IWYU pragma: keep
@@ -41,17 +42,17 @@ std::optional<RecordCounter::Scope> count_in(const wire::ReadRequest& request) {
   if (!request.has_count() && !request.has_count_more()) return std::nullopt;
   const wire::CountSpec& requested =
       request.has_count_more() ? request.count_more() : request.count();
-  RecordCounter::Scope params{.by = {.interval = requested.interval_us(),
+  RecordCounter::Scope params{.by = {.interval = Duration(requested.interval_us()),
                                      .level = requested.level(),
                                      .field = requested.field(),
                                      .second_field = requested.second_field(),
                                      .of = requested.of(),
-                                     .origin = requested.origin_us()},
+                                     .origin = wall_time(requested.origin_us())},
                               .from = Offset(request.from_offset())};
   if (request.level_mask() != 0) params.level_mask = request.level_mask();
   if (requested.has_below_offset()) params.below = Offset(requested.below_offset());
-  if (requested.has_since_us()) params.since = requested.since_us();
-  if (requested.has_until_us()) params.until = requested.until_us();
+  if (requested.has_since_us()) params.since = wall_time(requested.since_us());
+  if (requested.has_until_us()) params.until = wall_time(requested.until_us());
   return params;
 }
 
@@ -69,7 +70,7 @@ Payload encode(const Counts& counts) {
   wire::Counts message;
   for (const auto& [key, records] : counts.records) {
     wire::Counts::Group& group = *message.add_groups();
-    group.set_time_us(key.time);
+    group.set_time_us(to_micros(key.time));
     if (key.level) group.set_level(static_cast<std::uint32_t>(*key.level));
     if (key.value) group.set_value(*key.value);
     if (key.second_value) group.set_second_value(*key.second_value);
@@ -90,7 +91,7 @@ ServiceReply encode(ReadOutcome outcome) {
     wire::BatchInfo& info = *reply.add_batches();
     info.set_base_offset(entry.header.base_offset.value());
     info.set_record_count(entry.header.record_count);
-    info.set_append_time_us(entry.header.append_time);
+    info.set_append_time_us(to_micros(entry.header.append_time));
     info.set_level_mask(entry.header.level_mask);
     info.set_bytes(static_cast<std::uint32_t>(entry.payload.size()));
     result.payload.push_back(std::move(entry.payload));
@@ -98,8 +99,8 @@ ServiceReply encode(ReadOutcome outcome) {
   reply.set_next_offset(outcome.next.value());
   reply.set_start_offset(outcome.bounds.start.value());
   reply.set_watermark(outcome.bounds.next.value());
-  reply.set_closed_time_us(outcome.closed_time);
-  if (outcome.next_after) reply.set_next_after_us(*outcome.next_after);
+  reply.set_closed_time_us(to_micros(outcome.closed_time));
+  if (outcome.next_after) reply.set_next_after_us(to_micros(*outcome.next_after));
   return result;
 }
 
@@ -124,7 +125,7 @@ PreparedRead prepare_read(const wire::ReadRequest& wanted, const std::shared_ptr
           .from = Offset(wanted.from_offset()),
           .bytes_max = wanted.bytes_max(),
           .level_mask = wanted.level_mask() == 0 ? kLevelMaskAll : wanted.level_mask()}};
-  if (wanted.has_after_us()) read.request.after = wanted.after_us();
+  if (wanted.has_after_us()) read.request.after = wall_time(wanted.after_us());
   if (!search) return read;
   read.request.search = read.step = std::make_shared<PooledSearchStep>(search, count_in(wanted));
   return read;
@@ -140,7 +141,7 @@ void run_read(DataGroup& group, const PreparedRead& read, Respond respond) {
   });
 }
 
-ServiceReply encode(const OffsetsOutcome& outcome, TimeUs now) {
+ServiceReply encode(const OffsetsOutcome& outcome, WallTime now) {
   ServiceReply result;
   encode_offsets(outcome, now, *result.response.mutable_offsets());
   return result;
@@ -148,17 +149,18 @@ ServiceReply encode(const OffsetsOutcome& outcome, TimeUs now) {
 
 }  // namespace
 
-void encode_offsets(const OffsetsOutcome& outcome, TimeUs now, wire::OffsetsReply& reply) {
+void encode_offsets(const OffsetsOutcome& outcome, WallTime now, wire::OffsetsReply& reply) {
   reply.set_start_offset(outcome.bounds.start.value());
   reply.set_watermark(outcome.bounds.next.value());
   if (outcome.offset) reply.set_offset(outcome.offset->value());
-  reply.set_closed_time_us(outcome.closed_time);
-  if (outcome.bounds.last_append) reply.set_watermark_after_us(*outcome.bounds.last_append);
-  if (outcome.offset_time) reply.set_offset_time_us(*outcome.offset_time);
-  reply.set_now_us(now);
+  reply.set_closed_time_us(to_micros(outcome.closed_time));
+  if (outcome.bounds.last_append)
+    reply.set_watermark_after_us(to_micros(*outcome.bounds.last_append));
+  if (outcome.offset_time) reply.set_offset_time_us(to_micros(*outcome.offset_time));
+  reply.set_now_us(to_micros(now));
   reply.set_sealed(outcome.bounds.successor.has_value());
   reply.set_bytes(outcome.bytes);
-  reply.set_event_lead_us(outcome.bounds.event_time_lead);
+  reply.set_event_lead_us(to_micros(outcome.bounds.event_time_lead));
 }
 
 void read_now(DataGroup& group, const wire::ReadRequest& wanted,
@@ -170,16 +172,15 @@ void read_now(DataGroup& group, const wire::ReadRequest& wanted,
 }
 
 void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wanted,
-                const std::shared_ptr<Search>& search, std::int64_t deadline_monotonic_us,
+                const std::shared_ptr<Search>& search, MonotonicTime deadline,
                 const std::shared_ptr<net::Grant>& memory, Respond respond) {
   PreparedRead read = prepare_read(wanted, search);
   read.request.memory = memory;
-  const std::int64_t waits_until =
-      router.now().monotonic_us + std::int64_t{wanted.wait_ms()} * 1000;
-  read.request.deadline_monotonic_us = std::min(waits_until, deadline_monotonic_us);
+  const MonotonicTime waits_until = router.now().monotonic + wanted.wait_ms() * kMillisecond;
+  read.request.deadline = std::min(waits_until, deadline);
   read.request.linearizable = wanted.linearizable();
-  read.request.confirm_by_monotonic_us = deadline_monotonic_us;
-  if (wanted.has_close_us()) read.request.close = wanted.close_us();
+  read.request.confirm_by = deadline;
+  if (wanted.has_close_us()) read.request.close = wall_time(wanted.close_us());
   auto back = std::make_shared<Respond>(std::move(respond));
   const auto sent = router.on_group(group, [read = std::move(read), back](DataGroup& data_group) {
     run_read(data_group, read, std::move(*back));
@@ -188,20 +189,20 @@ void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wa
 }
 
 void serve_offsets(const Router& router, GroupId group, const wire::OffsetsRequest& wanted,
-                   std::int64_t deadline_monotonic_us, Respond respond) {
+                   MonotonicTime deadline, Respond respond) {
   OffsetsRequest request{
       .shard = {.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())},
       .at = std::nullopt,
       .linearizable = wanted.linearizable(),
-      .confirm_by_monotonic_us = deadline_monotonic_us};
-  if (wanted.has_at_us()) request.at = wanted.at_us();
+      .confirm_by = deadline};
+  if (wanted.has_at_us()) request.at = wall_time(wanted.at_us());
   if (wanted.has_from_offset()) request.from = Offset(wanted.from_offset());
   request.with_bytes = wanted.with_bytes();
   auto back = std::make_shared<Respond>(std::move(respond));
   const auto sent = router.on_group(group, [&router, request, back](DataGroup& data_group) {
     data_group.offsets(
         request, [&router, back](const std::expected<OffsetsOutcome, Refusal>& outcome) {
-          (*back)(outcome ? encode(*outcome, router.now().wall_us) : failure(outcome.error()));
+          (*back)(outcome ? encode(*outcome, router.now().wall) : failure(outcome.error()));
         });
   });
   if (!sent) (*back)(failure(sent.error()));
@@ -212,8 +213,8 @@ namespace {
 ServiceReply encode(GroupBatches found) {
   ServiceReply result;
   wire::ReadGroupReply& reply = *result.response.mutable_read_group();
-  reply.set_closed_time_us(found.closed_time);
-  reply.set_next_after_us(found.next_after);
+  reply.set_closed_time_us(to_micros(found.closed_time));
+  reply.set_next_after_us(to_micros(found.next_after));
   result.payload.reserve(found.batches.size());
   for (Entry& entry : found.batches) {
     const EntryHeader& header = entry.header;
@@ -222,7 +223,7 @@ ServiceReply encode(GroupBatches found) {
     batch.set_shard(header.shard.shard.value());
     batch.set_base_offset(header.base_offset.value());
     batch.set_record_count(header.record_count);
-    batch.set_append_time_us(header.append_time);
+    batch.set_append_time_us(to_micros(header.append_time));
     batch.set_level_mask(header.level_mask);
     batch.set_event_min_ms(header.event_time_min);
     batch.set_event_max_ms(header.event_time_max);
@@ -236,7 +237,7 @@ ServiceReply encode(GroupBatches found) {
 ServiceReply encode(const GroupStatePage& page, const std::string& cluster_key) {
   ServiceReply result;
   wire::ReadGroupReply& reply = *result.response.mutable_read_group();
-  reply.set_closed_time_us(page.closed_time);
+  reply.set_closed_time_us(to_micros(page.closed_time));
   reply.set_more(page.more);
   reply.set_applied(page.applied.value());
   reply.set_command_version(net::kCommandVersion);
@@ -246,13 +247,13 @@ ServiceReply encode(const GroupStatePage& page, const std::string& cluster_key) 
   return result;
 }
 
-void read(Group& group, const wire::ReadGroupRequest& wanted, std::int64_t deadline,
+void read(Group& group, const wire::ReadGroupRequest& wanted, MonotonicTime deadline,
           const std::string& cluster_key, const std::shared_ptr<Respond>& back) {
   GroupReader& reader = group.group_reader();
   if (wanted.has_batches()) {
-    const GroupBatchesRequest request{.after = wanted.batches().after_us(),
-                                      .until = wanted.batches().until_us(),
-                                      .deadline_monotonic_us = deadline};
+    const GroupBatchesRequest request{.after = wall_time(wanted.batches().after_us()),
+                                      .until = wall_time(wanted.batches().until_us()),
+                                      .deadline = deadline};
     return reader.batches(request, [back](std::expected<GroupBatches, Refusal> found) {
       (*back)(found ? encode(std::move(*found)) : failure(found.error()));
     });
@@ -264,11 +265,11 @@ void read(Group& group, const wire::ReadGroupRequest& wanted, std::int64_t deadl
                         });
   }
   reader.closed_time(
-      deadline, [&group, back, now = reader.now()](const std::expected<TimeUs, Refusal>& time) {
+      deadline, [&group, back, now = reader.now()](const std::expected<WallTime, Refusal>& time) {
         if (!time) return (*back)(failure(time.error()));
         ServiceReply result;
-        result.response.mutable_read_group()->set_closed_time_us(*time);
-        result.response.mutable_read_group()->set_now_us(now);
+        result.response.mutable_read_group()->set_closed_time_us(to_micros(*time));
+        result.response.mutable_read_group()->set_now_us(to_micros(now));
         if (const auto leader = group.leader()) {
           result.response.mutable_read_group()->set_leader_node(leader->value());
         }
@@ -298,7 +299,7 @@ void serve_read_group(const Router& router, const NodeInfo& info, const Call& ca
     return respond(sign_backup_digest(info, call.request.read_group().sign()));
   }
   auto back = std::make_shared<Respond>(std::move(respond));
-  const auto use = [wanted = call.request.read_group(), deadline = call.deadline_monotonic_us,
+  const auto use = [wanted = call.request.read_group(), deadline = call.deadline,
                     cluster_key = info.cluster_key(),
                     back](Group& group) { read(group, wanted, deadline, cluster_key, back); };
   const GroupId group(call.request.read_group().group());

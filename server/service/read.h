@@ -6,6 +6,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/wire/budget.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/data/data_group.h"
 #include "server/group/requests.h"
@@ -20,6 +21,6 @@ void read_now(DataGroup& group, const wire::ReadRequest& wanted,
               Respond respond);
 
 // `now` is the node's wall clock.
-void encode_offsets(const OffsetsOutcome& outcome, TimeUs now, wire::OffsetsReply& reply);
+void encode_offsets(const OffsetsOutcome& outcome, WallTime now, wire::OffsetsReply& reply);
 
 }  // namespace lignum::server

@@ -1,7 +1,6 @@
 #include "server/service/search.h"
 
 #include <cstddef>
-#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -13,6 +12,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 #include "server/search/collectors.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
@@ -31,12 +31,12 @@ Search::Search(const ServiceContext& context, const Call& call)
     : context_(context),
       account_{.name = search_account(context, call)},
       cancelled_(call.cancelled),
-      deadline_monotonic_us_(call.deadline_monotonic_us),
+      deadline_(call.deadline),
       text_(net::read_in(call.request).query()) {}
 
 Result<void> Search::check() const {
   if (cancelled_ && *cancelled_) return fail(Errc::kCancelled, "the search was cancelled");
-  if (context_.router.now().monotonic_us < deadline_monotonic_us_) return {};
+  if (context_.router.now().monotonic < deadline_) return {};
   return fail(Errc::kTimeout, "the search did not finish before its deadline; simplify the query");
 }
 
@@ -67,10 +67,11 @@ Result<storage::SearchResult> PooledSearchStep::run(storage::SearchPlan& plan) {
   const auto slot = std::exchange(slot_, std::nullopt);
   const ServiceContext& context = search_->context();
   // Steps that were queued before their user ran out of CPU time do as little as they can.
-  slice_us_ = charge_search_cpu(context, search_->account().name, 0) > 0 ? 0 : kSliceUs;
-  const std::int64_t cpu_before_us = context.thread_cpu_us();
+  const Duration wait = charge_search_cpu(context, search_->account().name, Duration::zero());
+  slice_ = wait > Duration::zero() ? Duration::zero() : kSlice;
+  const Duration cpu_before = context.thread_cpu_time();
   auto result = run_guarded(plan);
-  charge_search_cpu(context, search_->account().name, context.thread_cpu_us() - cpu_before_us);
+  charge_search_cpu(context, search_->account().name, context.thread_cpu_time() - cpu_before);
   return result;
 }
 
@@ -96,9 +97,9 @@ Result<storage::SearchResult> PooledSearchStep::run_guarded(storage::SearchPlan&
 
 bool PooledSearchStep::full() const {
   if (!query::may_continue(0)) return true;
-  const std::int64_t now_us = search_->context().router.now().monotonic_us;
-  if (!slice_end_) slice_end_ = now_us + slice_us_;
-  return now_us >= *slice_end_ || collector_->full();
+  const MonotonicTime now = search_->context().router.now().monotonic;
+  if (!slice_end_) slice_end_ = now + slice_;
+  return now >= *slice_end_ || collector_->full();
 }
 
 }  // namespace lignum::server

@@ -8,7 +8,6 @@
 // patterns can be slow and must not block a reactor.
 
 #include <atomic>
-#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -18,6 +17,7 @@
 #include "net/wire/budget.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 #include "raft/entry.h"
 #include "server/group/data/search_step.h"
 #include "server/search/collectors.h"
@@ -53,7 +53,7 @@ class Search {
   const ServiceContext& context_;
   const net::Account account_;
   const std::shared_ptr<const std::atomic<bool>> cancelled_;
-  const std::int64_t deadline_monotonic_us_;
+  const MonotonicTime deadline_;
   const std::string text_;
   Mutex mutex_;
   bool parsed_ GUARDED_BY(mutex_) = false;
@@ -65,7 +65,7 @@ class PooledSearchStep final : public SearchStep {
  public:
   // A step ends with the first batch after this time slice, so that other steps can run and the
   // client sees progress. The simulator's clock does not advance during a step.
-  static constexpr std::int64_t kSliceUs = 200'000;
+  static constexpr Duration kSlice = 200 * kMillisecond;
 
   // Without `count`, the step returns the batches that have a match.
   PooledSearchStep(std::shared_ptr<Search> search, std::optional<RecordCounter::Scope> count);
@@ -97,9 +97,9 @@ class PooledSearchStep final : public SearchStep {
   std::optional<Counts> counts_;
   // Only valid during run().
   storage::BatchCollector* collector_ = nullptr;
-  std::int64_t slice_us_ = 0;
+  Duration slice_{};
   // Set by the first full(), so that a step that starts slowly still makes progress.
-  mutable std::optional<std::int64_t> slice_end_;
+  mutable std::optional<MonotonicTime> slice_end_;
 };
 
 }  // namespace lignum::server

@@ -17,6 +17,7 @@
 #include "net/routing/sections.h"
 #include "net/wire/budget.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/group.h"
 #include "server/group/host/hosted_group.h"
@@ -30,11 +31,11 @@ namespace lignum::server {
 namespace {
 
 // Timeouts for this node's replica, and then for the leader.
-constexpr std::int64_t kLocalUs = 1'000'000;
-constexpr std::int64_t kRelayUs = 5'000'000;
+constexpr Duration kLocal = kSecond;
+constexpr Duration kRelay = 5 * kSecond;
 // The client must learn which group is unresponsive before it times out, or it would blame this
 // node.
-constexpr std::int64_t kRelayMarginUs = 100'000;
+constexpr Duration kRelayMargin = 100 * kMillisecond;
 
 template <class Body>
 ShardKey key_of(const Body& body) {
@@ -54,7 +55,7 @@ void set_shard(wire::Request& request, ShardKey key) {
 }
 
 void serve_here(const Router& router, GroupId group, const wire::Request& request,
-                const std::shared_ptr<Search>& search, std::int64_t deadline,
+                const std::shared_ptr<Search>& search, MonotonicTime deadline,
                 const std::shared_ptr<net::Grant>& memory, Respond respond) {
   if (request.has_read()) {
     return serve_read(router, group, request.read(), search, deadline, memory, std::move(respond));
@@ -77,7 +78,8 @@ ServiceReply reply_of(net::CallResult result, GroupId group) {
                       fmt::format("group {}, which has records of this shard, does not respond: {}",
                                   group.value(), result.error->message())));
     // A final attempt with no time left would blame the wrong group.
-    silent.response.mutable_failure()->set_retry_ms(2 * kRelayMarginUs / 1000);
+    silent.response.mutable_failure()->set_retry_ms(
+        static_cast<std::uint32_t>(to_millis(2 * kRelayMargin)));
     return silent;
   }
   ServiceReply outcome{.response = std::move(result.response), .payload = {}};
@@ -104,7 +106,7 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
         sections_(std::move(sections)),
         request_(std::move(call.request)),
         search_(std::move(call.search)),
-        deadline_(call.deadline_monotonic_us),
+        deadline_(call.deadline),
         memory_(std::move(call.memory)),
         respond_(std::move(respond)) {}
 
@@ -131,7 +133,7 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
                     Then then) {
     set_shard(request, net::stored_key(shard_, section.number));
     request.set_group(section.group.value());
-    const std::int64_t by = std::min(deadline_, router_.now().monotonic_us + kLocalUs);
+    const MonotonicTime by = std::min(deadline_, router_.now().monotonic + kLocal);
     serve_here(router_, section.group, request, search_, by, memory_,
                [self = shared_from_this(), request, is_enough = std::move(is_enough),
                 then = std::move(then)](ServiceReply local) mutable {
@@ -157,8 +159,8 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
     call.done = [self = shared_from_this(), group, then = std::move(then)](net::CallResult result) {
       then(reply_of(std::move(result), group));
     };
-    const std::int64_t left = deadline_ - kRelayMarginUs - router_.now().monotonic_us;
-    router_.send_request(std::move(call), std::clamp<std::int64_t>(left, 1, kRelayUs));
+    const Duration left = deadline_ - kRelayMargin - router_.now().monotonic;
+    router_.send_request(std::move(call), std::clamp(left, Duration(1), kRelay));
   }
 
   // Asks the newest section for its offsets. Replies at once if that fails.
@@ -211,7 +213,7 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
     const wire::OffsetsRequest& wanted = request_.offsets();
     for (; index + 1 < sections_.size(); ++index) {
       const net::Section& next = sections_[index + 1];
-      const bool may_contain = wanted.has_at_us() ? wanted.at_us() <= next.after
+      const bool may_contain = wanted.has_at_us() ? wall_time(wanted.at_us()) <= next.after
                                                   : wanted.has_from_offset() &&
                                                         wanted.from_offset() < next.first.value();
       if (!has_start_ || (may_contain && !has_offset_) || wanted.with_bytes()) break;
@@ -250,7 +252,7 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
   // `next.after`, so a lookup of such a time returns the first of them, and the read reports a gap.
   void begin_at_lost_records(const wire::OffsetsReply& older, const net::Section& next) {
     const wire::OffsetsRequest& wanted = request_.offsets();
-    const bool may_be_lost = wanted.has_at_us() && wanted.at_us() <= next.after &&
+    const bool may_be_lost = wanted.has_at_us() && wall_time(wanted.at_us()) <= next.after &&
                              older.watermark() < next.first.value();
     if (!may_be_lost || !has_start_ || std::exchange(has_offset_, true)) return;
     reply_.response.mutable_offsets()->set_offset(older.watermark());
@@ -299,7 +301,7 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
   const std::vector<net::Section> sections_;
   wire::Request request_;
   const std::shared_ptr<Search> search_;
-  const std::int64_t deadline_;
+  const MonotonicTime deadline_;
   const std::shared_ptr<net::Grant> memory_;
   Respond respond_;
   // For an offsets request: the reply so far, and which fields an older section has supplied.
@@ -363,7 +365,7 @@ ServiceReply for_shard(const Router& router, ShardKey shard, const net::Section&
 
 void serve_in_sections(const Router& router, Call call, Respond respond) {
   wire::Request& request = call.request;
-  const std::int64_t deadline = call.deadline_monotonic_us;
+  const MonotonicTime deadline = call.deadline;
   if (request.has_group()) {
     return serve_here(router, GroupId(request.group()), request, call.search, deadline, call.memory,
                       std::move(respond));

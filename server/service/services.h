@@ -2,7 +2,6 @@
 
 // The services: one function for each kind of client request. dispatch() calls them.
 
-#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -10,6 +9,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/wire/budget.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/group/router.h"
@@ -31,10 +31,10 @@ void serve_append(const ServiceContext& context, Call call, Respond respond);
 // These and serve_trim() use this node's replica of `group`; sections.h locates the sections.
 
 void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wanted,
-                const std::shared_ptr<Search>& search, std::int64_t deadline_monotonic_us,
+                const std::shared_ptr<Search>& search, MonotonicTime deadline,
                 const std::shared_ptr<net::Grant>& memory, Respond respond);
 void serve_offsets(const Router& router, GroupId group, const wire::OffsetsRequest& wanted,
-                   std::int64_t deadline_monotonic_us, Respond respond);
+                   MonotonicTime deadline, Respond respond);
 
 // The services for readers of many shards of one group (bulk.cc). Both omit streams on which the
 // caller has no permission.
@@ -55,7 +55,7 @@ void serve_list_streams(const Router& router, const AccessPolicy& access, const 
 // Queries the group of each shard. If a group is halted, the reply marks its shards as unavailable.
 void serve_describe_stream(const Router& router, const Call& call, Respond respond);
 void serve_trim(const Router& router, GroupId group, const wire::TrimRequest& wanted,
-                std::int64_t deadline_monotonic_us, Respond respond);
+                MonotonicTime deadline, Respond respond);
 void serve_change_stream(const Router& router, const Call& call, Respond respond);
 void serve_delete_stream(const Router& router, const Call& call, Respond respond);
 

@@ -21,6 +21,7 @@
 #include "net/routing/routing_table.h"
 #include "net/routing/sections.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/waiters.h"
 #include "server/group/data/data_group.h"
@@ -41,9 +42,9 @@ namespace {
 
 // Size limit for the shards in a reply, whose header holds 256 KiB.
 constexpr std::size_t kListBytesMax = std::size_t{200} << 10;
-constexpr std::int64_t kOfferLimitUs = 3'000'000;
+constexpr Duration kOfferLimit = 3 * kSecond;
 // A client that waits for a move gets its reply this long before its deadline.
-constexpr std::int64_t kBeforeDeadlineUs = 200'000;
+constexpr Duration kBeforeDeadline = 200 * kMillisecond;
 
 Error no_stream(const std::string& name) {
   return {Errc::kNotFound, fmt::format("stream '{}' does not exist", name)};
@@ -99,7 +100,7 @@ ServiceReply list_shards(const net::RoutingTable& table, const ClusterLoad& load
 }
 
 // Calls `use` on the metadata group's reactor, once the local metadata is up to date.
-void with_metadata(const Router& router, std::int64_t deadline, Respond respond,
+void with_metadata(const Router& router, MonotonicTime deadline, Respond respond,
                    std::move_only_function<void(MetaGroup&, Respond)> use) {
   router.on_meta(
       [deadline, respond = std::move(respond), use = std::move(use)](MetaGroup& meta) mutable {
@@ -124,7 +125,7 @@ void serve_load(const ServiceContext& context, const Call& call, Respond respond
   // Only up-to-date metadata may report that a stream does not exist.
   if (name.empty() || context.router.table()->find(name) != nullptr)
     return measure(std::move(respond));
-  with_metadata(context.router, call.deadline_monotonic_us, std::move(respond),
+  with_metadata(context.router, call.deadline, std::move(respond),
                 [measure = std::move(measure)](MetaGroup& /*meta*/, Respond back) {
                   measure(std::move(back));
                 });
@@ -143,7 +144,7 @@ class Move : public std::enable_shared_from_this<Move> {
       : router_(router),
         request_(call.request.shards().move()),
         to_(request_.group()),
-        deadline_(call.deadline_monotonic_us),
+        deadline_(call.deadline),
         respond_(std::move(respond)) {}
 
   void begin(MetaGroup& meta) {
@@ -192,11 +193,12 @@ class Move : public std::enable_shared_from_this<Move> {
                 fmt::format("group {} is not ready for the move: {}", group.value(),
                             result.error->message())));
       // A final attempt with no time left would blame the wrong group.
-      refused.response.mutable_failure()->set_retry_ms(2 * kBeforeDeadlineUs / 1000);
+      refused.response.mutable_failure()->set_retry_ms(
+          static_cast<std::uint32_t>(to_millis(2 * kBeforeDeadline)));
       self->respond_(std::move(refused));
     };
-    const std::int64_t left = deadline_ - kBeforeDeadlineUs - router_.now().monotonic_us;
-    router_.send_request(std::move(call), std::clamp<std::int64_t>(left, 1, kOfferLimitUs));
+    const Duration left = deadline_ - kBeforeDeadline - router_.now().monotonic;
+    router_.send_request(std::move(call), std::clamp(left, Duration(1), kOfferLimit));
   }
 
   void offer(const wire::OffsetsReply& end) {
@@ -230,9 +232,9 @@ class Move : public std::enable_shared_from_this<Move> {
           fmt::format("the move was withdrawn, or another one came first: {}/{} is in group {}",
                       stream->name, request_.shard(), newest.group.value()))));
     }
-    const std::int64_t until = deadline_ - kBeforeDeadlineUs;
+    const MonotonicTime until = deadline_ - kBeforeDeadline;
     meta.when_changed({.above = table->epoch(),
-                       .deadline_monotonic_us = until,
+                       .deadline = until,
                        .closed = nullptr,
                        .callback = [self = shared_from_this(),
                                     epoch = table->epoch()](const Result<void>& /*waited*/) {
@@ -257,14 +259,15 @@ class Move : public std::enable_shared_from_this<Move> {
     done.set_withdrawn(withdrawn);
     done.set_first_offset(section.first.value());
     // The new group reports a section as soon as it takes appends.
-    if (moved) done.set_paused_us(std::max<TimeUs>(0, section.listed - section.after));
+    if (moved)
+      done.set_paused_us(to_micros(std::max(Duration::zero(), section.listed - section.after)));
     respond_(std::move(response));
   }
 
   const Router& router_;
   const wire::MoveShardRequest request_;
   const GroupId to_;
-  const std::int64_t deadline_;
+  const MonotonicTime deadline_;
   Respond respond_;
   // The routing table at the start of the move.
   Router::TablePtr table_;
@@ -273,7 +276,7 @@ class Move : public std::enable_shared_from_this<Move> {
 };
 
 void serve_balance(const ServiceContext& context, const wire::BalancerRequest& params,
-                   std::int64_t deadline, MetaGroup& meta, Respond respond) {
+                   MonotonicTime deadline, MetaGroup& meta, Respond respond) {
   if (!meta.replica().admitting()) return respond(not_leader(meta));
   auto describe = [&context, &meta, respond = std::move(respond)](
                       const std::expected<Done, Refusal>& changed) mutable {
@@ -296,12 +299,12 @@ void serve_shards(const ServiceContext& context, const Call& call, Respond respo
     return respond(failure(Error(Errc::kUnsupported, "this server does not support the request")));
   }
   with_metadata(
-      context.router, call.deadline_monotonic_us, std::move(respond),
+      context.router, call.deadline, std::move(respond),
       [&context, call](MetaGroup& meta, Respond back) {
         if (call.request.shards().has_move()) {
           return std::make_shared<Move>(context.router, call, std::move(back))->begin(meta);
         }
-        serve_balance(context, call.request.shards().balance(), call.deadline_monotonic_us, meta,
+        serve_balance(context, call.request.shards().balance(), call.deadline, meta,
                       std::move(back));
       });
 }
@@ -330,7 +333,7 @@ void serve_section(const ServiceContext& context, Call call, Respond respond) {
     (*back)(std::move(response));
   };
   const GroupId group(call.request.group());
-  const std::int64_t deadline = call.deadline_monotonic_us;
+  const MonotonicTime deadline = call.deadline;
   if (group == kMetaGroup) {
     if (!is_section_report(call.payload.bytes())) {
       return reply(refuse(Errc::kInvalidArgument, "the payload is not the report of a section"));
@@ -341,7 +344,8 @@ void serve_section(const ServiceContext& context, Call call, Respond respond) {
   }
   const auto sent = router.on_group(
       group, [request, command = std::move(call.payload), deadline, reply](DataGroup& data) {
-        if (request.has_offer_us()) return data.mover().offer(request.offer_us(), deadline, reply);
+        if (request.has_offer_us())
+          return data.mover().offer(wall_time(request.offer_us()), deadline, reply);
         data.mover().take(command, deadline, reply);
       });
   if (!sent) reply(std::unexpected(sent.error()));

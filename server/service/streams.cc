@@ -17,6 +17,7 @@
 #include "net/routing/routing_table.h"
 #include "net/routing/sections.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/base/stream_settings.h"
@@ -70,7 +71,7 @@ void encode_status(const std::expected<ShardStatusOutcome, Refusal>& outcome, st
   status.set_start_offset(outcome->bounds.start.value());
   status.set_next_offset(outcome->bounds.next.value());
   status.set_bytes(outcome->bytes);
-  status.set_last_append_us(outcome->last_append);
+  status.set_last_append_us(to_micros(outcome->last_append));
   status.set_chain(chain_bytes(outcome->chain));
   status.set_producers(outcome->producers);
 }
@@ -80,7 +81,7 @@ void encode_status(const std::expected<ShardStatusOutcome, Refusal>& outcome, st
 void serve_create_stream(const Router& router, const Call& call, Respond respond) {
   const wire::CreateStreamRequest& wanted = call.request.create_stream();
   CreateStreamRequest request{.name = wanted.name(),
-                              .deadline_monotonic_us = call.deadline_monotonic_us,
+                              .deadline = call.deadline,
                               .config = decode_config(wanted.config()),
                               .creator = acting_user_name(*router.users(), call.caller)};
   if (wanted.has_shards()) request.shards = wanted.shards();
@@ -105,7 +106,7 @@ void serve_list_streams(const Router& router, const AccessPolicy& access, const 
                         Respond respond) {
   // Patterns are expanded from this list, so a node that lags must catch up first. If it cannot, it
   // lists what it knows and says so: the list is also needed during an outage.
-  constexpr std::int64_t kCatchUpUs = 2'000'000;
+  constexpr Duration kCatchUp = 2 * kSecond;
   // A long page takes milliseconds. Charging it in advance also limits how many one user can queue.
   constexpr std::size_t kStreamBytes = 512;
   constexpr std::size_t kPrepaidStreams = 16;
@@ -115,8 +116,8 @@ void serve_list_streams(const Router& router, const AccessPolicy& access, const 
     const auto grown = call.memory->grow(std::min(streams * kStreamBytes, kPageBytesMax));
     if (!grown) return respond(failure(grown.error()));
   }
-  const std::int64_t now = router.now().monotonic_us;
-  const std::int64_t by = now + std::min(kCatchUpUs, (call.deadline_monotonic_us - now) / 2);
+  const MonotonicTime now = router.now().monotonic;
+  const MonotonicTime by = now + std::min(kCatchUp, (call.deadline - now) / 2);
   auto list = [&router, &access, after = call.request.list_streams().after(), caller = call.caller,
                respond = std::move(respond)](const Result<void>& current) mutable {
     ServiceReply result;
@@ -142,10 +143,8 @@ namespace {
 void add_older(const Router& router, ShardKey shard,
                const std::shared_ptr<Description>& description, wire::ShardStatus& status) {
   // Short, because writers describe their stream, too.
-  constexpr std::int64_t kTimeoutUs = 400'000;
-  Call call{.request = {},
-            .payload = {},
-            .deadline_monotonic_us = router.now().monotonic_us + kTimeoutUs};
+  constexpr Duration kTimeout = 400 * kMillisecond;
+  Call call{.request = {}, .payload = {}, .deadline = router.now().monotonic + kTimeout};
   wire::OffsetsRequest& wanted = *call.request.mutable_offsets();
   wanted.set_stream(shard.stream.value());
   wanted.set_shard(shard.shard.value());
@@ -290,7 +289,7 @@ void serve_describe_stream(const Router& router, const Call& call, Respond respo
     return describe_known(router, request, std::move(respond));
   }
   // Only up-to-date metadata may report that a stream does not exist.
-  router.on_meta([&router, request, deadline = call.deadline_monotonic_us,
+  router.on_meta([&router, request, deadline = call.deadline,
                   respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.when_current(deadline, [&router, request, respond = std::move(respond)](
                                     const Result<void>& current) mutable {
@@ -301,7 +300,7 @@ void serve_describe_stream(const Router& router, const Call& call, Respond respo
 }
 
 void serve_trim(const Router& router, GroupId group, const wire::TrimRequest& wanted,
-                std::int64_t deadline_monotonic_us, Respond respond) {
+                MonotonicTime deadline, Respond respond) {
   const ShardKey shard{.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())};
   const auto table = router.table();
   if (const net::StreamRoute* const stream = table->find(shard.stream);
@@ -312,17 +311,16 @@ void serve_trim(const Router& router, GroupId group, const wire::TrimRequest& wa
                                   stream->name))));
   }
   auto back = std::make_shared<Respond>(std::move(respond));
-  const auto sent =
-      router.on_group(group, [shard, before = Offset(wanted.before_offset()),
-                              deadline = deadline_monotonic_us, back](DataGroup& data_group) {
-        data_group.trim(shard, before, deadline,
-                        [back](const std::expected<TrimOutcome, Refusal>& outcome) {
-                          if (!outcome) return (*back)(failure(outcome.error()));
-                          ServiceReply result;
-                          result.response.mutable_trim()->set_start_offset(outcome->start.value());
-                          (*back)(std::move(result));
-                        });
-      });
+  const auto sent = router.on_group(group, [shard, before = Offset(wanted.before_offset()),
+                                            deadline, back](DataGroup& data_group) {
+    data_group.trim(shard, before, deadline,
+                    [back](const std::expected<TrimOutcome, Refusal>& outcome) {
+                      if (!outcome) return (*back)(failure(outcome.error()));
+                      ServiceReply result;
+                      result.response.mutable_trim()->set_start_offset(outcome->start.value());
+                      (*back)(std::move(result));
+                    });
+  });
   if (!sent) (*back)(failure(sent.error()));
 }
 
@@ -330,9 +328,8 @@ void serve_change_stream(const Router& router, const Call& call, Respond respond
   const wire::ChangeStreamRequest& wanted = call.request.change_stream();
   const auto valid = check_stream_name(wanted.name());
   if (!valid) return respond(failure(valid.error()));
-  ChangeStreamRequest request{.name = wanted.name(),
-                              .deadline_monotonic_us = call.deadline_monotonic_us,
-                              .config = decode_config(wanted.config())};
+  ChangeStreamRequest request{
+      .name = wanted.name(), .deadline = call.deadline, .config = decode_config(wanted.config())};
   if (wanted.has_retention_ms()) request.retention_ms = wanted.retention_ms();
   if (wanted.has_retention_bytes()) request.retention_bytes = wanted.retention_bytes();
   router.on_meta(
@@ -352,7 +349,7 @@ void serve_delete_stream(const Router& router, const Call& call, Respond respond
   // Validate the name first, because it is written to the metadata log.
   const auto valid = check_stream_name(call.request.delete_stream().name());
   if (!valid) return respond(failure(valid.error()));
-  router.on_meta([name = call.request.delete_stream().name(), deadline = call.deadline_monotonic_us,
+  router.on_meta([name = call.request.delete_stream().name(), deadline = call.deadline,
                   respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.delete_stream(
         name, deadline,

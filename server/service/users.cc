@@ -13,6 +13,7 @@
 #include "net/wire/login.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/base/stream_settings.h"
@@ -42,8 +43,8 @@ void encode_user(const User& user, wire::User& out) {
   for (const UserKey& key : user.keys) {
     wire::UserKey& encoded = *out.add_keys();
     encoded.set_number(key.number);
-    encoded.set_created_us(key.created);
-    encoded.set_used_us(key.used);
+    encoded.set_created_us(to_micros(key.created));
+    encoded.set_used_us(to_micros(key.used));
   }
   out.set_write_rate(user.write_rate);
   out.set_read_rate(user.read_rate);
@@ -144,7 +145,7 @@ ServiceReply list_of(const ServiceContext& context, const Caller& caller,
 
 void list_users(const ServiceContext& context, const Call& call, Respond respond) {
   context.router.on_meta([&context, caller = call.caller, after = call.request.users().after(),
-                          deadline = call.deadline_monotonic_us,
+                          deadline = call.deadline,
                           respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.when_current(deadline, [&context, caller, after, respond = std::move(respond)](
                                     const Result<void>& current) mutable {
@@ -165,8 +166,7 @@ void serve_users(const ServiceContext& context, const Call& call, Respond respon
   auto change = change_of(request, info);
   if (!change) return respond(failure(change.error()));
   router.on_meta([change = std::move(*change), cluster_key = info.cluster_key(),
-                  deadline = call.deadline_monotonic_us,
-                  respond = std::move(respond)](MetaGroup& meta) mutable {
+                  deadline = call.deadline, respond = std::move(respond)](MetaGroup& meta) mutable {
     Payload command = std::move(change.command);
     meta.change_users(std::move(command), deadline,
                       [change = std::move(change), cluster_key = std::move(cluster_key),

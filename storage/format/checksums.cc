@@ -40,6 +40,7 @@ std::uint32_t crc32c(Bytes bytes, std::uint32_t seed) {
 
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/byte_order.h"
 
@@ -60,7 +61,7 @@ Hash128 shard_chain(Hash128 previous, const ShardLink& link, Bytes batch) {
   store_le<std::uint64_t>(head, 8, previous.high);
   store_le<std::uint64_t>(head, 16, link.base.value());
   store_le<std::uint32_t>(head, 24, link.count);
-  store_le<std::int64_t>(head, 28, link.append_time);
+  store_le<std::int64_t>(head, 28, to_micros(link.append_time));
   const Bytes hashed = batch.subspan(kBatchHashedFrom);
   XXH3_state_t state;
   CHECK(XXH3_128bits_reset(&state) == XXH_OK);

@@ -6,6 +6,7 @@
 #include <cstdint>
 
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum {
@@ -30,7 +31,7 @@ inline constexpr std::size_t kBatchHashedFrom = 21;
 struct ShardLink {
   Offset base;
   std::uint32_t count = 0;
-  TimeUs append_time = 0;
+  WallTime append_time{};
 };
 
 // Returns the shard chain after `batch`: XXH3-128 over previous.low, previous.high, base, count and

@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 
@@ -27,7 +28,7 @@ struct ReadRecord {
   StreamId stream_id;
   ShardNumber shard;
   Offset offset;
-  TimeUs append_time = 0;
+  WallTime append_time{};
   TimeMs event_time = 0;
   std::optional<Bytes> key;
   Bytes value;

@@ -10,6 +10,7 @@
 
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/byte_order.h"
@@ -95,7 +96,7 @@ EntryHeader decode_entry_header(Bytes in) {
                     .shard = ShardNumber(load_le<std::uint32_t>(in, kShardAt))},
           .base_offset = Offset(load_le<std::uint64_t>(in, kBaseOffsetAt)),
           .record_count = load_le<std::uint32_t>(in, kCountAt),
-          .append_time = load_le<std::int64_t>(in, kAppendTimeAt),
+          .append_time = wall_time(load_le<std::int64_t>(in, kAppendTimeAt)),
           .level_mask = load_le<std::uint32_t>(in, kMaskAt),
           .event_time_min = load_le<std::int64_t>(in, kEventMinAt),
           .event_time_max = load_le<std::int64_t>(in, kEventMaxAt),
@@ -112,7 +113,7 @@ void encode_entry_header(const EntryHeader& header, std::span<std::byte, kEntryH
   store_le<std::uint64_t>(out, kIndexAt, header.index.value());
   store_le<std::uint64_t>(out, kTermAt, header.term.value());
   store_le<std::uint64_t>(out, kBaseOffsetAt, header.base_offset.value());
-  store_le<std::int64_t>(out, kAppendTimeAt, header.append_time);
+  store_le<std::int64_t>(out, kAppendTimeAt, to_micros(header.append_time));
   store_le<std::int64_t>(out, kEventMinAt, header.event_time_min);
   store_le<std::int64_t>(out, kEventMaxAt, header.event_time_max);
   store_le<std::uint64_t>(out, kStreamAt, header.shard.stream.value());
@@ -165,7 +166,7 @@ std::size_t encode_skip(const Envelope& envelope, const Skip& skip, Out out) {
   store_le<std::uint64_t>(body, 24, skip.last.term.value());
   store_hash(body, 32, skip.chain_before);
   store_hash(body, 48, skip.chain_after);
-  store_le<std::int64_t>(body, 64, skip.append_time);
+  store_le<std::int64_t>(body, 64, to_micros(skip.append_time));
   seal_envelope(envelope, out);
   return frame_bytes(kSkipBytes, 0);
 }
@@ -207,7 +208,7 @@ std::optional<Frame> decode_frame(Bytes bytes, SegmentId segment, std::uint64_t 
                                .index = Index(load_le<std::uint64_t>(in, 16))},
                       .chain_before = load_hash(in, 32),
                       .chain_after = load_hash(in, 48),
-                      .append_time = load_le<std::int64_t>(in, 64)};
+                      .append_time = wall_time(load_le<std::int64_t>(in, 64))};
   }
   frame.bytes = frame_bytes(body, payload);
   return frame;

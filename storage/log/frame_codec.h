@@ -10,6 +10,7 @@
 
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/io/file.h"
@@ -106,7 +107,7 @@ struct Skip {
   LogId last;
   Hash128 chain_before;
   Hash128 chain_after;
-  TimeUs append_time = 0;
+  WallTime append_time{};
 };
 
 struct Frame {

@@ -22,6 +22,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/log/log_position.h"
@@ -92,7 +93,7 @@ struct SearchResult {
   // The last batch that the search processed. Empty if it made no progress.
   struct Last {
     Offset end;
-    TimeUs append_time = 0;
+    WallTime append_time{};
   };
   std::optional<Last> last;
 };
@@ -128,7 +129,7 @@ class Log {
   [[nodiscard]] virtual Index first_index() const = 0;   // lowest index that can be read
   [[nodiscard]] virtual LogId last() const = 0;          // index 0 if the log is empty
   [[nodiscard]] virtual Hash128 last_chain() const = 0;  // group chain after last()
-  [[nodiscard]] virtual TimeUs last_append_time() const = 0;
+  [[nodiscard]] virtual WallTime last_append_time() const = 0;
   [[nodiscard]] virtual Index durable() const = 0;
 
   // Reports whether there is space for `bytes` of entries (headers included), before they are
@@ -193,14 +194,14 @@ class Log {
                                                 std::shared_ptr<BatchCollector> collector) = 0;
   // Returns the first offset of the first entry of the shard whose append time is at or after
   // `time`, or nothing if there is no such entry.
-  [[nodiscard]] virtual std::optional<Offset> find_time(ShardKey shard, TimeUs time) const = 0;
+  [[nodiscard]] virtual std::optional<Offset> find_time(ShardKey shard, WallTime time) const = 0;
   // Returns the append time of the entry that holds `offset`, or nullopt if the offset is not in
   // the log or its segment index cannot be read.
-  [[nodiscard]] virtual std::optional<TimeUs> append_time_at(ShardKey shard,
-                                                             Offset offset) const = 0;
+  [[nodiscard]] virtual std::optional<WallTime> append_time_at(ShardKey shard,
+                                                               Offset offset) const = 0;
   // Returns the index of the first record batch appended after `time`, or the one after last() if
   // there is none. If a footer cannot be read, an earlier index.
-  [[nodiscard]] virtual Index index_at(TimeUs time) const = 0;
+  [[nodiscard]] virtual Index index_at(WallTime time) const = 0;
 
   // Declares the records of `shard` below `start` as no longer needed. (An entry that contains
   // `start` is retained in full.) `at` is the log entry that made this change; it must never

@@ -5,6 +5,7 @@
 
 #include <optional>
 
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 
@@ -15,7 +16,7 @@ namespace lignum::storage {
 struct LogPosition {
   LogId id;
   Hash128 chain;
-  TimeUs append_time = 0;
+  WallTime append_time{};
   friend bool operator==(const LogPosition&, const LogPosition&) = default;
 };
 

@@ -16,6 +16,7 @@
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/log/log.h"
@@ -327,7 +328,7 @@ std::shared_ptr<const SegmentIndex> LogContents::index_of(const SegmentPtr& segm
   return index ? *index : nullptr;
 }
 
-std::optional<Offset> LogContents::find_time(ShardKey shard, TimeUs time) const {
+std::optional<Offset> LogContents::find_time(ShardKey shard, WallTime time) const {
   const auto first_since = [time](const std::vector<ShardEntry>& batches) -> std::optional<Offset> {
     const auto at =
         std::partition_point(batches.begin(), batches.end(),
@@ -350,8 +351,8 @@ std::optional<Offset> LogContents::find_time(ShardKey shard, TimeUs time) const 
   return newest == active_index.shards().end() ? std::nullopt : first_since(newest->second);
 }
 
-std::optional<TimeUs> LogContents::append_time_at(ShardKey shard, Offset offset) const {
-  const auto time_in = [offset](const std::vector<ShardEntry>* batches) -> std::optional<TimeUs> {
+std::optional<WallTime> LogContents::append_time_at(ShardKey shard, Offset offset) const {
+  const auto time_in = [offset](const std::vector<ShardEntry>* batches) -> std::optional<WallTime> {
     if (batches == nullptr) return std::nullopt;
     const auto after =
         std::partition_point(batches->begin(), batches->end(),
@@ -372,7 +373,7 @@ std::optional<TimeUs> LogContents::append_time_at(ShardKey shard, Offset offset)
   return time_in(active_index.find(shard));
 }
 
-Index LogContents::index_at(TimeUs time) const {
+Index LogContents::index_at(WallTime time) const {
   for (const SegmentPtr& segment : segments) {
     const SegmentRecord& record = segment->record();
     if (record.sealed && record.after.append_time <= time) continue;

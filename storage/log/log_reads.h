@@ -9,6 +9,7 @@
 #include <optional>
 #include <vector>
 
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/log/log.h"
@@ -65,9 +66,9 @@ struct LogContents {
   // In log_search.cc.
   [[nodiscard]] SearchPlan search_shard(ShardKey shard, const ShardReadOptions& options,
                                         std::shared_ptr<BatchCollector> collector) const;
-  [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, TimeUs time) const;
-  [[nodiscard]] std::optional<TimeUs> append_time_at(ShardKey shard, Offset offset) const;
-  [[nodiscard]] Index index_at(TimeUs time) const;
+  [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, WallTime time) const;
+  [[nodiscard]] std::optional<WallTime> append_time_at(ShardKey shard, Offset offset) const;
+  [[nodiscard]] Index index_at(WallTime time) const;
   [[nodiscard]] std::vector<ShardKey> shards() const;
   [[nodiscard]] std::vector<LogPosition> boundaries(std::size_t count_max) const;
   [[nodiscard]] PositionSearch find_position(std::vector<LogPosition> known) const;

@@ -12,6 +12,7 @@
 
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/byte_order.h"
@@ -139,7 +140,7 @@ class ShardSearch {
                                .earliest = summary.earliest,
                                .latest = summary.latest};
     // The collector may select only a range of append times.
-    for (const TimeUs time : {segment.shards().at(shard_).first_time, summary.last_append}) {
+    for (const WallTime time : {segment.shards().at(shard_).first_time, summary.last_append}) {
       const ShardEntry batch{
           .base = all.base, .count = all.count, .level_mask = summary.levels, .append_time = time};
       if (collector_.need(batch, all) != BatchCollector::Need::kIndexOnly) return false;

@@ -18,6 +18,7 @@
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
@@ -54,7 +55,7 @@ class Put {
     u64(position.id.index.value());
     u64(position.chain.low);
     u64(position.chain.high);
-    u64(static_cast<std::uint64_t>(position.append_time));
+    u64(static_cast<std::uint64_t>(to_micros(position.append_time)));
   }
 
  private:
@@ -77,7 +78,7 @@ class Get {
     position.id.index = Index(u64());
     position.chain.low = u64();
     position.chain.high = u64();
-    position.append_time = static_cast<TimeUs>(u64());
+    position.append_time = wall_time(static_cast<std::int64_t>(u64()));
     return position;
   }
 

@@ -19,6 +19,7 @@
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/io/file.h"
@@ -32,8 +33,8 @@ struct ShardSummary {
   Offset first;
   Offset end;  // one past the last
   std::uint64_t bytes = 0;
-  TimeUs first_time = 0;
-  TimeUs last_time = 0;
+  WallTime first_time{};
+  WallTime last_time{};
 };
 
 // A frame to read.

@@ -13,6 +13,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/byte_order.h"
@@ -102,7 +103,7 @@ void SegmentIndex::truncate_after(Index last) {
   }
 }
 
-std::optional<Index> SegmentIndex::first_after(TimeUs time) const {
+std::optional<Index> SegmentIndex::first_after(WallTime time) const {
   std::optional<std::uint32_t> position;
   for (const auto& [key, batches] : shards_) {
     const auto first = std::ranges::upper_bound(batches, time, {}, &ShardEntry::append_time);
@@ -156,7 +157,7 @@ std::vector<std::byte> SegmentIndex::encode(GroupIncarnation group, SegmentId se
       out.put<std::uint32_t>(batch.position);
       out.put<std::uint32_t>(batch.bytes);
       out.put<std::uint32_t>(batch.level_mask);
-      out.put<std::int64_t>(batch.append_time);
+      out.put<std::int64_t>(to_micros(batch.append_time));
     }
   }
   store_le<std::uint32_t>(out.all(), 4, crc32c(Bytes(out.all()).subspan(kCrcFrom)));
@@ -208,7 +209,7 @@ Result<SegmentIndex> SegmentIndex::decode(Bytes bytes, GroupIncarnation group, S
       batch.position = in.get<std::uint32_t>();
       batch.bytes = in.get<std::uint32_t>();
       batch.level_mask = in.get<std::uint32_t>();
-      batch.append_time = in.get<std::int64_t>();
+      batch.append_time = wall_time(in.get<std::int64_t>());
       list.push_back(batch);
     }
   }

@@ -13,6 +13,7 @@
 
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 
@@ -32,7 +33,7 @@ struct ShardEntry {
   std::uint32_t position = 0;
   std::uint32_t bytes = 0;
   std::uint32_t level_mask = 0;
-  TimeUs append_time = 0;
+  WallTime append_time{};
 };
 
 struct TermRun {
@@ -59,7 +60,7 @@ class SegmentIndex {
   }
   [[nodiscard]] std::optional<Term> term_at(Index index) const;
   // The first batch appended after `time`.
-  [[nodiscard]] std::optional<Index> first_after(TimeUs time) const;
+  [[nodiscard]] std::optional<Index> first_after(WallTime time) const;
 
   // Bytes of encode()'s result, for planning.
   [[nodiscard]] std::size_t encoded_bytes() const;

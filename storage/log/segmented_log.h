@@ -46,6 +46,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/io/file.h"
@@ -145,7 +146,9 @@ class SegmentedLog final : public Log {
   [[nodiscard]] Index first_index() const override { return contents_.first_index(); }
   [[nodiscard]] LogId last() const override { return contents_.position.id; }
   [[nodiscard]] Hash128 last_chain() const override { return contents_.position.chain; }
-  [[nodiscard]] TimeUs last_append_time() const override { return contents_.position.append_time; }
+  [[nodiscard]] WallTime last_append_time() const override {
+    return contents_.position.append_time;
+  }
   [[nodiscard]] Index durable() const override { return contents_.durable; }
   [[nodiscard]] std::optional<LogId> id_at(Index index) const override {
     return contents_.id_at(index);
@@ -162,13 +165,14 @@ class SegmentedLog final : public Log {
                                         std::shared_ptr<BatchCollector> collector) override {
     return contents_.search_shard(shard, options, std::move(collector));
   }
-  [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, TimeUs time) const override {
+  [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, WallTime time) const override {
     return contents_.find_time(shard, time);
   }
-  [[nodiscard]] std::optional<TimeUs> append_time_at(ShardKey shard, Offset offset) const override {
+  [[nodiscard]] std::optional<WallTime> append_time_at(ShardKey shard,
+                                                       Offset offset) const override {
     return contents_.append_time_at(shard, offset);
   }
-  [[nodiscard]] Index index_at(TimeUs time) const override { return contents_.index_at(time); }
+  [[nodiscard]] Index index_at(WallTime time) const override { return contents_.index_at(time); }
   [[nodiscard]] std::vector<ShardKey> shards() const override { return contents_.shards(); }
   [[nodiscard]] std::vector<LogPosition> boundaries(std::size_t count_max) const override {
     return contents_.boundaries(count_max);

@@ -19,6 +19,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
@@ -55,7 +56,7 @@ std::array<std::byte, kHeaderBytes> encode_header(const SnapshotFileInfo& info) 
   store_le<std::uint64_t>(header, 32, info.applied.index.value());
   store_le<std::uint64_t>(header, 40, info.chain.low);
   store_le<std::uint64_t>(header, 48, info.chain.high);
-  store_le<std::int64_t>(header, 56, info.append_time);
+  store_le<std::int64_t>(header, 56, to_micros(info.append_time));
   store_le<std::uint32_t>(header, kHeaderCrcAt, header_crc(header));
   return header;
 }
@@ -112,7 +113,7 @@ class SnapshotFileReader {
                                         .index = Index(load_le<std::uint64_t>(header, 32))},
                             .chain = {.low = load_le<std::uint64_t>(header, 40),
                                       .high = load_le<std::uint64_t>(header, 48)},
-                            .append_time = load_le<std::int64_t>(header, 56)};
+                            .append_time = wall_time(load_le<std::int64_t>(header, 56))};
   }
 
   // Returns the next verified chunk, or an empty one after verifying the end of the file.

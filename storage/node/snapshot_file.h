@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/io/file.h"
 
@@ -39,7 +40,7 @@ struct SnapshotFileInfo {
   // The last entry that the state contains, and the group chain and append time at that entry.
   LogId applied;
   Hash128 chain;
-  TimeUs append_time = 0;
+  WallTime append_time{};
   friend bool operator==(const SnapshotFileInfo&, const SnapshotFileInfo&) = default;
 };
 

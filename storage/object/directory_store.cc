@@ -21,7 +21,7 @@
 #include <unistd.h>
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/io/file.h"
 #include "storage/io/posix_file.h"
 #include "storage/object/object_store.h"
@@ -143,8 +143,9 @@ Result<StoredObject> DirectoryStore::find(const std::string& name) {
     return file_error(path, error);
   }
   if (!S_ISREG(info.st_mode)) return fail(Errc::kNotFound, path + " is not a file");
-  return StoredObject{.bytes = static_cast<std::uint64_t>(info.st_size),
-                      .written = info.st_mtim.tv_sec * 1'000'000 + info.st_mtim.tv_nsec / 1000};
+  return StoredObject{
+      .bytes = static_cast<std::uint64_t>(info.st_size),
+      .written = WallTime(info.st_mtim.tv_sec * kSecond) + Duration(info.st_mtim.tv_nsec / 1000)};
 }
 
 Result<std::vector<std::byte>> DirectoryStore::get(const std::string& name) {
@@ -177,12 +178,12 @@ Result<void> DirectoryStore::put(const std::string& name, Bytes bytes) {
                                      root_, name));
 }
 
-void DirectoryStore::remove_stale_temp_files(const std::string& directory_path, TimeUs now) {
+void DirectoryStore::remove_stale_temp_files(const std::string& directory_path, WallTime now) {
   for (const std::string& file : names_in(directory_path).value_or(std::vector<std::string>())) {
     if (!file.ends_with(kTemporaryEnd)) continue;
     const std::string name = fmt::format("{}/{}", directory_path, file);
     const auto object = find(name);
-    if (object && object->written + kUnfinishedExpiryUs < now) static_cast<void>(remove(name));
+    if (object && object->written + kUnfinishedExpiry < now) static_cast<void>(remove(name));
   }
 }
 
@@ -195,7 +196,7 @@ Result<void> DirectoryStore::remove(const std::string& name) {
   return {};
 }
 
-Result<TimeUs> DirectoryStore::now() {
+Result<WallTime> DirectoryStore::now() {
   TRY(check_root());
   TRY_ASSIGN(directory, open_posix_directory(root_));
   const std::string name = temporary_name();

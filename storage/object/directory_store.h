@@ -11,7 +11,7 @@
 
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/object/object_store.h"
 
 namespace lignum::storage {
@@ -32,14 +32,14 @@ class DirectoryStore final : public ObjectStore {
   [[nodiscard]] Result<void> remove(const std::string& name) override;
   // Returns the modification time of a new file. On a network file system this is the server's
   // clock.
-  [[nodiscard]] Result<TimeUs> now() override;
+  [[nodiscard]] Result<WallTime> now() override;
 
  private:
   [[nodiscard]] Result<void> check_root() const;
   // Lists a directory, including names with a dot.
   [[nodiscard]] Result<std::vector<std::string>> names_in(std::string_view directory_path) const;
   // Removes the temporary files of writers that were killed long ago.
-  void remove_stale_temp_files(const std::string& directory_path, TimeUs now);
+  void remove_stale_temp_files(const std::string& directory_path, WallTime now);
 
   const std::string root_;
   // Directories from which stale temporary files were already removed.

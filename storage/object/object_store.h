@@ -13,7 +13,7 @@
 
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 
 namespace lignum::storage {
 
@@ -22,12 +22,12 @@ inline constexpr std::uint64_t kObjectBytesMax = std::uint64_t{1} << 30;
 
 // An unfinished backup that has written nothing for this long is considered abandoned. Unreferenced
 // objects are retained for the same time, because they may belong to a backup in progress.
-inline constexpr TimeUs kUnfinishedExpiryUs = TimeUs{3} * 24 * 3600 * 1'000'000;
+inline constexpr Duration kUnfinishedExpiry = 3 * kDay;
 
 struct StoredObject {
   std::uint64_t bytes = 0;
   // When it was last written, by the clock of the store.
-  TimeUs written = 0;
+  WallTime written{};
   // It is in an archive storage class, such as S3 Glacier, which get() cannot read directly.
   bool archived = false;
   // Only noncurrent versions of it exist. See ObjectStore::include_old_versions().
@@ -38,7 +38,7 @@ using StoredObjects = std::map<std::string, StoredObject>;
 // The settings of a store that decide whether a backup can still be restored later.
 struct StorePolicy {
   // For how long the store locks each new object (Object Lock). Empty: it locks none.
-  std::optional<TimeUs> lock_us{};
+  std::optional<Duration> lock_period{};
   // One sentence for each setting that endangers backups.
   std::vector<std::string> warnings{};
 };
@@ -62,7 +62,7 @@ class ObjectStore {
   // Removing a missing object succeeds.
   [[nodiscard]] virtual Result<void> remove(const std::string& name) = 0;
   // Reads the clock that timestamps the objects. Requires write permission.
-  [[nodiscard]] virtual Result<TimeUs> now() = 0;
+  [[nodiscard]] virtual Result<WallTime> now() = 0;
 
   // The defaults of the following methods describe a store without locks and versions. See
   // docs/design/0027-object-lock.md.
@@ -71,7 +71,7 @@ class ObjectStore {
   [[nodiscard]] virtual Result<StorePolicy> policy() { return StorePolicy(); }
   // Extends the lock of an object to at least `until`, by the clock of the store; never shortens
   // it. policy() must have returned a lock period.
-  [[nodiscard]] virtual Result<void> lock(const std::string& /*name*/, TimeUs /*until*/) {
+  [[nodiscard]] virtual Result<void> lock(const std::string& /*name*/, WallTime /*until*/) {
     return {};
   }
   // From now on list() and directories() also return deleted objects of which a version remains,

@@ -30,7 +30,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/io/sleep.h"
 #include "storage/object/object_store.h"
 #include "storage/text/encoding.h"
@@ -90,14 +90,13 @@ std::optional<std::uint64_t> whole_number(const std::string& text) {
   return text.empty() || parsed.ptr != end ? std::nullopt : std::optional(number);
 }
 
-std::optional<TimeUs> http_time(const std::string& text) {
+std::optional<WallTime> http_time(const std::string& text) {
   const auto seconds = curl_getdate(text.c_str(), nullptr);
-  return seconds < 0 ? std::nullopt : std::optional<TimeUs>(TimeUs{seconds} * 1'000'000);
+  return seconds < 0 ? std::nullopt : std::optional(WallTime(seconds * kSecond));
 }
 
-TimeUs own_time() {
-  using namespace std::chrono;
-  return duration_cast<microseconds>(system_clock::now().time_since_epoch()).count();
+WallTime own_time() {
+  return std::chrono::time_point_cast<Duration>(std::chrono::system_clock::now());
 }
 
 struct S3Request {
@@ -216,9 +215,9 @@ class S3Store final : public ObjectStore {
   Result<std::vector<std::byte>> get(const std::string& name) override;
   Result<void> put(const std::string& name, Bytes bytes) override;
   Result<void> remove(const std::string& name) override;
-  Result<TimeUs> now() override;
+  Result<WallTime> now() override;
   Result<StorePolicy> policy() override;
-  Result<void> lock(const std::string& name, TimeUs until) override;
+  Result<void> lock(const std::string& name, WallTime until) override;
   Result<void> include_old_versions() override;
   OldVersion get_old_version(const std::string& name,
                              const std::function<bool(Bytes)>& is_intact) override;
@@ -389,8 +388,7 @@ Error S3Store::explain(const S3Request& request, const S3Reply& reply) const {
     return {Errc::kUnsupported,
             what + " is in an archive storage class; retrieve it first (aws s3api restore-object)"};
   }
-  const std::chrono::microseconds ahead(own_time() -
-                                        http_time(header("Date")).value_or(own_time()));
+  const Duration ahead = own_time() - http_time(header("Date")).value_or(own_time());
   const bool refused = reply.status == 400 || reply.status == 401 || reply.status == 403;
   if (reply.code == "RequestTimeTooSkewed" || (refused && std::chrono::abs(ahead) > kClockOffMax)) {
     return {Errc::kSkew,
@@ -459,7 +457,7 @@ Result<StoredObject> S3Store::listed_object(const Xml& element) const {
   if (!bytes || !written) return std::unexpected(not_understood());
   // Other replies have whole seconds only.
   return StoredObject{.bytes = *bytes,
-                      .written = *written - *written % 1'000'000,
+                      .written = *written - written->time_since_epoch() % kSecond,
                       .archived = is_archive_class(element.get("StorageClass", ""))};
 }
 
@@ -531,7 +529,7 @@ Result<void> S3Store::remove(const std::string& name) {
   return std::unexpected(removed.error());
 }
 
-Result<TimeUs> S3Store::now() {
+Result<WallTime> S3Store::now() {
   TRY_ASSIGN(body, send({.method = "GET",
                          .query = "delimiter=%2F&list-type=2&max-keys=1&prefix=" +
                                   escaped(options_.prefix)}));
@@ -567,7 +565,6 @@ std::vector<std::string> S3Store::lifecycle_warnings() {
 }
 
 Result<StorePolicy> S3Store::policy() {
-  constexpr TimeUs kDayUs = TimeUs{24} * 3600 * 1'000'000;
   StorePolicy policy{.warnings = lifecycle_warnings()};
   // Object Lock requires versioning.
   if (!versioned_) return policy;
@@ -581,25 +578,25 @@ Result<StorePolicy> S3Store::policy() {
     return policy;
   }
   const Xml rule = child_of(*setting, "ObjectLockConfiguration.Rule.DefaultRetention");
-  const TimeUs days = rule.get("Days", TimeUs{0}) + 366 * rule.get("Years", TimeUs{0});
+  const std::int64_t days =
+      rule.get("Days", std::int64_t{0}) + 366 * rule.get("Years", std::int64_t{0});
   lock_mode_ = rule.get("Mode", "");
-  if (days > 0) policy.lock_us = days * kDayUs;
+  if (days > 0) policy.lock_period = days * kDay;
   return policy;
 }
 
-Result<void> S3Store::lock(const std::string& name, TimeUs until) {
-  constexpr TimeUs kSecondUs = 1'000'000;
+Result<void> S3Store::lock(const std::string& name, WallTime until) {
   TRY(send({.method = "HEAD", .name = name}));
   const auto current = parse_calendar_time(header("x-amz-object-lock-retain-until-date"));
   if (current && *current >= until) return {};
   // The mode of an active lock cannot be changed.
   const std::string mode = header("x-amz-object-lock-mode");
-  const bool is_active = current && *current > http_time(header("Date")).value_or(0);
+  const bool is_active = current && *current > http_time(header("Date")).value_or(WallTime());
   const std::string text =
       fmt::format(R"(<Retention xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Mode>{}</Mode>)"
                   "<RetainUntilDate>{}</RetainUntilDate></Retention>",
                   is_active ? mode : lock_mode_,
-                  rfc3339((until + kSecondUs - 1) / kSecondUs * kSecondUs, Zone::kUtc));
+                  rfc3339(std::chrono::ceil<std::chrono::seconds>(until), Zone::kUtc));
   const Bytes body = std::as_bytes(std::span(text));
   TRY(send({.method = "PUT",
             .name = name,

@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/parse/json_members.h"
 #include "storage/text/encoding.h"
 #include "storage/text/time_parser.h"
@@ -40,7 +40,7 @@ std::optional<ContainerLine> read_cri(std::string_view line) {
   const std::size_t tag_bytes = std::min(line.find(' '), line.size());
   const std::string_view tags = line.substr(0, tag_bytes);
   const std::string_view tag = tags.substr(0, tags.find(':'));
-  const auto time = read_time(time_text, 0);
+  const auto time = read_time(time_text, WallTime());
   if (!time || (tag != "F" && tag != "P")) return std::nullopt;
   line.remove_prefix(std::min(tag_bytes + 1, line.size()));
   return ContainerLine{.prefix = {.time = *time, .from_stderr = *from_stderr, .attributes = {}},
@@ -54,7 +54,7 @@ std::optional<ContainerLine> read_docker(std::string_view line) {
   if (!parse_object(line, {})) return std::nullopt;
   ContainerLine read;
   std::optional<bool> from_stderr;
-  std::optional<TimeUs> time;
+  std::optional<WallTime> time;
   bool has_text = false;
   for (const JsonMember& member : json_members(line)) {
     if (member.name == "log" && member.is_text()) {
@@ -63,7 +63,7 @@ std::optional<ContainerLine> read_docker(std::string_view line) {
     } else if (member.name == "stream") {
       from_stderr = is_stderr(member.text());
     } else if (member.name == "time") {
-      time = read_time(member.text(), 0);
+      time = read_time(member.text(), WallTime());
     } else if (member.name == "attrs") {
       read.prefix.attributes = member.written;
     } else {

@@ -11,14 +11,14 @@
 #include <string>
 #include <string_view>
 
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 
 namespace lignum::storage {
 
 // What the runtime adds to a line.
 struct ContainerPrefix {
   // When the runtime got the line.
-  TimeUs time = 0;
+  WallTime time{};
   bool from_stderr = false;
   // Labels and the tag as a JSON object, if Docker is configured to write them. Otherwise empty.
   std::string attributes;

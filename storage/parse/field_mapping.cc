@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/format/level.h"
 #include "storage/parse/json_members.h"
 #include "storage/parse/level_parser.h"
@@ -188,16 +188,16 @@ class RoleResolver {
     return member.is_text() || (member.name != "log" && member.name != "event");
   }
 
-  [[nodiscard]] std::optional<TimeUs> time_of(const JsonMember& member) const {
+  [[nodiscard]] std::optional<WallTime> time_of(const JsonMember& member) const {
     if (!member.written.starts_with('{')) return read_time(member.text(), options_.now);
     // MongoDB: {"$date":"..."}; log4j: {"epochSecond":1,"nanoOfSecond":1}.
-    std::optional<TimeUs> time;
+    std::optional<WallTime> time;
     for (const JsonMember& part : parts_of(member)) {
       if (part.name == "$date" || part.name == "epochSecond") {
         time = read_time(part.text(), options_.now);
       }
       if (part.name == "nanoOfSecond" && time)
-        *time += whole_number(part.written).value_or(0) / 1000;
+        *time += Duration(whole_number(part.written).value_or(0) / 1000);
     }
     return time;
   }

@@ -12,7 +12,7 @@
 #include <string>
 #include <string_view>
 
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/format/level.h"
 #include "storage/parse/json_members.h"
 #include "storage/parse/level_parser.h"
@@ -31,7 +31,7 @@ struct FieldMappingOptions {
   // The scale of numeric levels. Empty: inferred from the other members of the record.
   std::optional<LevelScale> scale;
   // Completes dates without a year.
-  TimeUs now = 0;
+  WallTime now{};
 };
 
 // A member that should hold the level or the time, but could not be interpreted.
@@ -54,7 +54,7 @@ struct FieldMapping {
   std::optional<std::size_t> level_member;
   std::optional<std::size_t> time_member;
   std::optional<Level> level;
-  std::optional<TimeUs> time;
+  std::optional<WallTime> time;
   // Why the level or the time is missing.
   std::optional<MappingWarning> mapping_warning;
 };

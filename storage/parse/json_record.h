@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/format/level.h"
 #include "storage/parse/field_mapping.h"
 #include "storage/parse/json_members.h"
@@ -24,7 +24,7 @@ struct JsonRecord {
   // Empty if no member is the message; the entire object is then the record's value.
   std::optional<std::string> message;
   std::optional<Level> level;
-  std::optional<TimeUs> time;
+  std::optional<WallTime> time;
   // All other members in their order: text as it is, other values as they are written. A name
   // "level" becomes "level_", because records have no such field.
   std::vector<JsonRecordField> fields;

@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "raft/base/check.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/format/level.h"
 #include "storage/parse/field_mapping.h"
 #include "storage/parse/json_members.h"
@@ -212,7 +212,7 @@ class LineReader {
   void set(std::optional<Level> level) {
     if (!info_.level) info_.level = level;
   }
-  void set(std::optional<TimeUs> time) {
+  void set(std::optional<WallTime> time) {
     if (!info_.time) info_.time = time;
   }
 

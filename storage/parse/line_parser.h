@@ -10,7 +10,7 @@
 #include <string>
 #include <string_view>
 
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/format/level.h"
 #include "storage/parse/field_mapping.h"
 
@@ -24,7 +24,7 @@ namespace lignum::storage {
 
 struct LineInfo {
   std::optional<Level> level;
-  std::optional<TimeUs> time;
+  std::optional<WallTime> time;
 };
 
 // Only the first line of a multiline `line` is parsed. It may also be a JSON object or name=value

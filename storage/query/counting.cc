@@ -4,11 +4,11 @@
 #include <cmath>
 #include <cstddef>
 #include <cstdint>
-#include <limits>
 #include <optional>
 #include <string_view>
 #include <utility>
 
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "storage/format/read_record.h"
@@ -36,13 +36,14 @@ double to_three_digits(double number) {
 
 }  // namespace
 
-TimeUs interval_start(TimeMs time, const CountBy& by) {
+WallTime interval_start(TimeMs time, const CountBy& by) {
   // Leaves a margin of two intervals below.
-  constexpr TimeUs kMax = std::numeric_limits<TimeUs>::max() / 4;
-  const TimeUs length = std::clamp<TimeUs>(by.interval, 1, kMax);
-  const TimeUs moment = std::clamp<TimeMs>(time, -kMax / 1000, kMax / 1000) * 1000;
-  const TimeUs into = (moment - by.origin % length) % length;
-  return moment - (into < 0 ? into + length : into);
+  constexpr Duration kMax = Duration::max() / 4;
+  const Duration length = std::clamp(by.interval, Duration(1), kMax);
+  const WallTime moment(std::clamp<TimeMs>(time, -to_millis(kMax), to_millis(kMax)) * kMillisecond);
+  const Duration into =
+      (moment.time_since_epoch() - by.origin.time_since_epoch() % length) % length;
+  return moment - (into < Duration::zero() ? into + length : into);
 }
 
 std::optional<Level> counted_level(std::optional<Level> level) {
@@ -51,7 +52,7 @@ std::optional<Level> counted_level(std::optional<Level> level) {
 
 RecordGroup group_of(const CountBy& by, const ReadRecord& record) {
   RecordGroup group;
-  if (by.interval > 0) group.time = interval_start(record.event_time, by);
+  if (by.interval > Duration::zero()) group.time = interval_start(record.event_time, by);
   if (by.level) group.level = counted_level(record.level);
   if (!by.field.empty()) group.value = value_of(by.field, record);
   if (!by.second_field.empty()) group.second_value = value_of(by.second_field, record);

@@ -7,6 +7,7 @@
 #include <optional>
 #include <string_view>
 
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "storage/format/read_record.h"
@@ -18,7 +19,7 @@ namespace lignum::query {
 inline constexpr std::size_t kOtherFieldsMax = 100;
 
 // Returns the start of the interval of `by` that contains the time. Out-of-range times are clamped.
-[[nodiscard]] TimeUs interval_start(TimeMs time, const CountBy& by);
+[[nodiscard]] WallTime interval_start(TimeMs time, const CountBy& by);
 // Returns the canonical level under which all severity numbers with the same name are counted.
 [[nodiscard]] std::optional<Level> counted_level(std::optional<Level> level);
 [[nodiscard]] RecordGroup group_of(const CountBy& by, const ReadRecord& record);

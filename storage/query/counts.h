@@ -10,7 +10,7 @@
 #include <set>
 #include <string>
 
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/format/level.h"
 
 namespace lignum {
@@ -18,7 +18,7 @@ namespace lignum {
 // The grouping of a count. Records that agree in everything set here are counted together.
 struct CountBy {
   // Event times in the same interval of this length. 0: all times.
-  TimeUs interval = 0;
+  Duration interval{};
   bool level = false;
   // The value of a field, named as in a query (docs/query.md). Empty: all values.
   std::string field;
@@ -26,12 +26,12 @@ struct CountBy {
   // Also aggregate the numbers in this field (Counts::numbers). Empty: only count.
   std::string of = {};
   // One of the intervals begins at this time.
-  TimeUs origin = 0;
+  WallTime origin{};
 };
 
 // The key of a group of records. Only the members that CountBy selects are set.
 struct RecordGroup {
-  TimeUs time = 0;  // the start of the interval
+  WallTime time{};  // the start of the interval
   // Records without a level, or without the field, have a group of their own.
   std::optional<Level> level;
   std::optional<std::string> value;

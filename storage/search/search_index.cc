@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
@@ -157,7 +158,7 @@ void SearchIndex::read_directory(ShardKey shard) {
   const SearchIndexSummary summary{.first = Offset(next_number(entry)),
                                    .end = Offset(next_number(entry)),
                                    .whole = next_number(entry) != 0,
-                                   .last_append = entry.varint(),
+                                   .last_append = wall_time(entry.varint()),
                                    .earliest = entry.varint(),
                                    .latest = entry.varint(),
                                    .levels = static_cast<std::uint32_t>(next_number(entry))};

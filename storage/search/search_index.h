@@ -23,6 +23,7 @@
 #include <vector>
 
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/record_codec.h"
 #include "storage/io/file.h"
@@ -79,7 +80,7 @@ struct SearchIndexSummary {
   Offset end;
   // Every record from `first` to `end` is indexed.
   bool whole = true;
-  TimeUs last_append = 0;
+  WallTime last_append{};
   TimeMs earliest = 0;
   TimeMs latest = 0;
   std::uint32_t levels = 0;

@@ -11,6 +11,7 @@
 
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/byte_order.h"
@@ -299,7 +300,7 @@ Result<Buffer> SearchIndexWriter::encode(const Hash128& key) {
     put_number(directory, summary.first.value());
     put_number(directory, summary.end.value());
     put_number(directory, summary.whole ? 1 : 0);
-    append_varint(directory, summary.last_append);
+    append_varint(directory, to_micros(summary.last_append));
     append_varint(directory, summary.earliest);
     append_varint(directory, summary.latest);
     put_number(directory, summary.levels);

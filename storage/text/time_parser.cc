@@ -15,14 +15,12 @@
 #include <system_error>
 #include <utility>
 
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/text/encoding.h"
 
 namespace lignum::storage {
 
 namespace {
-
-constexpr TimeUs kUsPerSecond = 1'000'000;
 
 // Y year, y its last two digits, m month, d day, e day of one or two digits, b name of the month, w
 // name of the weekday, c time of day with an optional fraction and zone, H M S its parts without a
@@ -154,7 +152,7 @@ class Scanner {
   }
 
   bool take(char part) {
-    constexpr Range kDay{.low = 1, .high = 31};
+    constexpr Range kDayRange{.low = 1, .high = 31};
     switch (part) {
       case 'Y':
         time_.year = number({.least = 4, .most = 4, .high = 9999});
@@ -166,7 +164,7 @@ class Scanner {
       case 'm':
         return number_to(time_.month, {.low = 1, .high = 12});
       case 'd':
-        return number_to(time_.day, kDay);
+        return number_to(time_.day, kDayRange);
       case 'e':
         return number_to(time_.day, {.least = 1, .low = 1, .high = 31});
       case 'b': {
@@ -198,17 +196,17 @@ class Scanner {
   }
 
   bool take_clock(char part) {
-    constexpr Range kHour{.high = 23};
-    constexpr Range kMinute{.high = 59};
-    constexpr Range kSecond{.high = 61};
-    if (part == 'H') return number_to(time_.hour, kHour);
-    if (part == 'M') return number_to(time_.minute, kMinute);
-    if (part == 'S') return number_to(time_.second, kSecond);
+    constexpr Range kHourRange{.high = 23};
+    constexpr Range kMinuteRange{.high = 59};
+    constexpr Range kSecondRange{.high = 61};
+    if (part == 'H') return number_to(time_.hour, kHourRange);
+    if (part == 'M') return number_to(time_.minute, kMinuteRange);
+    if (part == 'S') return number_to(time_.second, kSecondRange);
     if (!number_to(time_.hour, {.least = 1, .high = 23}) || !skip(':')) return false;
-    if (!number_to(time_.minute, kMinute)) return false;
+    if (!number_to(time_.minute, kMinuteRange)) return false;
     if (peek() == ':' && is_digit(peek(1))) {
       ++at_;
-      if (!number_to(time_.second, kSecond)) return false;
+      if (!number_to(time_.second, kSecondRange)) return false;
       take_fraction();
     }
     take_half_of_day();
@@ -306,7 +304,7 @@ std::tm local_time(std::time_t seconds) {
   return broken;
 }
 
-std::optional<TimeUs> moment_in(const ParsedTime& written, int year) {
+std::optional<WallTime> moment_in(const ParsedTime& written, int year) {
   if (!exists(written, year)) return std::nullopt;
   std::int64_t seconds =
       days_of(written, year) * 86400 + written.hour * 3600 + written.minute * 60 + written.second;
@@ -330,7 +328,7 @@ std::optional<TimeUs> moment_in(const ParsedTime& written, int year) {
   constexpr std::int64_t kYear0 = -62'167'219'200;
   constexpr std::int64_t kYear10000 = 253'402'300'800;
   if (seconds < kYear0 || seconds >= kYear10000) return std::nullopt;
-  return seconds * kUsPerSecond + written.microsecond;
+  return WallTime(seconds * kSecond) + Duration(written.microsecond);
 }
 
 }  // namespace
@@ -347,12 +345,12 @@ std::optional<ParsedTime> leading_time(std::string_view text) {
   return std::nullopt;
 }
 
-std::optional<TimeUs> moment_of(const ParsedTime& written, TimeUs now) {
+std::optional<WallTime> moment_of(const ParsedTime& written, WallTime now) {
   if (written.year) return moment_in(written, *written.year);
-  constexpr TimeUs kAhead = 86400 * kUsPerSecond;
+  constexpr Duration kAhead = kDay;
   // 29 February may be up to eight years ago.
   constexpr int kYears = 9;
-  const std::time_t seconds = now / kUsPerSecond;
+  const std::time_t seconds = now.time_since_epoch() / kSecond;
   std::tm today{};
   ::gmtime_r(&seconds, &today);
   const int next = today.tm_year + 1901;
@@ -363,7 +361,7 @@ std::optional<TimeUs> moment_of(const ParsedTime& written, TimeUs now) {
   return std::nullopt;
 }
 
-std::optional<TimeUs> unix_time(std::string_view number) {
+std::optional<WallTime> unix_time(std::string_view number) {
   double value = 0;
   const char* const end = number.data() + number.size();
   const auto [rest, error] = std::from_chars(number.data(), end, value);
@@ -373,13 +371,13 @@ std::optional<TimeUs> unix_time(std::string_view number) {
   for (const double per_second : {1.0, 1e3, 1e6, 1e9}) {
     const double seconds = value / per_second;
     if (seconds >= kLeast && seconds < kLeast * 1000) {
-      return static_cast<TimeUs>(std::llround(value * (1e6 / per_second)));
+      return wall_time(std::llround(value * (1e6 / per_second)));
     }
   }
   return std::nullopt;
 }
 
-std::optional<TimeUs> read_time(std::string_view text, TimeUs now) {
+std::optional<WallTime> read_time(std::string_view text, WallTime now) {
   text = strip(text);
   if (const auto time = unix_time(text)) return time;
   const auto written = leading_time(text);

@@ -7,7 +7,7 @@
 #include <optional>
 #include <string_view>
 
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 
 namespace lignum::storage {
 
@@ -39,13 +39,13 @@ struct ParsedTime {
 
 // Converts to a timestamp. Without a year, returns the latest such time up to one day after `now`.
 // Returns nothing if the date does not exist or the zone is unknown.
-[[nodiscard]] std::optional<TimeUs> moment_of(const ParsedTime& written, TimeUs now);
+[[nodiscard]] std::optional<WallTime> moment_of(const ParsedTime& written, WallTime now);
 
 // Parses seconds, milliseconds, microseconds or nanoseconds since 1970, inferring the unit from the
 // magnitude. Returns nothing for values before 1973, which could be durations.
-[[nodiscard]] std::optional<TimeUs> unix_time(std::string_view number);
+[[nodiscard]] std::optional<WallTime> unix_time(std::string_view number);
 
 // Parses all of `text` as a date with a time of day, or as in unix_time().
-[[nodiscard]] std::optional<TimeUs> read_time(std::string_view text, TimeUs now);
+[[nodiscard]] std::optional<WallTime> read_time(std::string_view text, WallTime now);
 
 }  // namespace lignum::storage

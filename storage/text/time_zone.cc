@@ -16,30 +16,27 @@
 #include <system_error>
 
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 
 namespace lignum {
 
 namespace {
 
-constexpr TimeUs kOneSecond = 1'000'000;
-constexpr TimeUs kOneDay = 86'400 * kOneSecond;
-
-std::chrono::seconds second_of(TimeUs moment) {
-  return std::chrono::floor<std::chrono::seconds>(std::chrono::microseconds(moment));
+std::chrono::seconds second_of(WallTime moment) {
+  return std::chrono::floor<std::chrono::seconds>(moment.time_since_epoch());
 }
 
 // +05:30 or -08:00. In a URL, a '+' that is not escaped arrives as a space.
-std::optional<TimeUs> offset_in(std::string_view text) {
+std::optional<Duration> offset_in(std::string_view text) {
   if (text.size() != 6 || !std::string_view("+- ").contains(text[0]) || text[3] != ':') {
     return std::nullopt;
   }
-  const auto number = [text](std::size_t at) -> TimeUs {
+  const auto number = [text](std::size_t at) -> int {
     const bool has_digits = text.find_first_not_of("0123456789", at) >= at + 2;
     return has_digits ? (text[at] - '0') * 10 + (text[at + 1] - '0') : 100;
   };
   if (number(1) > 23 || number(4) > 59) return std::nullopt;
-  return (text[0] == '-' ? -60 : 60) * (number(1) * 60 + number(4)) * kOneSecond;
+  return (text[0] == '-' ? -60 : 60) * (number(1) * 60 + number(4)) * kSecond;
 }
 
 // cctz opens any path, and never frees a name that it has tried. So it only gets the names of files
@@ -61,17 +58,17 @@ bool is_zone_file(std::string_view name) {
 
 }  // namespace
 
-TimeZone TimeZone::fixed(TimeUs offset) {
-  return TimeZone([offset](TimeUs /*moment*/) { return offset; });
+TimeZone TimeZone::fixed(Duration offset) {
+  return TimeZone([offset](WallTime /*moment*/) { return offset; });
 }
 
 // Unlike cctz, the C library also understands rules in TZ, such as CET-1CEST,M3.5.0,M10.5.0/3.
 TimeZone TimeZone::local() {
-  return TimeZone([](TimeUs moment) {
+  return TimeZone([](WallTime moment) {
     const std::time_t seconds = second_of(moment).count();
     std::tm broken{};
     ::localtime_r(&seconds, &broken);
-    return broken.tm_gmtoff * kOneSecond;
+    return broken.tm_gmtoff * kSecond;
   });
 }
 
@@ -85,24 +82,24 @@ Result<TimeZone> TimeZone::named(std::string_view name) {
                             "Europe/Berlin, or an offset such as +05:30",
                             name));
   }
-  return TimeZone([zone](TimeUs moment) {
-    return zone.lookup(cctz::time_point<cctz::seconds>(second_of(moment))).offset * kOneSecond;
+  return TimeZone([zone](WallTime moment) {
+    return zone.lookup(cctz::time_point<cctz::seconds>(second_of(moment))).offset * kSecond;
   });
 }
 
-TimeUs TimeZone::first_moment_of(TimeUs clock) const {
+WallTime TimeZone::first_moment_of(WallTime clock) const {
   // The offsets before and after any transition near that time.
-  const TimeUs by_earlier = clock - offset_at(clock - kOneDay);
-  const TimeUs by_later = clock - offset_at(clock + kOneDay);
+  const WallTime by_earlier = clock - offset_at(clock - kDay);
+  const WallTime by_later = clock - offset_at(clock + kDay);
   if (by_earlier + offset_at(by_earlier) == clock) return by_earlier;
   if (by_later + offset_at(by_later) == clock) return by_later;
   return transition_between(by_later, by_earlier);
 }
 
-TimeUs TimeZone::transition_between(TimeUs before, TimeUs after) const {
-  const TimeUs offset = offset_at(after);
-  while (after - before > 1) {
-    const TimeUs middle = before + (after - before) / 2;
+WallTime TimeZone::transition_between(WallTime before, WallTime after) const {
+  const Duration offset = offset_at(after);
+  while (after - before > Duration(1)) {
+    const WallTime middle = before + (after - before) / 2;
     (offset_at(middle) == offset ? after : before) = middle;
   }
   return after;

@@ -2,44 +2,47 @@
 
 // Time zones: the offset from UTC at any moment, for the zone of the process or one that is named.
 //
-// A *moment* is in microseconds since 1970 UTC. A *clock time* is a moment plus its offset, so that
-// multiples of 24 hours are local midnights. Both must be within a quarter of the range of TimeUs.
+// A *moment* counts from 1970 UTC. A *clock time* is a moment plus its offset, so that
+// multiples of 24 hours are local midnights. Both must be within a quarter of the range of
+// WallTime.
 
 #include <functional>
 #include <string_view>
 #include <utility>
 
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 
 namespace lignum {
 
 // Immutable; may be used by several threads. Never changes the zone of the process.
 class TimeZone {
  public:
-  [[nodiscard]] static TimeZone utc() { return fixed(0); }
+  [[nodiscard]] static TimeZone utc() { return fixed(Duration::zero()); }
   // The zone of the C library: TZ, or /etc/localtime.
   [[nodiscard]] static TimeZone local();
   // An IANA name such as Europe/Berlin, or an offset such as +05:30. Reads the system's tzdata when
   // a name is first used. kInvalidArgument if it has no such zone.
   [[nodiscard]] static Result<TimeZone> named(std::string_view name);
 
-  // Microseconds east of Greenwich.
-  [[nodiscard]] TimeUs offset_at(TimeUs moment) const { return offset_at_(moment); }
+  // East of Greenwich.
+  [[nodiscard]] Duration offset_at(WallTime moment) const { return offset_at_(moment); }
   // Returns the first moment at which the clock shows `clock`, or jumps over it.
-  [[nodiscard]] TimeUs first_moment_of(TimeUs clock) const;
+  [[nodiscard]] WallTime first_moment_of(WallTime clock) const;
   // Returns a moment in (before, after] at which the offset becomes that of `after`. The two
   // moments have different offsets.
-  [[nodiscard]] TimeUs transition_between(TimeUs before, TimeUs after) const;
+  [[nodiscard]] WallTime transition_between(WallTime before, WallTime after) const;
 
  private:
-  explicit TimeZone(std::function<TimeUs(TimeUs)> offset_at) : offset_at_(std::move(offset_at)) {}
-  [[nodiscard]] static TimeZone fixed(TimeUs offset);
+  explicit TimeZone(std::function<Duration(WallTime)> offset_at)
+      : offset_at_(std::move(offset_at)) {}
+  [[nodiscard]] static TimeZone fixed(Duration offset);
 
-  std::function<TimeUs(TimeUs)> offset_at_;
+  std::function<Duration(WallTime)> offset_at_;
 };
 
 // Like parse_time() of units.h, but times without a zone of their own are in `zone`.
-[[nodiscard]] Result<TimeUs> parse_time(std::string_view text, TimeUs now, const TimeZone& zone);
+[[nodiscard]] Result<WallTime> parse_time(std::string_view text, WallTime now,
+                                          const TimeZone& zone);
 
 }  // namespace lignum

@@ -21,6 +21,7 @@
 #include <utility>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/text/time_parser.h"
 #include "storage/text/time_zone.h"
@@ -29,7 +30,6 @@ namespace lignum {
 
 namespace {
 
-constexpr std::int64_t kUsPerSecond = 1'000'000;
 // Seconds since 1970: years have four digits.
 constexpr double kYear10000 = 253'402'300'800;
 
@@ -77,21 +77,34 @@ constexpr Units<15> kSizeUnits = {{{"EiB", 0x1p60},
 constexpr Units<5> kPeriodUnits = {
     {{"d", 86400e3}, {"h", 3600e3}, {"m", 60e3}, {"s", 1e3}, {"ms", 1}}};
 
-constexpr double kDay = 86400e6;
-constexpr Units<27> kTimeUnits = {{{"ns", 1e-3},          {"us", 1},
-                                   {"ms", 1e3},           {"s", 1e6},
-                                   {"sec", 1e6},          {"secs", 1e6},
-                                   {"second", 1e6},       {"seconds", 1e6},
-                                   {"m", 60e6},           {"min", 60e6},
-                                   {"mins", 60e6},        {"minute", 60e6},
-                                   {"minutes", 60e6},     {"h", 3600e6},
-                                   {"hr", 3600e6},        {"hour", 3600e6},
-                                   {"hours", 3600e6},     {"d", kDay},
-                                   {"day", kDay},         {"days", kDay},
-                                   {"w", 7 * kDay},       {"week", 7 * kDay},
-                                   {"weeks", 7 * kDay},   {"month", 30 * kDay},
-                                   {"months", 30 * kDay}, {"year", 365 * kDay},
-                                   {"years", 365 * kDay}}};
+constexpr double kMicrosPerDay = 86400e6;
+constexpr Units<27> kTimeUnits = {{{"ns", 1e-3},
+                                   {"us", 1},
+                                   {"ms", 1e3},
+                                   {"s", 1e6},
+                                   {"sec", 1e6},
+                                   {"secs", 1e6},
+                                   {"second", 1e6},
+                                   {"seconds", 1e6},
+                                   {"m", 60e6},
+                                   {"min", 60e6},
+                                   {"mins", 60e6},
+                                   {"minute", 60e6},
+                                   {"minutes", 60e6},
+                                   {"h", 3600e6},
+                                   {"hr", 3600e6},
+                                   {"hour", 3600e6},
+                                   {"hours", 3600e6},
+                                   {"d", kMicrosPerDay},
+                                   {"day", kMicrosPerDay},
+                                   {"days", kMicrosPerDay},
+                                   {"w", 7 * kMicrosPerDay},
+                                   {"week", 7 * kMicrosPerDay},
+                                   {"weeks", 7 * kMicrosPerDay},
+                                   {"month", 30 * kMicrosPerDay},
+                                   {"months", 30 * kMicrosPerDay},
+                                   {"year", 365 * kMicrosPerDay},
+                                   {"years", 365 * kMicrosPerDay}}};
 
 std::string_view without_space(std::string_view text) {
   return text.substr(std::min(text.find_first_not_of(' '), text.size()));
@@ -132,7 +145,7 @@ std::string in_largest_unit(std::uint64_t value, const Units<kCount>& units) {
 }
 
 // "5m", "-5m", "5 min ago", "1 hour 30 minutes ago".
-std::optional<TimeUs> time_ago(std::string_view text, TimeUs now) {
+std::optional<WallTime> time_ago(std::string_view text, WallTime now) {
   constexpr std::string_view kAgo = " ago";
   if (text.ends_with(kAgo)) {
     text.remove_suffix(kAgo.size());
@@ -141,12 +154,12 @@ std::optional<TimeUs> time_ago(std::string_view text, TimeUs now) {
   }
   const auto ago = sum_of_units(text, Spaces::kAllowed);
   if (!ago || *ago > 9e18) return std::nullopt;
-  // Times before 1970 are clamped to 0.
-  return std::max<TimeUs>(0, now - std::llround(*ago));
+  // Times before 1970 are clamped to the epoch.
+  return std::max(WallTime(), now - Duration(std::llround(*ago)));
 }
 
 // A time without a zone of its own is in `zone`.
-std::optional<TimeUs> moment_in(const TimeZone& zone, storage::ParsedTime written, TimeUs now) {
+std::optional<WallTime> moment_in(const TimeZone& zone, storage::ParsedTime written, WallTime now) {
   if (written.offset || !written.zone.empty()) return storage::moment_of(written, now);
   written.offset = 0;
   const auto clock = storage::moment_of(written, now + zone.offset_at(now));
@@ -155,8 +168,8 @@ std::optional<TimeUs> moment_in(const TimeZone& zone, storage::ParsedTime writte
 
 // Parses all of `text` as a date with an optional time of day. kInvalidArgument for a date that
 // does not exist. Returns nothing if the text has another form.
-std::optional<Result<TimeUs>> calendar_time(std::string_view text, TimeUs now,
-                                            const TimeZone& zone) {
+std::optional<Result<WallTime>> calendar_time(std::string_view text, WallTime now,
+                                              const TimeZone& zone) {
   const auto written = storage::leading_time(text);
   if (!written || written->length != text.size()) return std::nullopt;
   if (const auto time = moment_in(zone, *written, now)) return *time;
@@ -179,12 +192,12 @@ std::tm broken_down(std::time_t seconds, Zone zone) {
   return broken;
 }
 
-std::time_t whole_seconds(TimeUs time) {
-  return time >= 0 ? time / kUsPerSecond : (time - kUsPerSecond + 1) / kUsPerSecond;
+std::time_t whole_seconds(WallTime time) {
+  return std::chrono::floor<std::chrono::seconds>(time.time_since_epoch()).count();
 }
 
 // "10:00", "today", "yesterday 18:00": a time of day, midnight if it is left out.
-std::optional<TimeUs> time_of_day(std::string_view text, TimeUs now, const TimeZone& zone) {
+std::optional<WallTime> time_of_day(std::string_view text, WallTime now, const TimeZone& zone) {
   constexpr std::string_view kToday = "today";
   constexpr std::string_view kYesterday = "yesterday";
   const bool yesterday = text.starts_with(kYesterday);
@@ -204,8 +217,7 @@ std::optional<TimeUs> time_of_day(std::string_view text, TimeUs now, const TimeZ
     return std::nullopt;
   }
   // The day is that of the zone.
-  const TimeUs offset =
-      written.offset ? TimeUs{*written.offset} * 60 * kUsPerSecond : zone.offset_at(now);
+  const Duration offset = written.offset ? *written.offset * kMinute : zone.offset_at(now);
   const std::tm day = broken_down(whole_seconds(now + offset), Zone::kUtc);
   const std::chrono::year_month_day today(std::chrono::year(day.tm_year + 1900),
                                           std::chrono::month(static_cast<unsigned>(day.tm_mon + 1)),
@@ -249,10 +261,10 @@ Result<std::uint64_t> parse_rate(std::string_view text) {
   return parse_size_limit(text);
 }
 
-Result<std::chrono::microseconds> parse_duration(std::string_view text) {
+Result<Duration> parse_duration(std::string_view text) {
   const auto total = sum_of_units(text, Spaces::kRefused);
   if (!total || *total > 9e18) return not_a_duration(text);
-  return std::chrono::microseconds(std::llround(*total));
+  return Duration(std::llround(*total));
 }
 
 Result<std::chrono::milliseconds> parse_period(std::string_view text) {
@@ -269,7 +281,7 @@ Result<std::chrono::milliseconds> parse_wait(std::string_view text) {
   // Callers add a timeout to a clock, some in nanoseconds, which must not overflow.
   constexpr std::chrono::days kWaitMax{36500};
   TRY_ASSIGN(duration, parse_duration(text));
-  if (duration.count() == 0) {
+  if (duration == Duration::zero()) {
     return fail(Errc::kInvalidArgument,
                 fmt::format("'{}' is too short; write how long to wait, like 500ms or 10s", text));
   }
@@ -280,10 +292,10 @@ Result<std::chrono::milliseconds> parse_wait(std::string_view text) {
   return std::chrono::ceil<std::chrono::milliseconds>(duration);
 }
 
-Result<TimeUs> parse_calendar_time(std::string_view text) {
+Result<WallTime> parse_calendar_time(std::string_view text) {
   const auto written = storage::leading_time(text);
   if (written && written->year) {
-    if (auto time = calendar_time(text, 0, TimeZone::local())) return *std::move(time);
+    if (auto time = calendar_time(text, WallTime(), TimeZone::local())) return *std::move(time);
   }
   return fail(Errc::kInvalidArgument,
               fmt::format("'{}' is not a time; write it like 2026-11-23T10:00:00Z", text));
@@ -294,17 +306,17 @@ bool is_time_of_day(std::string_view text) {
   return clock && clock->length == text.size();
 }
 
-Result<TimeUs> parse_time(std::string_view text, TimeUs now) {
+Result<WallTime> parse_time(std::string_view text, WallTime now) {
   return parse_time(text, now, TimeZone::local());
 }
 
-Result<TimeUs> parse_time(std::string_view text, TimeUs now, const TimeZone& zone) {
+Result<WallTime> parse_time(std::string_view text, WallTime now, const TimeZone& zone) {
   if (text == "now") return now;
   if (const auto time = time_of_day(text, now, zone)) return *time;
   if (text.starts_with('@')) {
     const auto seconds = leading_number(text.substr(1));
     if (seconds && seconds->rest.empty() && seconds->value < kYear10000) {
-      return static_cast<TimeUs>(std::llround(seconds->value * kUsPerSecond));
+      return wall_time(std::llround(seconds->value * to_micros(kSecond)));
     }
   }
   if (auto time = calendar_time(text, now, zone)) return *std::move(time);
@@ -316,12 +328,12 @@ Result<TimeUs> parse_time(std::string_view text, TimeUs now, const TimeZone& zon
                           text));
 }
 
-std::string rfc3339(TimeUs time, Zone zone) {
+std::string rfc3339(WallTime time, Zone zone) {
   const std::time_t seconds = whole_seconds(time);
   const std::tm broken = broken_down(seconds, zone);
   std::string text = fmt::format("{:04}-{:02}-{:02}T{:02}:{:02}:{:02}.{:06}", broken.tm_year + 1900,
                                  broken.tm_mon + 1, broken.tm_mday, broken.tm_hour, broken.tm_min,
-                                 broken.tm_sec, time - TimeUs{seconds} * kUsPerSecond);
+                                 broken.tm_sec, to_micros(time - WallTime(seconds * kSecond)));
   if (zone == Zone::kUtc) return text + "Z";
   const long offset = broken.tm_gmtoff / 60;
   return text + fmt::format("{}{:02}:{:02}", offset < 0 ? '-' : '+', std::labs(offset) / 60,
@@ -333,7 +345,7 @@ bool has_rfc3339(TimeMs time) {
   return time >= kYear0 && time < static_cast<TimeMs>(kYear10000) * 1000;
 }
 
-std::string short_time(TimeUs time, Zone zone) {
+std::string short_time(WallTime time, Zone zone) {
   constexpr std::array<std::string_view, 12> kMonths = {"Jan", "Feb", "Mar", "Apr", "May", "Jun",
                                                         "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"};
   const std::time_t seconds = whole_seconds(time);
@@ -341,7 +353,7 @@ std::string short_time(TimeUs time, Zone zone) {
   return fmt::format("{} {:02} {:02}:{:02}:{:02}.{:03}",
                      kMonths.at(static_cast<std::size_t>(broken.tm_mon)), broken.tm_mday,
                      broken.tm_hour, broken.tm_min, broken.tm_sec,
-                     (time - TimeUs{seconds} * kUsPerSecond) / 1000);
+                     to_millis(time - WallTime(seconds * kSecond)));
 }
 
 std::string grouped(std::uint64_t number) {
@@ -385,14 +397,14 @@ std::string human_duration(std::chrono::milliseconds duration) {
   return text;
 }
 
-std::string clock_difference(std::chrono::microseconds ahead) {
+std::string clock_difference(Duration ahead) {
   const auto distance = std::chrono::round<std::chrono::milliseconds>(std::chrono::abs(ahead));
   if (distance < std::chrono::minutes(1)) return human_duration(distance);
   return human_duration(std::chrono::round<std::chrono::seconds>(distance));
 }
 
-std::string clock_distance(std::chrono::microseconds ahead) {
-  return clock_difference(ahead) + (ahead.count() > 0 ? " ahead of" : " behind");
+std::string clock_distance(Duration ahead) {
+  return clock_difference(ahead) + (ahead > Duration::zero() ? " ahead of" : " behind");
 }
 
 }  // namespace lignum

@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum {
@@ -21,7 +22,7 @@ namespace lignum {
 [[nodiscard]] Result<std::uint64_t> parse_rate(std::string_view text);
 
 // Like in Go: "300ms", "1.5s", "5m", "2h30m", "7d", "2w". A number without a unit is refused.
-[[nodiscard]] Result<std::chrono::microseconds> parse_duration(std::string_view text);
+[[nodiscard]] Result<Duration> parse_duration(std::string_view text);
 
 // Like parse_duration(), for retention periods: whole milliseconds, up to 2^63 - 1. Spaces are
 // allowed.
@@ -32,7 +33,7 @@ namespace lignum {
 
 // A date and time as in storage/text/time_parser.h, with the year, so that it does not depend on
 // the current time.
-[[nodiscard]] Result<TimeUs> parse_calendar_time(std::string_view text);
+[[nodiscard]] Result<WallTime> parse_calendar_time(std::string_view text);
 // A moment:
 //   2026-11-23T10:00:00Z   with Z or an offset; fractions are taken
 //   2026-11-23 10:00[:00]  local time; a bare date is its midnight
@@ -42,18 +43,18 @@ namespace lignum {
 //   10:00, yesterday 18:00 of today, of yesterday
 //   now, today, yesterday
 // Dates that do not exist (2026-02-30) are refused.
-[[nodiscard]] Result<TimeUs> parse_time(std::string_view text, TimeUs now);
+[[nodiscard]] Result<WallTime> parse_time(std::string_view text, WallTime now);
 // True for 10:00 and the like, which parse_time() interprets as today, even if in the future.
 [[nodiscard]] bool is_time_of_day(std::string_view text);
 
 enum class Zone : std::uint8_t { kLocal, kUtc };
 
 // "2026-11-23T10:00:00.123456Z" or, local, with the offset.
-[[nodiscard]] std::string rfc3339(TimeUs time, Zone zone);
+[[nodiscard]] std::string rfc3339(WallTime time, Zone zone);
 // False for times before the year 0 and after 9999, which have no such form.
 [[nodiscard]] bool has_rfc3339(TimeMs time);
 // "Nov 23 10:00:00.123".
-[[nodiscard]] std::string short_time(TimeUs time, Zone zone);
+[[nodiscard]] std::string short_time(WallTime time, Zone zone);
 // 1234567 as "1,234,567".
 [[nodiscard]] std::string grouped(std::uint64_t number);
 // In the largest unit that loses nothing, so that the text can be parsed again: "1536MiB", "36h".
@@ -65,8 +66,8 @@ enum class Zone : std::uint8_t { kLocal, kUtc };
 // "7d", "2h30m", "350ms".
 [[nodiscard]] std::string human_duration(std::chrono::milliseconds duration);
 // Formats a clock offset: "1h". Offsets above a minute are rounded.
-[[nodiscard]] std::string clock_difference(std::chrono::microseconds ahead);
+[[nodiscard]] std::string clock_difference(Duration ahead);
 // Formats a clock offset with its direction: "1h ahead of", "1s200ms behind".
-[[nodiscard]] std::string clock_distance(std::chrono::microseconds ahead);
+[[nodiscard]] std::string clock_distance(Duration ahead);
 
 }  // namespace lignum

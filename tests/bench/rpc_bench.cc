@@ -35,6 +35,7 @@
 #include "net/wire/rpc_session.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "tests/net/raw_client.h"
 
 namespace lignum::net {
@@ -157,7 +158,7 @@ void pipelined(std::string_view name, RawClient& client, Clock::duration time) {
 
 void run_rpc(std::size_t spin, Clock::duration time) {
   Echo echo;
-  Reactors reactors(ReactorsOptions{.count = 1, .spin = std::chrono::microseconds(spin)});
+  Reactors reactors(ReactorsOptions{.count = 1, .spin = Duration(spin)});
   RpcServerOptions options;
   options.port = 0;
   RpcServer server(options, reactors.contexts(), echo);

@@ -18,6 +18,7 @@
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::cli {
@@ -49,7 +50,7 @@ class BusyTail final : public Tail {
                       .stream_id = StreamId(1),
                       .shard = ShardNumber(0),
                       .offset = Offset(offset_++),
-                      .append_time = 0,
+                      .append_time = WallTime(),
                       .event_time = 0,
                       .key = std::nullopt,
                       .value = std::as_bytes(std::span<const char>(value)),

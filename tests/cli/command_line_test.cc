@@ -28,6 +28,7 @@
 #include "net/client/client.h"
 #include "net/client/ingest/item_reader.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "storage/parse/level_parser.h"
@@ -43,7 +44,7 @@ using testing::HasSubstr;
 using testing::IsSupersetOf;
 using testing::Not;
 
-constexpr TimeUs kNow = 1'700'000'000'000'000;
+constexpr WallTime kNow = wall_time(1'700'000'000'000'000);
 
 // Parses a command line with the flags of one command only.
 template <class Arguments>
@@ -373,7 +374,7 @@ TEST(CommandLine, TailParsesTimesLevelsAndPatterns) {
                                      "--cursor-file",
                                      "c"});
   EXPECT_EQ(options.start.kind, TailStart::Kind::kTime);
-  EXPECT_EQ(options.start.time, kNow - 300'000'000);
+  EXPECT_EQ(options.start.time, kNow - 5 * kMinute);
   EXPECT_EQ(options.until, std::nullopt);
   EXPECT_EQ(options.query, "level:warn..fatal (~\"time.*out\") -~\"debug\"");
   EXPECT_EQ(options.highlight, "x");
@@ -391,8 +392,8 @@ TEST(CommandLine, ReadOffsetsRequireSingleShard) {
   EXPECT_FALSE(options.follow);
   EXPECT_EQ(read_options({"read", "app"}).start.kind, TailStart::Kind::kEarliest);
   const auto times = read_options({"read", "app", "--from", "1h", "--to", "5m", "--by", "append"});
-  EXPECT_EQ(times.start.time, kNow - 3'600'000'000);
-  EXPECT_EQ(times.until, kNow - 300'000'000);
+  EXPECT_EQ(times.start.time, kNow - kHour);
+  EXPECT_EQ(times.until, kNow - 5 * kMinute);
   EXPECT_THAT(parse_error_of({"read", "app", "--from", "10"}), HasSubstr("STREAM/SHARD"));
   EXPECT_THAT(parse_error_of({"read", "app", "--from", "1h", "--since", "2h"}),
               HasSubstr("use only one"));
@@ -414,8 +415,7 @@ TEST(CommandLine, UntilNowReadsToEndWithoutTimeBound) {
       if (command == "tail" && flag == "--to") continue;
       EXPECT_EQ(read_options({command, "app", flag, "now"}).until, std::nullopt);
       EXPECT_EQ(read_options({command, "app", flag, "2100-01-01"}).until, std::nullopt);
-      EXPECT_EQ(read_options({command, "app", flag, "1s", "--by", "append"}).until,
-                kNow - 1'000'000);
+      EXPECT_EQ(read_options({command, "app", flag, "1s", "--by", "append"}).until, kNow - kSecond);
     }
   }
   EXPECT_FALSE(read_options({"tail", "-f", "app", "-U", "now"}).follow);

@@ -1,6 +1,7 @@
 // Implements FakeClient, the in-memory client of the logctl tests.
 
 #include "tests/cli/fake_client.h"
+#include "raft/base/time.h"
 
 #include <fmt/format.h>
 
@@ -72,7 +73,7 @@ class FakeTail final : public Tail {
                     .shard = ShardNumber(entry.stored.shard),
                     .offset = Offset(entry.stored.offset),
                     .append_time = entry.stored.append_time,
-                    .event_time = record.time.value_or(entry.stored.append_time / 1000),
+                    .event_time = record.time.value_or(to_millis(entry.stored.append_time)),
                     .key = std::nullopt,
                     .value = record.value,
                     .level = record.level,
@@ -134,8 +135,9 @@ FakeClient::Stream& FakeClient::make(const std::string& name, std::uint32_t shar
 AppendAck FakeClient::store(Stream& stream, Record record, std::uint32_t shard) {
   const std::uint64_t offset = stream.next[shard]++;
   stream.description.shards[shard].next = Offset(offset + 1);
+  now_ += Duration(1);
   stream.records.push_back(
-      {.record = std::move(record), .append_time = ++now_, .offset = offset, .shard = shard});
+      {.record = std::move(record), .append_time = now_, .offset = offset, .shard = shard});
   return {.stream = stream.description.id,
           .shard = ShardNumber(shard),
           .offset = Offset(offset),

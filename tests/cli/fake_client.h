@@ -19,6 +19,7 @@
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::cli {
@@ -27,7 +28,7 @@ class FakeClient final : public Client {
  public:
   struct Stored {
     Record record;
-    TimeUs append_time = 0;
+    WallTime append_time{};
     std::uint64_t offset = 0;
     std::uint32_t shard = 0;
   };
@@ -132,7 +133,7 @@ class FakeClient final : public Client {
   std::deque<std::function<void()>> replies_;
   bool telling_ = false;
   std::uint64_t appends_ = 0;
-  TimeUs now_ = 1'700'000'000'000'000;
+  WallTime now_ = wall_time(1'700'000'000'000'000);
 };
 
 }  // namespace lignum::cli

@@ -21,6 +21,7 @@
 #include "jepsen/live/process.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::cluster {
@@ -190,8 +191,9 @@ void use_everything(Client& client, std::uint64_t& records) {
   const Found last =
       read_all(client, {.streams = {"app"}, .start = {.kind = TailStart::Kind::kLast, .count = 7}});
   EXPECT_EQ(last.records, 7U);
-  const Found since =
-      read_all(client, {.streams = {"app"}, .start = {.kind = TailStart::Kind::kTime, .time = 1}});
+  const Found since = read_all(
+      client,
+      {.streams = {"app"}, .start = {.kind = TailStart::Kind::kTime, .time = wall_time(1)}});
   EXPECT_EQ(since.records, records);
   const Found counted = read_all(
       client,

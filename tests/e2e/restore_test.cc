@@ -25,6 +25,7 @@
 #include "jepsen/live/process.h"
 #include "net/client/client.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "storage/io/sleep.h"
 #include "storage/text/units.h"
 #include "tests/e2e/append_history.h"
@@ -151,8 +152,7 @@ class Disaster : public testing::Test {
   // Waits for a complete backup that began after this call.
   [[nodiscard]] bool wait_for_backup() const {
     using namespace std::chrono;
-    const std::string now = rfc3339(
-        duration_cast<microseconds>(system_clock::now().time_since_epoch()).count(), Zone::kUtc);
+    const std::string now = rfc3339(time_point_cast<Duration>(system_clock::now()), Zone::kUtc);
     return wait_for([&] {
       const std::string out = run({.command = {"logctl", "backup", "ls", url_, "-o", "json"}}).out;
       const std::string newest = out.substr(0, out.find('\n'));

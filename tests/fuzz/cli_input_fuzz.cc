@@ -13,7 +13,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/text/units.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -21,7 +21,7 @@ namespace lignum::fuzz {
 
 namespace {
 
-constexpr TimeUs kNow = 1'764'000'000'000'000;
+constexpr WallTime kNow = wall_time(1'764'000'000'000'000);
 
 void parse_quantities(std::string_view text) {
   static_cast<void>(parse_size(text));

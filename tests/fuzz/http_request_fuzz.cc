@@ -8,7 +8,7 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "server/http/api/append_records.h"
 #include "server/http/api/read_records.h"
 #include "server/http/authenticator.h"
@@ -19,7 +19,7 @@ namespace lignum::fuzz {
 
 void fuzz_one(Bytes bytes) {
   using namespace server::http;
-  constexpr TimeUs kNow = 1'796'119'200'000'000;
+  constexpr WallTime kNow = wall_time(1'796'119'200'000'000);
   constexpr std::size_t kBodyMax = std::size_t{1} << 20;
   const std::string_view text = text_of(bytes);
   const std::string_view target = text.substr(0, text.find('\0'));

@@ -14,8 +14,8 @@
 #include <utility>
 
 #include "raft/base/check.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/data/data_group.h"
 #include "server/kafka/protocol/codec.h"
@@ -40,7 +40,7 @@ class FuzzScript {
  public:
   explicit FuzzScript(Bytes script) : script_(script) {
     CHECK(node_.start());
-    broker_.emplace(node_, [this](std::int64_t us) { node_.world.advance(us); });
+    broker_.emplace(node_, [this](Duration time) { node_.world.advance(time); });
     MemoryClient first(*broker_);
     CHECK(first.call(creation_of(kTopic, 2)).topics.at(0).error == Code::kNone);
     CHECK(first.call(FindCoordinator{.group = kGroup}).error == Code::kNone);
@@ -49,7 +49,7 @@ class FuzzScript {
   void run() {
     for (int i = 0; i < kStepsMax && !script_.empty(); ++i) step();
     for (auto& each : peers_) each.reset();
-    node_.world.advance(net::kSecond);
+    node_.world.advance(kSecond);
     CHECK(!node_.world.dead);
     CHECK(*broker_->shared->without_login == 0);
     for (const GroupId group : {GroupId(1), GroupId(2)}) {
@@ -98,7 +98,7 @@ class FuzzScript {
       case 4:
         return take_replies(*peer, script_.take<std::uint16_t>());
       case 5:
-        node_.world.advance(script_.take<std::uint8_t>() * (20 * net::kMillisecond));
+        node_.world.advance(script_.take<std::uint8_t>() * (20 * kMillisecond));
         peer->client.session().release_idle();
         return peer->client.tick();
       case 6:

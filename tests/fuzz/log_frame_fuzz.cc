@@ -9,6 +9,7 @@
 
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/checksums.h"
@@ -47,7 +48,7 @@ Entry take_entry(Input& input) {
     header.base_offset = Offset(input.take<std::uint32_t>());
     header.record_count = input.take<std::uint16_t>();
   }
-  header.append_time = input.take<std::int32_t>();
+  header.append_time = wall_time(input.take<std::int32_t>());
   header.level_mask = input.take<std::uint32_t>();
   header.event_time_min = input.take<std::int32_t>();
   header.event_time_max = header.event_time_min + input.take<std::uint16_t>();

@@ -7,6 +7,7 @@
 
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "server/http/loki/logql/evaluation.h"
 #include "server/http/loki/logql/logql.h"
 #include "server/http/loki/logql/metric_expr.h"
@@ -24,13 +25,13 @@ void fuzz_one(Bytes bytes) {
   if (found->metric) {
     const auto source = [](const server::http::RangeAggregation& aggregation,
                            server::http::RangeSamples& samples) {
-      CHECK(aggregation.source.range > 0);
+      CHECK(aggregation.source.range > Duration::zero());
       CHECK(query::Query::parse(aggregation.source.lines.query));
       constexpr std::string_view kLine = "a=1 b=2s";
       return samples.add(aggregation.source.lines,
                          {.stream = "app", .value = std::as_bytes(std::span(kLine))});
     };
-    static_cast<void>(server::http::evaluate_metric(*found->metric, {.end = 2}, source));
+    static_cast<void>(server::http::evaluate_metric(*found->metric, {.end = wall_time(2)}, source));
   }
   // A requested name is also selected, unless another condition excludes it.
   const bool only_one = found->stream_conditions.size() == 1 && found->streams.size() == 1;

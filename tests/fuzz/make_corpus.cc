@@ -25,6 +25,7 @@
 #include "net/wire/message.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/membership.h"
@@ -162,7 +163,8 @@ void add_peers(const std::filesystem::path& root) {
   add_peer_message(corpus, "heartbeat", raft::Message{.body = raft::Heartbeat{.term = Term(3)}});
   const ReplicaId voter{.node = NodeId(1), .incarnation = NodeIncarnation(2)};
   const LogId last{.term = Term(2), .index = Index(9)};
-  const storage::LogPosition mark{.id = last, .chain = {.low = 1, .high = 2}, .append_time = 3};
+  const storage::LogPosition mark{
+      .id = last, .chain = {.low = 1, .high = 2}, .append_time = wall_time(3)};
   add_peer_message(corpus, "offer",
                    net::SnapshotOffer{.term = Term(3),
                                       .snapshot = {.id = last, .membership = {.voters = {voter}}},
@@ -224,7 +226,7 @@ void add_log(const std::filesystem::path& root) {
                   .shard = {.stream = StreamId(1), .shard = ShardNumber(2)},
                   .base_offset = Offset(40),
                   .record_count = 3,
-                  .append_time = 5,
+                  .append_time = wall_time(5),
                   .payload_bytes = 100,
                   .payload_crc = crc32c(Buffer(100))};
   entry.payload = Payload{Buffer(100)};

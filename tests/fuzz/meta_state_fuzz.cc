@@ -10,6 +10,7 @@
 
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/access/access_table.h"
@@ -84,7 +85,7 @@ void fuzz_one(Bytes bytes) {
     entry.header.kind = EntryKind::kCommand;
     entry.header.index = Index(index);
     entry.header.term = Term(1);
-    entry.header.append_time = static_cast<TimeUs>(index);
+    entry.header.append_time = wall_time(static_cast<std::int64_t>(index));
     entry.payload = take_command(input);
     if (!state.apply(entry)) return;
     CHECK(state.table() != nullptr && state.users().table() != nullptr);

@@ -15,8 +15,8 @@
 #include "net/wire/message.h"
 #include "net/wire/server_session.h"
 #include "raft/base/check.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace lignum::fuzz {
@@ -57,7 +57,7 @@ class FuzzScript {
       case 4:
         return take_output(script_.take<std::uint16_t>());
       case 5:
-        now_ += script_.take<std::uint8_t>() * net::kSecond;
+        now_ += script_.take<std::uint8_t>() * kSecond;
         over_ = session_.on_tick(now_);
         CHECK(!over_ || session_.broken().has_value());
         return;
@@ -140,7 +140,7 @@ class FuzzScript {
   net::ServerSession session_{options_, [] {}};
   std::map<std::uint64_t, std::shared_ptr<net::Grant>> memory_;
   std::vector<std::uint64_t> taken_;
-  net::Moment now_ = 0;
+  MonotonicTime now_;
   bool over_ = false;
 };
 

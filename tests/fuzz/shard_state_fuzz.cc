@@ -10,6 +10,7 @@
 
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/state/shard/shard_state.h"
@@ -53,7 +54,7 @@ Payload take_command(Input& input) {
 Entry take_entry(Input& input) {
   Entry entry;
   entry.header.kind = static_cast<EntryKind>(1 + (input.take<std::uint8_t>() % 4));
-  entry.header.append_time = input.take<std::int32_t>();
+  entry.header.append_time = wall_time(input.take<std::int32_t>());
   if (entry.header.kind == EntryKind::kBatch) {
     entry.header.shard = take_shard(input);
     entry.header.base_offset = Offset(input.take<std::uint8_t>());

@@ -19,7 +19,7 @@
 #include "jepsen/sim/run_plan.h"
 #include "jepsen/single_run.h"
 #include "raft/base/check.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 
 namespace lignum::jepsen {
 namespace {
@@ -30,14 +30,14 @@ using testing::StartsWith;
 
 RunPlan short_plan() {
   RunPlan plan = draw_plan(7);
-  plan.fault_duration = 5 * net::kSecond;
+  plan.fault_duration = 5 * kSecond;
   return plan;
 }
 
 // A contradictory plan, which fails a CHECK in the simulator when the faults are healed.
 RunPlan crashing_plan() {
   RunPlan plan = short_plan();
-  plan.faults.wipe = net::kSecond;
+  plan.faults.wipe = kSecond;
   plan.held_down = 1;
   return plan;
 }

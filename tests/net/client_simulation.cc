@@ -14,8 +14,8 @@
 #include "net/client/connection_core.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "tests/net/model_cluster.h"
 
@@ -30,20 +30,22 @@ ClientSimulation::ClientSimulation(std::uint64_t seed, SimFaults world_faults)
              .backoff = {.first = 5 * kMillisecond, .most = 50 * kMillisecond},
              .seed = seed}) {}
 
-void ClientSimulation::at(Moment when, std::function<void()> what) {
+void ClientSimulation::at(MonotonicTime when, std::function<void()> what) {
   events_.emplace(std::pair(std::max(when, now_), next_event_++), std::move(what));
 }
 
-bool ClientSimulation::run(const std::function<bool()>& done, Moment limit) {
+bool ClientSimulation::run(const std::function<bool()>& done, MonotonicTime limit) {
   pump();
   while (!done()) {
-    const Moment event = events_.empty() ? kMomentMax : events_.begin()->first.first;
-    const Moment next = std::min({event, core_.next_wakeup(), client_wakeup_});
+    const MonotonicTime event =
+        events_.empty() ? MonotonicTime::max() : events_.begin()->first.first;
+    const MonotonicTime next = std::min({event, core_.next_wakeup(), client_wakeup_});
     if (next > limit) {
       return false;
     }
     now_ = std::max(now_, next);
-    cluster.set_wall(1'000'000'000 + now_);
+    // The cluster's wall clock follows virtual time at a fixed offset.
+    cluster.set_wall(WallTime(1000 * kSecond) + now_.time_since_epoch());
     if (core_.next_wakeup() <= now_) {
       core_.on_tick(now_);
     } else if (event <= now_) {
@@ -119,7 +121,7 @@ void ClientSimulation::arrive(ClientCore::ConnectionId connection, std::uint64_t
   }
   // The sender has abandoned this request, but it may still arrive late.
   if (chance(500)) {
-    const auto late = static_cast<Moment>(draw(static_cast<std::uint64_t>(faults.limbo_max)));
+    const Duration late = draw_duration(faults.limbo_max);
     at(now_ + late, [this, request, payload] {
       cluster.handle(request, payload.bytes());
       cluster_changed();

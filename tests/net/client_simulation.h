@@ -13,8 +13,8 @@
 #include "net/client/call.h"
 #include "net/client/client_core.h"
 #include "net/proto/client.pb.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "tests/net/model_cluster.h"
 
@@ -28,9 +28,9 @@ struct SimFaults {
   int evict = 0;            // the shard evicts all its producers
   int repeat_reply = 0;     // the reply is duplicated
   int refuse_connect = 0;
-  Moment delay_max = 5 * kMillisecond;
+  Duration delay_max = 5 * kMillisecond;
   // Maximum delay of a request whose connection has broken.
-  Moment limbo_max = 5 * kSecond;
+  Duration limbo_max = 5 * kSecond;
 };
 
 class ClientSimulation {
@@ -40,25 +40,28 @@ class ClientSimulation {
   ModelCluster cluster;
   SimFaults faults;
 
-  [[nodiscard]] Moment now() const { return now_; }
+  [[nodiscard]] MonotonicTime now() const { return now_; }
   void call(Call call) { core_.call(std::move(call), now_); }
   // Called after every event. May make calls, and returns the time at which it must be called next.
-  std::function<Moment()> client_turn = [] { return kMomentMax; };
-  void at(Moment when, std::function<void()> what);
+  std::function<MonotonicTime()> client_turn = [] { return MonotonicTime::max(); };
+  void at(MonotonicTime when, std::function<void()> what);
   // Returns true for requests to drop. The node stays silent, but the connection stays open.
   std::function<bool(const wire::Request&)> swallows = [](const wire::Request&) { return false; };
   // Retries the parked reads.
   void cluster_changed();
   // Runs until `done` holds. Returns false if virtual time reaches `limit` first.
-  bool run(const std::function<bool()>& done, Moment limit);
+  bool run(const std::function<bool()>& done, MonotonicTime limit);
   std::uint64_t draw(std::uint64_t below) { return random_() % below; }
+  Duration draw_duration(Duration below) {
+    return Duration(static_cast<std::int64_t>(draw(static_cast<std::uint64_t>(to_micros(below)))));
+  }
   bool chance(int per_thousand) { return draw(1000) < static_cast<std::uint64_t>(per_thousand); }
 
  private:
   struct Link {
     std::uint64_t generation = 0;
     bool alive = false;
-    Moment last_arrival = 0;
+    MonotonicTime last_arrival{};
   };
   struct Parked {
     ClientCore::ConnectionId connection;
@@ -80,16 +83,14 @@ class ClientSimulation {
   // Holds a request until there is something to read or its wait time has elapsed.
   void park(ClientCore::ConnectionId connection, std::uint64_t generation,
             const wire::Request& request);
-  Moment delay() {
-    return 1 + static_cast<Moment>(draw(static_cast<std::uint64_t>(faults.delay_max)));
-  }
+  Duration delay() { return Duration(1) + draw_duration(faults.delay_max); }
 
   std::mt19937_64 random_;
-  Moment now_ = 1;
+  MonotonicTime now_ = monotonic_time(1);
   ClientCore core_;
-  Moment client_wakeup_ = 0;
+  MonotonicTime client_wakeup_;
   std::uint64_t next_event_ = 0;
-  std::map<std::pair<Moment, std::uint64_t>, std::function<void()>> events_;
+  std::map<std::pair<MonotonicTime, std::uint64_t>, std::function<void()>> events_;
   std::map<ClientCore::ConnectionId, Link> links_;
   std::vector<Parked> parked_;
 };

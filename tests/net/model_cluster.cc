@@ -14,6 +14,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_reader.h"
@@ -47,14 +48,14 @@ void ModelCluster::remove(const std::string& name) {
 
 void ModelCluster::move(StreamId stream, std::uint32_t number, GroupId to) {
   const GroupId from = std::exchange(shard(stream, number).group, to);
-  const TimeUs sealed = next_append_time(from);
+  const WallTime sealed = next_append_time(from);
   left_[from][{.stream = stream, .shard = ShardNumber(number)}] = sealed;
-  closed_[to] = std::max(next_append_time(to), sealed + 1);
+  closed_[to] = std::max(next_append_time(to), sealed + Duration(1));
 }
 
-TimeUs ModelCluster::next_append_time(GroupId group) {
-  TimeUs& last = closed_[group];
-  last = std::max(wall_, last + 1);
+WallTime ModelCluster::next_append_time(GroupId group) {
+  WallTime& last = closed_[group];
+  last = std::max(wall_, last + Duration(1));
   return last;
 }
 
@@ -195,7 +196,7 @@ wire::Response ModelCluster::append(Shard& shard, const wire::Request& request, 
     for (const auto& done : session->second.window) {
       if (done.first == next_append_time.base_sequence && done.count == summary->record_count) {
         response.mutable_append()->set_base_offset(done.base.value());
-        response.mutable_append()->set_append_time_us(done.time);
+        response.mutable_append()->set_append_time_us(to_micros(done.time));
         response.mutable_append()->set_duplicate(true);
         return response;
       }
@@ -223,11 +224,11 @@ wire::Response ModelCluster::append(Shard& shard, const wire::Request& request, 
     state.window.pop_front();
   }
   response.mutable_append()->set_base_offset(base.value());
-  response.mutable_append()->set_append_time_us(shard.batches.back().append_time);
+  response.mutable_append()->set_append_time_us(to_micros(shard.batches.back().append_time));
   return response;
 }
 
-std::optional<TimeUs> ModelCluster::time_before(const Shard& shard, Offset offset) {
+std::optional<WallTime> ModelCluster::time_before(const Shard& shard, Offset offset) {
   for (const Batch& batch : shard.batches) {
     if (batch.base < offset && offset <= batch.base + batch.count) return batch.append_time;
   }
@@ -239,7 +240,7 @@ std::optional<ModelCluster::ModelReply> ModelCluster::refuse_read(const Shard& s
   const Offset from(request.read().from_offset());
   const auto before = time_before(shard, from);
   if (request.read().has_after_us() && from >= shard.start &&
-      (from > shard.next || (before && *before != request.read().after_us()))) {
+      (from > shard.next || (before && *before != wall_time(request.read().after_us())))) {
     return failure(request, Errc::kOtherHistory);
   }
   if (from < shard.start || from > shard.next) {
@@ -263,11 +264,11 @@ std::optional<ModelCluster::ModelReply> ModelCluster::read(Shard& shard,
   const wire::ReadRequest& body = request.read();
   const Offset from(body.from_offset());
   if (auto refused = refuse_read(shard, request)) return refused;
-  if (body.has_close_us() && closed_[shard.group] < body.close_us()) {
-    if (body.close_us() > wall_ + 500'000) {
+  if (body.has_close_us() && closed_[shard.group] < wall_time(body.close_us())) {
+    if (wall_time(body.close_us()) > wall_ + 500 * kMillisecond) {
       return failure(request, Errc::kSkew);
     }
-    closed_[shard.group] = body.close_us();  // like a closed-time entry
+    closed_[shard.group] = wall_time(body.close_us());  // like a closed-time entry
   }
   if (from == shard.next && body.wait_ms() > 0 && !body.has_close_us()) {
     return std::nullopt;
@@ -294,7 +295,7 @@ std::optional<ModelCluster::ModelReply> ModelCluster::read(Shard& shard,
     wire::BatchInfo& info = *reply.add_batches();
     info.set_base_offset(batch.base.value());
     info.set_record_count(batch.count);
-    info.set_append_time_us(batch.append_time);
+    info.set_append_time_us(to_micros(batch.append_time));
     info.set_level_mask(batch.level_mask);
     info.set_bytes(static_cast<std::uint32_t>(batch.bytes.size()));
     bytes.insert(bytes.end(), batch.bytes.begin(), batch.bytes.end());
@@ -302,8 +303,8 @@ std::optional<ModelCluster::ModelReply> ModelCluster::read(Shard& shard,
   reply.set_next_offset(next.value());
   reply.set_start_offset(shard.start.value());
   reply.set_watermark(shard.next.value());
-  reply.set_closed_time_us(closed_[shard.group]);
-  if (const auto after = time_before(shard, next)) reply.set_next_after_us(*after);
+  reply.set_closed_time_us(to_micros(closed_[shard.group]));
+  if (const auto after = time_before(shard, next)) reply.set_next_after_us(to_micros(*after));
   answer.payload = Payload(std::move(bytes));
   return answer;
 }
@@ -314,14 +315,15 @@ wire::Response ModelCluster::offsets(Shard& shard, const wire::Request& request)
   wire::OffsetsReply& reply = *response.mutable_offsets();
   reply.set_start_offset(shard.start.value());
   reply.set_watermark(shard.next.value());
-  reply.set_closed_time_us(closed_[shard.group]);
-  if (const auto after = time_before(shard, shard.next)) reply.set_watermark_after_us(*after);
+  reply.set_closed_time_us(to_micros(closed_[shard.group]));
+  if (const auto after = time_before(shard, shard.next))
+    reply.set_watermark_after_us(to_micros(*after));
   if (request.offsets().has_at_us()) {
     for (const Batch& batch : shard.batches) {
-      if (batch.append_time >= request.offsets().at_us() &&
+      if (batch.append_time >= wall_time(request.offsets().at_us()) &&
           batch.base + batch.count > shard.start) {
         reply.set_offset(std::max(batch.base, shard.start).value());
-        reply.set_offset_time_us(batch.append_time);
+        reply.set_offset_time_us(to_micros(batch.append_time));
         break;
       }
     }
@@ -334,7 +336,7 @@ ModelCluster::ModelReply ModelCluster::bulk(const wire::Request& request) {
   ModelReply answer;
   answer.response.set_id(request.id());
   wire::BulkReply& reply = *answer.response.mutable_bulk();
-  reply.set_closed_time_us(closed_[GroupId(body.group())]);
+  reply.set_closed_time_us(to_micros(closed_[GroupId(body.group())]));
   reply.set_access_version(access_version_);
   std::vector<std::byte> bytes;
   for (const wire::BulkShard& wanted : body.shards()) {
@@ -375,25 +377,26 @@ void ModelCluster::bulk_read(const wire::BulkRequest& request, const wire::BulkS
     bytes.insert(bytes.end(), answer->payload.bytes().begin(), answer->payload.bytes().end());
     next = Offset(result.read().next_offset());
   }
-  if (const auto time = time_before(shard, next.next())) result.set_next_time_us(*time);
+  if (const auto time = time_before(shard, next.next())) result.set_next_time_us(to_micros(*time));
 }
 
 std::optional<ModelCluster::ModelReply> ModelCluster::watch(const wire::Request& request) {
   const wire::WatchRequest& body = request.watch();
   const GroupId group(body.group());
-  if (body.has_close_us() && closed_[group] < body.close_us()) {
-    if (body.close_us() > wall_ + 500'000) return failure(request, Errc::kSkew);
-    closed_[group] = body.close_us();  // like a closed-time entry
+  if (body.has_close_us() && closed_[group] < wall_time(body.close_us())) {
+    if (wall_time(body.close_us()) > wall_ + 500 * kMillisecond)
+      return failure(request, Errc::kSkew);
+    closed_[group] = wall_time(body.close_us());  // like a closed-time entry
   }
   ModelReply answer;
   answer.response.set_id(request.id());
   wire::WatchReply& reply = *answer.response.mutable_watch();
-  reply.set_closed_time_us(closed_[group]);
+  reply.set_closed_time_us(to_micros(closed_[group]));
   reply.set_access_version(access_version_);
-  const auto report = [&](ShardKey key, TimeUs time) {
+  const auto report = [&](ShardKey key, WallTime time) {
     const auto& edges = body.stream_ranges();
     const auto below = std::ranges::upper_bound(edges, key.stream.value()) - edges.begin();
-    if (time <= body.since_us() || below % 2 == 0) return;
+    if (time <= wall_time(body.since_us()) || below % 2 == 0) return;
     wire::BulkShard& changed = *reply.add_changed();
     changed.set_stream(key.stream.value());
     changed.set_shard(key.shard.value());

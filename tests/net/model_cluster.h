@@ -17,6 +17,7 @@
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/record_batch.h"
 
@@ -31,7 +32,7 @@ class ModelCluster {
   struct Batch {
     Offset base;
     std::uint32_t count = 0;
-    TimeUs append_time = 0;
+    WallTime append_time{};
     std::uint32_t level_mask = 0;
     std::vector<std::byte> bytes;
   };
@@ -50,7 +51,7 @@ class ModelCluster {
         std::int32_t first;
         std::uint32_t count;
         Offset base;
-        TimeUs time;
+        WallTime time;
       };
       std::deque<Done> window;
     };
@@ -67,8 +68,8 @@ class ModelCluster {
   // Sets the maximum number of streams per resolve reply; at least one.
   void set_page(int streams) { page_ = streams; }
   // Sets the wall clock of all nodes.
-  void set_wall(TimeUs wall) { wall_ = wall; }
-  [[nodiscard]] TimeUs closed(GroupId group) { return closed_[group]; }
+  void set_wall(WallTime wall) { wall_ = wall; }
+  [[nodiscard]] WallTime closed(GroupId group) { return closed_[group]; }
 
   // Returns nothing if the request must wait, such as a read at the watermark. The caller retries
   // it after the next change.
@@ -100,7 +101,7 @@ class ModelCluster {
   [[nodiscard]] static std::optional<ModelReply> refuse_read(const Shard& shard,
                                                              const wire::Request& request);
   // Append time of the record before `offset`.
-  [[nodiscard]] static std::optional<TimeUs> time_before(const Shard& shard, Offset offset);
+  [[nodiscard]] static std::optional<WallTime> time_before(const Shard& shard, Offset offset);
   std::optional<ModelReply> read(Shard& shard, const wire::Request& request);
   wire::Response offsets(Shard& shard, const wire::Request& request);
   ModelReply bulk(const wire::Request& request);
@@ -110,16 +111,16 @@ class ModelCluster {
   void describe(StreamId id, wire::StreamInfo& info);
   ModelReply describe(const wire::Request& request);
   void resolve(const wire::ResolveRequest& request, wire::ResolveReply& reply);
-  TimeUs next_append_time(GroupId group);
+  WallTime next_append_time(GroupId group);
   Offset store(Shard& shard, std::vector<std::byte> batch, const BatchSummary& summary);
 
   std::map<StreamId, Stream> streams_;
   std::map<ShardKey, Shard> shards_;
-  std::map<GroupId, TimeUs> closed_;
+  std::map<GroupId, WallTime> closed_;
   // When shards were deleted from a group or moved away.
-  std::map<GroupId, std::map<ShardKey, TimeUs>> left_;
+  std::map<GroupId, std::map<ShardKey, WallTime>> left_;
   std::uint32_t access_version_ = 0;
-  TimeUs wall_ = 1'000'000;
+  WallTime wall_ = WallTime(kSecond);
   int page_ = 1'000'000;
   std::uint64_t next_stream_ = 1;
   std::int64_t next_producer_ = 1;

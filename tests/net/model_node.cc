@@ -17,6 +17,7 @@
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "tests/net/model_cluster.h"
 
 namespace lignum::net {
@@ -67,7 +68,7 @@ void ModelNode::reject_client(Error why) {
 void ModelNode::handle(const RequestContext& /*context*/, wire::Request request, Payload payload,
                        Reply reply) {
   const MutexLock lock(mutex_);
-  cluster_.set_wall(wall_ += 10);
+  cluster_.set_wall(wall_ += Duration(10));
   if (request.has_append() && refusals_ > 0) {
     --refusals_;
     reply(ModelCluster::failure(request, Errc::kNotLeader).response, {});

@@ -17,7 +17,7 @@
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "tests/net/model_cluster.h"
 
 namespace lignum::net {
@@ -71,7 +71,7 @@ class ModelNode final : public RequestHandler {
   std::optional<Error> turn_away_ GUARDED_BY(mutex_);
   int refusals_ GUARDED_BY(mutex_) = 0;
   bool holding_ GUARDED_BY(mutex_) = false;
-  TimeUs wall_ GUARDED_BY(mutex_) = 1'000'000;
+  WallTime wall_ GUARDED_BY(mutex_) = WallTime(kSecond);
   std::unique_ptr<RpcServer> server_;
   std::thread thread_;
 };

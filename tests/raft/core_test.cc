@@ -11,6 +11,7 @@
 
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
 #include "raft/entry.h"
@@ -114,7 +115,7 @@ TEST(Core, NewLeaderAppendsNoOp) {
   EXPECT_EQ(header.group, kGroup);
   EXPECT_EQ(header.index, Index(10));
   EXPECT_EQ(header.term, Term(5));
-  EXPECT_EQ(header.append_time, 0);
+  EXPECT_EQ(header.append_time, WallTime());
   ASSERT_TRUE(output.role_change.has_value());
   EXPECT_EQ(output.role_change->role, Role::kLeader);
   EXPECT_EQ(output.role_change->term, Term(5));

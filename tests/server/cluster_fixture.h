@@ -13,6 +13,7 @@
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/membership.h"
 #include "server/group/router.h"
@@ -25,7 +26,7 @@ namespace lignum::server::testing {
 
 inline constexpr GroupId kData{1};
 // Ten ticks.
-inline constexpr std::int64_t kElectionUs = 500'000;
+inline constexpr Duration kElection = 500 * kMillisecond;
 
 class ClusterTest : public ::testing::Test {
  protected:
@@ -57,7 +58,7 @@ class ClusterTest : public ::testing::Test {
             cluster.call(*leader, append_request(stream, shard), make_batch(records, std::nullopt));
         if (answer && answer->response.has_append()) return true;
       }
-      cluster.advance(50'000);
+      cluster.advance(50 * kMillisecond);
     }
     return false;
   }

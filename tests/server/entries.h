@@ -17,6 +17,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/state_machine.h"
@@ -56,7 +57,7 @@ inline Entry batch_entry(LogId id, const BatchSpec& spec) {
   entry.header.shard = spec.shard;
   entry.header.base_offset = spec.base;
   entry.header.record_count = spec.records;
-  entry.header.append_time = static_cast<TimeUs>(id.index.value()) * 1000;
+  entry.header.append_time = WallTime(static_cast<std::int64_t>(id.index.value()) * kMillisecond);
   std::vector<std::byte> bytes = bare_batch(spec.records, spec.producer);
   patch_base_offset(bytes, spec.base);
   entry.payload = Payload(std::move(bytes));
@@ -68,7 +69,7 @@ inline Entry command_entry(LogId id, Payload command) {
   entry.header.term = id.term;
   entry.header.index = id.index;
   entry.header.kind = EntryKind::kCommand;
-  entry.header.append_time = static_cast<TimeUs>(id.index.value()) * 1000;
+  entry.header.append_time = WallTime(static_cast<std::int64_t>(id.index.value()) * kMillisecond);
   entry.payload = std::move(command);
   return entry;
 }

@@ -12,7 +12,6 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
-#include <limits>
 #include <map>
 #include <memory>
 #include <optional>
@@ -23,7 +22,7 @@
 
 #include "net/peer/peer_message.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "server/base/env.h"
 
 namespace lignum::server::testing {
@@ -39,7 +38,7 @@ class ManualWorld {
   // Runs until nothing is ready. Timers do not fire.
   void run();
   // Advances time, firing timers as they become due.
-  void advance(std::int64_t microseconds);
+  void advance(Duration duration);
 
   // Sets the sink for messages to other nodes. Without one they are dropped.
   void on_send(std::function<void(net::PeerMessage)> send) { send_ = std::move(send); }
@@ -49,32 +48,32 @@ class ManualWorld {
                      next_other() != others_.end());
   }
   // Returns when the next timer fires.
-  [[nodiscard]] std::optional<std::int64_t> next_wake() const;
+  [[nodiscard]] std::optional<MonotonicTime> next_wake() const;
 
   void hold_flushes(bool held) { flushes_held_ = held; }
   [[nodiscard]] std::size_t flushes_waiting() const { return flushes_.size(); }
-  void hold_preparations(bool held) { slow(Pool::kPrepare, held ? kForEver : 0); }
-  void hold_reads(bool held) { slow(Pool::kRead, held ? kForEver : 0); }
+  void hold_preparations(bool held) { slow(Pool::kPrepare, held ? kForEver : Duration::zero()); }
+  void hold_reads(bool held) { slow(Pool::kRead, held ? kForEver : Duration::zero()); }
   // Sets the duration of each job of `pool`, including queued jobs.
-  void slow(Pool pool, std::int64_t microseconds) { takes_us_[pool] = microseconds; }
+  void slow(Pool pool, Duration duration) { takes_[pool] = duration; }
   // Simulates a full read queue.
   void refuse_reads(bool refused) { reads_refused_ = refused; }
   [[nodiscard]] std::size_t preparations_waiting() const {
     return static_cast<std::size_t>(std::ranges::count(others_, Pool::kPrepare, &Job::pool));
   }
 
-  Now now{.wall_us = 1'700'000'000'000'000, .monotonic_us = 1'000'000};
+  Now now{.wall = wall_time(1'700'000'000'000'000), .monotonic = MonotonicTime(kSecond)};
   std::vector<std::string> reports;
   bool dead = false;  // a write of live data failed
   std::string death;
 
  private:
   friend class ManualEnv;
-  static constexpr std::int64_t kForEver = std::int64_t{1} << 60U;
+  static constexpr Duration kForEver{std::int64_t{1} << 60U};
   struct Job {
     const ManualEnv* owner = nullptr;
     Pool pool = Pool::kFlush;
-    std::int64_t since_us = 0;
+    MonotonicTime since;
     Work work;
     WorkDone done;
   };
@@ -82,8 +81,8 @@ class ManualWorld {
   // Returns the next runnable job other than a flush, in submission order.
   [[nodiscard]] std::deque<Job>::const_iterator next_other() const {
     return std::ranges::find_if(others_, [this](const Job& each) {
-      const auto takes = takes_us_.find(each.pool);
-      return takes == takes_us_.end() || now.monotonic_us - each.since_us >= takes->second;
+      const auto takes = takes_.find(each.pool);
+      return takes == takes_.end() || now.monotonic - each.since >= takes->second;
     });
   }
 
@@ -93,7 +92,7 @@ class ManualWorld {
   std::deque<Job> others_;
   std::vector<ManualEnv*> env_;
   bool flushes_held_ = false;
-  std::map<Pool, std::int64_t> takes_us_;
+  std::map<Pool, Duration> takes_;
   bool reads_refused_ = false;
   std::function<void(net::PeerMessage)> send_;
 };
@@ -115,7 +114,7 @@ class ManualEnv final : public Env {
     }
     ManualWorld::Job job{.owner = this,
                          .pool = pool,
-                         .since_us = world_.now.monotonic_us,
+                         .since = world_.now.monotonic,
                          .work = std::move(work),
                          .done = std::move(done)};
     if (pool == Pool::kFlush) {
@@ -124,7 +123,7 @@ class ManualEnv final : public Env {
       world_.others_.push_back(std::move(job));
     }
   }
-  void wake_at(std::int64_t monotonic_us) override { wake_ = monotonic_us; }
+  void wake_at(MonotonicTime monotonic) override { wake_ = monotonic; }
   void on_wake(std::function<void()> callback) override { on_wake_ = std::move(callback); }
   void send(net::PeerMessage message) override {
     if (world_.send_) world_.send_(std::move(message));
@@ -140,7 +139,7 @@ class ManualEnv final : public Env {
  private:
   friend class ManualWorld;
   ManualWorld& world_;
-  std::optional<std::int64_t> wake_;
+  std::optional<MonotonicTime> wake_;
   std::function<void()> on_wake_;
 };
 
@@ -148,8 +147,8 @@ inline std::unique_ptr<ManualEnv> ManualWorld::make_env() {
   return std::make_unique<ManualEnv>(*this);
 }
 
-inline std::optional<std::int64_t> ManualWorld::next_wake() const {
-  std::optional<std::int64_t> next;
+inline std::optional<MonotonicTime> ManualWorld::next_wake() const {
+  std::optional<MonotonicTime> next;
   for (const ManualEnv* each : env_) {
     if (each->wake_) next = next ? std::min(*next, *each->wake_) : *each->wake_;
   }
@@ -187,23 +186,23 @@ inline void ManualWorld::run() {
   }
 }
 
-inline void ManualWorld::advance(std::int64_t microseconds) {
-  const std::int64_t end = now.monotonic_us + microseconds;
+inline void ManualWorld::advance(Duration duration) {
+  const MonotonicTime end = now.monotonic + duration;
   run();
   while (!dead) {
     // Pick the earliest timer, and the first one on a tie.
     ManualEnv* next = nullptr;
-    std::int64_t until = end;
+    MonotonicTime until = end;
     for (ManualEnv* each : env_) {
-      const std::int64_t at = each->wake_.value_or(std::numeric_limits<std::int64_t>::max());
+      const MonotonicTime at = each->wake_.value_or(MonotonicTime::max());
       if (at < until || (next == nullptr && at == end)) {
         next = each;
         until = at;
       }
     }
-    until = std::max(until, now.monotonic_us);
-    now.wall_us += until - now.monotonic_us;
-    now.monotonic_us = until;
+    until = std::max(until, now.monotonic);
+    now.wall += until - now.monotonic;
+    now.monotonic = until;
     if (next == nullptr) return;
     next->wake_.reset();
     next->on_wake_();

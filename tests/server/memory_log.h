@@ -17,6 +17,7 @@
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/log/frame_codec.h"
@@ -51,8 +52,8 @@ class MemoryLog final : public storage::Log {
   [[nodiscard]] Hash128 last_chain() const override {
     return entries_.empty() ? Hash128{} : storage::chain_after(entries_.back().header);
   }
-  [[nodiscard]] TimeUs last_append_time() const override {
-    return entries_.empty() ? 0 : entries_.back().header.append_time;
+  [[nodiscard]] WallTime last_append_time() const override {
+    return entries_.empty() ? WallTime() : entries_.back().header.append_time;
   }
   [[nodiscard]] Index durable() const override { return durable_; }
   [[nodiscard]] storage::SpaceStatus space(std::size_t /*bytes*/) override {
@@ -134,7 +135,7 @@ class MemoryLog final : public storage::Log {
     }
     return plan;
   }
-  [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, TimeUs time) const override {
+  [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, WallTime time) const override {
     for (const Entry& entry : entries_) {
       if (entry.header.shard == shard && entry.header.append_time >= time) {
         return entry.header.base_offset;
@@ -142,7 +143,8 @@ class MemoryLog final : public storage::Log {
     }
     return std::nullopt;
   }
-  [[nodiscard]] std::optional<TimeUs> append_time_at(ShardKey shard, Offset offset) const override {
+  [[nodiscard]] std::optional<WallTime> append_time_at(ShardKey shard,
+                                                       Offset offset) const override {
     for (const Entry& entry : entries_) {
       const EntryHeader& header = entry.header;
       if (header.kind == EntryKind::kBatch && header.shard == shard &&
@@ -152,7 +154,7 @@ class MemoryLog final : public storage::Log {
     }
     return std::nullopt;
   }
-  [[nodiscard]] Index index_at(TimeUs time) const override {
+  [[nodiscard]] Index index_at(WallTime time) const override {
     for (const Entry& entry : entries_) {
       const EntryHeader& header = entry.header;
       if (header.kind == EntryKind::kBatch && header.append_time > time) return header.index;

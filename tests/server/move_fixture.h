@@ -16,6 +16,7 @@
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
 #include "server/group/meta/meta_group.h"
@@ -33,7 +34,7 @@ class InternalClients {
     for (std::size_t i = 0; i < cluster.size(); ++i) {
       if (!cluster.up(i)) continue;
       cluster.node(i).host().router().set_internal_client(
-          [this](net::Call call, std::int64_t /*limit_us*/) {
+          [this](net::Call call, Duration /*limit*/) {
             calls_.push_back({.call = std::move(call)});
           });
     }
@@ -42,10 +43,10 @@ class InternalClients {
   // Requests for which this is true fail.
   std::function<bool(const wire::Request&)> loses = [](const wire::Request&) { return false; };
 
-  void advance(std::int64_t microseconds) {
-    for (const std::int64_t end = cluster_.now() + microseconds; cluster_.now() < end;) {
+  void advance(Duration duration) {
+    for (const MonotonicTime end = cluster_.now() + duration; cluster_.now() < end;) {
       while (deliver()) cluster_.run();
-      cluster_.advance(kStepUs);
+      cluster_.advance(kStep);
     }
   }
   // Sends a request and waits for the reply, up to the request's deadline.
@@ -53,12 +54,12 @@ class InternalClients {
     if (request.deadline_ms() == 0) request.set_deadline_ms(5000);
     const Pending pending = cluster_.node(node).send(std::move(request), std::move(payload));
     cluster_.run();
-    for (int i = 0; i < 1000 && !*pending; ++i) advance(kStepUs);
+    for (int i = 0; i < 1000 && !*pending; ++i) advance(kStep);
     return std::move(*pending).value_or(failure(Error(Errc::kInternal, "no answer")));
   }
 
  private:
-  static constexpr std::int64_t kStepUs = 10'000;
+  static constexpr Duration kStep = 10 * kMillisecond;
   struct Open {
     net::Call call;
     Pending pending{};
@@ -125,7 +126,7 @@ inline void greet(SimCluster& cluster, std::uint32_t version = net::kCommandVers
       cluster.node(to).host().router().on_meta([node](MetaGroup& meta) { meta.note_node(node); });
     }
   }
-  cluster.advance(1'000'000);
+  cluster.advance(kSecond);
 }
 
 }  // namespace lignum::server::testing

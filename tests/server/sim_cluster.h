@@ -26,6 +26,7 @@
 #include "net/wire/message.h"
 #include "raft/base/check.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/output.h"
 #include "server/group/data/data_group.h"
@@ -63,8 +64,8 @@ class SimCluster {
 
   bool start(std::size_t i) {
     nodes_[i] = std::make_unique<SimNode>(cells_[i], alike_ ? 1 : 7 * ++starts_ + i);
-    nodes_[i]->world.now.monotonic_us = now_;
-    nodes_[i]->world.now.wall_us = kEpochUs + now_;
+    nodes_[i]->world.now.monotonic = now_;
+    nodes_[i]->world.now.wall = kEpoch + now_.time_since_epoch();
     // Most tests are not about permissions.
     nodes_[i]->has_token = true;
     nodes_[i]->world.on_send([this](const net::PeerMessage& message) { enqueue(message); });
@@ -78,7 +79,7 @@ class SimCluster {
   bool stop(std::size_t i) {
     // Five seconds, as logd has.
     const auto stopped = nodes_[i]->begin_stop();
-    for (int waited = 0; !*stopped && waited < 500; ++waited) advance(10'000);
+    for (int waited = 0; !*stopped && waited < 500; ++waited) advance(10 * kMillisecond);
     run();
     nodes_[i].reset();
     return *stopped;
@@ -129,14 +130,13 @@ class SimCluster {
       }
     }
   }
-  // Monotonic, in microseconds.
-  [[nodiscard]] std::int64_t now() const { return now_; }
+  [[nodiscard]] MonotonicTime now() const { return now_; }
   // Moves time on, timer by timer.
-  void advance(std::int64_t microseconds) {
-    const std::int64_t end = now_ + microseconds;
+  void advance(Duration duration) {
+    const MonotonicTime end = now_ + duration;
     run();
     while (true) {
-      const std::int64_t next = next_wake(end);
+      const MonotonicTime next = next_wake(end);
       now_ = std::max(now_, next);
       if (!advance_nodes()) return;
       run();
@@ -148,7 +148,7 @@ class SimCluster {
   bool wait(Done done) {
     for (int i = 0; i < 6000; ++i) {
       if (done()) return true;
-      advance(10'000);
+      advance(10 * kMillisecond);
     }
     return done();
   }
@@ -208,7 +208,7 @@ class SimCluster {
 
  private:
   // When a node wants to be woken, at `end` at the latest.
-  [[nodiscard]] std::int64_t next_wake(std::int64_t end) {
+  [[nodiscard]] MonotonicTime next_wake(MonotonicTime end) {
     for (auto& each : nodes_) {
       if (each == nullptr) continue;
       if (const auto wake = each->world.next_wake()) end = std::min(end, *wake);
@@ -219,14 +219,14 @@ class SimCluster {
   bool advance_nodes() {
     for (auto& each : nodes_) {
       if (each == nullptr) continue;
-      each->world.advance(now_ - each->world.now.monotonic_us);
+      each->world.advance(now_ - each->world.now.monotonic);
       if (each->world.dead && deaths_expected_) continue;
       EXPECT_EQ(each->world.death, "");
       if (each->world.dead) return false;
     }
     return true;
   }
-  static constexpr TimeUs kEpochUs = 1'700'000'000'000'000;
+  static constexpr WallTime kEpoch = wall_time(1'700'000'000'000'000);
 
   struct PendingMessage {
     std::size_t from = 0;
@@ -283,7 +283,7 @@ class SimCluster {
   std::vector<std::unique_ptr<SimNode>> nodes_;
   std::deque<PendingMessage> wire_;
   std::set<std::pair<std::size_t, std::size_t>> cut_;
-  std::int64_t now_ = 1'000'000;
+  MonotonicTime now_{kSecond};
   std::uint64_t starts_ = 0;
   std::size_t delivered_ = 0;
   bool deaths_expected_ = false;

@@ -25,6 +25,7 @@
 #include "net/tls/cluster_keys.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
 #include "server/group/host/group_host.h"
@@ -71,12 +72,12 @@ struct Cell {
   AccessPolicy access;
   // See GroupHostDeps.
   std::string cluster_key;
-  std::int64_t clock_proof_us = ConfirmedClock::kProofUs;
-  std::int64_t replace_after_us = 600'000'000;
+  Duration clock_proof = ConfirmedClock::kProof;
+  Duration replace_after = 10 * kMinute;
   ReplicaId self{.node = NodeId(1), .incarnation = NodeIncarnation(5)};
   // The members of a multi-node cluster, including this node.
   std::vector<ReplicaId> members;
-  TimeUs wall_us = 1'700'000'000'000'000;
+  WallTime wall = wall_time(1'700'000'000'000'000);
 };
 
 // A reply that may arrive later.
@@ -93,7 +94,7 @@ class SimNode {
         boot_env_(world.make_env()),
         place_(std::move(place)),
         access_(cell.access) {
-    world.now.wall_us = cell.wall_us;
+    world.now.wall = cell.wall;
     storage::ClusterId cluster;
     cluster.bytes[0] = std::byte{7};
     host_ = std::make_unique<GroupHost>(GroupHostDeps{
@@ -116,8 +117,8 @@ class SimNode {
         .cluster_key = cell.cluster_key,
         .producer_sessions_max = cell.producer_sessions_max,
         .raft = {.seed = seed},
-        .clock_proof_us = cell.clock_proof_us,
-        .replace_after_us = cell.replace_after_us,
+        .clock_proof = cell.clock_proof,
+        .replace_after = cell.replace_after,
         .snapshot_chunk_bytes = cell.snapshot_chunk_bytes,
         .snapshot_bytes_per_second = cell.snapshot_bytes_per_second,
         .begin_repair = cell.logs.repair,
@@ -164,7 +165,7 @@ class SimNode {
     dispatch(*context_,
              {.request = std::move(request),
               .payload = Payload(std::move(payload)),
-              .deadline_monotonic_us = 0,
+              .deadline = MonotonicTime(),
               .caller = std::move(caller)},
              [pending](ServiceReply answer) { *pending = std::move(answer); });
     return pending;
@@ -206,7 +207,7 @@ class SimNode {
             .disk_free_bytes = [] { return std::uint64_t{1} << 40U; },
             .disk_use = [this] { return disk_use; },
             .resident_bytes = [] { return std::uint64_t{1} << 30U; },
-            .cpu_us = [] { return std::int64_t{1}; },
+            .cpu_time = [] { return Duration(1); },
             .connections = [] { return 1U; },
             .set_log_level = nullptr,
             .make_user_key = [number = 0]() mutable { return fmt::format("lgn_{}", ++number); },

@@ -16,6 +16,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/byte_order.h"
@@ -126,7 +127,7 @@ class LogFixture {
     entry.header.group = options.incarnation;
     entry.header.index = log_->last().index.next();
     entry.header.term = Term(term_);
-    entry.header.append_time = log_->last_append_time() + 10;
+    entry.header.append_time = log_->last_append_time() + Duration(10);
     entry.header.kind = shard ? EntryKind::kBatch : EntryKind::kCommand;
     if (shard) {
       entry.header.shard = *shard;

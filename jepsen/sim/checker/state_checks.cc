@@ -12,6 +12,7 @@
 #include "jepsen/sim/env/world.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/sections.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/group/data/data_group.h"
@@ -36,6 +37,7 @@ class Digest {
     hash_ ^= hash_ >> 32;
   }
   void add(std::int64_t number) { add(static_cast<std::uint64_t>(number)); }
+  void add(WallTime time) { add(to_micros(time)); }
   void add(const Hash128& hash) {
     add(hash.low);
     add(hash.high);
@@ -64,7 +66,7 @@ std::uint64_t digest_shards(const server::ShardState& state) {
     digest.add(shard.retention_bytes);
     digest.add(shard.first.value());
     digest.add(shard.after);
-    digest.add(shard.successor ? shard.successor->after : 0);
+    digest.add(shard.successor ? shard.successor->after : WallTime());
     digest.add(std::uint64_t{shard.producers.size()});
     digest.add(shard.producers.evicted().value_or(ProducerId(-1)).value());
   }
@@ -107,7 +109,7 @@ std::uint64_t digest_metadata(const server::Router& router) {
     digest.add(stream->created);
     for (const auto& [shard, moved] : stream->moved) {
       for (const net::Section& section : moved.sections) digest.add(section.after);
-      digest.add(moved.plan ? moved.plan->since : 0);
+      digest.add(moved.plan ? moved.plan->since : WallTime());
     }
   }
   for (const auto& [name, user] : *router.users()) {
@@ -154,10 +156,11 @@ void StateChecks::observe(SimNode& node, const server::Replica& replica) {
   const bool before_later =
       std::next(at) == group.end() || now->closed < std::next(at)->second.closed;
   if (after_earlier && before_later) return;
-  world_.violate(Verdict::kSafety,
-                 fmt::format("node {}, group {}: entry {} closes the time up to {}, which is not "
-                             "between those of its neighbours",
-                             node.number(), replica.group().value(), index.value(), now->closed));
+  world_.violate(
+      Verdict::kSafety,
+      fmt::format("node {}, group {}: entry {} closes the time up to {}, which is not "
+                  "between those of its neighbours",
+                  node.number(), replica.group().value(), index.value(), to_micros(now->closed)));
 }
 
 void StateChecks::compare(GroupId group, Index index, const Known& now, const Known& known) {
@@ -167,7 +170,8 @@ void StateChecks::compare(GroupId group, Index index, const Known& now, const Kn
         Verdict::kSafety,
         fmt::format("group {}: nodes {} and {} have applied entry {} and closed different times, "
                     "{} and {}",
-                    group.value(), known.node, now.node, index.value(), known.closed, now.closed));
+                    group.value(), known.node, now.node, index.value(), to_micros(known.closed),
+                    to_micros(now.closed)));
   }
   if (now.state == known.state && now.sessions == known.sessions) return;
   world_.violate(

@@ -8,6 +8,7 @@
 
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/replica/replica.h"
 
@@ -31,7 +32,7 @@ class StateChecks {
   struct Known {
     HostNumber node = 0;
     Term term;
-    TimeUs closed = 0;
+    WallTime closed;
     std::uint64_t state = 0;
     // Hash of the producer state. Expensive, so computed only for some entries.
     std::optional<std::uint64_t> sessions{};

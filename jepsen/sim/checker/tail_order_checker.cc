@@ -14,6 +14,7 @@
 #include "jepsen/sim/workload/workload.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen {
@@ -33,7 +34,7 @@ TailOrderChecker::TailOrderChecker(Workload& workload, ReaderPositions positions
 
 void TailOrderChecker::begin_here() {
   for (auto& [shard, position] : positions_.shards) {
-    if (!position.next) position.passing.called_after = workload_.world_.now();
+    if (!position.next) position.passing.called_after = to_micros(workload_.world_.now());
   }
 }
 
@@ -43,7 +44,7 @@ void TailOrderChecker::violation(const std::string& what) {
 
 void TailOrderChecker::record_event(ShardKey shard, Tail tail) {
   tail.client = number_;
-  tail.at = workload_.world_.now();
+  tail.at = to_micros(workload_.world_.now());
   workload_.history_.shard(shard).add(tail);
 }
 
@@ -78,12 +79,12 @@ void TailOrderChecker::take(const ReadRecord& record) {
   if (position == nullptr) return;
   const MergedPosition at{.time = record.append_time, .shard = shard, .offset = record.offset};
   if (positions_.last && at <= *positions_.last) {
-    violation(
-        fmt::format("is out of order: {} of shard {}/{}, appended at {}, comes after {} of "
-                    "shard {}/{}, appended at {}",
-                    at.offset.value(), shard.stream.value(), shard.shard.value(), at.time,
-                    positions_.last->offset.value(), positions_.last->shard.stream.value(),
-                    positions_.last->shard.shard.value(), positions_.last->time));
+    violation(fmt::format(
+        "is out of order: {} of shard {}/{}, appended at {}, comes after {} of "
+        "shard {}/{}, appended at {}",
+        at.offset.value(), shard.stream.value(), shard.shard.value(), to_micros(at.time),
+        positions_.last->offset.value(), positions_.last->shard.stream.value(),
+        positions_.last->shard.shard.value(), to_micros(positions_.last->time)));
   }
   positions_.last = at;
   const Value value = value_of(record.value);
@@ -99,7 +100,7 @@ void TailOrderChecker::take(const ReadRecord& record) {
   history.add(Tail{.client = number_,
                    .event = TailEvent::kRecords,
                    .from = record.offset,
-                   .at = workload_.world_.now(),
+                   .at = to_micros(workload_.world_.now()),
                    .wanted = wanted_},
               std::span(&value, 1));
   history.add(AppendTimes{.who = number_, .from = record.offset, .time = record.append_time});
@@ -162,7 +163,7 @@ void TailOrderChecker::end_last(std::uint64_t count, const std::map<ShardKey, Of
   // trimmed after the tail had found its start.
   if (shown_ + lost_ >= count) {
     if (!first_time_) return;
-    older.since = *first_time_ + 1;
+    older.since = *first_time_ + Duration(1);
   }
   TailOrderChecker before(workload_, {}, {});
   for (const auto& [shard, position] : positions_.shards) {

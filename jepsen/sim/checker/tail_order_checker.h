@@ -11,6 +11,7 @@
 
 #include "jepsen/check/history.h"
 #include "net/client/client.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen {
@@ -19,7 +20,7 @@ class Workload;
 
 // The position of a record in the order of merged tails.
 struct MergedPosition {
-  TimeUs time = 0;
+  WallTime time;
   ShardKey shard;
   Offset offset;
   friend auto operator<=>(const MergedPosition&, const MergedPosition&) = default;
@@ -82,7 +83,7 @@ class TailOrderChecker {
   std::uint64_t shown_ = 0;
   // Records between the ends of the gaps that it reported.
   std::uint64_t lost_ = 0;
-  std::optional<TimeUs> first_time_;
+  std::optional<WallTime> first_time_;
   std::map<ShardKey, Offset> firsts_;
 };
 

@@ -30,8 +30,8 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/message.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen {
@@ -41,7 +41,7 @@ namespace {
 net::ClientCore::Options core_options(const SimClientOptions& options) {
   return {.endpoints = options.endpoints,
           .client_name = options.name,
-          .connect_timeout = 2 * net::kSecond,
+          .connect_timeout = 2 * kSecond,
           .backoff = {},
           .seed = options.seed};
 }
@@ -70,7 +70,7 @@ SimClient::~SimClient() {
 }
 
 net::Producer::Now SimClient::producer_now() const {
-  return {.moment = world_.now(), .wall = (SimClock::kEpochUs + world_.now()) / 1000};
+  return {.moment = world_.now(), .wall = to_millis(SimClock::kEpoch + world_.elapsed())};
 }
 
 void SimClient::call(net::Call call) {
@@ -112,7 +112,7 @@ void SimClient::open_tail(const TailOptions& options, std::function<void(SimTail
   SimTail& tail = tails_.emplace_back(
       ++last_tail_,
       net::TailReader::Options{.tail = options,
-                               .request_timeout = 5 * net::kSecond,
+                               .request_timeout = 5 * kSecond,
                                .backoff = {},
                                .seed = options_.seed + world_.queue.steps(),
                                // Half of the tails read by groups, as those of many shards do.
@@ -280,9 +280,9 @@ void SimClient::init_producer() {
 }
 
 void SimClient::arm() {
-  Moment at = std::min(core_.next_wakeup(), producer_.next_wakeup());
+  MonotonicTime at = std::min(core_.next_wakeup(), producer_.next_wakeup());
   for (const SimTail& tail : tails_) at = std::min(at, tail.reader.next_wakeup());
-  if (at == net::kMomentMax || (armed_for_ && *armed_for_ <= at)) return;
+  if (at == MonotonicTime::max() || (armed_for_ && *armed_for_ <= at)) return;
   armed_for_ = at;
   world_.queue.at(at, [this, at, alive = alive_] {
     if (!*alive || armed_for_ != at) return;

@@ -26,6 +26,7 @@
 #include "net/wire/message.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen {
@@ -130,7 +131,7 @@ class SimClient final : public StreamHandler {
   std::uint64_t last_tail_ = 0;
   std::list<SimTail> tails_;
   bool turning_ = false;
-  std::optional<Moment> armed_for_;
+  std::optional<MonotonicTime> armed_for_;
   // False after this object is destroyed; later events check it.
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };

@@ -15,6 +15,7 @@
 #include "jepsen/sim/env/world.h"
 #include "net/peer/peer_message.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "server/base/env.h"
 
 namespace lignum::jepsen {
@@ -96,11 +97,11 @@ void SimThreadPools::run(Queue& queue, Job job) {
   }
 }
 
-Moment SimThreadPools::draw_time() {
-  Moment time = draw_between(random_, pace_.least, pace_.most);
+Duration SimThreadPools::draw_time() {
+  Duration time = draw_between(random_, pace_.least, pace_.most);
   if (draw_chance(random_, pace_.stall_rate)) {
     ++world_.faults["disk stalled"];
-    time += draw_between(random_, 0, pace_.stall);
+    time += draw_between(random_, Duration::zero(), pace_.stall);
   }
   return time;
 }
@@ -112,33 +113,33 @@ SimEnv::~SimEnv() { timer_->due.reset(); }
 
 server::Now SimEnv::now() const { return node_.clocks(); }
 
-void SimEnv::post(server::Task task) { node_.later(0, std::move(task)); }
+void SimEnv::post(server::Task task) { node_.later(Duration::zero(), std::move(task)); }
 
 void SimEnv::run(server::Pool pool, server::Work work, server::WorkDone done) {
   if (node_.pools().submit(pool, line_, work, done)) return;
-  node_.later(0, [refused = std::move(done)]() mutable {
+  node_.later(Duration::zero(), [refused = std::move(done)]() mutable {
     refused(fail(Errc::kOverloaded, "the disk work queue is full"));
   });
 }
 
 void SimEnv::on_wake(std::function<void()> callback) { timer_->callback = std::move(callback); }
 
-void SimEnv::wake_at(std::int64_t monotonic_us) {
-  timer_->due = monotonic_us;
-  if (timer_->armed && timer_->armed_for <= monotonic_us) return;
+void SimEnv::wake_at(MonotonicTime due) {
+  timer_->due = due;
+  if (timer_->armed && timer_->armed_for <= due) return;
   timer_->armed = true;
-  timer_->armed_for = monotonic_us;
-  node_.later(node_.delay_until(monotonic_us),
-              [&node = node_, timer = timer_, monotonic_us] { ring(node, timer, monotonic_us); });
+  timer_->armed_for = due;
+  node_.later(node_.delay_until(due),
+              [&node = node_, timer = timer_, due] { ring(node, timer, due); });
 }
 
-void SimEnv::ring(SimNode& node, const std::shared_ptr<Timer>& timer, std::int64_t armed_for) {
+void SimEnv::ring(SimNode& node, const std::shared_ptr<Timer>& timer, MonotonicTime armed_for) {
   // This event was superseded by an earlier deadline.
   if (!timer->armed || timer->armed_for != armed_for) return;
   timer->armed = false;
-  const std::optional<std::int64_t> due = timer->due;
+  const std::optional<MonotonicTime> due = timer->due;
   if (!due) return;
-  if (*due > node.clocks().monotonic_us) {
+  if (*due > node.clocks().monotonic) {
     timer->armed = true;
     timer->armed_for = *due;
     node.later(node.delay_until(*due), [&node, timer, at = *due] { ring(node, timer, at); });

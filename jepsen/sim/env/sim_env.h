@@ -16,17 +16,18 @@
 #include "net/peer/peer_message.h"
 #include "raft/base/error.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "server/base/env.h"
 
 namespace lignum::jepsen {
 
 // The speed of disk work.
 struct DiskLatency {
-  Moment least = 20;
-  Moment most = 300;
+  Duration least{20};
+  Duration most{300};
   // At this rate (per million), a job takes up to `stall` longer.
   std::uint32_t stall_rate = 0;
-  Moment stall = 200'000;
+  Duration stall = 200 * kMillisecond;
   std::uint32_t flush_workers = 8;
   // Rate (per million) at which kRead and kBackground reject work although their queues are not
   // full.
@@ -48,7 +49,7 @@ class SimThreadPools {
   // The functions of the node that the pools use.
   struct Host {
     // Runs an action on the node after a delay, unless the node has died by then.
-    std::function<void(Moment delay, EventQueue::Action action)> later;
+    std::function<void(Duration delay, EventQueue::Action action)> later;
     // A write of live data failed.
     std::function<void(std::string what)> disk_failed;
   };
@@ -71,14 +72,14 @@ class SimThreadPools {
     std::size_t running = 0;
     bool failed = false;
     // When the last result was reported. Results keep the order of the work.
-    Moment last_completion = 0;
+    MonotonicTime last_completion;
     std::deque<Job> jobs;
   };
 
   void pump(Queue& queue);
   void start(Queue& queue);
   void run(Queue& queue, Job job);
-  [[nodiscard]] Moment draw_time();
+  [[nodiscard]] Duration draw_time();
 
   World& world_;
   const std::uint32_t node_;
@@ -109,7 +110,7 @@ class SimEnv final : public server::Env {
   void post(server::Task task) override;
   void run(server::Pool pool, server::Work work, server::WorkDone done) override;
   void on_wake(std::function<void()> callback) override;
-  void wake_at(std::int64_t monotonic_us) override;
+  void wake_at(MonotonicTime due) override;
   void send(net::PeerMessage message) override;
   void disk_failed(std::string text) override;
   void report(server::Severity severity, std::string text) override;
@@ -118,12 +119,12 @@ class SimEnv final : public server::Env {
   // Shared with its events, which may run after the Env is destroyed.
   struct Timer {
     std::function<void()> callback;
-    std::optional<std::int64_t> due;
+    std::optional<MonotonicTime> due;
     // An event at `due` or earlier is scheduled.
     bool armed = false;
-    std::int64_t armed_for = 0;
+    MonotonicTime armed_for;
   };
-  static void ring(SimNode& node, const std::shared_ptr<Timer>& timer, std::int64_t armed_for);
+  static void ring(SimNode& node, const std::shared_ptr<Timer>& timer, MonotonicTime armed_for);
 
   SimNode& node_;
   const std::uint32_t line_;

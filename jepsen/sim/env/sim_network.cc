@@ -8,16 +8,16 @@
 #include <vector>
 
 #include "jepsen/sim/env/world.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 
 namespace lignum::jepsen {
 
 namespace {
 
-constexpr Moment kRetransmission = 200 * net::kMillisecond;
-constexpr Moment kRetryPause = 100 * net::kMillisecond;
+constexpr Duration kRetransmission = 200 * kMillisecond;
+constexpr Duration kRetryPause = 100 * kMillisecond;
 // How long a stream waits for a link that is blocked.
-constexpr Moment kGiveUp = 20 * net::kSecond;
+constexpr Duration kGiveUp = 20 * kSecond;
 constexpr std::uint32_t kSplitRate = 60'000;
 
 }  // namespace
@@ -111,8 +111,8 @@ bool SimNetwork::send_message(HostNumber from, HostNumber to, std::vector<std::b
 
 void SimNetwork::pass_message(HostNumber from, HostNumber to, std::vector<std::byte> bytes) {
   Link& way = link(from, to);
-  const Moment begins = std::max(world_.now(), way.clogged_until);
-  Moment arrives = begins + draw_delay(way.link_conditions);
+  const MonotonicTime begins = std::max(world_.now(), way.clogged_until);
+  MonotonicTime arrives = begins + draw_delay(way.link_conditions);
   if (draw_chance(random_, way.link_conditions.reorder_rate)) {
     ++world_.faults["message out of order"];
   } else {
@@ -128,15 +128,15 @@ void SimNetwork::pass_message(HostNumber from, HostNumber to, std::vector<std::b
 void SimNetwork::heal() {
   for (Link& link : links_) {
     link.cut = false;
-    link.clogged_until = 0;
+    link.clogged_until = MonotonicTime();
   }
 }
 
-Moment SimNetwork::draw_delay(const LinkConditions& link_conditions) {
-  Moment delay = draw_between(random_, link_conditions.delay_min, link_conditions.delay_max);
+Duration SimNetwork::draw_delay(const LinkConditions& link_conditions) {
+  Duration delay = draw_between(random_, link_conditions.delay_min, link_conditions.delay_max);
   if (draw_chance(random_, link_conditions.tail_rate)) {
     ++world_.faults["long delay"];
-    delay += draw_between(random_, 0, link_conditions.tail);
+    delay += draw_between(random_, Duration::zero(), link_conditions.tail);
   }
   return delay;
 }
@@ -177,7 +177,7 @@ void SimNetwork::retry(StreamNumber number, std::size_t end) {
 void SimNetwork::pass(StreamNumber number, std::size_t end, Item item) {
   Stream& stream = streams_.at(number);
   const LinkConditions& link_conditions = link_to(stream, end).link_conditions;
-  Moment delay = draw_delay(link_conditions);
+  Duration delay = draw_delay(link_conditions);
   if (draw_chance(random_, link_conditions.loss_rate)) {
     ++world_.faults["packet lost"];
     delay += kRetransmission;

@@ -10,20 +10,18 @@
 #include <vector>
 
 #include "jepsen/sim/env/world.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 
 namespace lignum::jepsen {
 
-using Moment = net::Moment;
-
 // The delays and fault rates of a link.
 struct LinkConditions {
-  Moment delay_min = 50;
-  Moment delay_max = 500;
+  Duration delay_min{50};
+  Duration delay_max{500};
   // At this rate (per million), a delivery takes `tail` longer.
   std::uint32_t tail_rate = 0;
-  Moment tail = 50'000;
+  Duration tail = 50 * kMillisecond;
   // Messages are lost. Bytes in a stream arrive late, because TCP sends them again.
   std::uint32_t loss_rate = 0;
   // Only messages: sent twice; an old one is sent again; reordered.
@@ -45,14 +43,14 @@ struct Link {
   // Nothing gets through.
   bool cut = false;
   // Nothing gets through until this time.
-  Moment clogged_until = 0;
+  MonotonicTime clogged_until;
   // For messages that keep their order.
-  Moment last_arrival = 0;
+  MonotonicTime last_arrival;
   // One earlier message of each kind, to be sent again by `replay_rate`. One per kind, so that rare
   // kinds are repeated as often as others.
   std::map<std::size_t, std::vector<std::byte>> remembered;
 
-  [[nodiscard]] bool blocked(Moment now) const { return cut || now < clogged_until; }
+  [[nodiscard]] bool blocked(MonotonicTime now) const { return cut || now < clogged_until; }
 };
 
 using HostNumber = std::uint32_t;
@@ -131,8 +129,8 @@ class SimNetwork {
     // Waits while the link is blocked.
     std::deque<Item> held;
     std::size_t held_bytes = 0;
-    Moment held_since = 0;
-    Moment last_arrival = 0;
+    MonotonicTime held_since;
+    MonotonicTime last_arrival;
     bool open = false;  // the receiving end is open
   };
   struct Stream {
@@ -150,7 +148,7 @@ class SimNetwork {
   }
   void flip_random_bit(std::vector<std::byte>& bytes);
   void pass_message(HostNumber from, HostNumber to, std::vector<std::byte> bytes);
-  [[nodiscard]] Moment draw_delay(const LinkConditions& link_conditions);
+  [[nodiscard]] Duration draw_delay(const LinkConditions& link_conditions);
   void enqueue(StreamNumber number, std::size_t end, Item item);
   // Sends an item over the link.
   void pass(StreamNumber number, std::size_t end, Item item);

@@ -34,6 +34,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/describe.h"
 #include "raft/messages.h"
@@ -57,14 +58,14 @@ namespace lignum::jepsen {
 
 namespace {
 
-constexpr Moment kBootMin = 1'000;
-constexpr Moment kBootMax = 30'000;
-constexpr Moment kStopMax = 10'000'000;
+constexpr Duration kBootMin = kMillisecond;
+constexpr Duration kBootMax = 30 * kMillisecond;
+constexpr Duration kStopMax = 10 * kSecond;
 // Small, so that it is used up now and then.
 constexpr std::uint64_t kReserveBytes = std::uint64_t{256} << 10;
 // Of every million undeliverable messages, this many are reported to the sender.
 constexpr std::uint32_t kUnreachableRate = 200'000;
-constexpr Moment kUnreachableMax = 50'000;
+constexpr Duration kUnreachableMax = 50 * kMillisecond;
 // Incarnations are numbered by disk, then by node.
 constexpr std::uint64_t kNodesMax = 1000;
 constexpr std::string_view kAddressStart = "node-";
@@ -185,10 +186,10 @@ server::GroupHostDeps SimNode::deps(Life& life) {
           .defaults = {.shards = plan_.shards},
           .producer_sessions_max = plan_.producer_sessions_max,
           .raft = raft,
-          .tick_us = plan_.tick_us,
-          .repair_tick_us = plan_.tick_us,
-          .clock_proof_us = plan_.clock_proof_us,
-          .replace_after_us = plan_.replace_after_us,
+          .tick = plan_.tick,
+          .repair_tick = plan_.tick,
+          .clock_proof = plan_.clock_proof,
+          .replace_after = plan_.replace_after,
           .snapshot_chunk_bytes = plan_.snapshot_chunk_bytes,
           .snapshot_bytes_per_second = plan_.snapshot_bytes_per_second,
           .begin_repair = server::repair_segmented_log(plan_.segments),
@@ -201,7 +202,7 @@ void SimNode::join(const server::JoinOutcome& joined) {
       .groups = 0, .cluster = joined.cluster, .incarnation = {}, .members = joined.first_members};
   self_.node = joined.node;
   world_.hosts[self_.node] = number_;
-  later(0, [this] { boot(); });
+  later(Duration::zero(), [this] { boot(); });
 }
 
 void SimNode::boot() {
@@ -213,7 +214,7 @@ void SimNode::boot() {
   life.pools = std::make_unique<SimThreadPools>(
       world_, number_,
       SimThreadPools::Host{
-          .later = [this](Moment delay,
+          .later = [this](Duration delay,
                           EventQueue::Action action) { later(delay, std::move(action)); },
           .disk_failed = [this](std::string what) { disk_failed(std::move(what)); }},
       pace_);
@@ -276,7 +277,7 @@ void SimNode::serve() {
   world_.note(TraceKind::kServing, number_, boot_count_);
 }
 
-void SimNode::later(Moment delay, EventQueue::Action action) {
+void SimNode::later(Duration delay, EventQueue::Action action) {
   world_.queue.after(delay, [this, life = boot_count_, moved = std::move(action)]() mutable {
     if (life == boot_count_) run(std::move(moved));
   });
@@ -332,7 +333,7 @@ void SimNode::power_cut(const CrashModel& crash_model) {
                      [this] { return "power cut " + death_.value_or(""); });
   if (state_ != State::kDown) end_process(random_.chance(1, 2) ? Death::kSilent : Death::kReset);
   disk_ = disk_->crash(random_.next(), crash_model);
-  clock_.reboot(draw_between(random_, 1'000'000, 1'000'000'000), world_.now());
+  clock_.reboot(MonotonicTime(draw_between(random_, kSecond, 1'000 * kSecond)), world_.now());
 }
 
 const SimDisk* SimNode::disk_of(const ReplicaId& member) const {
@@ -364,7 +365,7 @@ void SimNode::wipe(RejoinMode rejoin_mode) {
   world_.trace_event(TraceKind::kCrash, number_, 3, boot_count_, [] { return "its disk is lost"; });
   if (state_ != State::kDown) {
     end_process(random_.chance(1, 2) ? Death::kSilent : Death::kReset);
-    clock_.reboot(draw_between(random_, 1'000'000, 1'000'000'000), world_.now());
+    clock_.reboot(MonotonicTime(draw_between(random_, kSecond, 1'000 * kSecond)), world_.now());
   }
   auto lost = std::exchange(disk_, std::make_unique<SimDisk>(plan_.disk));
   made_ = false;
@@ -416,7 +417,8 @@ void SimNode::resume() {
   if (!paused_) return;
   world_.note(TraceKind::kPause, number_, 0);
   paused_ = false;
-  for (EventQueue::Action& action : std::exchange(deferred_, {})) later(0, std::move(action));
+  for (EventQueue::Action& action : std::exchange(deferred_, {}))
+    later(Duration::zero(), std::move(action));
 }
 
 void SimNode::set_pace(const DiskLatency& pace) {
@@ -441,7 +443,7 @@ void SimNode::send(const net::PeerMessage& message) {
                                           std::move(encoded.head), kind_of(message));
   // Like a broken connection, this is reported only sometimes, and after a delay.
   if (sent || !draw_chance(random_, kUnreachableRate)) return;
-  later(draw_between(random_, 0, kUnreachableMax), [this, to = message.to()] {
+  later(draw_between(random_, Duration::zero(), kUnreachableMax), [this, to = message.to()] {
     if (host() != nullptr) host()->unreachable(to.node);
   });
 }

@@ -21,6 +21,7 @@
 #include "net/peer/snapshot_messages.h"
 #include "net/wire/message.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/options.h"
 #include "server/base/env.h"
@@ -53,14 +54,14 @@ struct NodePlan {
   raft::Options raft;
   // Each node waits this much longer than the previous one before it campaigns.
   raft::Ticks priority_step = 0;
-  std::int64_t tick_us = 50'000;
+  Duration tick = 50 * kMillisecond;
   std::size_t snapshot_chunk_bytes = net::kSnapshotChunkBytes;
   std::uint64_t snapshot_bytes_per_second = server::TransferRateLimiter::kBytesPerSecond;
   server::ScrubRate scrub;
   // See ReplicaAllocator.
-  std::int64_t replace_after_us = 600'000'000;
-  // See ConfirmedClock::kProofUs.
-  std::int64_t clock_proof_us = server::ConfirmedClock::kProofUs;
+  Duration replace_after = 10 * kMinute;
+  // See ConfirmedClock::kProof.
+  Duration clock_proof = server::ConfirmedClock::kProof;
   // Limit on the producers whose state a shard remembers.
   std::size_t producer_sessions_max = server::ProducerTable::kSessionsMax;
   // Limit for the requests of one connection without a reply.
@@ -185,11 +186,11 @@ class SimNode final : public StreamHandler {
 
   // The following are used by SimEnv and SimServer.
   [[nodiscard]] server::Now clocks() const { return clock_.read(world_.now()); }
-  [[nodiscard]] Moment delay_until(std::int64_t monotonic_us) const {
-    return clock_.delay_until(monotonic_us, world_.now());
+  [[nodiscard]] Duration delay_until(MonotonicTime monotonic) const {
+    return clock_.delay_until(monotonic, world_.now());
   }
   // Runs `action` after `delay`, in this life and while the node is not paused.
-  void later(Moment delay, EventQueue::Action action);
+  void later(Duration delay, EventQueue::Action action);
   [[nodiscard]] SimThreadPools& pools();
   void send(const net::PeerMessage& message);
   void disk_failed(std::string text);

@@ -21,6 +21,7 @@
 #include "net/wire/session.h"
 #include "net/wire/session_account.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "storage/format/record_batch.h"
@@ -68,7 +69,7 @@ void SimServer::open(StreamNumber stream) {
   const net::ConnectionInfo info{.peer = std::to_string(stream % 3)};
   connection->session =
       std::make_unique<net::RpcSession>(shared_, info, [this, stream] { pump_later(stream); });
-  static_cast<void>(connection->session->on_tick(node_.clocks().monotonic_us));
+  static_cast<void>(connection->session->on_tick(node_.clocks().monotonic));
   connections_.insert_or_assign(stream, std::move(connection));
 }
 
@@ -124,7 +125,7 @@ void SimServer::pump_later(StreamNumber stream) {
   const auto found = connections_.find(stream);
   if (found == connections_.end() || std::exchange(found->second->pump_posted, true)) return;
   // Runs after the current event has produced all its output.
-  node_.later(0, [this, stream, weak = std::weak_ptr(found->second)] {
+  node_.later(Duration::zero(), [this, stream, weak = std::weak_ptr(found->second)] {
     if (const ConnectionPtr still = weak.lock()) {
       still->pump_posted = false;
       pump(stream);
@@ -165,7 +166,7 @@ void SimServer::flush(StreamNumber stream, Connection& connection) {
 void SimServer::tick() {
   std::vector<StreamNumber> stalled;
   for (const auto& [stream, connection] : connections_) {
-    if (connection->session->on_tick(node_.clocks().monotonic_us)) stalled.push_back(stream);
+    if (connection->session->on_tick(node_.clocks().monotonic)) stalled.push_back(stream);
   }
   for (const StreamNumber stream : stalled) {
     connections_.erase(stream);

@@ -3,7 +3,6 @@
 // The RPC server of a simulated node.
 
 #include <cstddef>
-#include <cstdint>
 #include <map>
 #include <memory>
 #include <vector>
@@ -14,6 +13,7 @@
 #include "net/wire/server_session.h"
 #include "net/wire/session_account.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "storage/node/identity_file.h"
@@ -31,7 +31,7 @@ struct SimServerOptions {
 // real session of each connection, as net/rpc/connection.h does with sockets.
 class SimServer final : private net::RequestHandler {
  public:
-  static constexpr Moment kTick = 1'000'000;
+  static constexpr Duration kTick = kSecond;
 
   // All references must outlive the server.
   SimServer(SimNode& node, SimNetwork& network, const server::ServiceContext& services,

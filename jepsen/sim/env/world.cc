@@ -14,12 +14,12 @@
 #include <utility>
 
 #include "raft/base/check.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 
 namespace lignum::jepsen {
 
-void EventQueue::at(Moment when, Action action) {
+void EventQueue::at(MonotonicTime when, Action action) {
   CHECK(heap_.size() < kWaitingMax);
   std::uint32_t slot = 0;
   if (free_slots_.empty()) {
@@ -48,7 +48,7 @@ bool EventQueue::step() {
   return true;
 }
 
-std::optional<Moment> EventQueue::next() const {
+std::optional<MonotonicTime> EventQueue::next() const {
   if (heap_.empty()) return std::nullopt;
   return heap_.front().when;
 }
@@ -70,7 +70,7 @@ std::uint64_t mixed(std::uint64_t hash, std::uint64_t word) {
 }  // namespace
 
 void Trace::mix(const Event& event) {
-  hash_ = mixed(hash_, static_cast<std::uint64_t>(event.at));
+  hash_ = mixed(hash_, static_cast<std::uint64_t>(to_micros(event.at)));
   hash_ = mixed(hash_, (std::uint64_t{event.who} << 8) | static_cast<std::uint64_t>(event.kind));
   hash_ = mixed(hash_, event.a);
   hash_ = mixed(hash_, event.b);
@@ -79,8 +79,9 @@ void Trace::mix(const Event& event) {
 void Trace::note(const Event& event, const std::function<std::string()>& text) {
   mix(event);
   if (out_ == nullptr) return;
-  fmt::print(out_, "{:>5}.{:06} {:>3} {:<8} {}\n", event.at / net::kSecond, event.at % net::kSecond,
-             event.who, name_of(event.kind), text());
+  const Duration at = event.at.time_since_epoch();
+  fmt::print(out_, "{:>5}.{:06} {:>3} {:<8} {}\n", at / kSecond, to_micros(at % kSecond), event.who,
+             name_of(event.kind), text());
 }
 
 std::uint64_t text_hash(std::string_view text) {
@@ -111,9 +112,14 @@ void World::violate(Verdict verdict, std::string what) {
   if (!violation_) violation_ = {.verdict = verdict, .at = now(), .what = std::move(what)};
 }
 
-Moment draw_between(Random& random, Moment least, Moment most) {
+std::int64_t draw_between(Random& random, std::int64_t least, std::int64_t most) {
   CHECK(least <= most);
-  return least + static_cast<Moment>(random.below(static_cast<std::uint64_t>(most - least) + 1));
+  return least +
+         static_cast<std::int64_t>(random.below(static_cast<std::uint64_t>(most - least) + 1));
+}
+
+Duration draw_between(Random& random, Duration least, Duration most) {
+  return Duration(draw_between(random, to_micros(least), to_micros(most)));
 }
 
 bool draw_chance(Random& random, std::uint32_t per_million) {

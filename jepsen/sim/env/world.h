@@ -13,14 +13,12 @@
 #include <string_view>
 #include <vector>
 
-#include "raft/base/monotonic_time.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 
 namespace lignum::jepsen {
-
-using Moment = net::Moment;
 
 // The events of a simulated world, and its virtual time.
 //
@@ -34,24 +32,24 @@ class EventQueue {
   // Limit for the waiting events (CHECKed). If it is reached, an event creates new ones endlessly.
   static constexpr std::size_t kWaitingMax = std::size_t{1} << 22;
 
-  // Microseconds since the start of the world.
-  [[nodiscard]] Moment now() const { return now_; }
+  // The epoch is the start of the world.
+  [[nodiscard]] MonotonicTime now() const { return now_; }
   // Runs `action` at `when`. If that has passed, runs it now, after all events that wait for this
   // moment.
-  void at(Moment when, Action action);
-  void after(Moment delay, Action action) { at(now_ + delay, std::move(action)); }
+  void at(MonotonicTime when, Action action);
+  void after(Duration delay, Action action) { at(now_ + delay, std::move(action)); }
 
   // Runs the next event. Returns false if no event is left.
   bool step();
   // When the next event is due.
-  [[nodiscard]] std::optional<Moment> next() const;
+  [[nodiscard]] std::optional<MonotonicTime> next() const;
   // Events run so far.
   [[nodiscard]] std::uint64_t steps() const { return steps_; }
 
  private:
   // The heap has small values that are cheap to move; the actions stay in their slots.
   struct Due {
-    Moment when = 0;
+    MonotonicTime when;
     std::uint64_t sequence = 0;
     std::uint32_t slot = 0;
     friend bool operator>(const Due& a, const Due& b) {
@@ -59,15 +57,13 @@ class EventQueue {
     }
   };
 
-  Moment now_ = 0;
+  MonotonicTime now_;
   std::uint64_t sequence_ = 0;
   std::uint64_t steps_ = 0;
   std::vector<Due> heap_;
   std::vector<Action> slots_;
   std::vector<std::uint32_t> free_slots_;
 };
-
-using Moment = net::Moment;
 
 enum class TraceKind : std::uint8_t {
   kBoot,     // a node opens its data directory
@@ -99,7 +95,7 @@ class Trace {
 
   struct Event {
     TraceKind kind;
-    Moment at = 0;
+    MonotonicTime at;
     std::uint32_t who = 0;
     std::uint64_t a = 0;
     std::uint64_t b = 0;
@@ -135,7 +131,7 @@ enum class Verdict : std::uint8_t {
 // A violated invariant, which ends the run.
 struct InvariantViolation {
   Verdict verdict = Verdict::kSafety;
-  Moment at = 0;
+  MonotonicTime at;
   std::string what;
 };
 
@@ -157,7 +153,9 @@ class World {
   // The number in the network of every node that ever was a member.
   std::map<NodeId, std::uint32_t> hosts;
 
-  [[nodiscard]] Moment now() const { return queue.now(); }
+  [[nodiscard]] MonotonicTime now() const { return queue.now(); }
+  // The time since the start of the world.
+  [[nodiscard]] Duration elapsed() const { return now().time_since_epoch(); }
   [[nodiscard]] std::uint64_t seed() const { return seed_; }
   // Returns an independent stream of random numbers. Equal names give equal streams.
   [[nodiscard]] Random stream(std::string_view name) const { return Random(seed_, name); }
@@ -186,7 +184,8 @@ class World {
 };
 
 // Uniform in [least, most], which must not be empty.
-[[nodiscard]] Moment draw_between(Random& random, Moment least, Moment most);
+[[nodiscard]] std::int64_t draw_between(Random& random, std::int64_t least, std::int64_t most);
+[[nodiscard]] Duration draw_between(Random& random, Duration least, Duration most);
 // True `per_million` times out of a million.
 [[nodiscard]] bool draw_chance(Random& random, std::uint32_t per_million);
 
@@ -194,43 +193,45 @@ class World {
 class SimClock {
  public:
   // The start of the wall clock: 2023-11-14.
-  static constexpr std::int64_t kEpochUs = 1'700'000'000'000'000;
+  static constexpr WallTime kEpoch = wall_time(1'700'000'000'000'000);
 
-  [[nodiscard]] server::Now read(Moment now) const {
-    return {.wall_us = kEpochUs + wall_offset_ + monotonic(now), .monotonic_us = monotonic(now)};
+  [[nodiscard]] server::Now read(MonotonicTime now) const {
+    // The wall clock advances with the monotonic clock.
+    const MonotonicTime reading = monotonic(now);
+    return {.wall = kEpoch + wall_offset_ + reading.time_since_epoch(), .monotonic = reading};
   }
   // Returns the time until the monotonic clock shows `due`, at its current rate. 0 if that has
   // passed.
-  [[nodiscard]] Moment delay_until(std::int64_t due, Moment now) const {
-    const std::int64_t left = due - monotonic(now);
-    if (left <= 0) return 0;
-    return left * kMillion / (kMillion + drift_ppm_) + 1;
+  [[nodiscard]] Duration delay_until(MonotonicTime due, MonotonicTime now) const {
+    const Duration left = due - monotonic(now);
+    if (left <= Duration::zero()) return Duration::zero();
+    return left * kMillion / (kMillion + drift_ppm_) + Duration(1);
   }
   // From now on the clocks run too fast by `ppm` parts per million; must be above -1,000,000.
-  void set_drift(std::int64_t ppm, Moment now) {
+  void set_drift(std::int64_t ppm, MonotonicTime now) {
     base_ = monotonic(now);
     since_ = now;
     drift_ppm_ = ppm;
   }
-  void jump_wall(std::int64_t by_us) { wall_offset_ += by_us; }
+  void jump_wall(Duration by) { wall_offset_ += by; }
   // The machine restarts: the monotonic clock starts at any value, the wall clock continues.
-  void reboot(std::int64_t monotonic_us, Moment now) {
-    wall_offset_ += monotonic(now) - monotonic_us;
-    base_ = monotonic_us;
+  void reboot(MonotonicTime start, MonotonicTime now) {
+    wall_offset_ += monotonic(now) - start;
+    base_ = start;
     since_ = now;
   }
 
  private:
   static constexpr std::int64_t kMillion = 1'000'000;
-  [[nodiscard]] std::int64_t monotonic(Moment now) const {
-    const std::int64_t passed = now - since_;
+  [[nodiscard]] MonotonicTime monotonic(MonotonicTime now) const {
+    const Duration passed = now - since_;
     return base_ + passed + passed * drift_ppm_ / kMillion;
   }
 
-  std::int64_t base_ = 1'000'000;
-  Moment since_ = 0;
+  MonotonicTime base_{kSecond};
+  MonotonicTime since_;
   std::int64_t drift_ppm_ = 0;
-  std::int64_t wall_offset_ = 0;
+  Duration wall_offset_{};
 };
 
 }  // namespace lignum::jepsen

@@ -7,8 +7,8 @@
 
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 
 namespace lignum::jepsen {
 
@@ -27,9 +27,9 @@ void ClockSkewNemesis::apply_permanent_skew() {
 }
 
 void ClockSkewNemesis::begin() {
-  injecting_ = plan_.every > 0;
+  injecting_ = plan_.every > Duration::zero();
   plan_next();
-  if (plan_.down_for == 0) return;
+  if (plan_.down_for == Duration::zero()) return;
   world_.queue.after(plan_.down_at, [this] {
     if (injecting_) stop_all();
   });
@@ -47,9 +47,9 @@ void ClockSkewNemesis::plan_next() {
 void ClockSkewNemesis::inject() {
   ++world_.faults["wall clock astray"];
   SimNode& node = *nodes_[random_.below(nodes_.size())];
-  const std::int64_t by = draw_distance();
+  const Duration by = draw_distance();
   node.clock().jump_wall(by);
-  const Moment lasts = draw_between(random_, net::kMillisecond, plan_.duration_max);
+  const Duration lasts = draw_between(random_, kMillisecond, plan_.duration_max);
   world_.queue.after(lasts, [&node, by] { node.clock().jump_wall(-by); });
 }
 
@@ -67,9 +67,9 @@ void ClockSkewNemesis::stop_all() {
   });
 }
 
-std::int64_t ClockSkewNemesis::draw_distance() {
-  const std::int64_t most = net::kSecond << random_.below(29);
-  const std::int64_t distance = draw_between(random_, most / 2, most);
+Duration ClockSkewNemesis::draw_distance() {
+  const Duration most = kSecond * (std::int64_t{1} << random_.below(29));
+  const Duration distance = draw_between(random_, most / 2, most);
   return random_.chance(2, 3) ? distance : -distance;
 }
 

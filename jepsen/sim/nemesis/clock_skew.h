@@ -7,19 +7,20 @@
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 
 namespace lignum::jepsen {
 
 struct ClockSkewPlan {
   // Mean time between two clock errors. 0: never.
-  Moment every = 0;
+  Duration every{};
   // Upper limit for the duration of an error.
-  Moment duration_max = 0;
+  Duration duration_max{};
   // Number of nodes, from the first one on, whose clocks are always wrong.
   std::size_t always = 0;
   // All nodes are killed once, `down_at` after the start, for `down_for`. 0: never.
-  Moment down_at = 0;
-  Moment down_for = 0;
+  Duration down_at{};
+  Duration down_for{};
 };
 
 // Skews the wall clocks of simulated nodes by one second to ten years, in either direction.
@@ -43,7 +44,7 @@ class ClockSkewNemesis {
   void inject();
   void stop_all();
   // Between one second and ten years, in either direction.
-  [[nodiscard]] std::int64_t draw_distance();
+  [[nodiscard]] Duration draw_distance();
 
   World& world_;
   const std::vector<SimNode*> nodes_;

@@ -9,8 +9,8 @@
 
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
 #include "raft/membership.h"
@@ -100,7 +100,7 @@ namespace {
 
 // No node has this number, nor a higher one.
 constexpr std::uint32_t kUnknownNodesFrom = 1000;
-constexpr Moment kRestoreEvery = 100 * net::kMillisecond;
+constexpr Duration kRestoreEvery = 100 * kMillisecond;
 
 raft::MemberRole role_in(const raft::Membership& members, const ReplicaId& replica) {
   if (std::ranges::binary_search(members.voters, replica)) return raft::MemberRole::kVoter;
@@ -276,7 +276,7 @@ void MembershipChurn::restore_step() {
 
 namespace {
 
-constexpr Moment kCheckInterval = 50 * net::kMillisecond;
+constexpr Duration kCheckInterval = 50 * kMillisecond;
 
 }  // namespace
 

@@ -22,7 +22,7 @@
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen {
@@ -34,7 +34,7 @@ constexpr std::uint32_t kShards = 2;
 constexpr int kRounds = 3;
 constexpr const char* kStream = "rolled-back";
 // Long enough for all in-flight traffic of a node to drain.
-constexpr Moment kDownFor = 5 * net::kSecond;
+constexpr Duration kDownFor = 5 * kSecond;
 
 NodePlan alone(NodePlan plan) {
   plan.members = 1;
@@ -75,16 +75,16 @@ std::unique_ptr<SimClient> Rollback::new_client() {
                                                       .on_acknowledged = [] {}});
 }
 
-void Rollback::run_for(Moment span) {
-  const Moment until = world_.now() + span;
+void Rollback::run_for(Duration span) {
+  const MonotonicTime until = world_.now() + span;
   bool passed = false;
   world_.queue.after(span, [&passed] { passed = true; });
   while (!passed && !world_.violation() && world_.now() <= until) world_.queue.step();
 }
 
 bool Rollback::wait_for(const std::string& what, const std::function<bool()>& done) {
-  const Moment until = world_.now() + 60 * net::kSecond;
-  while (!done() && !world_.violation() && world_.now() < until) run_for(20 * net::kMillisecond);
+  const MonotonicTime until = world_.now() + 60 * kSecond;
+  while (!done() && !world_.violation() && world_.now() < until) run_for(20 * kMillisecond);
   if (world_.violation()) return false;
   return done() || violation(what);
 }
@@ -108,7 +108,7 @@ bool Rollback::make_stream() {
   net::Call call;
   call.request.mutable_create_stream()->set_name(kStream);
   call.request.mutable_create_stream()->set_shards(kShards);
-  call.deadline = world_.now() + 30 * net::kSecond;
+  call.deadline = world_.now() + 30 * kSecond;
   call.retry = net::Retry::kIdempotent;
   call.done = [&made](const net::CallResult& result) {
     made = !result.error && result.response.has_create_stream();
@@ -118,7 +118,7 @@ bool Rollback::make_stream() {
 }
 
 void Rollback::append(std::uint32_t writer) {
-  world_.queue.after(draw_between(random_, net::kMillisecond, 60 * net::kMillisecond),
+  world_.queue.after(draw_between(random_, kMillisecond, 60 * kMillisecond),
                      [this, writer] { append(writer); });
   if (!appending_) return;
   const Value value(writer, sequences_.at(writer)++);
@@ -137,7 +137,7 @@ void Rollback::append(std::uint32_t writer) {
 
 void Rollback::read_on(Reader& reader) {
   if (away_ && !reader.follows) {
-    world_.queue.after(100 * net::kMillisecond, [this, &reader] { read_on(reader); });
+    world_.queue.after(100 * kMillisecond, [this, &reader] { read_on(reader); });
     return;
   }
   TailOptions options{.streams = {kStream},
@@ -174,7 +174,7 @@ void Rollback::on_update(Reader& reader, SimTail& tail) {
       ++world_.faults["reader of a lost history refused"];
       reader.cursor.clear();
     }
-    world_.queue.after(draw_between(random_, 10 * net::kMillisecond, 900 * net::kMillisecond),
+    world_.queue.after(draw_between(random_, 10 * kMillisecond, 900 * kMillisecond),
                        [this, &reader] { read_on(reader); });
   }
 }
@@ -256,7 +256,7 @@ void Rollback::play() {
   for (std::uint32_t writer = 0; writer < kWriters; ++writer) append(writer);
   const auto load = [this] {
     appending_ = true;
-    run_for(draw_between(random_, 0, 3 * net::kSecond));
+    run_for(draw_between(random_, Duration::zero(), 3 * kSecond));
   };
   for (int round = 0; round < kRounds && !world_.violation(); ++round) {
     load();

@@ -18,6 +18,7 @@
 #include "jepsen/sim/env/world.h"
 #include "net/peer/peer_message.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen {
@@ -68,7 +69,7 @@ class Rollback final : public NodeObserver {
   };
 
   [[nodiscard]] std::unique_ptr<SimClient> new_client();
-  void run_for(Moment span);
+  void run_for(Duration span);
   // Runs until `done`. Reports a violation if that takes longer than a minute.
   bool wait_for(const std::string& what, const std::function<bool()>& done);
   bool stop_node();

@@ -21,6 +21,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/options.h"
 #include "storage/io/data_layout.h"
 #include "storage/log/manifest.h"
@@ -33,17 +34,17 @@ namespace lignum::jepsen {
 namespace {
 
 // Upper bound on the interval between attempts to replace lost members.
-constexpr Moment kReplaceEvery = 3'000'000;
+constexpr Duration kReplaceEvery = 3 * kSecond;
 // A node that makes no disk call by then loses power anyway.
-constexpr Moment kBlackoutWithin = 20'000;
+constexpr Duration kBlackoutWithin = 20 * kMillisecond;
 // Longer than any run.
-constexpr Moment kNeverEnds = Moment{1} << 50;
+constexpr Duration kNeverEnds = Duration(std::int64_t{1} << 50);
 
 }  // namespace
 
 struct SimNemesis::Kind {
   std::string_view name;
-  Moment FaultPlan::* mean;
+  Duration FaultPlan::* mean;
   void (SimNemesis::*inject)(SimNode& node);
 };
 
@@ -111,14 +112,14 @@ SimNemesis::SimNemesis(World& world, SimNetwork& network, std::vector<SimNode*> 
 void SimNemesis::begin() {
   injecting_ = true;
   for (std::size_t kind = 0; kind < kinds().size(); ++kind) plan_next(kind, 0);
-  if (plan_.wipe > 0) replace_lost();
-  if (plan_.placement > 0) placement_.begin();
+  if (plan_.wipe > Duration::zero()) replace_lost();
+  if (plan_.placement > Duration::zero()) placement_.begin();
 }
 
 void SimNemesis::plan_next(std::size_t kind, std::uint64_t number) {
-  const Moment mean = plan_.*kinds()[kind].mean;
-  if (mean == 0) return;
-  const Moment pause = draw_between(schedules_[kind], mean / 2, mean + mean / 2);
+  const Duration mean = plan_.*kinds()[kind].mean;
+  if (mean == Duration::zero()) return;
+  const Duration pause = draw_between(schedules_[kind], mean / 2, mean + mean / 2);
   world_.queue.after(pause, [this, kind, number] {
     if (!injecting_) return;
     inject({.kind = kind, .number = number});
@@ -140,7 +141,7 @@ void SimNemesis::inject(InjectionId id) {
 void SimNemesis::end(std::size_t held) {
   injecting_ = false;
   network_.heal();
-  CHECK(plan_.wipe == 0 || held == 0);
+  CHECK(plan_.wipe == Duration::zero() || held == 0);
   if (!gone_.empty()) recreate_lost_nodes();
   if (plan_.changes_members()) churn_.restore();
   while (held_.size() < held) held_.insert(static_cast<HostNumber>(random_.below(nodes_.size())));
@@ -188,7 +189,7 @@ void SimNemesis::release() {
   }
 }
 
-Moment SimNemesis::draw_span(Random& random) const {
+Duration SimNemesis::draw_span(Random& random) const {
   return draw_between(random, plan_.duration_min, plan_.duration_max);
 }
 
@@ -201,7 +202,7 @@ CrashModel SimNemesis::draw_crash_model() {
 }
 
 void SimNemesis::restart_later(SimNode& node) {
-  const Moment wait = injecting_ ? draw_span(restarts_) : Moment{1000};
+  const Duration wait = injecting_ ? draw_span(restarts_) : kMillisecond;
   world_.queue.after(wait, [this, &node] {
     if (node.state() != SimNode::State::kDown || held_.contains(node.number())) return;
     const bool loses = injecting_ && draw_chance(restarts_, plan_.lose_state_rate);
@@ -231,8 +232,8 @@ void SimNemesis::corrupt_log_end(SimNode& node, Random& random) {
 
 void SimNemesis::corrupt_before_torn(SimNode& node) {
   // A node that needs a leader for repair must not be needed to elect one.
-  const bool tolerable = plan_.snapshot_files && plan_.members == 0;
-  if (plan_.corruption == 0 || !(plan_.beyond || tolerable)) return;
+  const bool tolerable = plan_.snapshot_files && plan_.members == Duration::zero();
+  if (plan_.corruption == Duration::zero() || !(plan_.beyond || tolerable)) return;
   // Corruption beyond the fault tolerance may destroy a group, so inject it only in some runs.
   if (!torn_ends_.chance(1, plan_.beyond ? 8 : 2)) return;
   count_corruption(corruption_.corrupt_before_torn(node, torn_ends_));
@@ -275,7 +276,7 @@ void SimNemesis::cut_all_power(SimNode& /*node*/) {
     if (!node->disk().crashed()) {
       node->disk().crash_at(node->disk().operations() + 1 + random_.below(3));
     }
-    const Moment wait = draw_between(random_, 0, kBlackoutWithin);
+    const Duration wait = draw_between(random_, Duration::zero(), kBlackoutWithin);
     world_.queue.after(wait, [this, node, crash_model, life = node->lives()] {
       if (!injecting_ || node->lives() != life) return;
       node->power_cut(crash_model);
@@ -317,7 +318,8 @@ void SimNemesis::depose(SimNode& /*node*/) {
   }
   for (const CutLink& cut : cuts) network_.link(cut.from, cut.to).cut = true;
   // A change that will have to be rolled back.
-  if (plan_.members > 0 && random_.chance(1, 2)) (void)churn_.change(random_, leader);
+  if (plan_.members > Duration::zero() && random_.chance(1, 2))
+    (void)churn_.change(random_, leader);
   world_.queue.after(draw_span(), [this, cuts, deposed = leader->number()] {
     reconnect(cuts);
     SimNode* const next = injecting_ ? churn_.draw_leader(random_) : nullptr;
@@ -330,7 +332,7 @@ void SimNemesis::change_members(SimNode& /*node*/) {
   if (random_.chance(1, 8)) churn_.request_invalid_change(random_);
   if (leader == nullptr || !random_.chance(1, 2)) return;
   // While the change is in progress.
-  world_.queue.after(draw_between(random_, 0, 100'000), [this, leader] {
+  world_.queue.after(draw_between(random_, Duration::zero(), 100 * kMillisecond), [this, leader] {
     if (injecting_) cut_power(*leader);
   });
 }
@@ -340,9 +342,10 @@ void SimNemesis::transfer(SimNode& /*node*/) { churn_.transfer(random_); }
 void SimNemesis::slow_disk(SimNode& node) {
   ++world_.faults["slow disk"];
   DiskLatency pace;
-  pace.least = draw_between(random_, 500, 20'000);
+  pace.least = draw_between(random_, Duration(500), 20 * kMillisecond);
   // Sometimes longer than an election.
-  pace.most = pace.least + draw_between(random_, 0, random_.chance(1, 3) ? 2'000'000 : 200'000);
+  pace.most = pace.least + draw_between(random_, Duration::zero(),
+                                        random_.chance(1, 3) ? 2 * kSecond : 200 * kMillisecond);
   node.set_pace(pace);
   world_.queue.after(draw_span(), [this, &node] {
     if (injecting_) node.set_pace(plan_.pace);
@@ -390,8 +393,8 @@ void SimNemesis::corruption(SimNode& node) {
 void SimNemesis::corrupt_files(SimNode& node) {
   const SimNode& other = *nodes_[random_.below(nodes_.size())];
   // A node that needs a leader for repair must not be needed to elect one.
-  const bool all = plan_.snapshot_files && plan_.members == 0;
-  const bool end = plan_.corruption > 0 && all && random_.chance(1, 3);
+  const bool all = plan_.snapshot_files && plan_.members == Duration::zero();
+  const bool end = plan_.corruption > Duration::zero() && all && random_.chance(1, 3);
   // The snapshot file written at shutdown proves more than an older one.
   if (end && node.state() == SimNode::State::kServing && !node.paused()) {
     ends_corrupted_.insert(node.number());
@@ -423,7 +426,7 @@ void SimNemesis::wipe(SimNode& node) {
 }
 
 void SimNemesis::replace_lost() {
-  world_.queue.after(draw_between(replacements_, 0, kReplaceEvery), [this] {
+  world_.queue.after(draw_between(replacements_, Duration::zero(), kReplaceEvery), [this] {
     if (!injecting_) return;
     churn_.replace_lost(replacements_);
     replace_lost();
@@ -467,7 +470,7 @@ void SimNemesis::recreate_lost_nodes() {
 void SimNemesis::jump_clock(SimNode& node) {
   ++world_.faults["wall clock jumped"];
   // 10 ms to about five minutes, either way.
-  const Moment reach = Moment{10'000} << random_.below(15);
+  const Duration reach = 10 * kMillisecond * (std::int64_t{1} << random_.below(15));
   node.clock().jump_wall(draw_between(random_, -reach, reach));
 }
 

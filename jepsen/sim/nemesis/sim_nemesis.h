@@ -20,6 +20,7 @@
 #include "jepsen/sim/nemesis/partitions.h"
 #include "jepsen/sim/workload/placement_workload.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 
 namespace lignum::jepsen {
 
@@ -34,7 +35,7 @@ struct InjectionId {
 struct InjectionRecord {
   InjectionId id;
   std::string_view what;
-  Moment at = 0;
+  MonotonicTime at;
   HostNumber node = 0;
 };
 
@@ -42,32 +43,32 @@ struct InjectionRecord {
 // its parameters.
 struct FaultPlan {
   // Nodes.
-  Moment power_cut = 0;
-  Moment power_cut_in_call = 0;  // in the middle of the next disk calls
-  Moment blackout = 0;           // all nodes at once, most of them during a disk call
-  Moment kill = 0;
-  Moment stop = 0;
-  Moment pause = 0;
+  Duration power_cut{};
+  Duration power_cut_in_call{};  // in the middle of the next disk calls
+  Duration blackout{};           // all nodes at once, most of them during a disk call
+  Duration kill{};
+  Duration stop{};
+  Duration pause{};
   // The leader of a group is cut off from the other nodes, but not from the clients. It is
   // connected again at the moment at which the next leader dies.
-  Moment depose = 0;
+  Duration depose{};
   // Groups (membership_churn.h).
-  Moment members = 0;
-  Moment transfer = 0;
+  Duration members{};
+  Duration transfer{};
   // Disks.
   // How long disk work takes while things go wrong.
   DiskLatency pace;
-  Moment slow_disk = 0;
-  Moment disk_error = 0;  // a call fails
+  Duration slow_disk{};
+  Duration disk_error{};  // a call fails
   // Only calls whose paths contain this. Empty: any.
   std::string_view disk_error_part;
-  Moment disk_full = 0;
-  Moment fd_exhaustion = 0;  // no descriptor is left (resource_faults.h)
+  Duration disk_full{};
+  Duration fd_exhaustion{};  // no descriptor is left (resource_faults.h)
   // Corruption at rest, if a majority of the other nodes have intact copies (log_corruption.h).
-  Moment corruption = 0;
+  Duration corruption{};
   // Corruption of a node's mirrored files, one copy at a time (node_file_corruption.h). Together
   // with `corruption`, also of the ends of logs.
-  Moment files = 0;
+  Duration files{};
   // Also corrupt the last node's snapshot files. Incompatible with holding nodes down at the end.
   bool snapshot_files = false;
   // Corrupt any number of copies. Groups may then be lost, but must never reply incorrectly.
@@ -78,24 +79,24 @@ struct FaultPlan {
   // A whole disk is lost, if the groups can survive it (membership_churn.h). Until the end of the
   // run the new member on that node replaces the lost one. Not with nodes that are held down at the
   // end.
-  Moment wipe = 0;
+  Duration wipe{};
   // Once, for an even number of nodes and unchanged members: half of the nodes are lost, and the
   // groups are recovered on the others (quorum_loss.h). The lost nodes come back with their old
   // data, or stay away, until they are recreated and added as new members.
-  Moment quorum = 0;
+  Duration quorum{};
   // The cluster places its own replicas (placement_workload.h). Incompatible with `members`,
   // `wipe`, `quorum` and corruption at rest.
-  Moment placement = 0;
+  Duration placement{};
   SimNode::RejoinMode rejoin_mode = SimNode::RejoinMode::kAnotherMember;
   // Clocks.
-  Moment clock_jump = 0;
-  Moment clock_drift = 0;
+  Duration clock_jump{};
+  Duration clock_drift{};
   // Links.
-  Moment partition = 0;
-  Moment clog = 0;
+  Duration partition{};
+  Duration clog{};
   // How long a node stays down or paused, a link cut, or a disk slow.
-  Moment duration_min = 5'000;
-  Moment duration_max = 3'000'000;
+  Duration duration_min = 5 * kMillisecond;
+  Duration duration_max = 3 * kSecond;
   // Per million restarts: the state store is lost; the power fails again during recovery; a disk
   // call fails.
   std::uint32_t lose_state_rate = 0;
@@ -105,7 +106,9 @@ struct FaultPlan {
   std::optional<std::set<InjectionId>> only{};
 
   // True if members may change. At the end every node is then made a voter of every group again.
-  [[nodiscard]] bool changes_members() const { return members > 0 || wipe > 0 || quorum > 0; }
+  [[nodiscard]] bool changes_members() const {
+    return members > Duration::zero() || wipe > Duration::zero() || quorum > Duration::zero();
+  }
 };
 
 // Injects the faults of a simulated run.
@@ -148,8 +151,8 @@ class SimNemesis {
 
   void plan_next(std::size_t kind, std::uint64_t number);
   void inject(InjectionId id);
-  [[nodiscard]] Moment draw_span() { return draw_span(random_); }
-  [[nodiscard]] Moment draw_span(Random& random) const;
+  [[nodiscard]] Duration draw_span() { return draw_span(random_); }
+  [[nodiscard]] Duration draw_span(Random& random) const;
   [[nodiscard]] CrashModel draw_crash_model();
   // Draws a disk call that will fail: one of the next ones, or the next one of its kind on some
   // file.

@@ -16,8 +16,8 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/login.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/group/host/group_host.h"
@@ -37,9 +37,9 @@ using server::Permission;
 
 constexpr const char* kName = "tenant";
 constexpr std::array kRights = {Permission::kRead, Permission::kWrite, Permission::kManage};
-constexpr Moment kPauseMost = 100 * net::kMillisecond;
+constexpr Duration kPauseMost = 100 * kMillisecond;
 constexpr std::uint32_t kDeadlineMs = 3000;
-constexpr Moment kChangeWithin = 2 * net::kSecond;
+constexpr Duration kChangeWithin = 2 * kSecond;
 // On average one in this many actions changes the rules.
 constexpr std::uint64_t kChangesOneIn = 12;
 
@@ -72,7 +72,7 @@ void AuthWorkload::act() {
   } else if (SimNode& node = *nodes_[random_.below(nodes_.size())]; serves(node)) {
     send_request(node);
   }
-  world_.queue.after(draw_between(random_, 0, kPauseMost), [this] { act(); });
+  world_.queue.after(draw_between(random_, Duration::zero(), kPauseMost), [this] { act(); });
 }
 
 AuthWorkload::PendingRequest AuthWorkload::draw_request() {
@@ -174,7 +174,7 @@ void AuthWorkload::change(const std::vector<server::Rule>& rules) {
   if (leader == nodes_.end()) return;
   rules_.reset();
   const std::uint64_t number = ++change_;
-  const Moment deadline = (*leader)->clocks().monotonic_us + kChangeWithin;
+  const MonotonicTime deadline = (*leader)->clocks().monotonic + kChangeWithin;
   const auto changed =
       [this, number, rules](const std::expected<server::Router::UsersPtr, server::Refusal>& users) {
         // The reply to an earlier attempt says nothing about what came after it.

@@ -33,7 +33,7 @@
 #include "net/tls/cluster_keys.h"
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/backup/restore.h"
 #include "server/group/host/offline_node.h"
@@ -46,11 +46,10 @@ namespace lignum::jepsen {
 namespace {
 
 constexpr std::uint32_t kDeadlineMs = 2000;
-constexpr Moment kPatience = 30 * net::kSecond;
-constexpr Moment kPause = 50 * net::kMillisecond;
+constexpr Duration kPatience = 30 * kSecond;
+constexpr Duration kPause = 50 * kMillisecond;
 // Small, so that a backup has many.
 constexpr std::size_t kSmallBundle = std::size_t{8} << 10;
-constexpr TimeUs kDayUs = TimeUs{24} * 3600 * 1'000'000;
 
 bool serves(const SimNode& node) {
   return node.state() == SimNode::State::kServing && !node.paused();
@@ -72,7 +71,7 @@ BackupWorkload::BackupWorkload(World& world, std::vector<SimNode*> nodes, Worklo
       moves_(moves),
       random_(world.stream("backups")) {}
 
-bool BackupWorkload::wait_until(Moment at) {
+bool BackupWorkload::wait_until(MonotonicTime at) {
   bool passed = false;
   world_.queue.at(at, [&passed] { passed = true; });
   while (!passed) world_.queue.step();
@@ -85,7 +84,7 @@ net::CallResult BackupWorkload::ask_node(SimNode& node, const wire::Request& req
       node.services(), {.request = request, .payload = {}, .caller = {.has_token = true}},
       [service_reply](server::ServiceReply given) { *service_reply = std::move(given); });
   // A node that dies never replies.
-  const Moment deadline = world_.now() + 2 * Moment{kDeadlineMs} * net::kMillisecond;
+  const MonotonicTime deadline = world_.now() + 2 * kDeadlineMs * kMillisecond;
   while (!*service_reply && world_.now() < deadline && !world_.violation()) {
     if (!world_.queue.step()) break;
   }
@@ -94,7 +93,7 @@ net::CallResult BackupWorkload::ask_node(SimNode& node, const wire::Request& req
 }
 
 net::CallResult BackupWorkload::send_request(const wire::Request& request) {
-  const Moment deadline = world_.now() + kPatience;
+  const MonotonicTime deadline = world_.now() + kPatience;
   wire::Request asked = request;
   asked.set_deadline_ms(kDeadlineMs);
   net::CallResult result{.error = Error(Errc::kTimeout, "no node"), .response = {}, .payload = {}};
@@ -109,12 +108,12 @@ net::CallResult BackupWorkload::send_request(const wire::Request& request) {
   return result;
 }
 
-void BackupWorkload::make_until(Moment end) {
+void BackupWorkload::make_until(MonotonicTime end) {
   while (world_.now() < end && !world_.violation()) {
-    store_.clock += draw_between(random_, kDayUs / 2, 4 * kDayUs);
+    store_.clock += draw_between(random_, kDay / 2, 4 * kDay);
     make_one();
     if (random_.chance(1, 6)) lose_object();
-    if (!wait_until(world_.now() + draw_between(random_, kPause, 3 * net::kSecond))) return;
+    if (!wait_until(world_.now() + draw_between(random_, kPause, 3 * kSecond))) return;
   }
 }
 
@@ -127,7 +126,7 @@ void BackupWorkload::lose_object() {
   } else {
     // Another party overwrites the object.
     object->second.back() ^= std::byte{1};
-    store_.written[object->first] = store_.clock + ++touches_;
+    store_.written[object->first] = store_.clock + Duration(++touches_);
   }
   intact_.clear();
   ++world_.faults["object of a backup lost"];
@@ -147,7 +146,7 @@ MemoryStore::Fault BackupWorkload::draw_fault(MemoryStore::Call call, const std:
     // An old write arrives once more, which renews the date of its object.
     const auto nth = static_cast<std::ptrdiff_t>(random_.below(store_.objects.size()));
     const std::string& again = std::next(store_.objects.begin(), nth)->first;
-    store_.written[again] = store_.clock + ++touches_;
+    store_.written[again] = store_.clock + Duration(++touches_);
     return Fault::kNone;
   }
   return random_.chance(1, 2) ? Fault::kFails : Fault::kReplyIsLost;
@@ -159,7 +158,7 @@ void BackupWorkload::make_one() {
     return draw_fault(call, name);
   };
   store_.lists_late = random_.chance(1, 3);
-  const Moment invoked = world_.now();
+  const MonotonicTime invoked = world_.now();
   net::ClusterReader cluster([this](const wire::Request& request) {
     net::CallResult result{.error = {}, .response = {}, .payload = {}};
     if (request.read_group().has_sign()) {
@@ -179,7 +178,7 @@ void BackupWorkload::make_one() {
   if (outcome) {
     net::BackupRepository repository(store_, net::cluster_name(outcome->backup.cluster_id()));
     const auto expired =
-        net::expire_backups(repository, outcome->name, draw_between(random_, kDayUs, 12 * kDayUs));
+        net::expire_backups(repository, outcome->name, draw_between(random_, kDay, 12 * kDay));
     if (expired) world_.faults["backups expired"] += expired->backups;
   }
   store_.fault = nullptr;
@@ -189,7 +188,7 @@ void BackupWorkload::make_one() {
   verify(*outcome, invoked);
 }
 
-void BackupWorkload::verify(const net::BackupResult& outcome, Moment invoked) {
+void BackupWorkload::verify(const net::BackupResult& outcome, MonotonicTime invoked) {
   const WithoutBuggify plain;
   const auto violation = [this](const std::string& why) {
     world_.violate(Verdict::kSafety, "a backup cannot be restored: " + why);
@@ -283,7 +282,7 @@ Result<void> BackupWorkload::add_extents(net::BackupRepository& repository,
 
 Result<void> BackupWorkload::read_shard(ShardKey shard,
                                         const std::map<std::uint32_t, ShardExtent>& sections,
-                                        SimDisk& disk, Moment invoked) {
+                                        SimDisk& disk, MonotonicTime invoked) {
   const Offset end = sections.rbegin()->second.next;
   Offset from = end;
   std::vector<Value> values;
@@ -296,8 +295,8 @@ Result<void> BackupWorkload::read_shard(ShardKey shard,
   workload_.history().shard(shard).add(Read{.client = workload_.new_client(),
                                             .from = from,
                                             .end = end,
-                                            .invoked = invoked,
-                                            .returned = world_.now()},
+                                            .invoked = to_micros(invoked),
+                                            .returned = to_micros(world_.now())},
                                        values);
   return {};
 }

@@ -25,6 +25,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/object/object_store.h"
 
@@ -35,8 +36,8 @@ class MemoryStore final : public storage::ObjectStore {
  public:
   std::map<std::string, std::vector<std::byte>> objects;
   // When each was last written.
-  std::map<std::string, TimeUs> written;
-  TimeUs clock = 1;
+  std::map<std::string, WallTime> written;
+  WallTime clock = wall_time(1);
   // Objects that were written at the present time are not listed yet.
   bool lists_late = false;
 
@@ -84,7 +85,7 @@ class MemoryStore final : public storage::ObjectStore {
     if (happens(injected)) objects.erase(name);
     return outcome_of(injected);
   }
-  [[nodiscard]] Result<TimeUs> now() override { return clock; }
+  [[nodiscard]] Result<WallTime> now() override { return clock; }
 
  private:
   [[nodiscard]] Fault fault_of(Call call, const std::string& name) const {
@@ -114,18 +115,18 @@ class BackupWorkload {
   BackupWorkload(World& world, std::vector<SimNode*> nodes, Workload& workload, bool moves);
 
   // Takes backups back to back until `end` or a violation. Runs the world's events.
-  void make_until(Moment end);
+  void make_until(MonotonicTime end);
 
  private:
   // Runs events until `at`. Returns false after a violation.
-  bool wait_until(Moment at);
+  bool wait_until(MonotonicTime at);
   // Sends a request as a client would, retrying on other nodes.
   [[nodiscard]] net::CallResult send_request(const wire::Request& request);
   [[nodiscard]] net::CallResult ask_node(SimNode& node, const wire::Request& request);
   void make_one();
   [[nodiscard]] MemoryStore::Fault draw_fault(MemoryStore::Call call, const std::string& name);
   void lose_object();
-  void verify(const net::BackupResult& outcome, Moment invoked);
+  void verify(const net::BackupResult& outcome, MonotonicTime invoked);
   // Returns a disk with the restored backup, after a power failure.
   [[nodiscard]] Result<std::unique_ptr<SimDisk>> restore(net::BackupRepository& repository,
                                                          const schema::BackupRecord& backup);
@@ -138,7 +139,7 @@ class BackupWorkload {
   // Adds what the restored disk has of the shard to the history, as a read.
   [[nodiscard]] Result<void> read_shard(ShardKey shard,
                                         const std::map<std::uint32_t, ShardExtent>& sections,
-                                        SimDisk& disk, Moment invoked);
+                                        SimDisk& disk, MonotonicTime invoked);
 
   World& world_;
   const std::vector<SimNode*> nodes_;
@@ -149,7 +150,7 @@ class BackupWorkload {
   // Faults per million store calls.
   std::uint32_t fault_rate_ = 0;
   // Counts writes by other parties, so that an object never gets the same timestamp twice.
-  TimeUs touches_ = 0;
+  std::int64_t touches_ = 0;
   // The times of the backups that must be intact: those taken since the store last lost an object.
   std::set<std::string> intact_;
 };

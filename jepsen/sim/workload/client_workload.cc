@@ -23,8 +23,8 @@
 #include "net/proto/client.pb.h"
 #include "net/routing/hash_ring.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "storage/format/record_batch.h"
@@ -33,7 +33,7 @@ namespace lignum::jepsen {
 
 namespace {
 
-constexpr Moment kReadDeadline = 5 * net::kSecond;
+constexpr Duration kReadDeadline = 5 * kSecond;
 
 }  // namespace
 
@@ -144,7 +144,7 @@ Record ClientWorkload::draw_record(ShardTarget target, Value value) {
 }
 
 ClientWorkload::OpenId ClientWorkload::open(ShardTarget target, Append append) {
-  append.invoked = world_.now();
+  append.invoked = to_micros(world_.now());
   append.promise = Promise::kInOrder;
   open_.emplace(next_open_, Open{.shard = target.key(), .append = append});
   return next_open_++;
@@ -156,7 +156,7 @@ void ClientWorkload::close(OpenId id, const Result<AppendAck>& outcome) {
   Open open = found->second;
   open_.erase(found);
   Append& append = open.append;
-  append.returned = world_.now();
+  append.returned = to_micros(world_.now());
   WorkloadCounts& counts = workload_.counts_;
   if (outcome) {
     append.outcome = Outcome::kOk;
@@ -278,7 +278,7 @@ void ClientWorkload::trim() {
 }
 
 void ClientWorkload::trim_to(ShardTarget target, Offset before) {
-  workload_.history_.shard(target.key()).add(Trim{.start = before, .at = world_.now()});
+  workload_.history_.shard(target.key()).add(Trim{.start = before, .at = to_micros(world_.now())});
   net::Call call;
   call.request.mutable_trim()->set_stream(target.stream->id.value());
   call.request.mutable_trim()->set_shard(target.shard.value());
@@ -289,7 +289,7 @@ void ClientWorkload::trim_to(ShardTarget target, Offset before) {
                requested = Trimmed{.client = client_number_,
                                    .from = Offset(),
                                    .first_kept = before,
-                                   .invoked = world_.now(),
+                                   .invoked = to_micros(world_.now()),
                                    .returned = 0}](const net::CallResult& result) {
     on_trimmed(target, requested, result);
   };
@@ -309,7 +309,7 @@ void ClientWorkload::on_trimmed(ShardTarget target, Trimmed requested,
   if (start == Offset()) return;
   requested.from = Offset(start.value() - 1);
   requested.first_kept = start;
-  requested.returned = world_.now();
+  requested.returned = to_micros(world_.now());
   workload_.history_.shard(target.key()).add(requested);
 }
 
@@ -318,8 +318,7 @@ void ClientWorkload::probe_shard(ShardTarget target, const std::function<void()>
   const Value value(client_number_, sequence_++);
   const OpenId id = open(target, {.value = value});
   const auto again = [this, target, acked] {
-    world_.queue.after(100 * net::kMillisecond,
-                       [this, target, acked] { probe_shard(target, acked); });
+    world_.queue.after(100 * kMillisecond, [this, target, acked] { probe_shard(target, acked); });
   };
   const auto taken = client_->append(target.stream->name, draw_record(target, value),
                                      [this, id, acked, again](const Result<AppendAck>& ack) {

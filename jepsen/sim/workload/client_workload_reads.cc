@@ -24,8 +24,8 @@
 #include "net/proto/client.pb.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "storage/format/record.h"
@@ -35,7 +35,7 @@ namespace lignum::jepsen {
 
 namespace {
 
-constexpr Moment kReadDeadline = 5 * net::kSecond;
+constexpr Duration kReadDeadline = 5 * kSecond;
 constexpr std::uint32_t kReadBytes = 16 << 10;
 
 // Returns the values of the records starting at `from`; unreadable values if a batch does not parse
@@ -88,8 +88,8 @@ void ClientWorkload::read() {
             {.client = client_number_,
              .from = from,
              .end = linearizable ? std::optional(Offset()) : std::nullopt,
-             .invoked = invoked,
-             .returned = world_.now()},
+             .invoked = to_micros(invoked),
+             .returned = to_micros(world_.now())},
             result);
   };
   client_->call(std::move(call));
@@ -104,9 +104,9 @@ void ClientWorkload::ask_for_time() {
   request.set_linearizable(random_.chance(1, 2));
   // Clocks may be skewed, so the requested time may be before or after all records. Usually it is a
   // record's append time, or adjacent to one.
-  TimeUs time = SimClock::kEpochUs + draw_between(random_, -world_.now(), 2 * world_.now());
+  WallTime time = SimClock::kEpoch + draw_between(random_, -world_.elapsed(), 2 * world_.elapsed());
   if (searches_.chance(3, 4)) time = workload_.registry_.draw_time(searches_).value_or(time);
-  request.set_at_us(time);
+  request.set_at_us(to_micros(time));
   call.shard = target.key();
   call.deadline = world_.now() + kReadDeadline;
   call.done = [this, target, time](const net::CallResult& result) {
@@ -227,7 +227,7 @@ void ClientWorkload::on_tail_update(SimTail& tail) {
                          [&] { return "tail ended: " + next.error().describe(); });
       tail.closed = true;
       following_.reset();
-      world_.queue.after(net::kSecond, [this] {
+      world_.queue.after(kSecond, [this] {
         if (running_ && client_ && !following_) follow();
       });
       return;

@@ -19,8 +19,8 @@
 #include "net/routing/routing_table.h"
 #include "net/routing/sections.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
 #include "server/group/data/data_group.h"
@@ -35,8 +35,8 @@ namespace lignum::jepsen {
 
 namespace {
 
-constexpr Moment kAttemptMax = net::kSecond;
-constexpr Moment kLateMax = 15 * net::kSecond;
+constexpr Duration kAttemptMax = kSecond;
+constexpr Duration kLateMax = 15 * kSecond;
 
 bool leads(SimNode& node, GroupId group) {
   if (node.state() != SimNode::State::kServing) return false;
@@ -60,11 +60,11 @@ net::CallResult result_of(const server::ServiceReply& service_reply) {
 SimInternalClient::SimInternalClient(World& world, SimNetwork& network, std::vector<SimNode*> nodes)
     : world_(world), network_(network), nodes_(std::move(nodes)), random_(world.stream("courier")) {
   for (SimNode* const node : nodes_) {
-    node->set_internal_client([this, node](net::Call call, Moment limit) {
+    node->set_internal_client([this, node](net::Call call, Duration limit) {
       const auto pending_call = std::make_shared<PendingCall>(
           PendingCall{.from = *node, .life = node->lives(), .call = std::move(call)});
       pending_call->call.request.set_deadline_ms(
-          static_cast<std::uint32_t>(1 + limit / net::kMillisecond));
+          static_cast<std::uint32_t>(1 + limit / kMillisecond));
       node->later(limit, [pending_call] {
         finish(*pending_call, {.error = Error(Errc::kTimeout, "no reply"),
                                .maybe_processed = true,
@@ -90,12 +90,12 @@ SimNode& SimInternalClient::choose(const net::Call& call) {
 void SimInternalClient::attempt(const PendingCallPtr& pending_call) {
   if (pending_call->done) return;
   SimNode& to = choose(pending_call->call);
-  const Moment delay =
+  const Duration delay =
       network_.link(pending_call->from.number(), to.number()).link_conditions.delay_max;
-  world_.queue.after(draw_between(random_, 1, delay),
+  world_.queue.after(draw_between(random_, Duration(1), delay),
                      [this, pending_call, &to] { deliver(pending_call, to, true); });
   if (pending_call->call.request.section().has_command() && random_.chance(1, 3)) {
-    world_.queue.after(draw_between(random_, 1, kLateMax), [this, pending_call] {
+    world_.queue.after(draw_between(random_, Duration(1), kLateMax), [this, pending_call] {
       if (repeats_) deliver(pending_call, choose(pending_call->call), false);
     });
   }
@@ -110,7 +110,7 @@ void SimInternalClient::deliver(const PendingCallPtr& pending_call, SimNode& to,
     return network_.link(one.number(), other.number()).blocked(world_.now());
   };
   if (to.state() != SimNode::State::kServing || blocked(pending_call->from, to)) return;
-  to.later(0, [this, pending_call, &to, reply, blocked] {
+  to.later(Duration::zero(), [this, pending_call, &to, reply, blocked] {
     const net::Call& call = pending_call->call;
     server::dispatch(
         to.services(),
@@ -118,8 +118,9 @@ void SimInternalClient::deliver(const PendingCallPtr& pending_call, SimNode& to,
         [this, pending_call, &to, reply, blocked](const server::ServiceReply& service_reply) {
           SimNode& from = pending_call->from;
           if (!reply || from.lives() != pending_call->life || blocked(to, from)) return;
-          const Moment delay = network_.link(to.number(), from.number()).link_conditions.delay_max;
-          from.later(draw_between(random_, 1, delay),
+          const Duration delay =
+              network_.link(to.number(), from.number()).link_conditions.delay_max;
+          from.later(draw_between(random_, Duration(1), delay),
                      [this, pending_call, result = result_of(service_reply)] {
                        on_reply(pending_call, result);
                      });
@@ -132,7 +133,7 @@ void SimInternalClient::on_reply(const PendingCallPtr& pending_call, net::CallRe
       result.error && (result.error->may_retry() || result.error->outcome_unknown());
   if (!passes || pending_call->call.retry == net::Retry::kNever)
     return finish(*pending_call, std::move(result));
-  pending_call->from.later(draw_between(random_, 5, 50) * net::kMillisecond,
+  pending_call->from.later(draw_between(random_, 5, 50) * kMillisecond,
                            [this, pending_call, number = ++pending_call->attempt] {
                              if (number == pending_call->attempt) attempt(pending_call);
                            });
@@ -144,7 +145,7 @@ void SimInternalClient::finish(PendingCall& pending_call, net::CallResult result
 }
 
 MoveWorkload::MoveWorkload(World& world, SimNetwork& network, const std::vector<SimNode*>& nodes,
-                           Moment every)
+                           Duration every)
     : world_(world),
       nodes_(nodes),
       every_(every),
@@ -162,7 +163,7 @@ void MoveWorkload::balance() {
     if (node->state() == SimNode::State::kServing)
       node->services().balancer->on_tick(node->services());
   }
-  world_.queue.after(net::kSecond, [this] { balance(); });
+  world_.queue.after(kSecond, [this] { balance(); });
 }
 
 void MoveWorkload::end() {
@@ -177,7 +178,7 @@ SimNode* MoveWorkload::leader() const {
 }
 
 void MoveWorkload::act() {
-  world_.queue.after(running_ ? draw_between(random_, 1, 2 * every_) : net::kSecond,
+  world_.queue.after(running_ ? draw_between(random_, Duration(1), 2 * every_) : kSecond,
                      [this] { act(); });
   SimNode* const node = leader();
   if (node == nullptr) return;

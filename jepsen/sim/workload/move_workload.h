@@ -17,6 +17,7 @@
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/service/call.h"
 #include "server/state/shard/shard_state.h"
@@ -70,7 +71,8 @@ class SimInternalClient {
 class MoveWorkload {
  public:
   // All arguments must outlive this object. The nodes have not started yet.
-  MoveWorkload(World& world, SimNetwork& network, const std::vector<SimNode*>& nodes, Moment every);
+  MoveWorkload(World& world, SimNetwork& network, const std::vector<SimNode*>& nodes,
+               Duration every);
 
   void begin();
   // Starts no further moves, and cancels those that are still only planned.
@@ -84,10 +86,10 @@ class MoveWorkload {
   struct Seen {
     GroupId group;
     Offset first;
-    TimeUs after = 0;
+    WallTime after;
     Offset start{};
     Offset next{};
-    TimeUs last_append = 0;
+    WallTime last_append;
     bool sealed = false;
   };
 
@@ -104,7 +106,7 @@ class MoveWorkload {
 
   World& world_;
   const std::vector<SimNode*> nodes_;
-  const Moment every_;
+  const Duration every_;
   SimInternalClient internal_client_;
   Random random_;
   bool running_ = false;

@@ -16,8 +16,8 @@
 #include "jepsen/sim/env/world.h"
 #include "jepsen/sim/nemesis/membership_churn.h"
 #include "net/routing/routing_table.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
 #include "raft/describe.h"
@@ -37,11 +37,11 @@ namespace lignum::jepsen {
 
 namespace {
 
-constexpr Moment kGreetEvery = 500 * net::kMillisecond;
-constexpr Moment kAskEvery = net::kSecond;
-constexpr Moment kPatience = 5 * net::kSecond;
+constexpr Duration kGreetEvery = 500 * kMillisecond;
+constexpr Duration kAskEvery = kSecond;
+constexpr Duration kPatience = 5 * kSecond;
 // The last node that joins at the beginning starts by then.
-constexpr Moment kJoinWithin = 10 * net::kSecond;
+constexpr Duration kJoinWithin = 10 * kSecond;
 constexpr std::size_t kGroupsMax = 6;
 constexpr HostNumber kZones = 3;
 
@@ -89,12 +89,13 @@ PlacementWorkload::PlacementWorkload(World& world, SimNetwork& network, std::vec
 void PlacementWorkload::begin() {
   Random random = world_.stream("joins");
   for (SimNode* node : nodes_) {
-    if (!node->has_identity()) start_later(*node, draw_between(random, 0, kJoinWithin));
+    if (!node->has_identity())
+      start_later(*node, draw_between(random, Duration::zero(), kJoinWithin));
   }
   greet();
 }
 
-void PlacementWorkload::start_later(SimNode& node, Moment wait) {
+void PlacementWorkload::start_later(SimNode& node, Duration wait) {
   world_.queue.after(wait, [&node, life = node.lives()] {
     if (node.lives() == life) node.start();
   });
@@ -195,11 +196,10 @@ void PlacementWorkload::join(SimNode& node) {
   });
   SimNode* const asked = leader(node);
   if (asked == nullptr) return;
-  const server::AddNodeRequest request{
-      .incarnation = node.self().incarnation,
-      .address = node_address(node.number()),
-      .command_version = net::kCommandVersion,
-      .deadline_monotonic_us = asked->clocks().monotonic_us + kPatience};
+  const server::AddNodeRequest request{.incarnation = node.self().incarnation,
+                                       .address = node_address(node.number()),
+                                       .command_version = net::kCommandVersion,
+                                       .deadline = asked->clocks().monotonic + kPatience};
   asked->host()->router().on_meta([this, &node, request](server::MetaGroup& meta) {
     meta.add_node(request, [this, &node, incarnation = request.incarnation](
                                const std::expected<server::JoinOutcome, server::Refusal>& joined) {
@@ -215,7 +215,7 @@ void PlacementWorkload::join(SimNode& node) {
 void PlacementWorkload::add_group(SimNode& leader) const {
   if (leader.host()->router().table()->groups().size() >= kGroupsMax) return;
   leader.host()->router().on_meta(
-      [this, deadline = leader.clocks().monotonic_us + kPatience](server::MetaGroup& meta) {
+      [this, deadline = leader.clocks().monotonic + kPatience](server::MetaGroup& meta) {
         meta.add_groups(1, deadline,
                         [this](const std::expected<std::uint32_t, server::Refusal>& groups) {
                           if (groups) ++world_.faults["group added"];
@@ -231,7 +231,7 @@ bool PlacementWorkload::greeted(const SimNode& node) const {
          });
 }
 
-void PlacementWorkload::wipe(SimNode& node, Moment wait) {
+void PlacementWorkload::wipe(SimNode& node, Duration wait) {
   // The log of a node that is down may have members that no other one knows.
   const bool known = std::ranges::all_of(
       nodes_, [](const SimNode* each) { return serves(*each) || !each->has_data(); });
@@ -246,8 +246,8 @@ void PlacementWorkload::wipe(SimNode& node, Moment wait) {
 
 void PlacementWorkload::change(SimNode& node, Random& random) {
   const std::uint64_t way = random.below(6);
-  const Moment replace_after = node.plan().replace_after_us;
-  const Moment wait = draw_between(random, 0, 3 * replace_after);
+  const Duration replace_after = node.plan().replace_after;
+  const Duration wait = draw_between(random, Duration::zero(), 3 * replace_after);
   if (!serves(node)) return;
   // A new group needs two of its three initial voters to start. A run therefore has either new
   // groups or lost disks, because the group could not survive two simultaneous disk losses.
@@ -266,10 +266,9 @@ void PlacementWorkload::change(SimNode& node, Random& random) {
   const auto members = asked->host()->router().table();
   if (way == 3 && std::ranges::count(members->nodes(), false, &net::NodeRoute::draining) <= 2)
     return;
-  const server::DrainNodeRequest request{
-      .node = node.self().node,
-      .draining = way == 3,
-      .deadline_monotonic_us = asked->clocks().monotonic_us + kPatience};
+  const server::DrainNodeRequest request{.node = node.self().node,
+                                         .draining = way == 3,
+                                         .deadline = asked->clocks().monotonic + kPatience};
   asked->host()->router().on_meta([this, request](server::MetaGroup& meta) {
     meta.drain_node(
         request,

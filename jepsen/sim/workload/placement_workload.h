@@ -16,6 +16,7 @@
 #include "jepsen/sim/nemesis/membership_churn.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen {
@@ -60,12 +61,12 @@ class PlacementWorkload {
   // True if the replica votes and its group has not decided to remove it, as far as a majority
   // shows.
   [[nodiscard]] bool is_member(GroupId group, const ReplicaId& replica) const;
-  void start_later(SimNode& node, Moment wait);
+  void start_later(SimNode& node, Duration wait);
   void add_group(SimNode& leader) const;
   [[nodiscard]] static std::string unfinished_on(SimNode& node, const net::RoutingTable& table);
   // True if the cluster metadata has the node's address.
   [[nodiscard]] bool greeted(const SimNode& node) const;
-  void wipe(SimNode& node, Moment wait);
+  void wipe(SimNode& node, Duration wait);
 
   World& world_;
   SimNetwork& network_;

@@ -13,6 +13,7 @@
 #include "net/client/client.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/level.h"
@@ -120,10 +121,10 @@ bool RecordRegistry::matches(Value value, const ReadRecord& record) const {
   return known != metadata_hashes_.end() && known->second == rest_of(record);
 }
 
-std::optional<TimeUs> RecordRegistry::draw_time(Random& random) const {
+std::optional<WallTime> RecordRegistry::draw_time(Random& random) const {
   if (times_.empty()) return std::nullopt;
-  const TimeUs time = times_[random.below(times_.size())];
-  return time + static_cast<TimeUs>(random.below(3)) - 1;
+  const WallTime time = times_[random.below(times_.size())];
+  return time + Duration(static_cast<std::int64_t>(random.below(3)) - 1);
 }
 
 }  // namespace lignum::jepsen

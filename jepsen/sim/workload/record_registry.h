@@ -12,6 +12,7 @@
 #include "net/client/client.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen {
@@ -41,7 +42,7 @@ class RecordRegistry {
   [[nodiscard]] const std::map<ShardKey, Offset>& ends() const { return ends_; }
   // Returns the append time of a random record, plus or minus a microsecond. Empty before the first
   // acknowledgement.
-  [[nodiscard]] std::optional<TimeUs> draw_time(Random& random) const;
+  [[nodiscard]] std::optional<WallTime> draw_time(Random& random) const;
 
  private:
   static constexpr std::size_t kTimesMax = 4096;
@@ -50,7 +51,7 @@ class RecordRegistry {
   std::map<Value, std::uint64_t> metadata_hashes_;
   std::map<ShardKey, Offset> ends_;
   // The newest append times, unordered.
-  std::vector<TimeUs> times_;
+  std::vector<WallTime> times_;
   std::size_t next_time_ = 0;
 };
 

@@ -23,8 +23,8 @@
 #include "net/client/client.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 
@@ -32,10 +32,10 @@ namespace lignum::jepsen {
 
 namespace {
 
-constexpr Moment kStayMax = 2 * net::kSecond;
-constexpr Moment kPauseMost = 200 * net::kMillisecond;
+constexpr Duration kStayMax = 2 * kSecond;
+constexpr Duration kPauseMost = 200 * kMillisecond;
 // Shorter than the time that a run waits for open requests.
-constexpr Moment kSettleMax = 40 * net::kSecond;
+constexpr Duration kSettleMax = 40 * kSecond;
 
 template <std::size_t n, class T>
 T pick(Random& random, const std::array<T, n>& values) {
@@ -99,7 +99,7 @@ void ResumingReader::settle() {
 }
 
 void ResumingReader::later() {
-  world_.queue.after(draw_between(random_, 0, kPauseMost), [this, before = tails_] {
+  world_.queue.after(draw_between(random_, Duration::zero(), kPauseMost), [this, before = tails_] {
     if (client_ && !order_checker_ && before == tails_ && (running_ || settle_by_)) go_on();
   });
 }
@@ -216,7 +216,7 @@ void ResumingReader::open() {
       },
       random_.chance(1, 2) ? TailRoute::kAnyNode : TailRoute::kLeaders);
   if (settle_by_) return;
-  world_.queue.after(draw_between(random_, 0, kStayMax), [this, number] {
+  world_.queue.after(draw_between(random_, Duration::zero(), kStayMax), [this, number] {
     // At any position.
     if (number == tails_ && order_checker_) leave_in_ = 0;
   });

@@ -18,6 +18,7 @@
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen {
@@ -76,7 +77,7 @@ class ResumingReader {
   Random random_;
   std::unique_ptr<SimClient> client_;
   bool running_ = false;
-  std::optional<Moment> settle_by_;
+  std::optional<MonotonicTime> settle_by_;
   // In settle(): the last cursor was read to the end, and everything is read once more.
   bool reads_all_ = false;
 

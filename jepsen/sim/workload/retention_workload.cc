@@ -15,7 +15,7 @@
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen {
@@ -23,18 +23,18 @@ namespace lignum::jepsen {
 namespace {
 
 constexpr std::string_view kName = "dated";
-constexpr Moment kDeadline = 5 * net::kSecond;
+constexpr Duration kDeadline = 5 * kSecond;
 // The duration of a total outage is known only to within a pause or a delayed message.
-constexpr Moment kSlack = net::kSecond;
+constexpr Duration kSlack = kSecond;
 // No clock is skewed this far.
-constexpr std::int64_t kFarFuture = std::int64_t{50} * 365 * 24 * 3600 * net::kSecond;
+constexpr Duration kFarFuture = 50 * 365 * kDay;
 // How long a tail may take to deliver a record, and retention to notice that it has expired.
-constexpr Moment kTailMax = 20 * net::kSecond;
-constexpr Moment kExpiryMax = 20 * net::kSecond;
+constexpr Duration kTailMax = 20 * kSecond;
+constexpr Duration kExpiryMax = 20 * kSecond;
 
 }  // namespace
 
-RetentionWorkload::RetentionWorkload(World& world, Moment retention,
+RetentionWorkload::RetentionWorkload(World& world, Duration retention,
                                      std::function<SimClient&()> client)
     : world_(world),
       retention_(retention),
@@ -48,7 +48,7 @@ void RetentionWorkload::begin() {
 }
 
 void RetentionWorkload::later() {
-  const Moment pause = draw_between(random_, 20 * net::kMillisecond, 300 * net::kMillisecond);
+  const Duration pause = draw_between(random_, 20 * kMillisecond, 300 * kMillisecond);
   world_.queue.after(pause, [this] {
     if (!running_ && !settle_by_) return;
     const ShardNumber shard(static_cast<std::uint32_t>(random_.below(shards_)));
@@ -72,7 +72,7 @@ void RetentionWorkload::create() {
   wire::CreateStreamRequest& request = *call.request.mutable_create_stream();
   request.set_name(std::string(kName));
   request.set_shards(shards_);
-  request.set_retention_ms(retention_ / net::kMillisecond);
+  request.set_retention_ms(retention_ / kMillisecond);
   call.deadline = world_.now() + kDeadline;
   call.done = [this](const net::CallResult& result) {
     if (result.error || !result.response.has_create_stream()) return;
@@ -92,7 +92,7 @@ void RetentionWorkload::append() {
   static_cast<void>(taken);
 }
 
-void RetentionWorkload::on_acked(const AppendAck& ack, Moment invoked) {
+void RetentionWorkload::on_acked(const AppendAck& ack, MonotonicTime invoked) {
   appended_[ack.shard].emplace(ack.offset, invoked);
   if (settle_by_) awaited_[ack.shard] = std::max(awaited_[ack.shard], ack.offset.next());
 }
@@ -115,12 +115,12 @@ void RetentionWorkload::on_start(ShardNumber shard, Offset start) {
   auto& appended = appended_[shard];
   while (!appended.empty() && appended.begin()->first < start) {
     const auto& [offset, invoked] = *appended.begin();
-    const Moment age = world_.now() - invoked;
+    const Duration age = world_.now() - invoked;
     if (age < retention_ - kSlack) {
       world_.violate(
           Verdict::kSafety,
           fmt::format("retention has deleted a record after {} ms, which was to be kept for {}",
-                      age / net::kMillisecond, retention_ / net::kMillisecond));
+                      age / kMillisecond, retention_ / kMillisecond));
     }
     appended.erase(appended.begin());
   }
@@ -129,19 +129,19 @@ void RetentionWorkload::on_start(ShardNumber shard, Offset start) {
 void RetentionWorkload::ask_for_far_future(ShardNumber shard) {
   const auto& appended = appended_[shard];
   if (!id_ || appended.empty()) return;
-  const std::int64_t target = SimClock::kEpochUs + world_.now() + kFarFuture;
+  const WallTime target = SimClock::kEpoch + world_.elapsed() + kFarFuture;
   net::Call call;
   wire::ReadRequest& request = *call.request.mutable_read();
   request.set_stream(id_->value());
   request.set_shard(shard.value());
   request.set_from_offset(appended.rbegin()->first.value() + 1);
   request.set_wait_ms(100);
-  request.set_close_us(target);
+  request.set_close_us(to_micros(target));
   call.shard = ShardKey{.stream = *id_, .shard = shard};
   call.deadline = world_.now() + kDeadline;
   call.done = [this, target](const net::CallResult& result) {
     if (result.error || !result.response.has_read()) return;
-    if (result.response.read().closed_time_us() < target) return;
+    if (wall_time(result.response.read().closed_time_us()) < target) return;
     world_.violate(Verdict::kSafety, "a reader has moved the time of a group by 50 years");
   };
   client_().call(std::move(call));
@@ -178,7 +178,7 @@ void RetentionWorkload::on_tail_update(SimTail& tail) {
     if (!next) {
       tail.closed = true;
       // Retry as a user would: a corrupt node may not have recovered its shards in time.
-      world_.queue.after(net::kSecond, [this] {
+      world_.queue.after(kSecond, [this] {
         if (settle_by_) open_tail();
       });
       return;

@@ -12,6 +12,7 @@
 #include "jepsen/sim/env/world.h"
 #include "net/client/call.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen {
@@ -27,7 +28,7 @@ namespace lignum::jepsen {
 class RetentionWorkload {
  public:
   // The world must outlive this object. `client` is called again for every step.
-  RetentionWorkload(World& world, Moment retention, std::function<SimClient&()> client);
+  RetentionWorkload(World& world, Duration retention, std::function<SimClient&()> client);
 
   // Runs steps until quiet().
   void begin();
@@ -41,7 +42,7 @@ class RetentionWorkload {
   void later();
   void create();
   void append();
-  void on_acked(const AppendAck& ack, Moment invoked);
+  void on_acked(const AppendAck& ack, MonotonicTime invoked);
   // Asks for the first and the next offset of a shard.
   void query_offsets(ShardNumber shard);
   void on_start(ShardNumber shard, Offset start);
@@ -51,7 +52,7 @@ class RetentionWorkload {
   void watch_settling();
 
   World& world_;
-  const Moment retention_;
+  const Duration retention_;
   const std::function<SimClient&()> client_;
   Random random_;
   std::uint32_t shards_;
@@ -59,9 +60,9 @@ class RetentionWorkload {
   std::optional<StreamId> id_;
   std::uint64_t sequence_ = 0;
   // Earliest append times of the records that are not deleted.
-  std::map<ShardNumber, std::map<Offset, Moment>> appended_;
+  std::map<ShardNumber, std::map<Offset, MonotonicTime>> appended_;
 
-  std::optional<Moment> settle_by_;
+  std::optional<MonotonicTime> settle_by_;
   // By shard: the offset that the tail must reach, and its current one.
   std::map<ShardNumber, Offset> awaited_;
   std::map<ShardNumber, Offset> tailed_;

@@ -20,8 +20,8 @@
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/record.h"
 #include "storage/format/record_batch_reader.h"
@@ -30,9 +30,9 @@ namespace lignum::jepsen {
 
 namespace {
 
-constexpr Moment kDeadline = 5 * net::kSecond;
+constexpr Duration kDeadline = 5 * kSecond;
 // Shorter than the time that a run waits for pending operations.
-constexpr Moment kSettleMax = 40 * net::kSecond;
+constexpr Duration kSettleMax = 40 * kSecond;
 constexpr std::uint32_t kReadBytes = std::uint32_t{1} << 20;
 constexpr std::uint64_t kRecreatedBytesMax = 200;
 constexpr std::size_t kRetainedBytes = 2000;
@@ -95,7 +95,7 @@ void TrimWorkload::settle() {
 }
 
 void TrimWorkload::later() {
-  const Moment pause = draw_between(random_, 5 * net::kMillisecond, 200 * net::kMillisecond);
+  const Duration pause = draw_between(random_, 5 * kMillisecond, 200 * kMillisecond);
   world_.queue.after(pause, [this, before = step_] {
     if ((running_ || settle_by_) && !busy_ && before == step_) step();
   });

@@ -16,6 +16,7 @@
 #include "net/client/call.h"
 #include "net/client/client.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen {
@@ -90,7 +91,7 @@ class TrimWorkload {
   bool busy_ = false;
   bool removing_ = false;
   std::uint64_t step_ = 0;
-  std::optional<Moment> settle_by_;
+  std::optional<MonotonicTime> settle_by_;
   std::uint32_t names_ = 0;
   std::optional<StreamId> id_;
   std::set<StreamId> deleted_;

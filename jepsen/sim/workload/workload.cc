@@ -22,7 +22,7 @@
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/check.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen {
@@ -63,10 +63,10 @@ void Workload::create(std::size_t stream) {
   net::Call call;
   call.request.mutable_create_stream()->set_name(name);
   call.request.mutable_create_stream()->set_shards(plan_.shards);
-  call.deadline = world_.now() + 10 * net::kSecond;
+  call.deadline = world_.now() + 10 * kSecond;
   call.done = [this, stream, name](const net::CallResult& result) {
     if (result.error || !result.response.has_create_stream()) {
-      world_.queue.after(100 * net::kMillisecond, [this, stream] { create(stream); });
+      world_.queue.after(100 * kMillisecond, [this, stream] { create(stream); });
       return;
     }
     add({.name = name,
@@ -87,7 +87,7 @@ void Workload::begin_trim_workloads() {
   const bool retains = world_.stream("retains").chance(1, 4);
   if (plan_.recreates.value_or(recreates)) add(TrimWorkload::Kind::kRecreated);
   if (plan_.retains.value_or(retains)) add(TrimWorkload::Kind::kRetained);
-  if (plan_.retention_time == 0) return;
+  if (plan_.retention_time == Duration::zero()) return;
   retention_workload_ = std::make_unique<RetentionWorkload>(
       world_, plan_.retention_time, [this]() -> SimClient& { return users_.front()->client(); });
   retention_workload_->begin();

@@ -19,7 +19,7 @@
 #include "jepsen/sim/workload/record_registry.h"
 #include "jepsen/sim/workload/retention_workload.h"
 #include "jepsen/sim/workload/trim_workload.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen {
@@ -38,8 +38,8 @@ struct WorkloadPlan {
   std::uint32_t streams = 1;
   std::uint32_t shards = 2;
   // Pause between two operations of a user.
-  Moment pause_min = 2 * net::kMillisecond;
-  Moment pause_max = 60 * net::kMillisecond;
+  Duration pause_min = 2 * kMillisecond;
+  Duration pause_max = 60 * kMillisecond;
   // Limit for the open appends of a user.
   std::uint32_t in_flight_max = 16;
   std::uint32_t burst_max = 4;
@@ -56,7 +56,7 @@ struct WorkloadPlan {
   std::optional<bool> retains{};
   // Retention time of the stream in retention_workload.h; 0: no such stream. Only if the clocks of
   // the run count true time.
-  Moment retention_time = 0;
+  Duration retention_time{};
   // Number of readers that change their tails (resuming_reader.h).
   std::uint32_t resuming_readers = 0;
 };

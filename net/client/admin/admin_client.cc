@@ -4,7 +4,6 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
@@ -34,6 +33,7 @@
 #include "net/wire/message.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
@@ -81,7 +81,7 @@ struct SizeRequest {
       shard->start = Offset(each.offsets().start_offset());
       shard->next = Offset(each.offsets().watermark());
       shard->bytes = each.offsets().bytes();
-      shard->last_append = each.offsets().watermark_after_us();
+      shard->last_append = wall_time(each.offsets().watermark_after_us());
     }
     return declined;
   }
@@ -446,8 +446,9 @@ User decode_user(const wire::User& user) {
   for (const wire::Rule& rule : user.rules())
     out.rules.emplace_back(rule.permission(), rule.names());
   for (const wire::UserKey& key : user.keys()) {
-    out.keys.push_back(
-        {.number = key.number(), .created = key.created_us(), .used = key.used_us()});
+    out.keys.push_back({.number = key.number(),
+                        .created = wall_time(key.created_us()),
+                        .used = wall_time(key.used_us())});
   }
   return out;
 }
@@ -552,7 +553,7 @@ Balance::Move decode_move(const wire::BalanceMove& move) {
           .from = GroupId(move.from()),
           .to = GroupId(move.to()),
           .reason = move.reason(),
-          .time = move.time_us()};
+          .time = wall_time(move.time_us())};
 }
 
 }  // namespace
@@ -581,7 +582,7 @@ Result<ShardMoved> AdminClient::move_shard(std::string_view stream, ShardNumber 
   return ShardMoved{.moved = reply.move().moved(),
                     .withdrawn = reply.move().withdrawn(),
                     .first = Offset(reply.move().first_offset()),
-                    .paused = std::chrono::microseconds(reply.move().paused_us())};
+                    .paused = Duration(reply.move().paused_us())};
 }
 
 Result<Balance> AdminClient::balance(std::optional<bool> on) {
@@ -643,7 +644,7 @@ ConsumerGroup consumers_of(const wire::ConsumerGroupInfo& info) {
   ConsumerGroup group{.name = info.name(),
                       .state = info.state(),
                       .protocol = info.protocol(),
-                      .active = info.active_us()};
+                      .active = wall_time(info.active_us())};
   for (const wire::ConsumerInfo& each : info.members()) {
     group.members.push_back({.id = each.id(),
                              .instance = each.instance(),
@@ -716,7 +717,7 @@ void set_lag(const CallResult& result, ConsumerGroup::Shard& shard) {
   if (!shard.committed || !reply.has_offset()) return;
   shard.lag_records = reply.watermark() - reply.offset();
   if (reply.has_offset_time_us()) {
-    shard.lag_us = std::max<TimeUs>(0, reply.now_us() - reply.offset_time_us());
+    shard.lag = std::max(Duration::zero(), Duration(reply.now_us() - reply.offset_time_us()));
   }
 }
 
@@ -760,7 +761,7 @@ Result<Offset> offset_for(AdminClient& client, ShardKey shard, const TailStart& 
                           const TailPositions& cursor) {
   using Kind = TailStart::Kind;
   wire::Request request = offsets_request(shard);
-  if (to.kind == Kind::kTime) request.mutable_offsets()->set_at_us(to.time);
+  if (to.kind == Kind::kTime) request.mutable_offsets()->set_at_us(to_micros(to.time));
   TRY_ASSIGN(response, client.send_request(std::move(request), shard, Retry::kIdempotent));
   const wire::OffsetsReply& reply = response.offsets();
   const Offset start(reply.start_offset());

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum {
@@ -86,10 +87,10 @@ struct NodeStat {
   std::uint64_t disk_free_bytes = 0;
   bool disk_full = false;
   std::uint64_t resident_bytes = 0;
-  std::chrono::microseconds cpu{0};
+  Duration cpu{};
   // How far the node's wall clock is ahead of the other nodes' clocks (negative if behind). Empty
   // if there is no measurement.
-  std::optional<std::chrono::microseconds> clock_ahead;
+  std::optional<Duration> clock_ahead;
   std::uint32_t connections = 0;
   // Connections from unauthenticated clients.
   std::uint32_t connections_without_login = 0;
@@ -151,7 +152,7 @@ struct ShardMoved {
   bool withdrawn = false;
   // The shard's first offset in the target group.
   Offset first{};
-  std::chrono::microseconds paused{0};
+  Duration paused{};
 };
 
 // The status of the balancer (docs/operating/rebalancing.md).
@@ -161,7 +162,7 @@ struct Balance {
     ShardNumber shard;
     GroupId from, to;
     std::string reason;
-    TimeUs time = 0;  // set only for completed moves
+    WallTime time{};  // set only for completed moves
   };
   struct Group {
     GroupId id;
@@ -201,8 +202,8 @@ struct User {
   std::optional<std::uint32_t> max_shards = {};
   struct Key {
     std::uint32_t number = 0;
-    TimeUs created = 0;
-    TimeUs used = 0;  // last use, to the hour; 0: never
+    WallTime created{};
+    WallTime used{};  // last use, to the hour; WallTime(): never
   };
   // Set only by list_users().
   std::vector<Key> keys;
@@ -223,8 +224,8 @@ struct ConsumerGroup {
   std::string state;
   // The assignment strategy, such as "range".
   std::string protocol;
-  // Time of the last commit or rebalance; 0 before the first one.
-  TimeUs active = 0;
+  // Time of the last commit or rebalance; WallTime() before the first one.
+  WallTime active{};
   struct Member {
     std::string id;
     // The member's group.instance.id (may be empty) and client.id.
@@ -246,7 +247,7 @@ struct ConsumerGroup {
     Offset start{}, next{};
     // The number of retained records not yet consumed, and the age of the oldest one.
     std::uint64_t lag_records = 0;
-    TimeUs lag_us = 0;
+    Duration lag{};
   };
   // All shards of the streams that the group consumes, ordered by stream and number.
   std::vector<Shard> shards{};

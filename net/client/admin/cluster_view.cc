@@ -21,6 +21,7 @@
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/text/units.h"
 
@@ -223,7 +224,7 @@ std::vector<std::string> clock_skew_warnings(const std::vector<NodeView>& nodes)
   std::vector<std::string> lines;
   for (const NodeView& node : nodes) {
     if (!node.stat) continue;
-    const auto ahead = node.stat->clock_ahead.value_or(std::chrono::microseconds(0));
+    const auto ahead = node.stat->clock_ahead.value_or(Duration::zero());
     if (std::chrono::abs(ahead) < kWrong) continue;
     if (nodes.size() == 2) {
       return {fmt::format("the clocks of nodes {} and {} are {} apart",
@@ -477,7 +478,7 @@ json::object json_cluster(const std::vector<NodeView>& nodes,
       if (const auto percent = percent_rebuilt(node, nodes)) row["percent_rebuilt"] = *percent;
       row["disk_free_bytes"] = node.stat->disk_free_bytes;
       row["disk_full"] = node.stat->disk_full;
-      if (const auto ahead = node.stat->clock_ahead) row["clock_ahead_ms"] = ahead->count() / 1000;
+      if (const auto ahead = node.stat->clock_ahead) row["clock_ahead_ms"] = to_millis(*ahead);
       row["insecure"] = node.stat->insecure;
       row["connections_without_login"] = node.stat->connections_without_login;
       row["uptime_ms"] = node.stat->uptime.count();

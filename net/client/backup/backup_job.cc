@@ -5,7 +5,6 @@
 #include <cstdint>
 #include <expected>
 #include <iterator>
-#include <limits>
 #include <map>
 #include <optional>
 #include <set>
@@ -19,6 +18,7 @@
 #include "net/client/backup/repository.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/object/object_store.h"
 
@@ -32,8 +32,8 @@ using Part = BackupRepository::Part;
 // backup. Each attempt resumes the previous one, so they get shorter.
 constexpr int kAttempts = 8;
 
-TimeUs end_of(const schema::BundleList& list) {
-  return list.bundles().empty() ? 0 : list.bundles().rbegin()->until_us();
+WallTime end_of(const schema::BundleList& list) {
+  return list.bundles().empty() ? WallTime() : wall_time(list.bundles().rbegin()->until_us());
 }
 
 class BackupJob {
@@ -81,7 +81,7 @@ class BackupJob {
   // Returns the group's data from the last backup and from unfinished backups since then.
   [[nodiscard]] GroupCopy::Last known_of(GroupId group, const Source& source);
   // Returns an object's modification time. kNotFound if it is missing or its content has changed.
-  [[nodiscard]] Result<TimeUs> confirm(const schema::ObjectName& object);
+  [[nodiscard]] Result<WallTime> confirm(const schema::ObjectName& object);
   // Updates the modification times of the bundles in the store, and adds missing ones to lost_.
   void confirm(schema::BundleList& list);
   [[nodiscard]] Result<schema::GroupBackup> copy(GroupId group, Source& source);
@@ -93,7 +93,7 @@ class BackupJob {
   // Compares the objects that the backup needs with what the store has.
   [[nodiscard]] Result<void> check_objects();
   // Locks the objects that the backup needs for at least as long as its own file will be locked.
-  [[nodiscard]] Result<void> lock_objects(TimeUs period);
+  [[nodiscard]] Result<void> lock_objects(Duration period);
   // Advances the closed time of all groups to the cutoff, then copies the cluster metadata.
   [[nodiscard]] Result<void> copy_metadata();
   // Writes the backup's own file.
@@ -107,10 +107,10 @@ class BackupJob {
   const BackupSigner sign_ = [this](const std::string& digest) { return cluster_.sign(digest); };
   std::map<GroupId, Source> sources_;
   std::string last_name_;
-  TimeUs last_order_ = 0;
+  WallTime last_order_;
   // The bundles of the last backup, and until when they are locked.
   std::set<std::string> last_bundles_;
-  TimeUs last_locked_until_ = 0;
+  WallTime last_locked_until_;
   // Names of bundles of earlier backups that the store no longer has.
   std::set<std::string> lost_;
   bool is_last_attempt_ = false;
@@ -119,7 +119,7 @@ class BackupJob {
   std::set<std::string> superseded_;
   // The objects that this backup needs, by name.
   std::map<std::string, schema::ObjectName> needed_;
-  TimeUs moment_ = 0;
+  WallTime moment_;
   BackupResult outcome_;
   // A fatal error: the store failed, or the backup was interrupted.
   std::optional<Error> ended_;
@@ -166,7 +166,7 @@ Result<void> BackupJob::find_last() {
 
 void BackupJob::adopt(const std::string& name, const schema::BackupRecord& last) {
   last_name_ = name;
-  last_locked_until_ = last.locked_until_us();
+  last_locked_until_ = wall_time(last.locked_until_us());
   for (const schema::GroupBackup& group : last.groups()) {
     if (!group.has_list()) continue;
     auto state = repository_.state(group);
@@ -189,7 +189,7 @@ Result<void> BackupJob::put_open(const std::string& name, schema::OpenBackup ope
 Result<void> BackupJob::find_unfinished() {
   TRY_ASSIGN(open, repository_.objects(Part::kOpen));
   for (const auto& [name, object] : open) {
-    if (object.written + storage::kUnfinishedExpiryUs < outcome_.backup.started_us())
+    if (object.written + storage::kUnfinishedExpiry < wall_time(outcome_.backup.started_us()))
       superseded_.insert(name);
   }
   for (const GroupId group : info_.groups) {
@@ -225,7 +225,7 @@ GroupCopy::Last BackupJob::known_of(GroupId group, const Source& source) {
     if (open->cluster_key() != info_.key || open->key_id() != repository_.keys().writing_id())
       continue;
     // A concurrent backup may have advanced beyond this one's cutoff time.
-    const TimeUs end = end_of(open->lists(0));
+    const WallTime end = end_of(open->lists(0));
     if (end <= end_of(known.list) || end > moment_) continue;
     known.list = open->lists(0);
   }
@@ -233,14 +233,15 @@ GroupCopy::Last BackupJob::known_of(GroupId group, const Source& source) {
   return known;
 }
 
-Result<TimeUs> BackupJob::confirm(const schema::ObjectName& object) {
+Result<WallTime> BackupJob::confirm(const schema::ObjectName& object) {
   const std::string name = BackupRepository::name_of(object);
   const auto listed = data_.find(name);
   // Some stores list new objects late.
   TRY_ASSIGN(found, listed != data_.end() ? listed->second : repository_.find(Part::kData, name));
   // A restore could not read it, so it is copied again.
   if (found.archived) return fail(Errc::kNotFound, name + " is in an archive storage class");
-  if (found.bytes == object.bytes() && found.written == object.written_us()) return found.written;
+  if (found.bytes == object.bytes() && found.written == wall_time(object.written_us()))
+    return found.written;
   // Something has written to it since: another backup, a copy of the files, or ransomware.
   const auto read = repository_.get_data(object);
   if (read) return found.written;
@@ -253,7 +254,7 @@ void BackupJob::confirm(schema::BundleList& list) {
     if (!bundle.has_object() || ended_) continue;
     const auto written = confirm(bundle.object());
     if (written) {
-      bundle.mutable_object()->set_written_us(*written);
+      bundle.mutable_object()->set_written_us(to_micros(*written));
     } else if (written.error().code() == Errc::kNotFound) {
       lost_.insert(BackupRepository::name_of(bundle.object()));
     } else {
@@ -274,8 +275,8 @@ void BackupJob::read_states() {
 }
 
 Result<void> BackupJob::read_moment() {
-  std::vector<TimeUs> closed;
-  TimeUs slowest_clock = std::numeric_limits<TimeUs>::max();
+  std::vector<WallTime> closed;
+  WallTime slowest_clock = WallTime::max();
   for (const GroupId group : info_.groups) {
     Source& source = sources_[group];
     if (!source.now) continue;
@@ -444,18 +445,18 @@ Result<void> BackupJob::check_objects() {
   data_ = std::move(data);
   for (auto& [name, object] : needed_) {
     TRY_ASSIGN(written, confirm(object));
-    object.set_written_us(written);
+    object.set_written_us(to_micros(written));
   }
   return {};
 }
 
-Result<void> BackupJob::lock_objects(TimeUs period) {
+Result<void> BackupJob::lock_objects(Duration period) {
   // The store locks the backup's own file when it is written, after this function.
-  constexpr TimeUs kMarginUs = TimeUs{3600} * 1'000'000;
+  constexpr Duration kMargin = kHour;
   TRY_ASSIGN(now, store_.now());
-  const TimeUs needed = now + period + kMarginUs;
+  const WallTime needed = now + period + kMargin;
   // The extra eighth spares the following backups two requests for each bundle.
-  TimeUs until = needed + period / 8;
+  WallTime until = needed + period / 8;
   const bool last_suffices = last_locked_until_ >= needed;
   if (last_suffices) until = std::min(until, last_locked_until_);
   for (const auto& [name, object] : needed_) {
@@ -470,7 +471,7 @@ Result<void> BackupJob::lock_objects(TimeUs period) {
         locked.error().message()));
     return {};
   }
-  outcome_.backup.set_locked_until_us(until);
+  outcome_.backup.set_locked_until_us(to_micros(until));
   return {};
 }
 
@@ -478,7 +479,7 @@ Result<void> BackupJob::copy_metadata() {
   for (const GroupId group : info_.groups) {
     Source& source = sources_[group];
     if (!source.now) continue;
-    const auto closed = cluster_.batches(group, moment_ - 1, moment_);
+    const auto closed = cluster_.batches(group, moment_ - Duration(1), moment_);
     if (!closed) source.now = std::unexpected(closed.error());
   }
   // The metadata now covers the streams and producers of all records up to the cutoff. A later copy
@@ -491,8 +492,8 @@ Result<void> BackupJob::copy_metadata() {
   backup.set_cluster_id(info_.id);
   backup.set_cluster_key(info_.key);
   backup.set_key_id(repository_.keys().writing_id());
-  backup.set_moment_us(moment_);
-  if (moment_ <= last_order_) backup.set_order_us(last_order_ + 1);
+  backup.set_moment_us(to_micros(moment_));
+  if (moment_ <= last_order_) backup.set_order_us(to_micros(last_order_ + Duration(1)));
   // Keys of streams begin with 't' (server/state/meta/meta_state.h).
   backup.set_streams(static_cast<std::uint64_t>(std::ranges::count_if(
       metadata.state.pairs(),
@@ -513,7 +514,7 @@ Result<void> BackupJob::finish() {
   TRY(check_objects());
   TRY_ASSIGN(policy, store_.policy());
   std::ranges::move(policy.warnings, std::back_inserter(outcome_.warnings));
-  if (policy.lock_us) TRY(lock_objects(*policy.lock_us));
+  if (policy.lock_period) TRY(lock_objects(*policy.lock_period));
   TRY_ASSIGN(name, repository_.put_backup(outcome_.backup, sign_));
   outcome_.name = std::move(name);
   // From here on the backup itself protects its objects, but one may have been deleted just before.
@@ -532,7 +533,7 @@ Result<void> BackupJob::finish() {
 Result<BackupResult> BackupJob::run(int attempt) {
   is_last_attempt_ = attempt == kAttempts;
   TRY_ASSIGN(now, store_.now());
-  outcome_.backup.set_started_us(now);
+  outcome_.backup.set_started_us(to_micros(now));
   TRY(find_last());
   TRY(find_unfinished());
   TRY(choose_moment());

@@ -15,6 +15,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/byte_order.h"
@@ -84,7 +85,7 @@ Result<void> read_headers(const schema::BundleBatches& batches, std::vector<Entr
                           .shard = ShardNumber(batches.shard())};
     entry.header.base_offset = Offset(offset);
     entry.header.record_count = batches.records(i);
-    entry.header.append_time = static_cast<TimeUs>(append_time);
+    entry.header.append_time = wall_time(static_cast<std::int64_t>(append_time));
     entry.header.level_mask = batches.level_masks(i);
     entry.header.event_time_min = batches.event_min_ms(i);
     entry.header.event_time_max = batches.event_max_ms(i);
@@ -122,7 +123,7 @@ void record_batch_range(BundleShards& shards, const EntryHeader& batch) {
   }
   shard.set_end((batch.base_offset + batch.record_count).value());
   shard.set_bytes(shard.bytes() + batch.payload_bytes);
-  shard.set_last_append_us(batch.append_time);
+  shard.set_last_append_us(to_micros(batch.append_time));
 }
 
 BundleWriter::BundleWriter(GroupId group) : out_(kHeaderBytes) {
@@ -141,7 +142,8 @@ Result<void> BundleWriter::add(const Entry& batch) {
   schema::BundleBatches& batches = column.batches;
   batches.add_offset_steps(header.base_offset.value() - column.end.value());
   batches.add_records(header.record_count);
-  batches.add_append_steps(static_cast<std::uint64_t>(header.append_time - column.last_append));
+  batches.add_append_steps(
+      static_cast<std::uint64_t>(to_micros(header.append_time - column.last_append)));
   batches.add_level_masks(header.level_mask);
   batches.add_event_min_ms(header.event_time_min);
   batches.add_event_max_ms(header.event_time_max);
@@ -205,7 +207,7 @@ Result<std::vector<Entry>> read_bundle(GroupId group, Bytes bundle) {
   std::size_t at = kHeaderBytes;
   Payload chunk;
   std::size_t used = 0;
-  TimeUs last_append = 0;
+  WallTime last_append;
   for (Entry& entry : entries) {
     EntryHeader& header = entry.header;
     if (used == chunk.size()) {

@@ -17,6 +17,7 @@
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 
@@ -50,7 +51,7 @@ class BundleWriter {
   struct Column {
     schema::BundleBatches batches;
     Offset end;
-    TimeUs last_append = 0;
+    WallTime last_append{};
   };
   [[nodiscard]] Result<void> put_chunk(Bytes bytes);
 
@@ -59,7 +60,7 @@ class BundleWriter {
   std::map<ShardKey, Column> columns_;
   BundleShards shards_;
   std::size_t bytes_ = 0;
-  TimeUs last_append_ = 0;
+  WallTime last_append_;
 };
 
 // Returns a bundle's batches in order, with no index, term or group chain in their headers.

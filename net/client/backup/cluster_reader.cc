@@ -16,6 +16,7 @@
 #include "net/proto/commands.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/checksums.h"
@@ -40,7 +41,7 @@ Entry entry_of(const wire::GroupBatch& batch, Payload payload) {
   entry.header.shard = {.stream = StreamId(batch.stream()), .shard = ShardNumber(batch.shard())};
   entry.header.base_offset = Offset(batch.base_offset());
   entry.header.record_count = batch.record_count();
-  entry.header.append_time = batch.append_time_us();
+  entry.header.append_time = wall_time(batch.append_time_us());
   entry.header.level_mask = batch.level_mask();
   entry.header.event_time_min = batch.event_min_ms();
   entry.header.event_time_max = batch.event_max_ms();
@@ -82,7 +83,8 @@ Result<ClusterReader::Times> ClusterReader::times(GroupId group) {
   wire::Request request;
   request.mutable_read_group()->set_group(group.value());
   TRY_ASSIGN(page, read_group(std::move(request)));
-  return Times{.closed = page.reply.closed_time_us(), .now = page.reply.now_us()};
+  return Times{.closed = wall_time(page.reply.closed_time_us()),
+               .now = wall_time(page.reply.now_us())};
 }
 
 Result<std::string> ClusterReader::sign(const std::string& digest) {
@@ -136,21 +138,23 @@ Result<bool> ClusterReader::read_state(GroupId group, State& out) {
   return true;
 }
 
-Result<ClusterReader::Batches> ClusterReader::batches(GroupId group, TimeUs after, TimeUs until) {
+Result<ClusterReader::Batches> ClusterReader::batches(GroupId group, WallTime after,
+                                                      WallTime until) {
   wire::Request request;
   request.mutable_read_group()->set_group(group.value());
   wire::GroupBatchRange& spec = *request.mutable_read_group()->mutable_batches();
-  spec.set_after_us(after);
-  spec.set_until_us(until);
+  spec.set_after_us(to_micros(after));
+  spec.set_until_us(to_micros(until));
   TRY_ASSIGN(page, read_group(std::move(request)));
-  Batches found{.batches = {}, .next_after = page.reply.next_after_us()};
+  Batches found{.batches = {}, .next_after = wall_time(page.reply.next_after_us())};
   std::size_t used = 0;
-  TimeUs last = after;
+  WallTime last = after;
   for (const wire::GroupBatch& batch : page.reply.batches()) {
-    const bool valid = batch.append_time_us() > last && batch.append_time_us() <= until &&
+    const WallTime appended = wall_time(batch.append_time_us());
+    const bool valid = appended > last && appended <= until &&
                        batch.bytes() <= page.payload.size() - used && batch.record_count() > 0;
     if (!valid) return unexpected_backup_reply();
-    last = batch.append_time_us();
+    last = appended;
     Payload payload = page.payload.slice(used, batch.bytes());
     used += batch.bytes();
     if (crc32c(payload.bytes()) != batch.crc()) {

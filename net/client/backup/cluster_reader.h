@@ -11,6 +11,7 @@
 #include "net/proto/backup.pb.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 
@@ -33,9 +34,9 @@ class ClusterReader {
 
   struct Times {
     // No record that was acknowledged before the call has a later append time.
-    TimeUs closed = 0;
+    WallTime closed{};
     // The wall clock of the node that replied.
-    TimeUs now = 0;
+    WallTime now{};
   };
   [[nodiscard]] Result<Times> times(GroupId group);
 
@@ -49,10 +50,10 @@ class ClusterReader {
 
   struct Batches {
     std::vector<Entry> batches;  // by append time; headers without index, term and group chain
-    TimeUs next_after = 0;       // `until` if there are no more
+    WallTime next_after{};       // `until` if there are no more
   };
   // Returns the next batches appended after `after`, up to and including `until`.
-  [[nodiscard]] Result<Batches> batches(GroupId group, TimeUs after, TimeUs until);
+  [[nodiscard]] Result<Batches> batches(GroupId group, WallTime after, WallTime until);
 
   // Requests the cluster's signature for the SHA-256 digest of a backup file
   // (ClusterKeys::sign_backup()).

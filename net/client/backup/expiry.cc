@@ -11,23 +11,23 @@
 #include "net/client/backup/repository.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/object/object_store.h"
 
 namespace lignum::net {
 
 namespace {
 
-constexpr TimeUs kRepeatIncompleteUs = TimeUs{3600} * 1'000'000;
+constexpr Duration kRepeatIncomplete = kHour;
 // Allowed clock skew between the servers of one store.
-constexpr TimeUs kStoreSkewUs = TimeUs{60} * 1'000'000;
+constexpr Duration kStoreSkew = kMinute;
 
 class Expiry {
  public:
-  Expiry(BackupRepository& repository, std::string newest, TimeUs now)
+  Expiry(BackupRepository& repository, std::string newest, WallTime now)
       : repository_(repository), newest_(std::move(newest)), now_(now) {}
 
-  Result<Expired> run(TimeUs keep) {
+  Result<Expired> run(Duration keep) {
     TRY(remove_backups_before(now_ - keep));
     TRY_ASSIGN(data, repository_.objects(Part::kData));
     for (const auto& [name, object] : data) {
@@ -51,7 +51,7 @@ class Expiry {
   using Part = BackupRepository::Part;
 
   [[nodiscard]] bool is_recent(const storage::StoredObject& object) const {
-    return object.written + storage::kUnfinishedExpiryUs > now_;
+    return object.written + storage::kUnfinishedExpiry > now_;
   }
 
   // False if the store refuses, as Object Lock does.
@@ -63,7 +63,7 @@ class Expiry {
     return false;
   }
 
-  Result<void> remove_backups_before(TimeUs limit) {
+  Result<void> remove_backups_before(WallTime limit) {
     TRY_ASSIGN(backups, repository_.objects(Part::kBackups));
     for (const auto& [name, object] : backups) {
       if (name == newest_) continue;
@@ -140,7 +140,7 @@ class Expiry {
 
   BackupRepository& repository_;
   const std::string newest_;
-  const TimeUs now_;
+  const WallTime now_;
   std::set<std::string> unneeded_;
   // Identified by hash.
   std::set<std::string> lists_read_;
@@ -149,12 +149,12 @@ class Expiry {
 
 }  // namespace
 
-TimeUs BackupAges::due(TimeUs now, TimeUs every) const {
-  const auto after = [now](TimeUs started, TimeUs pause) {
-    return started > now + kStoreSkewUs ? now : started + pause;
+WallTime BackupAges::due(WallTime now, Duration every) const {
+  const auto after = [now](WallTime started, Duration pause) {
+    return started > now + kStoreSkew ? now : started + pause;
   };
   return std::max(complete ? after(*complete, every) : now,
-                  newest ? after(*newest, std::min(every, kRepeatIncompleteUs)) : now);
+                  newest ? after(*newest, std::min(every, kRepeatIncomplete)) : now);
 }
 
 Result<BackupAges> read_ages(BackupRepository& repository) {
@@ -176,7 +176,7 @@ Result<BackupAges> read_ages(BackupRepository& repository) {
 }
 
 Result<Expired> expire_backups(BackupRepository& repository, const std::string& newest,
-                               TimeUs keep) {
+                               Duration keep) {
   TRY_ASSIGN(backup, repository.backup(newest));
   if (!is_complete(backup)) return Expired();
   return Expiry(repository, newest, backup_start_time(backup)).run(keep);

@@ -10,22 +10,22 @@
 
 #include "net/client/backup/repository.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 
 // The newest backups of a cluster.
 struct BackupAges {
   // The start time of the newest backup. Empty if there is no backup.
-  std::optional<TimeUs> newest;
+  std::optional<WallTime> newest;
   // The same for the newest complete backup.
-  std::optional<TimeUs> complete;
+  std::optional<WallTime> complete;
   // What the newest backup is missing, or why it cannot be read. Empty if it is complete.
   std::string missing;
 
   // Returns when the next backup is due: `every` after the last complete one. An incomplete backup
   // is retried at most once an hour. Backups dated in the future are ignored.
-  [[nodiscard]] TimeUs due(TimeUs now, TimeUs every) const;
+  [[nodiscard]] WallTime due(WallTime now, Duration every) const;
 };
 // Ignores backups whose signer the repository's keys do not accept, so that a forged backup cannot
 // postpone the next one.
@@ -40,13 +40,13 @@ struct Expired {
 };
 
 // Called after the complete backup `newest` has been written. Deletes the backups that started more
-// than `keep` before it, then the objects older than kUnfinishedExpiryUs that no finished or
+// than `keep` before it, then the objects older than kUnfinishedExpiry that no finished or
 // unfinished backup references.
 //
 // Deletes no object unless all retained backups could be read. Deletions that the store refuses are
 // retried on the next call. May run concurrently with backups.
 [[nodiscard]] Result<Expired> expire_backups(BackupRepository& repository,
-                                             const std::string& newest, TimeUs keep);
+                                             const std::string& newest, Duration keep);
 
 // Deletes all backups of a cluster. If interrupted, the remaining backups are still complete.
 // `progress` is called after each object with the fraction done; an error aborts the removal.

@@ -17,6 +17,7 @@
 #include "net/client/backup/repository.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/checksums.h"
@@ -41,7 +42,7 @@ ShardChainTracker::ShardChainTracker(const schema::GroupState& last,
     if (found == steps_.end()) continue;
     Step& step = found->second;
     step.next = Offset(shard.next());
-    step.last_append = shard.last_append_us();
+    step.last_append = wall_time(shard.last_append_us());
     step.chain = chain_of(shard);
     if (step.chain == Hash128{} && shard.next() != 0) step.chain.reset();
     // The log was rolled back to an earlier state.
@@ -76,8 +77,8 @@ void ShardChainTracker::add(const Entry& batch) {
   }
   step.next = header.base_offset + header.record_count;
   step.last_append = header.append_time;
-  step.stated.set_event_lead_us(std::max(
-      step.stated.event_lead_us(), event_time_lead(header.event_time_max, header.append_time)));
+  const Duration lead = event_time_lead(header.event_time_max, header.append_time);
+  step.stated.set_event_lead_us(std::max(step.stated.event_lead_us(), to_micros(lead)));
   meet(header.shard, step);
 }
 
@@ -93,7 +94,7 @@ std::map<ShardKey, schema::ShardEnd> ShardChainTracker::ends() const {
       end.set_next(step.next.value());
       end.set_chain_low(chain.low);
       end.set_chain_high(chain.high);
-      end.set_last_append_us(step.last_append);
+      end.set_last_append_us(to_micros(step.last_append));
     }
     ends.emplace(key, end);
   }
@@ -115,10 +116,10 @@ std::uint64_t bytes_of(const schema::BundleRecord& bundle) {
   return bytes;
 }
 
-schema::BundleRecord empty_bundle(TimeUs after, TimeUs until) {
+schema::BundleRecord empty_bundle(WallTime after, WallTime until) {
   schema::BundleRecord bundle;
-  bundle.set_after_us(after);
-  bundle.set_until_us(until);
+  bundle.set_after_us(to_micros(after));
+  bundle.set_until_us(to_micros(until));
   return bundle;
 }
 
@@ -188,7 +189,7 @@ void GroupCopy::append(const schema::BundleRecord& bundle) {
   }
 }
 
-Result<schema::BundleRecord> GroupCopy::put(BundleWriter writer, TimeUs after, TimeUs until) {
+Result<schema::BundleRecord> GroupCopy::put(BundleWriter writer, WallTime after, WallTime until) {
   schema::BundleRecord bundle = empty_bundle(after, until);
   if (writer.empty()) return bundle;
   TRY_ASSIGN(bytes, writer.finish());
@@ -200,10 +201,10 @@ Result<schema::BundleRecord> GroupCopy::put(BundleWriter writer, TimeUs after, T
   return bundle;
 }
 
-Result<GroupCopy::Bundles> GroupCopy::copy_range(TimeUs after, TimeUs until) {
+Result<GroupCopy::Bundles> GroupCopy::copy_range(WallTime after, WallTime until) {
   Bundles bundles;
   BundleWriter writer(deps_.group);
-  TimeUs started = after;
+  WallTime started = after;
   while (after < until) {
     TRY_ASSIGN(page, deps_.cluster.batches(deps_.group, after, until));
     std::uint64_t records = 0;
@@ -214,7 +215,7 @@ Result<GroupCopy::Bundles> GroupCopy::copy_range(TimeUs after, TimeUs until) {
       if (batch.header.append_time > known_until_) chain_tracker_.add(batch);
       TRY(writer.add(batch));
       if (writer.bytes() < deps_.bundle_bytes) continue;
-      const TimeUs end = batch.header.append_time;
+      const WallTime end = batch.header.append_time;
       TRY_ASSIGN(bundle, put(std::exchange(writer, BundleWriter(deps_.group)), started, end));
       started = end;
       bundles.push_back(std::move(bundle));
@@ -252,7 +253,8 @@ bool GroupCopy::has_all(const Bundles& bundles, const Bundles& old) const {
 }
 
 Result<GroupCopy::Bundles> GroupCopy::copy_again(const Bundles& old) {
-  TRY_ASSIGN(bundles, copy_range(old.front().after_us(), old.back().until_us()));
+  TRY_ASSIGN(bundles,
+             copy_range(wall_time(old.front().after_us()), wall_time(old.back().until_us())));
   if (has_all(bundles, old)) return bundles;
   // Retention may have deleted records while they were copied.
   TRY(read_starts());
@@ -282,14 +284,14 @@ Result<void> GroupCopy::read_starts() {
 }
 
 Result<GroupCopy::Copied> GroupCopy::copy(const Last& last, const schema::GroupState& now,
-                                          TimeUs moment) {
+                                          WallTime moment) {
   for (const schema::ShardEnd& shard : now.shards()) {
     starts_.emplace(key_of(shard), Offset(shard.start()));
   }
   chain_tracker_ = ShardChainTracker(last.state, now);
   list_.set_group(deps_.group.value());
   const int count = last.list.bundles_size();
-  if (count > 0) known_until_ = last.list.bundles(count - 1).until_us();
+  if (count > 0) known_until_ = wall_time(last.list.bundles(count - 1).until_us());
   if (known_until_ > moment) {
     return fail(Errc::kOtherHistory, "its log ends before the last backup");
   }
@@ -304,7 +306,7 @@ Result<GroupCopy::Copied> GroupCopy::copy(const Last& last, const schema::GroupS
       TRY_ASSIGN(bundles, copy_again(std::exchange(old, {})));
       for (const schema::BundleRecord& each : bundles) append(each);
     } else if (live_bytes(bundle) == 0) {
-      append(empty_bundle(bundle.after_us(), bundle.until_us()));
+      append(empty_bundle(wall_time(bundle.after_us()), wall_time(bundle.until_us())));
     } else {
       append(bundle);
     }
@@ -333,9 +335,9 @@ Result<void> GroupCopy::check_newest_batch(const schema::BundleList& last) {
       if (shard.last_append_us() > newest.last_append_us() && is_live(shard)) newest = shard;
     }
   }
-  const TimeUs time = newest.last_append_us();
-  if (time == 0) return {};
-  TRY_ASSIGN(page, deps_.cluster.batches(deps_.group, time - 1, time));
+  const WallTime time = wall_time(newest.last_append_us());
+  if (time == WallTime()) return {};
+  TRY_ASSIGN(page, deps_.cluster.batches(deps_.group, time - Duration(1), time));
   for (const Entry& batch : page.batches) {
     const Offset end = batch.header.base_offset + batch.header.record_count;
     if (batch.header.shard == key_of(newest) && end.value() == newest.end()) return {};

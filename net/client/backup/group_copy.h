@@ -15,6 +15,7 @@
 #include "net/client/backup/repository.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 
@@ -47,7 +48,7 @@ class ShardChainTracker {
     Offset next;
     // Empty if unknown.
     std::optional<Hash128> chain = Hash128{};
-    TimeUs last_append = 0;
+    WallTime last_append{};
     schema::ShardEnd stated{};
   };
   void meet(ShardKey key, Step& step);
@@ -97,7 +98,8 @@ class GroupCopy {
   // Copies everything up to the cutoff time `moment`. `now` must have been read from the group
   // before then. kOtherHistory if the group has diverged from the last backup; the caller then
   // retries without `last`.
-  [[nodiscard]] Result<Copied> copy(const Last& last, const schema::GroupState& now, TimeUs moment);
+  [[nodiscard]] Result<Copied> copy(const Last& last, const schema::GroupState& now,
+                                    WallTime moment);
   // Set if copy() failed because of the store.
   [[nodiscard]] bool store_failed() const { return store_failed_; }
 
@@ -107,8 +109,9 @@ class GroupCopy {
   [[nodiscard]] std::uint64_t live_bytes(const schema::BundleRecord& bundle) const;
   // Selects the bundles to copy again.
   [[nodiscard]] std::vector<bool> choose(const schema::BundleList& last) const;
-  [[nodiscard]] Result<Bundles> copy_range(TimeUs after, TimeUs until);
-  [[nodiscard]] Result<schema::BundleRecord> put(BundleWriter writer, TimeUs after, TimeUs until);
+  [[nodiscard]] Result<Bundles> copy_range(WallTime after, WallTime until);
+  [[nodiscard]] Result<schema::BundleRecord> put(BundleWriter writer, WallTime after,
+                                                 WallTime until);
   [[nodiscard]] Result<void> keep(const Bundles& bundles);
   // Copies the time range of `old` again. Returns `old` if the cluster has lost some of its
   // records.
@@ -130,7 +133,7 @@ class GroupCopy {
   std::map<ShardKey, Offset> starts_;
   ShardChainTracker chain_tracker_{schema::GroupState(), schema::GroupState()};
   // Batches after this are new to the store.
-  TimeUs known_until_ = 0;
+  WallTime known_until_;
   schema::BundleList list_;
   std::vector<std::string> warnings_;
   std::size_t bundles_since_saved_ = 0;

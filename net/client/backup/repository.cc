@@ -23,6 +23,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/record_batch.h"
@@ -149,12 +150,11 @@ bool are_same(const schema::BundleRecord& record, const BundleShards& shards) {
 
 }  // namespace
 
-std::string backup_time(TimeUs moment) {
+std::string backup_time(WallTime moment) {
   using namespace std::chrono;
-  const sys_time<microseconds> time{microseconds(moment)};
-  const auto day = floor<days>(time);
+  const auto day = floor<days>(moment);
   const year_month_day date(day);
-  const hh_mm_ss clock(time - day);
+  const hh_mm_ss clock(moment - day);
   return fmt::format("{:04}{:02}{:02}T{:02}{:02}{:02}{:06}Z", static_cast<int>(date.year()),
                      static_cast<unsigned>(date.month()), static_cast<unsigned>(date.day()),
                      clock.hours().count(), clock.minutes().count(), clock.seconds().count(),
@@ -187,12 +187,12 @@ std::string missing_in(const schema::BackupRecord& backup) {
 
 bool is_complete(const schema::BackupRecord& backup) { return missing_in(backup).empty(); }
 
-TimeUs order_of(const schema::BackupRecord& backup) {
-  return std::max(backup.moment_us(), backup.order_us());
+WallTime order_of(const schema::BackupRecord& backup) {
+  return wall_time(std::max(backup.moment_us(), backup.order_us()));
 }
 
-TimeUs backup_start_time(const schema::BackupRecord& backup) {
-  return backup.started_us() != 0 ? backup.started_us() : backup.moment_us();
+WallTime backup_start_time(const schema::BackupRecord& backup) {
+  return wall_time(backup.started_us() != 0 ? backup.started_us() : backup.moment_us());
 }
 
 bool is_corruption(const Error& error) {
@@ -232,7 +232,7 @@ Result<void> BackupRepository::remove(Part part, const std::string& name) {
   return store_.remove(path_of(part) + "/" + name);
 }
 
-Result<void> BackupRepository::lock(const schema::ObjectName& object, TimeUs until) {
+Result<void> BackupRepository::lock(const schema::ObjectName& object, WallTime until) {
   return store_.lock(path_of(object), until);
 }
 
@@ -297,7 +297,7 @@ Result<schema::ObjectName> BackupRepository::put_data(Bytes bytes) {
   object.set_bytes(bytes.size());
   TRY(store_.put(path_of(object), bytes));
   TRY_ASSIGN(stored, store_.find(path_of(object)));
-  object.set_written_us(stored.written);
+  object.set_written_us(to_micros(stored.written));
   return object;
 }
 
@@ -340,12 +340,12 @@ Result<schema::BundleList> BackupRepository::list(const schema::GroupBackup& gro
   if (list.group() != group.group()) {
     return fail(Errc::kCorrupt, fmt::format("{} belongs to another group", name));
   }
-  TimeUs at = 0;
+  WallTime at;
   for (const schema::BundleRecord& bundle : list.bundles()) {
-    if (bundle.after_us() != at || bundle.until_us() <= at) {
+    if (wall_time(bundle.after_us()) != at || wall_time(bundle.until_us()) <= at) {
       return fail(Errc::kCorrupt, fmt::format("{}: its bundles are not contiguous", name));
     }
-    at = bundle.until_us();
+    at = wall_time(bundle.until_us());
   }
   return list;
 }
@@ -364,8 +364,8 @@ Result<std::vector<Entry>> BackupRepository::bundle(GroupId group,
     record_batch_range(shards, batch.header);
   }
   const bool in_time =
-      batches->empty() || (batches->front().header.append_time > record.after_us() &&
-                           batches->back().header.append_time <= record.until_us());
+      batches->empty() || (batches->front().header.append_time > wall_time(record.after_us()) &&
+                           batches->back().header.append_time <= wall_time(record.until_us()));
   if (in_time && are_same(record, shards)) return batches;
   return fail(Errc::kCorrupt, fmt::format("{} does not match its entry in the bundle list", name));
 }

@@ -30,6 +30,7 @@
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/object/object_store.h"
@@ -40,7 +41,7 @@ namespace lignum::net {
 inline constexpr std::uint32_t kBackupFormat = 1;
 
 // Formats a time for use in a backup name, such as "20261222T115252123456Z".
-[[nodiscard]] std::string backup_time(TimeUs moment);
+[[nodiscard]] std::string backup_time(WallTime moment);
 // Convert between a cluster ID and its directory name, as returned by clusters().
 [[nodiscard]] std::string cluster_name(std::string_view id);
 [[nodiscard]] std::string cluster_id(std::string_view name);
@@ -48,9 +49,9 @@ inline constexpr std::uint32_t kBackupFormat = 1;
 [[nodiscard]] std::string missing_in(const schema::BackupRecord& backup);
 [[nodiscard]] bool is_complete(const schema::BackupRecord& backup);
 // Returns the time in the backup's name, which orders backups.
-[[nodiscard]] TimeUs order_of(const schema::BackupRecord& backup);
+[[nodiscard]] WallTime order_of(const schema::BackupRecord& backup);
 // When a backup began, by the clock of the store.
-[[nodiscard]] TimeUs backup_start_time(const schema::BackupRecord& backup);
+[[nodiscard]] WallTime backup_start_time(const schema::BackupRecord& backup);
 
 // True if a BackupRepository error concerns the object itself: it is corrupt, missing, archived,
 // from a newer version, or its key is missing. Other errors are store failures and say nothing
@@ -94,7 +95,7 @@ class BackupRepository {
   [[nodiscard]] static std::string name_of(const schema::ObjectName& object);
   [[nodiscard]] Result<std::vector<std::byte>> get_data(const schema::ObjectName& object);
   // As ObjectStore::lock().
-  [[nodiscard]] Result<void> lock(const schema::ObjectName& object, TimeUs until);
+  [[nodiscard]] Result<void> lock(const schema::ObjectName& object, WallTime until);
   [[nodiscard]] Result<schema::ObjectName> put_data(Bytes bytes);
   [[nodiscard]] Result<schema::ObjectName> put_state(const schema::GroupState& state);
   [[nodiscard]] Result<schema::ObjectName> put_list(const schema::BundleList& list);

@@ -17,6 +17,7 @@
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "storage/io/sleep.h"
 #include "storage/object/object_store.h"
 #include "storage/text/units.h"
@@ -63,9 +64,9 @@ Result<BackupResult> run_live_backup(const BackupRunOptions& backup, storage::Ob
     // Pace each reply by its size. Time lost to a slow store is not recovered in a burst.
     const std::uint64_t bytes = copied.bytes_done - std::min(paid, copied.bytes_done);
     paid = copied.bytes_done;
-    if (backup.rate > 0) last += microseconds(bytes * 1'000'000 / backup.rate);
+    if (backup.rate > 0) last += Duration(bytes * 1'000'000 / backup.rate);
     last = std::max(last, steady_clock::now() - seconds(1));
-    sleep_unless_stopped(backup.stop, duration_cast<microseconds>(last - steady_clock::now()));
+    sleep_unless_stopped(backup.stop, duration_cast<Duration>(last - steady_clock::now()));
     backup.meter.update(copied.bytes_done,
                         static_cast<double>(copied.records_done) /
                             static_cast<double>(std::max<std::uint64_t>(copied.records, 1)));

@@ -14,6 +14,7 @@
 #include "net/proto/backup.pb.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/checksums.h"
@@ -169,10 +170,10 @@ Result<void> PresenceCheck::check_group(const schema::GroupBackup& group) {
 
 Result<void> PresenceCheck::check_object(const schema::ObjectName& object) {
   storage::StoredObject& listed = data_[BackupRepository::name_of(object)];
-  if (listed.written != 0 && listed.bytes == object.bytes() && !listed.archived) return {};
+  if (listed.written != WallTime() && listed.bytes == object.bytes() && !listed.archived) return {};
   // It may be listed late, or have been retrieved from the archive. If not, the error says why.
   TRY(repository_.get_data(object));
-  listed = {.bytes = object.bytes(), .written = 1};
+  listed = {.bytes = object.bytes(), .written = wall_time(1)};
   return {};
 }
 

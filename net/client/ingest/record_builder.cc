@@ -16,7 +16,7 @@
 #include "net/client/ingest/record_parser.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/format/record_batch.h"
 #include "storage/parse/container_line.h"
 #include "storage/text/utf8.h"
@@ -98,9 +98,8 @@ RecordBuilder::RecordBuilder(const InputOptions& options, std::string name)
 }
 
 void RecordBuilder::add_container(const storage::ContainerPrefix& prefix, Record& record) const {
-  constexpr TimeUs kUsPerMs = 1000;
   // Prefer the runtime's timestamp, because the one in the text is often in another time zone.
-  if (!options_.time_field || !record.time) record.time = prefix.time / kUsPerMs;
+  if (!options_.time_field || !record.time) record.time = to_millis(prefix.time);
   const auto add = [&](std::string_view name, std::string_view value) {
     if (std::ranges::find(options_.fields, name, &Field::name) != options_.fields.end()) return;
     record.fields.push_back({.name = std::string(name), .value = std::string(value)});

@@ -21,6 +21,7 @@
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "storage/format/record_fields.h"
@@ -113,7 +114,7 @@ Result<void> take_member(std::string_view name, const json::value& value, Record
   } else if (name == "event_time") {
     const auto time = parse_calendar_time(string_in(value));
     if (!time && !value.is_int64()) return wrong(name, value, "an RFC 3339 time");
-    record.time = time ? *time / 1000 : value.get_int64();
+    record.time = time ? to_millis(*time) : value.get_int64();
   } else if (name == "level" && !value.is_null()) {
     const auto level = level_from_name(string_in(value));
     if (!level) return wrong(name, value, "the name of a level, or null");
@@ -134,7 +135,7 @@ json::object json_record(const ReadRecord& record) {
   out["time"] = rfc3339(record.append_time, Zone::kUtc);
   out["event_time"] = record.event_time;
   if (has_rfc3339(record.event_time)) {
-    out["event_time"] = rfc3339(record.event_time * 1000, Zone::kUtc);
+    out["event_time"] = rfc3339(WallTime(record.event_time * kMillisecond), Zone::kUtc);
   }
   if (record.event_nanos) out["event_nanos"] = *record.event_nanos;
   out["level"] = nullptr;

@@ -19,6 +19,7 @@
 #include "net/client/ingest/item_reader.h"
 #include "net/client/ingest/record_json.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "storage/parse/field_mapping.h"
@@ -31,9 +32,8 @@ namespace lignum::ingest {
 
 namespace {
 
-TimeUs wall_time() {
-  const auto time = std::chrono::system_clock::now().time_since_epoch();
-  return std::chrono::duration_cast<std::chrono::microseconds>(time).count();
+WallTime read_wall_clock() {
+  return std::chrono::time_point_cast<Duration>(std::chrono::system_clock::now());
 }
 
 storage::FieldMappingOptions mapping_options(const InputOptions& options) {
@@ -41,12 +41,12 @@ storage::FieldMappingOptions mapping_options(const InputOptions& options) {
           .level = options.level_field,
           .time = options.time_field,
           .scale = options.scale,
-          .now = wall_time()};
+          .now = read_wall_clock()};
 }
 
 // Rounds down, because event times have millisecond precision.
-TimeMs whole_milliseconds(TimeUs time) {
-  return std::chrono::floor<std::chrono::milliseconds>(std::chrono::microseconds(time)).count();
+TimeMs whole_milliseconds(WallTime time) {
+  return std::chrono::floor<std::chrono::milliseconds>(time.time_since_epoch()).count();
 }
 
 Error explain(const storage::MappingWarning& mapping_warning) {

@@ -21,8 +21,8 @@
 #include "net/routing/hash_ring.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/level.h"
@@ -262,7 +262,7 @@ void Producer::fail_staged(Stream& stream, const Error& error) {
   }
 }
 
-void Producer::expire_staged(Moment now) {
+void Producer::expire_staged(MonotonicTime now) {
   for (Stream* stream : std::vector<Stream*>(staging_)) {
     auto& staged = stream->staged;
     const auto late =
@@ -407,13 +407,13 @@ void Producer::on_identity(ProducerId id, std::int16_t epoch) {
   wants_turn_ = true;
 }
 
-void Producer::on_identity_failed(Moment now) {
+void Producer::on_identity_failed(MonotonicTime now) {
   identity_requested_ = false;
   identity_retry_at_ = now + identity_backoff_.next();
 }
 
 void Producer::on_reply(ShardKey shard, std::uint64_t attempt, const CallResult& result,
-                        Moment now) {
+                        MonotonicTime now) {
   const auto found = shards_.find(shard);
   if (found == shards_.end()) {
     return;
@@ -435,7 +435,7 @@ void Producer::activate(ProducerShard& shard) {
   }
 }
 
-void Producer::want_identity(Moment now) {
+void Producer::want_identity(MonotonicTime now) {
   const std::uint64_t generation = identity_ ? identity_->generation : 0;
   const bool wanted = (!first_id_ && !staging_.empty()) ||
                       std::ranges::any_of(active_, [&](const ProducerShard* shard) {
@@ -454,7 +454,7 @@ void Producer::want_identity(Moment now) {
   init_producer_ = true;
 }
 
-void Producer::turn(Moment now) {
+void Producer::turn(MonotonicTime now) {
   wants_turn_ = false;
   expire_staged(now);
   if (first_id_) {
@@ -463,7 +463,7 @@ void Producer::turn(Moment now) {
     }
   }
   if (staging_.empty()) setup_error_.reset();
-  next_wakeup_ = kMomentMax;
+  next_wakeup_ = MonotonicTime::max();
   for (const Stream* stream : staging_) {
     next_wakeup_ = std::min(next_wakeup_, stream->staged.front().deadline);
   }
@@ -512,7 +512,7 @@ void Producer::stop() {
     shard->active = false;
   }
   active_.clear();
-  next_wakeup_ = kMomentMax;
+  next_wakeup_ = MonotonicTime::max();
 }
 
 }  // namespace lignum::net

@@ -19,7 +19,7 @@
 #include "net/client/producer/producer_shard.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/record.h"
 
@@ -45,7 +45,7 @@ class Producer {
 
   // The current time: `moment` for deadlines, `wall` for records without a time.
   struct Now {
-    Moment moment = 0;
+    MonotonicTime moment{};
     TimeMs wall = 0;
   };
 
@@ -89,15 +89,15 @@ class Producer {
   // is resolved again for records whose deadline has not passed.
   void on_stream_failed(std::string_view name, const Error& error);
   void on_identity(ProducerId id, std::int16_t epoch);
-  void on_identity_failed(Moment now);
+  void on_identity_failed(MonotonicTime now);
   // A request for a stream or a producer id failed and is repeated. Records that expire while they
   // wait for it report this error as the cause.
   void on_setup_retry(const Error& error) { setup_error_ = error; }
-  void on_reply(ShardKey shard, std::uint64_t attempt, const CallResult& result, Moment now);
+  void on_reply(ShardKey shard, std::uint64_t attempt, const CallResult& result, MonotonicTime now);
 
-  void turn(Moment now);
+  void turn(MonotonicTime now);
   [[nodiscard]] Output take_output();
-  [[nodiscard]] Moment next_wakeup() const { return next_wakeup_; }
+  [[nodiscard]] MonotonicTime next_wakeup() const { return next_wakeup_; }
   // True if turn() has something to do now.
   [[nodiscard]] bool wants_turn() const { return wants_turn_; }
 
@@ -127,7 +127,7 @@ class Producer {
     std::optional<Condition> condition;
     AppendWaiter waiter;
     std::size_t bytes;
-    Moment deadline;
+    MonotonicTime deadline;
   };
   struct Stream {
     std::string name;
@@ -164,7 +164,7 @@ class Producer {
                                            const std::vector<Record>& records, AppendWaiter waiter,
                                            Now now);
   void fail_staged(Stream& stream, const Error& error);
-  void expire_staged(Moment now);
+  void expire_staged(MonotonicTime now);
   void drop_shards(Stream& stream, const Error& error);
   [[nodiscard]] Result<ProducerShard*> shard_for(const Stream& stream,
                                                  const BorrowedRecord& record) const;
@@ -173,7 +173,7 @@ class Producer {
   [[nodiscard]] static std::size_t bytes_of(const BorrowedRecord& record);
   void activate(ProducerShard& shard);
   void fail_now(AppendWaiter waiter, std::size_t bytes, const Error& error);
-  void want_identity(Moment now);
+  void want_identity(MonotonicTime now);
   void settle();
 
   Options options_;
@@ -193,12 +193,12 @@ class Producer {
   bool identity_requested_ = false;
   // From on_setup_retry(), until no record waits for such a request.
   std::optional<Error> setup_error_;
-  std::optional<Moment> identity_retry_at_;
+  std::optional<MonotonicTime> identity_retry_at_;
   Backoff identity_backoff_;
   std::size_t buffered_bytes_ = 0;
   bool wants_turn_ = false;
   bool stopped_ = false;
-  Moment next_wakeup_ = kMomentMax;
+  MonotonicTime next_wakeup_ = MonotonicTime::max();
   ProducerOutput output_;
   std::vector<std::string> resolve_;
   bool init_producer_ = false;

@@ -11,8 +11,8 @@
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_builder.h"
@@ -96,8 +96,8 @@ struct ProducerBatch {
   AppendWaiters waiters;
   // The batch's share of the append buffer until its outcome is known.
   std::size_t accounted_bytes = 0;
-  Moment created = 0;
-  Moment deadline = kMomentMax;
+  MonotonicTime created{};
+  MonotonicTime deadline = MonotonicTime::max();
   bool open = true;
   // Set for a conditional append. No other batch may be in flight with it.
   std::optional<Offset> expected;

@@ -16,8 +16,8 @@
 #include "net/proto/client.pb.h"
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/record.h"
 #include "storage/format/record_batch.h"
@@ -27,10 +27,10 @@ namespace lignum::net {
 namespace {
 
 // Timeout of an attempt that a test shortens.
-constexpr Moment kAttemptTimeoutMin = 10 * kMillisecond;
+constexpr Duration kAttemptTimeoutMin = 10 * kMillisecond;
 // All records of a batch have the deadline of the first one. This limits how much time the others
 // lose to 1/30 of theirs, unless linger is longer.
-constexpr Moment kDeadlineDivisor = 30;
+constexpr int kDeadlineDivisor = 30;
 // Maximum attempts while connections are refused. The shard may have moved, and an unrelated server
 // may now have its leader's old address.
 constexpr std::size_t kRefusedMax = 3;
@@ -85,15 +85,15 @@ Verdict verdict_of(const Error& error) {
 
 // True if a batch refused by a full disk has too little time left for another attempt. An attempt
 // cut off by the deadline would turn the definite kNoSpace into an unknown outcome or a timeout.
-bool is_too_late(const ProducerBatch& batch, const ProducerSettings& settings, Moment now) {
-  const Moment needed = std::min(kSecond, settings.append_deadline / 2);
+bool is_too_late(const ProducerBatch& batch, const ProducerSettings& settings, MonotonicTime now) {
+  const Duration needed = std::min(kSecond, settings.append_deadline / 2);
   return batch.error && batch.error->code() == Errc::kNoSpace && batch.deadline - now < needed;
 }
 
 }  // namespace
 
-ProducerBatch& ProducerShard::open_batch(Moment now) {
-  const Moment spread = std::max(settings_.linger, settings_.append_deadline / kDeadlineDivisor);
+ProducerBatch& ProducerShard::open_batch(MonotonicTime now) {
+  const Duration spread = std::max(settings_.linger, settings_.append_deadline / kDeadlineDivisor);
   if (!queue_.empty() && now - queue_.back().created >= spread) flush();
   if (queue_.empty() || !queue_.back().open) {
     ProducerBatch& batch = queue_.emplace_back(spares_.take());
@@ -104,7 +104,7 @@ ProducerBatch& ProducerShard::open_batch(Moment now) {
 }
 
 Result<void> ProducerShard::append(const RecordInput& record, AppendWaiter waiter,
-                                   std::size_t accounted_bytes, Moment now) {
+                                   std::size_t accounted_bytes, MonotonicTime now) {
   ProducerBatch* batch = &open_batch(now);
   Result<void> added = batch->builder.add(record);
   if (!added && added.error().code() == Errc::kTooLarge && !batch->builder.empty()) {
@@ -128,7 +128,7 @@ Result<void> ProducerShard::append(const RecordInput& record, AppendWaiter waite
 
 Result<void> ProducerShard::append_alone(std::span<const RecordInput> records, Offset expected,
                                          AppendWaiter waiter, std::size_t accounted_bytes,
-                                         Moment now) {
+                                         MonotonicTime now) {
   flush();
   ProducerBatch& batch = open_batch(now);
   for (const RecordInput& record : records) {
@@ -150,7 +150,7 @@ void ProducerShard::flush() {
   }
 }
 
-bool ProducerShard::may_send(const ProducerBatch& batch, Moment now) const {
+bool ProducerShard::may_send(const ProducerBatch& batch, MonotonicTime now) const {
   // Also count the later batches that were acknowledged before the oldest one. The server remembers
   // only five batches, and must still know the oldest when it is repeated.
   if (!sent_.empty() && sent_.size() + sent_.front().acknowledged_after >= kUnacknowledgedMax) {
@@ -166,7 +166,8 @@ bool ProducerShard::may_send(const ProducerBatch& batch, Moment now) const {
   if (!batch.open) {
     return true;
   }
-  return settings_.linger == 0 ? sent_.size() < kEagerMax : now >= batch.created + settings_.linger;
+  return settings_.linger == Duration::zero() ? sent_.size() < kEagerMax
+                                              : now >= batch.created + settings_.linger;
 }
 
 bool ProducerShard::ready() const {
@@ -176,18 +177,18 @@ bool ProducerShard::ready() const {
   // A lingering batch needs one turn, which sets its timer.
   const ProducerBatch& front = queue_.front();
   return may_send(front, front.created) ||
-         (settings_.linger > 0 && front.open && front.waiters.size() == 1);
+         (settings_.linger > Duration::zero() && front.open && front.waiters.size() == 1);
 }
 
-Moment ProducerShard::next_wakeup() const {
-  Moment at = kMomentMax;
+MonotonicTime ProducerShard::next_wakeup() const {
+  MonotonicTime at = MonotonicTime::max();
   if (!sent_.empty()) {
     at = sent_.front().deadline;
   }
   if (!queue_.empty()) {
     const ProducerBatch& front = queue_.front();
     at = std::min(at, front.deadline);
-    const Moment leaves = front.created + settings_.linger;
+    const MonotonicTime leaves = front.created + settings_.linger;
     if (session_ == Session::kOpen && !resume_at_ && may_send(front, leaves)) {
       at = std::min(at, leaves);
     }
@@ -242,7 +243,7 @@ void ProducerShard::lose_session() {
   session_ = last_epoch ? Session::kForgotten : Session::kLost;
 }
 
-void ProducerShard::turn(const std::optional<ProducerIdentity>& identity, Moment now,
+void ProducerShard::turn(const std::optional<ProducerIdentity>& identity, MonotonicTime now,
                          ProducerOutput& output) {
   expire(now, output);
   if (settings_.stop_at_failure && output.failed) {
@@ -265,7 +266,7 @@ void ProducerShard::turn(const std::optional<ProducerIdentity>& identity, Moment
   }
 }
 
-void ProducerShard::sequence_and_send(const ProducerIdentity& identity, Moment now,
+void ProducerShard::sequence_and_send(const ProducerIdentity& identity, MonotonicTime now,
                                       ProducerOutput& output) {
   ProducerBatch batch = std::move(queue_.front());
   queue_.pop_front();
@@ -290,9 +291,9 @@ void ProducerShard::sequence_and_send(const ProducerIdentity& identity, Moment n
   send(sent_.back(), now, output);
 }
 
-void ProducerShard::send(ProducerBatch& batch, Moment now, ProducerOutput& output) {
+void ProducerShard::send(ProducerBatch& batch, MonotonicTime now, ProducerOutput& output) {
   batch.attempt = output.next_attempt++;
-  const Moment timeout =
+  const Duration timeout =
       buggify(Buggify::kNetShortAttempt) ? kAttemptTimeoutMin : settings_.attempt_timeout;
   output.sends.push_back({.attempt = *batch.attempt,
                           .shard = key_,
@@ -301,13 +302,13 @@ void ProducerShard::send(ProducerBatch& batch, Moment now, ProducerOutput& outpu
                           .deadline = std::min(batch.deadline, now + timeout)});
 }
 
-void ProducerShard::resend(Moment now, ProducerOutput& output) {
+void ProducerShard::resend(MonotonicTime now, ProducerOutput& output) {
   for (ProducerBatch& batch : sent_) {
     send(batch, now, output);
   }
 }
 
-void ProducerShard::expire(Moment now, ProducerOutput& output) {
+void ProducerShard::expire(MonotonicTime now, ProducerOutput& output) {
   // Batches that were never sent have waited for the oldest one.
   const bool any_expires = !queue_.empty() && queue_.front().deadline <= now;
   const std::optional<Error> blocked_by = any_expires ? error() : std::nullopt;
@@ -324,7 +325,7 @@ void ProducerShard::expire(Moment now, ProducerOutput& output) {
   }
 }
 
-bool ProducerShard::on_reply(std::uint64_t attempt, const CallResult& result, Moment now,
+bool ProducerShard::on_reply(std::uint64_t attempt, const CallResult& result, MonotonicTime now,
                              ProducerOutput& output) {
   const auto found = std::ranges::find_if(
       sent_, [&](const ProducerBatch& batch) { return batch.attempt == attempt; });
@@ -350,7 +351,7 @@ bool ProducerShard::on_reply(std::uint64_t attempt, const CallResult& result, Mo
         AppendAck{.stream = key_.stream,
                   .shard = key_.shard,
                   .offset = Offset(reply.base_offset()),
-                  .append_time = reply.append_time_us()},
+                  .append_time = wall_time(reply.append_time_us())},
         output);
     return false;
   }
@@ -371,7 +372,7 @@ bool ProducerShard::on_reply(std::uint64_t attempt, const CallResult& result, Mo
   return result.error->code() == Errc::kNotFound;
 }
 
-void ProducerShard::on_refusal(std::size_t position, const Error& error, Moment now,
+void ProducerShard::on_refusal(std::size_t position, const Error& error, MonotonicTime now,
                                ProducerOutput& output) {
   ProducerBatch& batch = sent_.at(position);
   const bool waits = settings_.wait_while_halted && error.code() == Errc::kHalted;
@@ -406,9 +407,9 @@ void ProducerShard::on_refusal(std::size_t position, const Error& error, Moment 
   }
 }
 
-void ProducerShard::recover(Moment now) {
+void ProducerShard::recover(MonotonicTime now) {
   if (!resume_at_) {
-    const Moment pause = backoff_.next();
+    const Duration pause = backoff_.next();
     resume_at_ = buggify(Buggify::kNetRetryAtOnce) ? now : now + pause;
   }
 }

@@ -13,8 +13,8 @@
 #include "net/client/call.h"
 #include "net/client/producer/producer_batch.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/compression.h"
 #include "storage/format/record.h"
@@ -25,10 +25,10 @@ namespace lignum::net {
 // Settings that all shards of a producer share.
 struct ProducerSettings {
   std::size_t batch_bytes = std::size_t{256} << 10;
-  Moment linger = 0;
-  Moment append_deadline = 30 * kSecond;
+  Duration linger{};
+  Duration append_deadline = 30 * kSecond;
   // Timeout of one attempt. The batch is then sent again.
-  Moment attempt_timeout = 10 * kSecond;
+  Duration attempt_timeout = 10 * kSecond;
   Codec codec = Codec::kNone;
   BatchLimits limits;
   Backoff::Options backoff;
@@ -54,7 +54,7 @@ struct SendBatch {
   ShardKey shard;
   std::optional<Offset> expected;
   Payload batch;
-  Moment deadline;
+  MonotonicTime deadline;
 };
 struct ProducerOutput {
   std::vector<SendBatch> sends;
@@ -104,25 +104,26 @@ class ProducerShard {
   // Encodes the record into the open batch. After kTooLarge or kInvalidArgument nothing has
   // changed.
   [[nodiscard]] Result<void> append(const RecordInput& record, AppendWaiter waiter,
-                                    std::size_t accounted_bytes, Moment now);
+                                    std::size_t accounted_bytes, MonotonicTime now);
   // Appends the records as a separate batch, which the server refuses unless `expected` is the
   // shard's next offset. `waiter` gets the single outcome. Later batches wait until this one has
   // ended.
   [[nodiscard]] Result<void> append_alone(std::span<const RecordInput> records, Offset expected,
                                           AppendWaiter waiter, std::size_t accounted_bytes,
-                                          Moment now);
+                                          MonotonicTime now);
 
   // Lets the open batch be sent without waiting for linger.
   void flush();
 
   // Handles the result of a SendBatch. Returns true if the stream may have been deleted and should
   // be resolved again.
-  [[nodiscard]] bool on_reply(std::uint64_t attempt, const CallResult& result, Moment now,
+  [[nodiscard]] bool on_reply(std::uint64_t attempt, const CallResult& result, MonotonicTime now,
                               ProducerOutput& output);
 
   // Performs all due work: fails expired batches, retries batches, and numbers and sends new ones.
   // `identity` is the newest producer ID.
-  void turn(const std::optional<ProducerIdentity>& identity, Moment now, ProducerOutput& output);
+  void turn(const std::optional<ProducerIdentity>& identity, MonotonicTime now,
+            ProducerOutput& output);
 
   // Ends all batches with `error`, or with kUnknownOutcome if they may have been admitted.
   void fail_all(const Error& error, ProducerOutput& output);
@@ -135,8 +136,8 @@ class ProducerShard {
   // True if a batch can be sent now, so that the owner should call turn().
   [[nodiscard]] bool ready() const;
   [[nodiscard]] bool idle() const { return queue_.empty() && sent_.empty(); }
-  // When turn() must be called next without an event; kMomentMax: never.
-  [[nodiscard]] Moment next_wakeup() const;
+  // When turn() must be called next without an event; MonotonicTime::max(): never.
+  [[nodiscard]] MonotonicTime next_wakeup() const;
   // The error of the last attempt of the oldest batch, if one failed.
   [[nodiscard]] std::optional<Error> error() const;
   [[nodiscard]] ShardKey key() const { return key_; }
@@ -152,21 +153,23 @@ class ProducerShard {
     kForgotten,  // will continue under another id
   };
 
-  ProducerBatch& open_batch(Moment now);
-  [[nodiscard]] bool may_send(const ProducerBatch& batch, Moment now) const;
+  ProducerBatch& open_batch(MonotonicTime now);
+  [[nodiscard]] bool may_send(const ProducerBatch& batch, MonotonicTime now) const;
   // Ends the batch if it cannot be built.
-  void sequence_and_send(const ProducerIdentity& identity, Moment now, ProducerOutput& output);
-  void send(ProducerBatch& batch, Moment now, ProducerOutput& output);
-  void expire(Moment now, ProducerOutput& output);
+  void sequence_and_send(const ProducerIdentity& identity, MonotonicTime now,
+                         ProducerOutput& output);
+  void send(ProducerBatch& batch, MonotonicTime now, ProducerOutput& output);
+  void expire(MonotonicTime now, ProducerOutput& output);
   // Ends all batches in queue_ with `error`.
   void fail_queue(const Error& error, ProducerOutput& output);
-  void resend(Moment now, ProducerOutput& output);
+  void resend(MonotonicTime now, ProducerOutput& output);
   void adopt(const std::optional<ProducerIdentity>& identity);
   void lose_session();
 
   // Handles a refusal of the batch at `position` in sent_.
-  void on_refusal(std::size_t position, const Error& error, Moment now, ProducerOutput& output);
-  void recover(Moment now);
+  void on_refusal(std::size_t position, const Error& error, MonotonicTime now,
+                  ProducerOutput& output);
+  void recover(MonotonicTime now);
   [[nodiscard]] bool attempt_open() const;
   // Ends the batch at `position` with `error`, or with kUnknownOutcome if it may have been
   // admitted.
@@ -189,7 +192,7 @@ class ProducerShard {
   // Numbered but unacknowledged batches, in sequence order.
   std::deque<ProducerBatch> sent_;
   // Set during recovery: nothing is sent before this time.
-  std::optional<Moment> resume_at_;
+  std::optional<MonotonicTime> resume_at_;
   bool retries_stopped_ = false;
 };
 

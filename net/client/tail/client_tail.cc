@@ -57,7 +57,7 @@ Result<void> ClientTail::wait_until_settled(const std::function<Result<void>()>&
   while (true) {
     if (check) TRY(check());
     const MutexLock lock(state_->mutex);
-    state_->core.scan(AsioClient::monotonic_now_us());
+    state_->core.scan(AsioClient::monotonic_now());
     wake_if_needed();
     if (const std::optional<Error> error = state_->core.error()) return std::unexpected(*error);
     if (state_->core.settled()) return {};

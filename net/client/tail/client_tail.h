@@ -10,7 +10,6 @@
 #include "net/client/client.h"
 #include "net/client/tail/tail_reader.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/mutex.h"
 
 namespace lignum::net {

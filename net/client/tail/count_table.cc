@@ -22,7 +22,7 @@
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/format/level.h"
 #include "storage/query/counting.h"
 #include "storage/text/encoding.h"
@@ -34,9 +34,8 @@ namespace lignum {
 
 namespace {
 
-constexpr TimeUs kSecondUs = 1'000'000;
 // The shortest time after which a local date can recur.
-constexpr TimeUs kYearUs = kSecondUs * 86'400 * 364;
+constexpr Duration kYear = 364 * kDay;
 constexpr std::size_t kBarMax = 40;
 constexpr std::size_t kNameMax = 60;
 // The overhead of a std::map node, including the allocator's header.
@@ -47,10 +46,10 @@ constexpr std::string_view kHowToCount =
     "expected level, a duration such as 1m, a field name, or a comma-separated list of these";
 
 // Omits the fraction when the interval is a whole number of seconds, for readability.
-std::string time_text(TimeUs time, TimeUs interval, std::optional<Zone> zone) {
+std::string time_text(WallTime time, Duration interval, std::optional<Zone> zone) {
   if (!zone) return rfc3339(time, Zone::kUtc);
   const std::string text = short_time(time, *zone);
-  return interval % kSecondUs == 0 ? text.substr(0, text.find('.')) : text;
+  return interval % kSecond == Duration::zero() ? text.substr(0, text.find('.')) : text;
 }
 
 // Truncates at a character boundary.
@@ -162,12 +161,13 @@ Result<CountBy> CountTable::parse_by(std::string_view text) {
   for (const auto part : std::views::split(text, ',')) {
     const std::string_view key = strip(std::string_view(part), " ");
     const auto interval = parse_duration(key);
-    if (key.empty() || (interval && interval->count() <= 0)) return refuse(kHowToCount);
-    if ((interval && by.interval > 0) || (key == "level" && by.level) || key == by.field) {
+    if (key.empty() || (interval && *interval <= Duration::zero())) return refuse(kHowToCount);
+    if ((interval && by.interval > Duration::zero()) || (key == "level" && by.level) ||
+        key == by.field) {
       return refuse("specify at most one duration, and each name only once");
     }
     if (interval) {
-      by.interval = interval->count();
+      by.interval = *interval;
     } else if (key == "level") {
       by.level = true;
     } else if (by.second_field.empty()) {
@@ -324,12 +324,12 @@ std::vector<CountTable::Row> CountTable::printed_rows() const {
   std::vector<Row> all = rows();
   const std::size_t keys = key_names().size();
   if (keys == 0) all.resize(1);
-  if (keys != 1 || by_.interval == 0 || all.empty()) return all;
+  if (keys != 1 || by_.interval == Duration::zero() || all.empty()) return all;
   if (std::cmp_greater_equal((all.back().group.time - all.front().group.time) / by_.interval,
                              kRowsMax))
     return all;
   std::vector<Row> filled;
-  TimeUs next = all.front().group.time;
+  WallTime next = all.front().group.time;
   for (Row& row : all) {
     for (; next < row.group.time; next = buckets_.next_start(next)) {
       filled.emplace_back().group.time = next;
@@ -342,7 +342,7 @@ std::vector<CountTable::Row> CountTable::printed_rows() const {
 
 std::vector<std::string> CountTable::key_names() const {
   std::vector<std::string> names;
-  if (by_.interval > 0) names.emplace_back("_time");
+  if (by_.interval > Duration::zero()) names.emplace_back("_time");
   if (by_.level) names.emplace_back("level");
   if (!by_.field.empty()) names.push_back(by_.field);
   if (!by_.second_field.empty()) names.push_back(by_.second_field);
@@ -353,7 +353,7 @@ std::vector<std::optional<std::string>> CountTable::keys_of(const Row& row,
                                                             std::optional<Zone> zone) const {
   const RecordGroup& group = row.group;
   std::vector<std::optional<std::string>> keys;
-  if (by_.interval > 0) keys.emplace_back(time_text(group.time, by_.interval, zone));
+  if (by_.interval > Duration::zero()) keys.emplace_back(time_text(group.time, by_.interval, zone));
   if (by_.level) keys.emplace_back();
   if (by_.level && group.level) keys.back() = level_name(*group.level);
   // The "others" row has no values.
@@ -369,7 +369,7 @@ std::string key_cell(const std::optional<std::string>& key) {
 }
 
 // "2026 "
-std::string year_text(TimeUs time, Zone zone) {
+std::string year_text(WallTime time, Zone zone) {
   const std::string text = rfc3339(time, zone);
   return text.substr(0, text.find('-', 1)) + ' ';
 }
@@ -399,15 +399,14 @@ std::string CountTable::chart(Zone zone) const {
   if (names.size() > 1 || has_statistics) {
     std::vector<std::string>& header = lines.emplace_back();
     for (const std::string& name : names) header.push_back(shortened(visible(name)));
-    if (by_.interval > 0) header.front() = "time";
+    if (by_.interval > Duration::zero()) header.front() = "time";
     header.emplace_back("records");
     if (has_statistics) header.insert(header.end(), kStatistics.begin(), kStatistics.end());
   }
   const std::vector<Row> all = printed_rows();
   std::uint64_t most = 1;
   for (const Row& row : all) most = std::max(most, row.records);
-  const bool needs_years =
-      !all.empty() && all.back().group.time - all.front().group.time >= kYearUs;
+  const bool needs_years = !all.empty() && all.back().group.time - all.front().group.time >= kYear;
   for (const Row& row : all) {
     std::vector<std::string>& cells = lines.emplace_back();
     std::ranges::transform(keys_of(row, zone), std::back_inserter(cells), key_cell);

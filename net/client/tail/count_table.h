@@ -16,7 +16,7 @@
 #include "net/client/client.h"
 #include "net/client/tail/time_buckets.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/text/time_zone.h"
 #include "storage/text/units.h"
 
@@ -46,7 +46,7 @@ class CountTable {
   // The grouping to request from the nodes. Its interval may be shorter than that of `by`.
   [[nodiscard]] const CountBy& request() const { return request_; }
   // Returns the start of the row that a time belongs to.
-  [[nodiscard]] TimeUs start_of(TimeUs time) const { return buckets_.start_of(time); }
+  [[nodiscard]] WallTime start_of(WallTime time) const { return buckets_.start_of(time); }
   // Adds counts grouped by request(). kTooLarge if the rows without values, which cannot be
   // evicted, exceed twice `bytes_max`.
   [[nodiscard]] Result<void> add(const Counts& counts);
@@ -91,7 +91,7 @@ class CountTable {
     std::uint64_t records = 0;
     Numbers numbers = {};
   };
-  using CellKey = std::pair<TimeUs, std::optional<Level>>;
+  using CellKey = std::pair<WallTime, std::optional<Level>>;
   // The rows of one value, by interval and level.
   struct Series {
     std::map<CellKey, Cell> cells = {};

@@ -18,6 +18,7 @@
 #include "net/client/client.h"
 #include "net/client/tail/tail_query.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/query/query.h"
 #include "storage/text/units.h"
@@ -86,7 +87,7 @@ EventTimeTail::EventTimeTail(Client& client, TailOptions options, Order order)
       pass_records_max_(kPassRecordsMax) {}
 
 Result<std::unique_ptr<Tail>> EventTimeTail::open(Client& client, TailOptions options, Order order,
-                                                  TimeUs now) {
+                                                  WallTime now) {
   if (options.follow || options.count || options.start.kind == TailStart::Kind::kLast) {
     return fail(Errc::kInvalidArgument,
                 "only a fixed range of records can be ordered by event time");
@@ -104,7 +105,7 @@ Result<std::unique_ptr<Tail>> EventTimeTail::open(Client& client, TailOptions op
       new EventTimeTail(client, std::move(options), std::move(order)));
   // Count even an empty range, so that a missing stream or permission is reported as for any other
   // tail.
-  tail->plan({.begin = range.begin, .end = std::max(range.end, range.begin + 1)}, now / 1000);
+  tail->plan({.begin = range.begin, .end = std::max(range.end, range.begin + 1)}, to_millis(now));
   TRY(tail->open_source());
   return tail;
 }
@@ -141,7 +142,9 @@ Result<void> EventTimeTail::open_source() {
   const TimeMs length = current_.end - current_.begin;
   if (is_too_large(current_) && length > 1) {
     const TimeMs bar = (length + kHistogramBars - 1) / kHistogramBars;
-    count_ = CountBy{.interval = bar * 1000, .field = {}, .origin = current_.begin * 1000};
+    count_ = CountBy{.interval = bar * kMillisecond,
+                     .field = {},
+                     .origin = WallTime(current_.begin * kMillisecond)};
     histogram_.assign(static_cast<std::size_t>((length + bar - 1) / bar), 0);
   }
   std::uint64_t records = count_ ? pass_records_ : current_.records.value_or(pass_records_);
@@ -164,14 +167,14 @@ void EventTimeTail::add_counts(const Counts& counts) {
   if (!count_) return;
   for (const auto& [group, records] : counts.records) {
     // An unbounded slice has records outside its nominal range.
-    const TimeUs bar = std::clamp<TimeUs>((group.time - count_->origin) / count_->interval, 0,
-                                          static_cast<TimeUs>(histogram_.size()) - 1);
+    const auto bar = std::clamp<std::int64_t>((group.time - count_->origin) / count_->interval, 0,
+                                              static_cast<std::int64_t>(histogram_.size()) - 1);
     histogram_[static_cast<std::size_t>(bar)] += records;
   }
 }
 
 void EventTimeTail::end_count() {
-  const TimeMs length = count_.value_or(CountBy{}).interval / 1000;
+  const TimeMs length = to_millis(count_.value_or(CountBy{}).interval);
   for (std::size_t i = 0; i < histogram_.size(); ++i) {
     const std::size_t bar = order_.newest_first ? i : histogram_.size() - 1 - i;
     if (histogram_[bar] == 0) continue;

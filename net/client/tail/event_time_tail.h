@@ -17,6 +17,7 @@
 #include "net/client/tail/owned_record.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum {
@@ -51,7 +52,7 @@ class EventTimeTail final : public Tail {
   // is the wall clock, and affects only the cost. kInvalidArgument if the options follow, count, or
   // start with kLast. The client outlives the tail.
   [[nodiscard]] static Result<std::unique_ptr<Tail>> open(Client& client, TailOptions options,
-                                                          Order order, TimeUs now);
+                                                          Order order, WallTime now);
 
   // kTooLarge if the wanted records of one millisecond need more than Order::bytes_max. Also
   // fails as MemoryMeter::add().
@@ -67,7 +68,7 @@ class EventTimeTail final : public Tail {
     TimeMs end = 0;
     std::optional<std::uint64_t> records = std::nullopt;
   };
-  using Key = std::tuple<TimeMs, std::uint32_t, TimeUs, StreamId, ShardNumber, Offset>;
+  using Key = std::tuple<TimeMs, std::uint32_t, WallTime, StreamId, ShardNumber, Offset>;
   struct Entry {
     Key key;
     OwnedRecord record;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstdint>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -11,19 +12,19 @@
 #include "net/client/client.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 
 namespace lignum {
 
 namespace {
 
-constexpr TimeUs kFirstSpan = 1'000'000;
-constexpr TimeUs kGrowth = 4;
-constexpr TimeUs kSpanMax = TimeUs{1} << 55U;
+constexpr Duration kFirstSpan = kSecond;
+constexpr int kGrowth = 4;
+constexpr Duration kSpanMax{std::int64_t{1} << 55U};
 
 }  // namespace
 
-ReverseTail::ReverseTail(Client& client, TailOptions options, const Range& range, TimeUs oldest,
+ReverseTail::ReverseTail(Client& client, TailOptions options, const Range& range, WallTime oldest,
                          net::MemoryMeter& memory)
     : client_(client),
       options_(std::move(options)),
@@ -63,13 +64,15 @@ Result<void> ReverseTail::open_window() {
   if (range_.from) window.start = {.kind = TailStart::Kind::kOffset, .offset = *range_.from};
   if (end_) {
     // No records are expected before the oldest time; one final window verifies that.
-    start_ = *end_ <= oldest_ ? range_.since : std::max(*end_ - std::min(span_, *end_), oldest_);
-    if (start_ > 0) window.start = {.kind = TailStart::Kind::kTime, .time = start_};
+    start_ = *end_ <= oldest_
+                 ? range_.since
+                 : std::max(*end_ - std::min(span_, end_->time_since_epoch()), oldest_);
+    if (start_ > WallTime()) window.start = {.kind = TailStart::Kind::kTime, .time = start_};
   } else {
     // Fails if the offset lies above the end.
     if (range_.from) TRY(client_.tail(window));
     // A search for the newest match would continue before the range and report the gaps there.
-    if (range_.from || range_.since > 0) {
+    if (range_.from || range_.since > WallTime()) {
       window = {.streams = window.streams,
                 .shard = window.shard,
                 .skip_gaps = window.skip_gaps,
@@ -85,10 +88,10 @@ Result<void> ReverseTail::open_window() {
 
 void ReverseTail::close_window(bool too_large) {
   window_.reset();
-  const TimeUs length = end_.value_or(start_) - start_;
-  if (too_large && length > 1) {
+  const Duration length = end_.value_or(start_) - start_;
+  if (too_large && length > Duration(1)) {
     if (start_ < oldest_) oldest_ = start_;
-    span_ = std::max<TimeUs>(1, length / kGrowth);
+    span_ = std::max(Duration(1), length / kGrowth);
     records_.clear();
     return;
   }
@@ -106,7 +109,7 @@ bool ReverseTail::take(const ReadRecord& record) {
   }
   records_.emplace_back(record);
   bytes_ += records_.back().bytes();
-  return bytes_ <= bytes_max_ || end_.value_or(start_) - start_ <= 1;
+  return bytes_ <= bytes_max_ || end_.value_or(start_) - start_ <= Duration(1);
 }
 
 bool ReverseTail::take(const Gap& gap) {
@@ -150,7 +153,7 @@ Result<Tail::Item> ReverseTail::next(std::chrono::milliseconds wait) {
       close_window(false);
     } else if (newest_ || range_.from) {
       // Without records, the last window still finds out whether `from` was trimmed.
-      end_ = newest_.value_or(0) + 1;
+      end_ = newest_.value_or(WallTime()) + Duration(1);
       window_.reset();
     } else {
       break;

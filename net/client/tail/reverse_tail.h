@@ -16,6 +16,7 @@
 #include "net/client/tail/owned_record.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum {
@@ -34,7 +35,7 @@ class ReverseTail final : public Tail {
 
   struct Range {
     // Returns only records appended at or after this time.
-    TimeUs since = 0;
+    WallTime since{};
     // Offsets of one shard; the second one is exclusive.
     std::optional<Offset> from;
     std::optional<Offset> to;
@@ -43,7 +44,7 @@ class ReverseTail final : public Tail {
   // time. `oldest` is the creation time of the oldest stream, although older records are also
   // found. `memory` is charged for the records of a window, which use at most an eighth of its
   // limit. The client and the meter must outlive the tail.
-  ReverseTail(Client& client, TailOptions options, const Range& range, TimeUs oldest,
+  ReverseTail(Client& client, TailOptions options, const Range& range, WallTime oldest,
               net::MemoryMeter& memory = net::MemoryMeter::unlimited());
 
   Result<Item> next(std::chrono::milliseconds wait) override;
@@ -72,12 +73,12 @@ class ReverseTail final : public Tail {
   // The start is by event time, and extend_range() has not run yet.
   bool must_probe_ = false;
   std::unique_ptr<Tail> probe_;
-  TimeUs oldest_;
+  WallTime oldest_;
   // The window that is read, or was read last. It has no end until the newest record is known.
-  TimeUs start_ = 0;
-  std::optional<TimeUs> end_;
-  std::optional<TimeUs> newest_;
-  TimeUs span_;
+  WallTime start_;
+  std::optional<WallTime> end_;
+  std::optional<WallTime> newest_;
+  Duration span_;
   std::unique_ptr<Tail> window_;
   std::vector<OwnedRecord> records_;
   std::size_t bytes_ = 0;

@@ -19,6 +19,7 @@
 #include "net/client/client.h"
 #include "net/client/tail/tail_cursor.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/text/units.h"
 
@@ -105,15 +106,15 @@ Result<void> select_streams(Client& client, const std::vector<std::string>& name
   return {};
 }
 
-Result<TimeUs> first_creation(Client& client, const std::vector<std::string>& streams) {
+Result<WallTime> first_creation(Client& client, const std::vector<std::string>& streams) {
   TRY_ASSIGN(known, client.list_streams());
   const std::set<std::string_view> wanted(streams.begin(), streams.end());
-  std::optional<TimeUs> oldest;
+  std::optional<WallTime> oldest;
   for (const StreamDescription& stream : known) {
     if (wanted.contains(stream.name))
       oldest = std::min(oldest.value_or(stream.created), stream.created);
   }
-  return oldest.value_or(0);
+  return oldest.value_or(WallTime());
 }
 
 TailStart start_after(const std::string& cursor, const SelectedStreams& streams) {
@@ -131,16 +132,17 @@ TailStart start_after(const std::string& cursor, const SelectedStreams& streams)
 
 namespace {
 
-std::string epoch_seconds_text(TimeUs time) {
-  return fmt::format("@{}{}.{:06}", time < 0 ? "-" : "", std::abs(time / 1'000'000),
-                     std::abs(time % 1'000'000));
+std::string epoch_seconds_text(WallTime time) {
+  const std::int64_t micros = to_micros(time);
+  return fmt::format("@{}{}.{:06}", micros < 0 ? "-" : "", std::abs(micros / 1'000'000),
+                     std::abs(micros % 1'000'000));
 }
 
 }  // namespace
 
-std::string since_text(TimeUs time) { return "_time:>=" + epoch_seconds_text(time); }
+std::string since_text(WallTime time) { return "_time:>=" + epoch_seconds_text(time); }
 
-std::string until_text(TimeUs time) { return "_time:<" + epoch_seconds_text(time); }
+std::string until_text(WallTime time) { return "_time:<" + epoch_seconds_text(time); }
 
 namespace json = boost::json;
 
@@ -170,7 +172,7 @@ json::object json_shard(const StreamDescription::Shard& shard) {
   out["start"] = shard.start.value();
   out["next"] = shard.next.value();
   out["bytes"] = shard.bytes;
-  if (shard.last_append != 0) out["last_append"] = rfc3339(shard.last_append, Zone::kUtc);
+  if (shard.last_append != WallTime()) out["last_append"] = rfc3339(shard.last_append, Zone::kUtc);
   out["producers"] = shard.producers;
   return out;
 }

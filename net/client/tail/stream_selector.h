@@ -11,6 +11,7 @@
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum {
@@ -44,16 +45,16 @@ using SelectedStreams = std::map<std::string, StreamId>;
                                                        const std::vector<std::string>& names);
 
 // Returns when the oldest of these streams was created; 0 if none of them exists.
-[[nodiscard]] Result<TimeUs> first_creation(Client& client,
-                                            const std::vector<std::string>& streams);
+[[nodiscard]] Result<WallTime> first_creation(Client& client,
+                                              const std::vector<std::string>& streams);
 
 // Returns the start of a tail of `streams` that continues after `cursor`, which may be empty. Other
 // streams in the cursor are left out. Streams that it does not name are read from their beginning.
 [[nodiscard]] TailStart start_after(const std::string& cursor, const SelectedStreams& streams);
 
 // Return query conditions for event times at or after `time`, and before `time`.
-[[nodiscard]] std::string since_text(TimeUs time);
-[[nodiscard]] std::string until_text(TimeUs time);
+[[nodiscard]] std::string since_text(WallTime time);
+[[nodiscard]] std::string until_text(WallTime time);
 
 // Streams and their shards as JSON objects. docs/cli.md describes the members.
 

@@ -4,7 +4,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <limits>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -12,6 +11,7 @@
 #include <utility>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
@@ -69,7 +69,7 @@ std::string format_cursor(const TailPositions& positions) {
       text += ",";
     }
     text += std::to_string(key.shard.value()) + "=" + std::to_string(position.offset.value());
-    if (position.after) text += "@" + std::to_string(*position.after);
+    if (position.after) text += "@" + std::to_string(to_micros(*position.after));
   }
   return text;
 }
@@ -106,7 +106,7 @@ Result<TailPositions> parse_cursor(const std::string_view text) {
       const auto shard = number<std::uint32_t>(cut(rest_of_position, '='));
       const bool timed = rest_of_position.contains('@');
       const auto offset = number<std::uint64_t>(cut(rest_of_position, '@'));
-      const auto after = number<TimeUs>(rest_of_position);
+      const auto after = number<std::int64_t>(rest_of_position).transform(wall_time);
       if (!shard || !offset || timed != after.has_value()) {
         return malformed(text, part, "SHARD=OFFSET or SHARD=OFFSET@TIME");
       }
@@ -125,9 +125,9 @@ Result<TailPositions> parse_cursor(const std::string_view text) {
 }
 
 std::string format_time_cursor(const TimeCursor& cursor) {
-  std::string text = std::string(kTimeVersion) + std::to_string(cursor.time);
+  std::string text = std::string(kTimeVersion) + std::to_string(to_micros(cursor.time));
   for (const auto& [group, time] : cursor.groups) {
-    text += "," + std::to_string(group.value()) + "=" + std::to_string(time);
+    text += "," + std::to_string(group.value()) + "=" + std::to_string(to_micros(time));
   }
   return cursor.positions.empty() ? text : text + "/" + format_cursor(cursor.positions);
 }
@@ -136,8 +136,8 @@ bool is_time_cursor(std::string_view text) { return text.starts_with(kTimeVersio
 
 Result<TimeCursor> parse_time_cursor(const std::string_view text) {
   const auto time_in = [](std::string_view digits) {
-    const auto time = number<TimeUs>(digits);
-    return time >= 0 && time < std::numeric_limits<TimeUs>::max() ? time : std::nullopt;
+    const auto time = number<std::int64_t>(digits).transform(wall_time);
+    return time >= WallTime() && time < WallTime::max() ? time : std::nullopt;
   };
   std::string_view rest = text.substr(kTimeVersion.size());
   std::string_view times = cut(rest, '/');

@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
@@ -17,7 +18,7 @@ struct TailPosition {
   Offset offset;
   // Append time of the preceding record, if known. It detects a log that has since been replaced by
   // an older copy.
-  std::optional<TimeUs> after = std::nullopt;
+  std::optional<WallTime> after = std::nullopt;
   friend bool operator==(const TailPosition&, const TailPosition&) = default;
 };
 
@@ -36,12 +37,12 @@ using TailPositions = std::map<ShardKey, TailPosition>;
 // The position of a tail in append time. Its size does not depend on the number of shards.
 struct TimeCursor {
   // A shard continues with its first record after this time, or after that of its group.
-  TimeUs time = 0;
-  std::map<GroupId, TimeUs> groups = {};
+  WallTime time{};
+  std::map<GroupId, WallTime> groups = {};
   // These shards continue at an offset instead.
   TailPositions positions = {};
 
-  [[nodiscard]] TimeUs time_of(GroupId group) const {
+  [[nodiscard]] WallTime time_of(GroupId group) const {
     const auto found = groups.find(group);
     return found == groups.end() ? time : found->second;
   }

@@ -16,8 +16,8 @@
 #include "net/wire/message.h"
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
@@ -25,7 +25,7 @@ namespace lignum::net {
 namespace {
 
 // A group is watched at most this often, however busy it is.
-constexpr Moment kWatchSpacing = 10 * kMillisecond;
+constexpr Duration kWatchSpacing = 10 * kMillisecond;
 // Failures in a row after which the shards of a group are looked up again.
 constexpr int kFailuresBeforeResolve = 3;
 // The minimum bytes that a fetch requests per shard.
@@ -90,7 +90,7 @@ TailGroups::Group& TailGroups::group_of(const TailShard& shard) {
 
 void TailGroups::schedule(TailShard& shard) {
   if (!shard.wants_read()) return;
-  if (const std::optional<Moment> end = shard.pause_end()) {
+  if (const std::optional<MonotonicTime> end = shard.pause_end()) {
     paused_.emplace(*end, shard.index());
   } else {
     auto& pending = group_of(shard).pending;
@@ -110,13 +110,13 @@ void TailGroups::regroup(TailShard& shard, GroupId group) {
   schedule(shard);
 }
 
-bool TailGroups::is_due(const Channel& channel, Moment now) {
+bool TailGroups::is_due(const Channel& channel, MonotonicTime now) {
   if (channel.token) return false;
   if (now < channel.not_before) wakeup_ = std::min(wakeup_, channel.not_before);
   return now >= channel.not_before;
 }
 
-TailRequest TailGroups::start(const Group& group, Channel& channel, Moment now) {
+TailRequest TailGroups::start(const Group& group, Channel& channel, MonotonicTime now) {
   const std::uint64_t token = (std::uint64_t{kTokenBase} << 32U) | next_token_++;
   channel.token = token;
   channel.sent = now;
@@ -128,13 +128,13 @@ TailRequest TailGroups::start(const Group& group, Channel& channel, Moment now) 
           .deadline = now + TailShard::kReadTimeout};
 }
 
-void TailGroups::turn(Moment now, std::vector<TailRequest>& requests) {
+void TailGroups::turn(MonotonicTime now, std::vector<TailRequest>& requests) {
   while (!paused_.empty() && paused_.begin()->first <= now) {
     const TailShard& shard = shards_[paused_.begin()->second];
     paused_.erase(paused_.begin());
     if (shard.wants_read()) group_of(shard).pending.emplace(shard.bound(), shard.index());
   }
-  wakeup_ = paused_.empty() ? kMomentMax : paused_.begin()->first;
+  wakeup_ = paused_.empty() ? MonotonicTime::max() : paused_.begin()->first;
   for (auto& [id, group] : groups_) {
     const TailShard* const first = first_pending(group);
     if (first != nullptr && is_due(group.fetch, now) && may_fetch(*first)) {
@@ -147,11 +147,12 @@ void TailGroups::turn(Moment now, std::vector<TailRequest>& requests) {
   }
 }
 
-void TailGroups::request_close(TimeUs target, Moment now, std::vector<TailRequest>& requests) {
+void TailGroups::request_close(WallTime target, MonotonicTime now,
+                               std::vector<TailRequest>& requests) {
   for (auto& [id, group] : groups_) {
     if (group.quiet.empty() || group.since >= target || !is_due(group.close, now)) continue;
     requests.push_back(watch(group, group.close, now));
-    requests.back().request.mutable_watch()->set_close_us(target);
+    requests.back().request.mutable_watch()->set_close_us(to_micros(target));
   }
 }
 
@@ -172,7 +173,7 @@ bool TailGroups::may_fetch(const TailShard& first) const {
   return merge_.buffered_bytes() < options_.buffer_bytes_max || merge_.waits_for(first);
 }
 
-void TailGroups::send_fetch(Group& group, Moment now, std::vector<TailRequest>& requests) {
+void TailGroups::send_fetch(Group& group, MonotonicTime now, std::vector<TailRequest>& requests) {
   TailRequest request = start(group, group.fetch, now);
   wire::BulkRequest& body = *request.request.mutable_bulk();
   body.set_group(group.id.value());
@@ -195,20 +196,20 @@ void TailGroups::send_fetch(Group& group, Moment now, std::vector<TailRequest>& 
   requests.push_back(std::move(request));
 }
 
-TailRequest TailGroups::watch(Group& group, Channel& channel, Moment now) {
+TailRequest TailGroups::watch(Group& group, Channel& channel, MonotonicTime now) {
   TailRequest request = start(group, channel, now);
   request.deadline += TailShard::kPollWaitMs * kMillisecond;
   wire::WatchRequest& body = *request.request.mutable_watch();
   body.set_group(group.id.value());
-  body.set_since_us(group.since.value_or(0));
+  body.set_since_us(to_micros(group.since.value_or(WallTime())));
   body.mutable_stream_ranges()->Add(stream_ranges_.begin(), stream_ranges_.end());
   body.set_access_version(group.access_version);
   body.set_wait_ms(TailShard::kPollWaitMs);
   return request;
 }
 
-TailGroups::Outcome TailGroups::on_reply(std::uint64_t token, const CallResult& result, Moment now,
-                                         std::vector<TailRequest>& requests) {
+TailGroups::Outcome TailGroups::on_reply(std::uint64_t token, const CallResult& result,
+                                         MonotonicTime now, std::vector<TailRequest>& requests) {
   const auto requested = in_flight_.extract(token);
   if (requested.empty()) return {};
   Group& group = groups_.at(requested.mapped());
@@ -224,7 +225,7 @@ TailGroups::Outcome TailGroups::on_reply(std::uint64_t token, const CallResult& 
 }
 
 TailGroups::Outcome TailGroups::pause(Group& group, Channel& channel, const CallResult& result,
-                                      Moment now) {
+                                      MonotonicTime now) {
   group.stalled = result.error;
   if (result.error && result.error->code() == Errc::kSkew) {
     channel.not_before = now + TailShard::kSkewPause;
@@ -232,11 +233,11 @@ TailGroups::Outcome TailGroups::pause(Group& group, Channel& channel, const Call
   }
   channel.not_before = now + std::max(group.backoff.next(), retry_after_of(result.response));
   // A user over quota receives a retry delay, which does not suggest that the shards have moved.
-  const bool throttled = retry_after_of(result.response) > 0;
+  const bool throttled = retry_after_of(result.response) > Duration::zero();
   return {.resolve = !throttled && ++group.failures >= kFailuresBeforeResolve};
 }
 
-TailGroups::Outcome TailGroups::on_fetch(Group& group, const CallResult& result, Moment now,
+TailGroups::Outcome TailGroups::on_fetch(Group& group, const CallResult& result, MonotonicTime now,
                                          std::vector<TailRequest>& requests) {
   Outcome outcome;
   if (!result.error) {
@@ -256,14 +257,15 @@ TailGroups::Outcome TailGroups::on_fetch(Group& group, const CallResult& result,
   return outcome;
 }
 
-TailGroups::Outcome TailGroups::on_results(Group& group, const CallResult& result, Moment now,
-                                           std::vector<TailRequest>& requests) {
+TailGroups::Outcome TailGroups::on_results(Group& group, const CallResult& result,
+                                           MonotonicTime now, std::vector<TailRequest>& requests) {
   const wire::BulkReply& reply = result.response.bulk();
   const Outcome malformed{
       .error = group_error(group.id, Errc::kProtocol, "the reply to a bulk read is incomplete")};
   if (std::cmp_not_equal(reply.results_size(), group.fetching.size())) return malformed;
+  const WallTime closed = wall_time(reply.closed_time_us());
   if (!group.since || reply.access_version() != group.access_version) {
-    reset(group, reply.closed_time_us(), reply.access_version());
+    reset(group, closed, reply.access_version());
   }
   Outcome outcome;
   std::size_t at = 0;
@@ -279,13 +281,12 @@ TailGroups::Outcome TailGroups::on_results(Group& group, const CallResult& resul
     if (each.outcome_case() == wire::BulkResult::OUTCOME_NOT_SET) {
       if (each.has_group()) shard.set_group(GroupId(each.group()));
       shard.turn(now, requests);
-    } else if (shard.on_bulk_result(each, payload, reply.closed_time_us(), now) ==
-               TailShard::Effect::kFailed) {
+    } else if (shard.on_bulk_result(each, payload, closed, now) == TailShard::Effect::kFailed) {
       return {.error = shard.error()};
     }
     if (each.unchanged() ||
         (each.has_read() && each.read().next_offset() >= each.read().watermark())) {
-      on_caught_up(group, shard, reply.closed_time_us());
+      on_caught_up(group, shard, closed);
     }
     outcome.progress = outcome.progress || before != std::pair(shard.fetched(), shard.bound());
     refresh(shard);
@@ -293,7 +294,7 @@ TailGroups::Outcome TailGroups::on_results(Group& group, const CallResult& resul
   return outcome;
 }
 
-void TailGroups::on_caught_up(Group& group, TailShard& shard, TimeUs closed) {
+void TailGroups::on_caught_up(Group& group, TailShard& shard, WallTime closed) {
   if (!options_.follow || shard.finished() || shard.group() != group.id) return;
   // A watch may have overtaken the fetch.
   const auto changed = group.changed.find(shard.index());
@@ -305,7 +306,7 @@ void TailGroups::on_caught_up(Group& group, TailShard& shard, TimeUs closed) {
 }
 
 TailGroups::Outcome TailGroups::on_watch(Group& group, Channel& channel, const CallResult& result,
-                                         Moment now) {
+                                         MonotonicTime now) {
   channel.token.reset();
   if (group.quiet.empty() && result.error) return {};
   if (result.error && result.error->may_retry()) return pause(group, channel, result, now);
@@ -316,27 +317,28 @@ TailGroups::Outcome TailGroups::on_watch(Group& group, Channel& channel, const C
     return {.error = group_error(group.id, Errc::kProtocol, "the reply to a watch has no body")};
   }
   const wire::WatchReply& reply = result.response.watch();
+  const WallTime closed = wall_time(reply.closed_time_us());
   channel.not_before = channel.sent + kWatchSpacing;
   if (reply.reset() || reply.access_version() != group.access_version) {
-    reset(group, reply.closed_time_us(), reply.access_version());
+    reset(group, closed, reply.access_version());
     return {};
   }
   // The other watch was faster.
-  if (group.since >= reply.closed_time_us()) return {};
+  if (group.since >= closed) return {};
   for (const wire::BulkShard& changed : reply.changed()) {
     TailShard* const shard =
         shards_.find({.stream = StreamId(changed.stream()), .shard = ShardNumber(changed.shard())});
     if (shard == nullptr) continue;
-    group.changed.insert_or_assign(shard->index(), reply.closed_time_us());
+    group.changed.insert_or_assign(shard->index(), closed);
     wake(group, *shard);
   }
-  group.since = reply.closed_time_us();
+  group.since = closed;
   if (has_passed_until(group)) wake_all(group);
   return {};
 }
 
 bool TailGroups::has_passed_until(const Group& group) const {
-  return options_.until && group.since >= *options_.until - 1;
+  return options_.until && group.since >= *options_.until - Duration(1);
 }
 
 void TailGroups::wake(Group& group, TailShard& shard) {
@@ -350,7 +352,7 @@ void TailGroups::wake_all(Group& group) {
   while (!group.quiet.empty()) wake(group, shards_[*group.quiet.begin()]);
 }
 
-void TailGroups::reset(Group& group, TimeUs closed, std::uint32_t access_version) {
+void TailGroups::reset(Group& group, WallTime closed, std::uint32_t access_version) {
   wake_all(group);
   group.origin = closed;
   group.since = closed;
@@ -360,8 +362,8 @@ void TailGroups::reset(Group& group, TimeUs closed, std::uint32_t access_version
   group.close.token.reset();
 }
 
-std::optional<TimeUs> TailGroups::quiet_bound() const {
-  std::optional<TimeUs> bound;
+std::optional<WallTime> TailGroups::quiet_bound() const {
+  std::optional<WallTime> bound;
   for (const auto& [id, group] : groups_) {
     if (!group.quiet.empty() && (!bound || group.since < bound)) bound = group.since;
   }

@@ -15,7 +15,7 @@
 #include "net/client/tail/tail_shard.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
@@ -39,7 +39,7 @@ class TailGroups {
     // fetched.
     std::size_t buffer_bytes_max = 0;
     bool follow = false;
-    std::optional<TimeUs> until;
+    std::optional<WallTime> until;
     Backoff::Options backoff;
     std::uint64_t seed = 0;
   };
@@ -65,15 +65,15 @@ class TailGroups {
   void regroup(TailShard& shard, GroupId group);
 
   // Sends the fetches and polls that are due.
-  void turn(Moment now, std::vector<TailRequest>& requests);
+  void turn(MonotonicTime now, std::vector<TailRequest>& requests);
   // Asks the groups with quiet shards to close the time up to `target`. Call after turn().
-  void request_close(TimeUs target, Moment now, std::vector<TailRequest>& requests);
-  [[nodiscard]] Outcome on_reply(std::uint64_t token, const CallResult& result, Moment now,
+  void request_close(WallTime target, MonotonicTime now, std::vector<TailRequest>& requests);
+  [[nodiscard]] Outcome on_reply(std::uint64_t token, const CallResult& result, MonotonicTime now,
                                  std::vector<TailRequest>& requests);
-  [[nodiscard]] Moment next_wakeup() const { return wakeup_; }
+  [[nodiscard]] MonotonicTime next_wakeup() const { return wakeup_; }
 
   // All later batches of quiet shards have later append times than this. Empty if none is quiet.
-  [[nodiscard]] std::optional<TimeUs> quiet_bound() const;
+  [[nodiscard]] std::optional<WallTime> quiet_bound() const;
   // Returns the errors that are blocking groups.
   [[nodiscard]] std::vector<Error> stalled() const;
 
@@ -82,25 +82,25 @@ class TailGroups {
   struct Channel {
     // Set while the request is in flight.
     std::optional<std::uint64_t> token;
-    Moment sent = 0;
-    Moment not_before = 0;
+    MonotonicTime sent{};
+    MonotonicTime not_before{};
   };
 
   struct Group {
     GroupId id;
     Backoff backoff;
     // Shards that want a fetch, as (bound, index). Entries may be out of date.
-    std::set<std::pair<TimeUs, std::uint32_t>> pending = {};
+    std::set<std::pair<WallTime, std::uint32_t>> pending = {};
     // The shards of the fetch in flight.
     std::vector<std::uint32_t> fetching = {};
     std::set<std::uint32_t> quiet = {};
     // Watches have reported every change after `origin` and up to `since`. `since` is empty before
     // the first fetch.
-    TimeUs origin = 0;
-    std::optional<TimeUs> since = {};
+    WallTime origin{};
+    std::optional<WallTime> since = {};
     // The shards that watches have named, each with the closed time of the last such watch. An
     // older fetch does not show that the shard has caught up.
-    std::map<std::uint32_t, TimeUs> changed = {};
+    std::map<std::uint32_t, WallTime> changed = {};
     std::uint32_t access_version = 0;
     Channel fetch = {};
     Channel poll = {};
@@ -113,30 +113,30 @@ class TailGroups {
   // Updates the merge and schedules the shard.
   void refresh(TailShard& shard);
   // True if the channel is free and its backoff has ended. Otherwise schedules a wakeup.
-  [[nodiscard]] bool is_due(const Channel& channel, Moment now);
+  [[nodiscard]] bool is_due(const Channel& channel, MonotonicTime now);
   // Returns a request without a body, and marks the channel as in flight.
-  [[nodiscard]] TailRequest start(const Group& group, Channel& channel, Moment now);
+  [[nodiscard]] TailRequest start(const Group& group, Channel& channel, MonotonicTime now);
   // Removes pending entries that are out of date from the front. Null if none is left.
   [[nodiscard]] TailShard* first_pending(Group& group);
   [[nodiscard]] bool may_fetch(const TailShard& first) const;
-  void send_fetch(Group& group, Moment now, std::vector<TailRequest>& requests);
-  [[nodiscard]] TailRequest watch(Group& group, Channel& channel, Moment now);
+  void send_fetch(Group& group, MonotonicTime now, std::vector<TailRequest>& requests);
+  [[nodiscard]] TailRequest watch(Group& group, Channel& channel, MonotonicTime now);
 
-  [[nodiscard]] Outcome on_fetch(Group& group, const CallResult& result, Moment now,
+  [[nodiscard]] Outcome on_fetch(Group& group, const CallResult& result, MonotonicTime now,
                                  std::vector<TailRequest>& requests);
-  [[nodiscard]] Outcome on_results(Group& group, const CallResult& result, Moment now,
+  [[nodiscard]] Outcome on_results(Group& group, const CallResult& result, MonotonicTime now,
                                    std::vector<TailRequest>& requests);
   [[nodiscard]] Outcome on_watch(Group& group, Channel& channel, const CallResult& result,
-                                 Moment now);
+                                 MonotonicTime now);
   // Handles a transient error.
   [[nodiscard]] static Outcome pause(Group& group, Channel& channel, const CallResult& result,
-                                     Moment now);
+                                     MonotonicTime now);
   // The shard had no unfetched records at the closed time `closed`.
-  void on_caught_up(Group& group, TailShard& shard, TimeUs closed);
+  void on_caught_up(Group& group, TailShard& shard, WallTime closed);
   void wake(Group& group, TailShard& shard);
   void wake_all(Group& group);
   // Wakes all quiet shards, and lets the watches continue from `closed`.
-  void reset(Group& group, TimeUs closed, std::uint32_t access_version);
+  void reset(Group& group, WallTime closed, std::uint32_t access_version);
   [[nodiscard]] bool has_passed_until(const Group& group) const;
 
   TailShards& shards_;
@@ -147,9 +147,9 @@ class TailGroups {
   std::map<GroupId, Group> groups_;
   std::map<std::uint64_t, GroupId> in_flight_;
   // Shards that are backing off, as (retry time, index).
-  std::set<std::pair<Moment, std::uint32_t>> paused_;
+  std::set<std::pair<MonotonicTime, std::uint32_t>> paused_;
   std::uint32_t next_token_ = 0;
-  Moment wakeup_ = kMomentMax;
+  MonotonicTime wakeup_ = MonotonicTime::max();
 };
 
 // Covers `ids` with at most `ranges_max` ranges, by closing the smallest gaps between them. Returns

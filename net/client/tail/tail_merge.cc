@@ -4,7 +4,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <limits>
 #include <optional>
 #include <set>
 #include <span>
@@ -13,6 +12,7 @@
 
 #include "net/client/tail/tail_shard.h"
 #include "raft/base/check.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
@@ -29,7 +29,7 @@ void set_member(std::set<std::uint32_t>& indexes, std::uint32_t index, bool is_m
 
 }  // namespace
 
-void TailMerge::begin(std::optional<TimeUs> until) {
+void TailMerge::begin(std::optional<WallTime> until) {
   until_ = until;
   slots_.assign(shards_.size(), {});
   heads_.clear();
@@ -64,12 +64,12 @@ void TailMerge::update(TailShard& shard) {
   set_member(stalled_, index, shard.stalled().has_value());
 }
 
-MergeStep TailMerge::next_step(std::optional<TimeUs> quiet_bound) const {
+MergeStep TailMerge::next_step(std::optional<WallTime> quiet_bound) const {
   if (!gaps_.empty()) {
     return {.kind = MergeStep::Kind::kGap, .shard = &shards_[*gaps_.begin()], .target = {}};
   }
   // The smallest bound of the shards that may still get batches.
-  std::optional<TimeUs> open_until = quiet_bound;
+  std::optional<WallTime> open_until = quiet_bound;
   if (!waiting_.empty()) {
     open_until = std::min(waiting_.begin()->first, quiet_bound.value_or(waiting_.begin()->first));
   }
@@ -83,10 +83,10 @@ MergeStep TailMerge::next_step(std::optional<TimeUs> quiet_bound) const {
   return {.kind = MergeStep::Kind::kBatch, .shard = &shards_[index], .target = {}};
 }
 
-TimeUs TailMerge::frontier(std::optional<TimeUs> quiet_bound) const {
-  TimeUs time = quiet_bound.value_or(std::numeric_limits<TimeUs>::max());
-  if (until_) time = std::min(time, *until_ - 1);
-  if (!heads_.empty()) time = std::min(time, std::get<0>(*heads_.begin()) - 1);
+WallTime TailMerge::frontier(std::optional<WallTime> quiet_bound) const {
+  WallTime time = quiet_bound.value_or(WallTime::max());
+  if (until_) time = std::min(time, *until_ - Duration(1));
+  if (!heads_.empty()) time = std::min(time, std::get<0>(*heads_.begin()) - Duration(1));
   return waiting_.empty() ? time : std::min(time, waiting_.begin()->first);
 }
 
@@ -105,12 +105,12 @@ TailShard* TailMerge::counted() const {
 
 namespace {
 
-constexpr TimeUs kFirstSpan = 16'000;
-constexpr TimeUs kGrowth = 4;
+constexpr Duration kFirstSpan = 16 * kMillisecond;
+constexpr int kGrowth = 4;
 // A window longer than any log, which therefore starts at the beginning.
-constexpr TimeUs kSpanMax = TimeUs{1} << 60U;
+constexpr Duration kSpanMax{std::int64_t{1} << 60U};
 // The resolution of the search for a window length.
-constexpr TimeUs kFinest = 1'000;
+constexpr Duration kFinest = kMillisecond;
 // A window is scanned if it holds at most kExcess times the target number of records, plus kAFew.
 constexpr std::uint64_t kExcess = 4;
 constexpr std::uint64_t kAFew = 16;
@@ -119,7 +119,7 @@ constexpr std::uint64_t kRecordsMax = std::uint64_t{1} << 60U;
 }  // namespace
 
 LastRecordsSearch::LastRecordsSearch(std::uint64_t count, std::vector<TailBounds> ends,
-                                     TimeUs newest)
+                                     WallTime newest)
     : count_(count), ends_(std::move(ends)), newest_(newest), span_(kFirstSpan), target_(count) {
   for (const TailBounds& end : ends_) {
     if (end.last_append && end.start < end.watermark) last_appends_.push_back(*end.last_append);
@@ -132,12 +132,12 @@ bool LastRecordsSearch::may_be_in_window(std::size_t shard) const {
   return end.start < end.watermark && (!end.last_append || *end.last_append >= window_start());
 }
 
-TimeUs LastRecordsSearch::grown_span() const {
-  const TimeUs grown = std::min(kSpanMax, too_short_ * kGrowth);
+Duration LastRecordsSearch::grown_span() const {
+  const Duration grown = std::min(kSpanMax, too_short_ * kGrowth);
   if (target_ == 0 || target_ > last_appends_.size()) return grown;
   // This window has the last records of target_ shards. A longer one would query more shards
   // needlessly.
-  const TimeUs enough = newest_ - last_appends_[target_ - 1];
+  const Duration enough = newest_ - last_appends_[target_ - 1];
   return enough > too_short_ ? std::min(grown, enough) : grown;
 }
 
@@ -169,7 +169,7 @@ LastRecordsSearch::Verdict LastRecordsSearch::next_window() {
     span_ = grown_span();
     return Verdict::kRequestAgain;
   }
-  const TimeUs uncertainty = enough_->span - too_short_;
+  const Duration uncertainty = enough_->span - too_short_;
   if (enough_->records <= target_ * kExcess + kAFew || uncertainty <= kFinest) {
     ring_.clear();
     unreadable_.clear();
@@ -184,7 +184,7 @@ Offset LastRecordsSearch::scan_start(std::size_t shard) const {
   return enough_->starts.at(shard);
 }
 
-void LastRecordsSearch::on_record(std::size_t shard, Offset offset, TimeUs append_time) {
+void LastRecordsSearch::on_record(std::size_t shard, Offset offset, WallTime append_time) {
   if (count_ == 0) {
     return;
   }
@@ -198,7 +198,7 @@ void LastRecordsSearch::on_record(std::size_t shard, Offset offset, TimeUs appen
                     unreadable_.lower_bound({oldest.shard, oldest.offset}));
 }
 
-std::optional<TimeUs> LastRecordsSearch::first_time() const {
+std::optional<WallTime> LastRecordsSearch::first_time() const {
   return ring_.empty() ? std::nullopt : std::optional(ring_.front().append_time);
 }
 

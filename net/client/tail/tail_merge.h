@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "net/client/tail/tail_shard.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
@@ -32,7 +33,7 @@ struct MergeStep {
   Kind kind = Kind::kDone;
   TailShard* shard = nullptr;
   // For kBlocked: the latest append time of a waiting batch. Empty if no batch waits.
-  std::optional<TimeUs> target;
+  std::optional<WallTime> target;
 };
 
 // The shards of a tail, indexed by what the merge needs next. A step costs O(log n) for n shards.
@@ -45,13 +46,13 @@ class TailMerge {
   explicit TailMerge(TailShards& shards) : shards_(shards) {}
 
   // Indexes all shards. Call after they have begun.
-  void begin(std::optional<TimeUs> until);
+  void begin(std::optional<WallTime> until);
   // Call after every change of a shard. Also ends it if its first batch is not before `until`.
   void update(TailShard& shard);
 
-  [[nodiscard]] MergeStep next_step(std::optional<TimeUs> quiet_bound) const;
+  [[nodiscard]] MergeStep next_step(std::optional<WallTime> quiet_bound) const;
   // Every batch with an append time up to this has been taken.
-  [[nodiscard]] TimeUs frontier(std::optional<TimeUs> quiet_bound) const;
+  [[nodiscard]] WallTime frontier(std::optional<WallTime> quiet_bound) const;
   // Of the unfinished shards without batches, the one with the lowest bound. May be null.
   [[nodiscard]] const TailShard* awaited() const;
   // True if no batch can be returned until `shard` advances.
@@ -70,22 +71,22 @@ class TailMerge {
   struct Slot {
     enum class In : std::uint8_t { kNeither, kHeads, kWaiting };
     In in = In::kNeither;
-    TimeUs time = 0;
+    WallTime time{};
     std::size_t bytes = 0;
   };
 
   TailShards& shards_;
-  std::optional<TimeUs> until_;
+  std::optional<WallTime> until_;
   std::vector<Slot> slots_;
   // Shards with batches, as (append time of the first one, key, index).
-  std::set<std::tuple<TimeUs, ShardKey, std::uint32_t>> heads_;
+  std::set<std::tuple<WallTime, ShardKey, std::uint32_t>> heads_;
   // Shards without batches that may get some, as (bound, index).
-  std::set<std::pair<TimeUs, std::uint32_t>> waiting_;
+  std::set<std::pair<WallTime, std::uint32_t>> waiting_;
   std::set<std::uint32_t> gaps_;
   std::set<std::uint32_t> counted_;
   std::set<std::uint32_t> stalled_;
   // The latest append time of all batches that were queued.
-  std::optional<TimeUs> latest_;
+  std::optional<WallTime> latest_;
   std::size_t buffered_bytes_ = 0;
 };
 
@@ -95,13 +96,13 @@ struct TailBounds {
   Offset watermark;
   // First offset at or after the requested time. The watermark if all records are older.
   Offset at;
-  TimeUs closed = 0;
+  WallTime closed{};
   // Append time of the record before the watermark.
-  std::optional<TimeUs> last_append = std::nullopt;
+  std::optional<WallTime> last_append = std::nullopt;
   // Append time of the record at `at`, if it is known.
-  std::optional<TimeUs> at_time = std::nullopt;
+  std::optional<WallTime> at_time = std::nullopt;
   // The maximum amount by which an event time has exceeded its append time.
-  TimeUs event_time_lead = 0;
+  Duration event_time_lead{};
 };
 
 // Finds the last N records of several shards in merged order. It searches backwards in time windows
@@ -120,10 +121,10 @@ class LastRecordsSearch {
  public:
   // `ends`: the watermarks at the start; later records are ignored. `newest`: no record has a later
   // append time.
-  LastRecordsSearch(std::uint64_t count, std::vector<TailBounds> ends, TimeUs newest);
+  LastRecordsSearch(std::uint64_t count, std::vector<TailBounds> ends, WallTime newest);
 
   // Start of the window. The owner requests the offset at this time from every shard.
-  [[nodiscard]] TimeUs window_start() const { return newest_ - span_; }
+  [[nodiscard]] WallTime window_start() const { return newest_ - span_; }
   // False if the shard definitely has no record in the window, so that the request can be skipped.
   [[nodiscard]] bool may_be_in_window(std::size_t shard) const;
   enum class Verdict : std::uint8_t { kRequestAgain, kScan };
@@ -139,13 +140,13 @@ class LastRecordsSearch {
   [[nodiscard]] std::size_t memory_bytes() const { return ring_.size() * sizeof(RecordPosition); }
 
   // Receives a record that passes the filter, in the merged order.
-  void on_record(std::size_t shard, Offset offset, TimeUs append_time);
+  void on_record(std::size_t shard, Offset offset, WallTime append_time);
   // Receives the first offset of unreadable records, after the shard's earlier records. They may be
   // among the last N, so the tail starts before them, unless a later record of their shard is the
   // oldest of the N or older.
   void on_unreadable(std::size_t shard, Offset from) { unreadable_.emplace(shard, from); }
   // After on_scanned(): the append time of the first record found. Empty if there is none.
-  [[nodiscard]] std::optional<TimeUs> first_time() const;
+  [[nodiscard]] std::optional<WallTime> first_time() const;
   // Called after the scan. Returns the start position of each shard, or nothing if too few records
   // passed: then request the next window.
   [[nodiscard]] std::optional<std::vector<Offset>> on_scanned();
@@ -154,12 +155,12 @@ class LastRecordsSearch {
   struct RecordPosition {
     std::size_t shard;
     Offset offset;
-    TimeUs append_time;
+    WallTime append_time;
   };
 
   // The records in a window of time.
   struct Window {
-    TimeUs span = 0;
+    Duration span{};
     std::vector<Offset> starts;
     std::uint64_t records = 0;
     // True if the window reaches the start of all logs.
@@ -169,19 +170,19 @@ class LastRecordsSearch {
   [[nodiscard]] Window window(std::span<const TailBounds> at) const;
   [[nodiscard]] Verdict next_window();
   // The length of the window that follows one of too_short_.
-  [[nodiscard]] TimeUs grown_span() const;
+  [[nodiscard]] Duration grown_span() const;
 
   std::uint64_t count_;
   std::vector<TailBounds> ends_;
   // The known times of the shards' last records, latest first.
-  std::vector<TimeUs> last_appends_;
-  TimeUs newest_;
-  TimeUs span_;
+  std::vector<WallTime> last_appends_;
+  WallTime newest_;
+  Duration span_;
   // Number of records that a window must have before it is scanned. Larger than `count_` after too
   // few records have passed the filter.
   std::uint64_t target_;
   // The longest window that had too few records, and the shortest one that had enough.
-  TimeUs too_short_ = 0;
+  Duration too_short_{};
   std::optional<Window> enough_;
   std::deque<RecordPosition> ring_;
   std::set<std::pair<std::size_t, Offset>> unreadable_;

@@ -4,7 +4,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <limits>
 #include <optional>
 #include <string>
 #include <utility>
@@ -18,8 +17,8 @@
 #include "net/client/tail/tail_shard.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/compression.h"
 #include "storage/format/level.h"
@@ -66,7 +65,7 @@ Result<void> TailReader::report_memory() {
   return allowed;
 }
 
-void TailReader::on_reply(std::uint64_t token, const CallResult& result, Moment now) {
+void TailReader::on_reply(std::uint64_t token, const CallResult& result, MonotonicTime now) {
   if (error_) {
     return;
   }
@@ -101,7 +100,7 @@ void TailReader::on_reply(std::uint64_t token, const CallResult& result, Moment 
   }
 }
 
-void TailReader::resolve_soon(Moment now) {
+void TailReader::resolve_soon(MonotonicTime now) {
   if (!resolving_ && !resolve_at_) resolve_at_ = now + backoff_.next();
 }
 
@@ -114,8 +113,8 @@ MergeStep TailReader::next_step() const {
   return merge_.next_step(groups_ ? groups_->quiet_bound() : std::nullopt);
 }
 
-void TailReader::turn(Moment now) {
-  next_wakeup_ = kMomentMax;
+void TailReader::turn(MonotonicTime now) {
+  next_wakeup_ = MonotonicTime::max();
   wants_turn_ = false;
   if (error_ || !report_memory()) {
     return;
@@ -138,7 +137,7 @@ void TailReader::turn(Moment now) {
   follow_up(now);
 }
 
-void TailReader::follow_up(Moment now) {
+void TailReader::follow_up(MonotonicTime now) {
   if (phase_ != Phase::kScanning && phase_ != Phase::kReading) {
     return;
   }
@@ -168,7 +167,7 @@ void TailReader::follow_up(Moment now) {
   check_idle_timeout(now);
 }
 
-void TailReader::check_idle_timeout(Moment now) {
+void TailReader::check_idle_timeout(MonotonicTime now) {
   const bool endless = phase_ == Phase::kReading && options_.tail.follow;
   const bool waits = !endless && !current_ && merge_.counted() == nullptr &&
                      next_step().kind == MergeStep::Kind::kBlocked;
@@ -177,7 +176,7 @@ void TailReader::check_idle_timeout(Moment now) {
     silent_since_.reset();
     return;
   }
-  const Moment deadline = silent_since_.value_or(now) + options_.request_timeout;
+  const MonotonicTime deadline = silent_since_.value_or(now) + options_.request_timeout;
   if (now < deadline) {
     silent_since_ = deadline - options_.request_timeout;
     next_wakeup_ = std::min(next_wakeup_, deadline);
@@ -187,14 +186,14 @@ void TailReader::check_idle_timeout(Moment now) {
   CHECK(awaited != nullptr);
   std::string why = "timed out waiting for shard " + awaited->stream() + "/" +
                     std::to_string(awaited->key().shard.value()) + " after " +
-                    std::to_string(options_.request_timeout / kMillisecond) + " ms";
+                    std::to_string(to_millis(options_.request_timeout)) + " ms";
   if (const std::optional<Error> error = awaited->stalled() ? awaited->stalled() : stalled()) {
     why += "; the last attempt ended with " + error->describe();
   }
   fail(Error(Errc::kTimeout, std::move(why)));
 }
 
-void TailReader::request_closed_time(Moment now) {
+void TailReader::request_closed_time(MonotonicTime now) {
   const MergeStep step = next_step();
   if (step.kind != MergeStep::Kind::kBlocked) {
     return;
@@ -202,7 +201,7 @@ void TailReader::request_closed_time(Moment now) {
   close_target_ = step.target;
   // Even if no batch is waiting, the end is known only once the closed time has passed `until`.
   const auto target =
-      step.target || !settings_.until ? step.target : std::optional(*settings_.until - 1);
+      step.target || !settings_.until ? step.target : std::optional(*settings_.until - Duration(1));
   if (!target) return;
   if (groups_) return groups_->request_close(*target, now, requests_);
   for (TailShard& shard : shards_) {
@@ -299,7 +298,7 @@ Result<void> TailReader::open(TailShard& shard) {
   wants_turn_ = true;
   if (!cursor_ranges_.empty()) {
     std::erase_if(ahead_, [&](const auto& each) { return each.second < batch.append_time; });
-    TimeUs& ahead = ahead_[shard.index()];
+    WallTime& ahead = ahead_[shard.index()];
     ahead = std::max(ahead, batch.append_time);
   }
   if (!reader) {
@@ -388,15 +387,15 @@ std::string TailReader::cursor() const {
 
 std::string TailReader::short_cursor() const {
   if (cursor_ranges_.empty()) return cursor();
-  TimeUs frontier = merge_.frontier(groups_ ? groups_->quiet_bound() : std::nullopt);
-  if (current_) frontier = std::min(frontier, current_->batch.append_time - 1);
+  WallTime frontier = merge_.frontier(groups_ ? groups_->quiet_bound() : std::nullopt);
+  if (current_) frontier = std::min(frontier, current_->batch.append_time - Duration(1));
   // A paging reader must make progress, even if that requires a long cursor.
   if (frontier < time_cursor_from_)
     return options_.tail.follow ? options_.tail.start.cursor : cursor();
-  frontier = std::min(frontier, std::numeric_limits<TimeUs>::max() - 1);
-  TimeCursor cursor{.time = std::numeric_limits<TimeUs>::max()};
+  frontier = std::min(frontier, WallTime::max() - Duration(1));
+  TimeCursor cursor{.time = WallTime::max()};
   for (const auto& [group, range] : cursor_ranges_) {
-    const TimeUs time = std::max(range.least, std::min(frontier, range.most));
+    const WallTime time = std::max(range.least, std::min(frontier, range.most));
     cursor.groups.emplace(group, time);
     cursor.time = std::min(cursor.time, time);
   }

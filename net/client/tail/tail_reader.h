@@ -5,7 +5,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <limits>
 #include <map>
 #include <optional>
 #include <set>
@@ -23,7 +22,7 @@
 #include "net/client/tail/tail_shard.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/record_batch_reader.h"
 
@@ -56,7 +55,7 @@ class TailReader {
     TailOptions tail;
     // Time limit of requests. A tail that does not follow, or that has not found its start position
     // yet, also fails with kTimeout if nothing arrives for this long.
-    Moment request_timeout = 10 * kSecond;
+    Duration request_timeout = 10 * kSecond;
     Backoff::Options backoff;
     std::uint64_t seed = 0;
     // A tail with more shards is wide.
@@ -70,13 +69,13 @@ class TailReader {
   TailReader& operator=(const TailReader&) = delete;
 
   // Events. Call turn() after every event, and whenever wants_turn() is true.
-  void on_reply(std::uint64_t token, const CallResult& result, Moment now);
-  void turn(Moment now);
+  void on_reply(std::uint64_t token, const CallResult& result, MonotonicTime now);
+  void turn(MonotonicTime now);
   // Until the tail has settled, call this before each turn(). It applies the filter to the records
   // that have arrived for a start at the last records, so it can be slow. Events may be delivered
   // while the filter runs.
-  void scan(Moment now);
-  [[nodiscard]] Moment next_wakeup() const { return next_wakeup_; }
+  void scan(MonotonicTime now);
+  [[nodiscard]] MonotonicTime next_wakeup() const { return next_wakeup_; }
   [[nodiscard]] std::vector<TailRequest> take_requests() { return std::exchange(requests_, {}); }
 
   // True if next() has freed memory, or has no more batches.
@@ -110,21 +109,21 @@ class TailReader {
   // The times that a TimeCursor may have for a group.
   struct CursorRange {
     // The tail has started after this time.
-    TimeUs least = 0;
+    WallTime least{};
     // A tail that does not follow reads no later record.
-    TimeUs most = 0;
+    WallTime most{};
   };
 
   [[nodiscard]] Result<void> check_options() const;
   // Calls TailOptions::on_memory. If that fails, so does the tail.
   [[nodiscard]] Result<void> report_memory();
   [[nodiscard]] Result<void> parse_start();
-  void send_resolve(Moment now);
+  void send_resolve(MonotonicTime now);
   // Requests the next names, as many as fit into one request.
-  void send_names(Moment now);
-  void on_own_reply(std::uint64_t token, const CallResult& result, Moment now);
-  void on_resolve(const CallResult& result, Moment now);
-  void on_all_resolved(Moment now);
+  void send_names(MonotonicTime now);
+  void on_own_reply(std::uint64_t token, const CallResult& result, MonotonicTime now);
+  void on_resolve(const CallResult& result, MonotonicTime now);
+  void on_all_resolved(MonotonicTime now);
   [[nodiscard]] Result<void> add_streams();
   [[nodiscard]] Result<void> add_shards(const wire::StreamInfo& stream);
   // Finds the streams that were deleted, or replaced by one with the same name. kNotFound if there
@@ -132,27 +131,28 @@ class TailReader {
   [[nodiscard]] Result<void> drop_deleted();
   // Takes the groups of the shards from resolved_.
   void regroup();
-  void resolve_soon(Moment now);
+  void resolve_soon(MonotonicTime now);
   // Requests the bounds of the shards, and their offsets at the start of the tail or of the window.
-  void locate(Moment now);
+  void locate(MonotonicTime now);
   // The append time of the first record that the tail wants of a shard, if it starts by time.
-  [[nodiscard]] std::optional<TimeUs> start_time(const TailShard& shard) const;
+  [[nodiscard]] std::optional<WallTime> start_time(const TailShard& shard) const;
   // Sends one request for the shards: a bulk request, or else an ordinary one for a single shard.
   enum class RequestMode : std::uint8_t { kBulk, kSingle };
-  void request_offsets(std::vector<std::uint32_t> shards, RequestMode request_mode, Moment now);
+  void request_offsets(std::vector<std::uint32_t> shards, RequestMode request_mode,
+                       MonotonicTime now);
   // True if the shard's leader must confirm that the end is current.
   [[nodiscard]] bool confirms_end(std::size_t shard) const;
-  void on_offsets(std::uint64_t token, const CallResult& result, Moment now);
+  void on_offsets(std::uint64_t token, const CallResult& result, MonotonicTime now);
   void take_offsets(std::size_t shard, const wire::OffsetsReply& reply);
   // Moves a start by event time back, so that it includes records whose timestamp was `lead` ahead
   // of their append time. True if it moved.
-  bool allow_event_lead(TimeUs lead);
-  void on_all_located(Moment now);
-  void follow_up(Moment now);
+  bool allow_event_lead(Duration lead);
+  void on_all_located(MonotonicTime now);
+  void follow_up(MonotonicTime now);
   // If the merge waits for a shard without batches: requests the closed time of that shard.
-  void request_closed_time(Moment now);
+  void request_closed_time(MonotonicTime now);
   // Fails the tail if it must reach an end and nothing has arrived for too long.
-  void check_idle_timeout(Moment now);
+  void check_idle_timeout(MonotonicTime now);
   [[nodiscard]] Result<TailPosition> start_of(std::size_t shard) const;
   // kNotFound if the cursor names a shard that this tail does not read.
   [[nodiscard]] Result<void> check_cursor();
@@ -166,7 +166,7 @@ class TailReader {
   // Where a cursor continues in the shard.
   [[nodiscard]] TailPosition resume_position(const TailShard& shard) const;
   // For kLast: searches the next window.
-  void search_last(Moment now);
+  void search_last(MonotonicTime now);
   [[nodiscard]] Result<void> count_batch(TailShard& shard);
 
   // Opens the first batch of the shard. Skips it if no record in it can match.
@@ -183,7 +183,7 @@ class TailReader {
 
   Options options_;
   // Set if the tail starts by event time. The start in options_ is then an append time before it.
-  std::optional<TimeUs> event_since_;
+  std::optional<WallTime> event_since_;
   TailShard::Settings settings_;
   Phase phase_ = Phase::kStart;
   bool resolving_ = false;
@@ -192,7 +192,7 @@ class TailReader {
   std::size_t resolved_shards_ = 0;
   std::size_t names_done_ = 0;
   std::size_t names_requested_ = 0;
-  std::optional<Moment> resolve_at_;
+  std::optional<MonotonicTime> resolve_at_;
   Backoff backoff_;
   TailShards shards_;
   TailMerge merge_{shards_};
@@ -221,25 +221,25 @@ class TailReader {
   std::optional<TailPositions> cursor_;
   std::optional<TimeCursor> time_cursor_;
   // Its time for each shard, by the group that the shard had at the start.
-  std::vector<TimeUs> cursor_times_;
+  std::vector<WallTime> cursor_times_;
   // For short_cursor(); empty if that returns offsets.
   std::map<GroupId, CursorRange> cursor_ranges_;
   // Before the merge has reached this time, no TimeCursor describes a start at offsets.
-  TimeUs time_cursor_from_ = std::numeric_limits<TimeUs>::min();
+  WallTime time_cursor_from_ = WallTime::min();
   // The shards that may have returned records beyond the frontier of the merge: index and time.
-  std::map<std::uint32_t, TimeUs> ahead_;
+  std::map<std::uint32_t, WallTime> ahead_;
   std::optional<LastRecordsSearch> last_;
   std::optional<Current> current_;
   std::vector<FieldView> fields_;
   // The memory of the batch or the counts that next() has returned last.
   std::size_t returned_bytes_ = 0;
   // When the merge started waiting for a shard that has sent nothing since.
-  std::optional<Moment> silent_since_;
+  std::optional<MonotonicTime> silent_since_;
   // Records wait until this time is closed.
-  std::optional<TimeUs> close_target_;
+  std::optional<WallTime> close_target_;
   std::vector<TailRequest> requests_;
   bool wants_turn_ = false;
-  Moment next_wakeup_ = kMomentMax;
+  MonotonicTime next_wakeup_ = MonotonicTime::max();
   std::optional<Error> error_;
 };
 

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <limits>
 #include <memory>
 #include <optional>
 #include <string>
@@ -18,8 +17,8 @@
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
@@ -29,8 +28,8 @@ namespace {
 // Redirects for a moving shard are not reported as a stall until they exceed this number.
 constexpr int kQuietRedirectsMax = 6;
 // An empty reply that arrives sooner than this did not long-poll as requested.
-constexpr Moment kEarlyReply = 50 * kMillisecond;
-constexpr Moment kEarlyReplyPause = 10 * kMillisecond;
+constexpr Duration kEarlyReply = 50 * kMillisecond;
+constexpr Duration kEarlyReplyPause = 10 * kMillisecond;
 
 // The memory of the nodes of the maps, without the text of the values.
 std::size_t node_bytes_of(const Counts& counts) {
@@ -60,7 +59,7 @@ void TailShard::begin(const TailPosition& from, const std::optional<TailPosition
   entry_ = from.offset;
   end_ = end ? std::optional(end->offset) : std::nullopt;
   end_after_ = end ? end->after : std::nullopt;
-  bound_ = std::numeric_limits<TimeUs>::min();
+  bound_ = WallTime::min();
   finished_ = false;
   quiet_ = false;
   knows_next_time_ = false;
@@ -78,7 +77,7 @@ void TailShard::begin(const TailPosition& from, const std::optional<TailPosition
 void TailShard::check_end() {
   const bool past_end = end_ && fetch_ >= *end_;
   // Times are whole microseconds, so anything later than until - 1 is at or after until.
-  const bool past_until = settings_.until && bound_ >= *settings_.until - 1;
+  const bool past_until = settings_.until && bound_ >= *settings_.until - Duration(1);
   finished_ = finished_ || past_end || past_until;
 }
 
@@ -88,7 +87,7 @@ std::uint32_t TailShard::read_bytes() const {
       std::clamp<std::size_t>(settings_.buffer_bytes / 2, kReadBytesMin, kReadBytesMax));
 }
 
-TailRequest TailShard::read(Moment now, std::uint32_t wait_ms) {
+TailRequest TailShard::read(MonotonicTime now, std::uint32_t wait_ms) {
   TailRequest request{.token = next_token_++,
                       .request = {},
                       .shard = key_,
@@ -98,7 +97,7 @@ TailRequest TailShard::read(Moment now, std::uint32_t wait_ms) {
   body.set_stream(key_.stream.value());
   body.set_shard(key_.shard.value());
   body.set_from_offset(fetch_.value());
-  if (fetch_after_) body.set_after_us(*fetch_after_);
+  if (fetch_after_) body.set_after_us(to_micros(*fetch_after_));
   body.set_bytes_max(read_bytes());
   body.set_wait_ms(wait_ms);
   describe_read(body);
@@ -112,17 +111,17 @@ void TailShard::describe_read(wire::ReadRequest& request) const {
 }
 
 void TailShard::set_count_options(const CountBy& by, wire::ReadRequest& request) const {
-  const bool more = !by.second_field.empty() || !by.of.empty() || by.origin != 0;
+  const bool more = !by.second_field.empty() || !by.of.empty() || by.origin != WallTime();
   wire::CountSpec& spec = more ? *request.mutable_count_more() : *request.mutable_count();
   spec.set_second_field(by.second_field);
   spec.set_of(by.of);
-  spec.set_origin_us(by.origin);
-  spec.set_interval_us(by.interval);
+  spec.set_origin_us(to_micros(by.origin));
+  spec.set_interval_us(to_micros(by.interval));
   spec.set_level(by.level);
   spec.set_field(by.field);
   if (end_) spec.set_below_offset(end_->value());
-  if (settings_.since) spec.set_since_us(*settings_.since);
-  if (settings_.until) spec.set_until_us(*settings_.until);
+  if (settings_.since) spec.set_since_us(to_micros(*settings_.since));
+  if (settings_.until) spec.set_until_us(to_micros(*settings_.until));
 }
 
 bool TailShard::wants_read() const {
@@ -132,11 +131,11 @@ bool TailShard::wants_read() const {
   return queue_.empty() || queued_bytes_ + next <= settings_.buffer_bytes;
 }
 
-void TailShard::begin_bulk_read(std::uint64_t token, Moment now, wire::BulkShard& request) {
+void TailShard::begin_bulk_read(std::uint64_t token, MonotonicTime now, wire::BulkShard& request) {
   request.set_stream(key_.stream.value());
   request.set_shard(key_.shard.value());
   request.set_from_offset(fetch_.value());
-  if (fetch_after_) request.set_after_us(*fetch_after_);
+  if (fetch_after_) request.set_after_us(to_micros(*fetch_after_));
   if (end_) request.set_below_offset(end_->value());
   request.set_knows_next_time(knows_next_time_);
   poll_at_.reset();
@@ -150,7 +149,7 @@ bool TailShard::end_bulk_read(std::optional<std::uint64_t> token) {
 }
 
 TailShard::Effect TailShard::on_bulk_result(const wire::BulkResult& result, const Payload& payload,
-                                            TimeUs closed, Moment now) {
+                                            WallTime closed, MonotonicTime now) {
   clear_stall();
   const Offset from = fetch_;
   if (result.has_read() && take_reply(result.read(), payload) == Effect::kFailed) {
@@ -158,7 +157,7 @@ TailShard::Effect TailShard::on_bulk_result(const wire::BulkResult& result, cons
   }
   if (result.unchanged()) raise_bound(closed);
   if (result.has_next_time_us()) {
-    raise_bound(result.next_time_us() - 1);
+    raise_bound(wall_time(result.next_time_us()) - Duration(1));
     knows_next_time_ = true;
   }
   // The node lags behind the end, or behind a watch.
@@ -166,13 +165,13 @@ TailShard::Effect TailShard::on_bulk_result(const wire::BulkResult& result, cons
   return Effect::kNone;
 }
 
-void TailShard::raise_bound(TimeUs time) {
+void TailShard::raise_bound(WallTime time) {
   bound_ = std::max(bound_, time);
   check_end();
 }
 
-void TailShard::turn(Moment now, std::vector<TailRequest>& requests) {
-  wakeup_ = kMomentMax;
+void TailShard::turn(MonotonicTime now, std::vector<TailRequest>& requests) {
+  wakeup_ = MonotonicTime::max();
   if (!wants_read()) {
     return;
   }
@@ -186,7 +185,8 @@ void TailShard::turn(Moment now, std::vector<TailRequest>& requests) {
   poll_ = Read{.token = requests.back().token, .from = fetch_, .sent = now};
 }
 
-void TailShard::request_close(TimeUs target, Moment now, std::vector<TailRequest>& requests) {
+void TailShard::request_close(WallTime target, MonotonicTime now,
+                              std::vector<TailRequest>& requests) {
   if (finished_ || gap_ || close_ || bound_ >= target) {
     return;
   }
@@ -196,11 +196,12 @@ void TailShard::request_close(TimeUs target, Moment now, std::vector<TailRequest
   }
   close_at_.reset();
   requests.push_back(read(now, kPollWaitMs));
-  requests.back().request.mutable_read()->set_close_us(target);
+  requests.back().request.mutable_read()->set_close_us(to_micros(target));
   close_ = Read{.token = requests.back().token, .from = fetch_, .sent = now};
 }
 
-TailShard::Effect TailShard::on_reply(std::uint64_t token, const CallResult& result, Moment now) {
+TailShard::Effect TailShard::on_reply(std::uint64_t token, const CallResult& result,
+                                      MonotonicTime now) {
   if (poll_ && poll_->token == token) {
     const Read read = *poll_;
     poll_.reset();
@@ -231,7 +232,7 @@ TailShard::Effect TailShard::on_reply(std::uint64_t token, const CallResult& res
 }
 
 TailShard::Effect TailShard::on_error(const Error& error, const wire::Response& response,
-                                      Moment now, std::optional<Moment>& retry) {
+                                      MonotonicTime now, std::optional<MonotonicTime>& retry) {
   // Errors beyond the end concern records that were not requested.
   if (finished_) {
     return Effect::kNone;
@@ -311,11 +312,12 @@ TailShard::Effect TailShard::take_reply(const wire::ReadReply& reply, const Payl
     return Effect::kFailed;
   }
   fetch_ = next;
-  fetch_after_ = reply.has_next_after_us() ? std::optional(reply.next_after_us()) : std::nullopt;
+  fetch_after_ =
+      reply.has_next_after_us() ? std::optional(wall_time(reply.next_after_us())) : std::nullopt;
   // Batches were left out: the merge need not wait for them.
   if (fetch_after_ && next > from) bound_ = std::max(bound_, *fetch_after_);
   if (reply.next_offset() >= reply.watermark()) {
-    bound_ = std::max(bound_, reply.closed_time_us());
+    bound_ = std::max(bound_, wall_time(reply.closed_time_us()));
   }
   check_end();
   return Effect::kNone;
@@ -335,17 +337,17 @@ Result<void> TailShard::take_batches(const wire::ReadReply& reply, const Payload
                                        ": the node skipped the records up to offset " +
                                        std::to_string(base.value()));
     }
-    if (info.append_time_us() <= bound_) {
+    if (wall_time(info.append_time_us()) <= bound_) {
       return fail(Errc::kProtocol,
                   position_text() + ": a batch's append time is not after the closed time");
     }
-    bound_ = info.append_time_us();
+    bound_ = wall_time(info.append_time_us());
     fetch_ = next;
     queued_bytes_ += info.bytes();
     queue_.push_back({.bytes = payload.slice(at, info.bytes()),
                       .base = base,
                       .record_count = info.record_count(),
-                      .append_time = info.append_time_us(),
+                      .append_time = wall_time(info.append_time_us()),
                       .level_mask = info.level_mask()});
     at += info.bytes();
   }

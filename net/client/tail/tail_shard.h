@@ -5,7 +5,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <limits>
 #include <list>
 #include <memory>
 #include <optional>
@@ -19,8 +18,8 @@
 #include "net/proto/client.pb.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
@@ -31,7 +30,7 @@ struct TailRequest {
   wire::Request request;
   std::optional<ShardKey> shard;
   Retry retry = Retry::kNever;
-  Moment deadline;
+  MonotonicTime deadline;
 };
 
 // One shard of a tail. It prefetches batches within its share of memory, and tracks the append time
@@ -54,9 +53,9 @@ class TailShard {
     std::string query = {};
     // If set, the nodes count the records, appended at or after `since`, and return the counts.
     std::optional<CountBy> count = {};
-    std::optional<TimeUs> since = {};
+    std::optional<WallTime> since = {};
     bool follow = false;
-    std::optional<TimeUs> until;
+    std::optional<WallTime> until;
     Backoff::Options backoff;
   };
 
@@ -64,7 +63,7 @@ class TailShard {
     Payload bytes;
     Offset base;
     std::uint32_t record_count = 0;
-    TimeUs append_time = 0;
+    WallTime append_time{};
     std::uint32_t level_mask = 0;
   };
 
@@ -77,9 +76,9 @@ class TailShard {
 
   static constexpr std::uint32_t kPollWaitMs = 10'000;
   // The time allowed for a read in addition to its long-poll wait.
-  static constexpr Moment kReadTimeout = 10 * kSecond;
+  static constexpr Duration kReadTimeout = 10 * kSecond;
   // The retry delay for a node whose clock is behind.
-  static constexpr Moment kSkewPause = 200 * kMillisecond;
+  static constexpr Duration kSkewPause = 200 * kMillisecond;
   static constexpr std::uint32_t kReadBytesMax = 4U << 20;
   static constexpr std::uint32_t kReadBytesMin = 64U << 10;
 
@@ -92,27 +91,27 @@ class TailShard {
   void begin(const TailPosition& from, const std::optional<TailPosition>& end);
 
   // Sends the poll if it is due and there is memory for its reply.
-  void turn(Moment now, std::vector<TailRequest>& requests);
+  void turn(MonotonicTime now, std::vector<TailRequest>& requests);
   // Asks the group to close the time up to `target`, because the merge waits for this shard.
-  void request_close(TimeUs target, Moment now, std::vector<TailRequest>& requests);
-  [[nodiscard]] Effect on_reply(std::uint64_t token, const CallResult& result, Moment now);
-  [[nodiscard]] Moment next_wakeup() const { return wakeup_; }
+  void request_close(WallTime target, MonotonicTime now, std::vector<TailRequest>& requests);
+  [[nodiscard]] Effect on_reply(std::uint64_t token, const CallResult& result, MonotonicTime now);
+  [[nodiscard]] MonotonicTime next_wakeup() const { return wakeup_; }
 
   // True if the shard needs more batches, has buffer space for them, and has no poll in flight.
   [[nodiscard]] bool wants_read() const;
   // Set if the next poll must wait until this time.
-  [[nodiscard]] std::optional<Moment> pause_end() const { return poll_at_; }
+  [[nodiscard]] std::optional<MonotonicTime> pause_end() const { return poll_at_; }
   // Sets the parts of a read that all shards of the tail share.
   void describe_read(wire::ReadRequest& request) const;
   // Makes the bulk read with this token its poll. Precondition: wants_read().
-  void begin_bulk_read(std::uint64_t token, Moment now, wire::BulkShard& request);
+  void begin_bulk_read(std::uint64_t token, MonotonicTime now, wire::BulkShard& request);
   // The bulk read has ended. False if the shard does not wait for it any more.
   [[nodiscard]] bool end_bulk_read(std::optional<std::uint64_t> token);
   // Call after end_bulk_read() with a result that is not declined. `closed` is that of the reply.
   [[nodiscard]] Effect on_bulk_result(const wire::BulkResult& result, const Payload& payload,
-                                      TimeUs closed, Moment now);
+                                      WallTime closed, MonotonicTime now);
   // No unfetched batch has an append time up to `time`.
-  void raise_bound(TimeUs time);
+  void raise_bound(WallTime time);
   // A quiet shard has caught up and is not polled. Its bound is that of its group (TailGroups).
   [[nodiscard]] bool quiet() const { return quiet_; }
   void set_quiet(bool quiet) {
@@ -133,12 +132,12 @@ class TailShard {
 
   // Returns the first fetched batch, or null if no batch is fetched.
   [[nodiscard]] const Batch* head() const { return queue_.empty() ? nullptr : &queue_.front(); }
-  [[nodiscard]] TimeUs last_queued_time() const { return queue_.back().append_time; }
+  [[nodiscard]] WallTime last_queued_time() const { return queue_.back().append_time; }
   // Removes and returns the first batch.
   [[nodiscard]] Batch take();
   // Called after everything before `offset` has been returned. The last of these records was
   // appended at `after`.
-  void advance(Offset offset, TimeUs after) { position_ = {.offset = offset, .after = after}; }
+  void advance(Offset offset, WallTime after) { position_ = {.offset = offset, .after = after}; }
   // Called when no more records of `batch` will be returned. Moves the position after it, but not
   // beyond the end.
   void pass(const Batch& batch);
@@ -159,7 +158,7 @@ class TailShard {
   // Ends the shard and drops the queued batches.
   void finish();
   // All batches that are not fetched yet have later append times than this.
-  [[nodiscard]] TimeUs bound() const { return bound_; }
+  [[nodiscard]] WallTime bound() const { return bound_; }
   // The first offset that is not fetched yet.
   [[nodiscard]] Offset fetched() const { return fetch_; }
   // The first offset that has not been returned yet.
@@ -185,16 +184,16 @@ class TailShard {
   struct Read {
     std::uint64_t token;
     Offset from;
-    Moment sent;
+    MonotonicTime sent;
   };
 
-  [[nodiscard]] TailRequest read(Moment now, std::uint32_t wait_ms);
+  [[nodiscard]] TailRequest read(MonotonicTime now, std::uint32_t wait_ms);
   [[nodiscard]] std::uint32_t read_bytes() const;
   [[nodiscard]] Effect on_read(const Read& read, const CallResult& result);
   [[nodiscard]] Effect take_reply(const wire::ReadReply& reply, const Payload& payload);
   void clear_stall();
-  [[nodiscard]] Effect on_error(const Error& error, const wire::Response& response, Moment now,
-                                std::optional<Moment>& retry);
+  [[nodiscard]] Effect on_error(const Error& error, const wire::Response& response,
+                                MonotonicTime now, std::optional<MonotonicTime>& retry);
   // Handles a node's reply that it cannot return the records before `to`.
   void on_gap(Offset to, const Error& error);
   [[nodiscard]] Result<void> take_batches(const wire::ReadReply& reply, const Payload& payload);
@@ -216,13 +215,13 @@ class TailShard {
   TailPosition position_;
   Offset fetch_;
   // Append time of the record before fetch_.
-  std::optional<TimeUs> fetch_after_;
+  std::optional<WallTime> fetch_after_;
   // Where reading started, or continued after a gap. Only there may a batch begin before the
   // requested offset.
   Offset entry_;
   std::optional<Offset> end_;
-  std::optional<TimeUs> end_after_;
-  TimeUs bound_ = std::numeric_limits<TimeUs>::min();
+  std::optional<WallTime> end_after_;
+  WallTime bound_ = WallTime::min();
   bool finished_ = false;
   bool quiet_ = false;
   // bound_ is just before the append time of the first unfetched batch.
@@ -236,9 +235,9 @@ class TailShard {
   std::size_t counts_bytes_ = 0;
   std::optional<Read> poll_;
   std::optional<Read> close_;
-  std::optional<Moment> poll_at_;
-  std::optional<Moment> close_at_;
-  Moment wakeup_ = kMomentMax;
+  std::optional<MonotonicTime> poll_at_;
+  std::optional<MonotonicTime> close_at_;
+  MonotonicTime wakeup_ = MonotonicTime::max();
   std::optional<Error> stalled_;
   // Consecutive replies reporting that the shard has moved.
   int redirects_ = 0;

@@ -4,7 +4,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <limits>
 #include <map>
 #include <optional>
 #include <span>
@@ -23,14 +22,14 @@
 #include "net/wire/message.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
 
 // A start by event time allows for clocks that are this far ahead. Only shards with a larger lead
 // cost a second round of requests.
-constexpr TimeUs kUsualEventLead = TimeUs{60} * 1'000'000;
+constexpr Duration kUsualEventLead = kMinute;
 
 namespace {
 
@@ -83,7 +82,7 @@ Result<void> TailReader::parse_start() {
   return {};
 }
 
-void TailReader::send_resolve(Moment now) {
+void TailReader::send_resolve(MonotonicTime now) {
   if (phase_ == Phase::kStart) {
     if (const auto parsed = parse_start(); !parsed) {
       fail(parsed.error());
@@ -98,7 +97,7 @@ void TailReader::send_resolve(Moment now) {
   send_names(now);
 }
 
-void TailReader::send_names(Moment now) {
+void TailReader::send_names(MonotonicTime now) {
   TailRequest request{.token = kResolveToken,
                       .request = {},
                       .shard = std::nullopt,
@@ -117,7 +116,7 @@ void TailReader::send_names(Moment now) {
   requests_.push_back(std::move(request));
 }
 
-void TailReader::on_own_reply(std::uint64_t token, const CallResult& result, Moment now) {
+void TailReader::on_own_reply(std::uint64_t token, const CallResult& result, MonotonicTime now) {
   if (token == kResolveToken) {
     on_resolve(result, now);
     return;
@@ -125,7 +124,7 @@ void TailReader::on_own_reply(std::uint64_t token, const CallResult& result, Mom
   on_offsets(token, result, now);
 }
 
-void TailReader::on_resolve(const CallResult& result, Moment now) {
+void TailReader::on_resolve(const CallResult& result, MonotonicTime now) {
   if (result.error || !result.response.has_resolve()) {
     resolving_ = false;
     // Once the tail is running, its reads report whether the cluster is reachable.
@@ -154,7 +153,7 @@ void TailReader::on_resolve(const CallResult& result, Moment now) {
   resolved_.clear();
 }
 
-void TailReader::on_all_resolved(Moment now) {
+void TailReader::on_all_resolved(MonotonicTime now) {
   if (phase_ != Phase::kResolving) {
     if (const auto alive = drop_deleted(); !alive) return fail(alive.error());
     regroup();
@@ -191,7 +190,7 @@ void TailReader::on_all_resolved(Moment now) {
     for (const TailShard& shard : shards_) {
       const bool is_new =
           !positions.empty() && shard.key().stream > positions.rbegin()->first.stream;
-      cursor_times_.push_back(is_new ? 0 : time_cursor_->time_of(shard.group()));
+      cursor_times_.push_back(is_new ? WallTime() : time_cursor_->time_of(shard.group()));
     }
   }
   // A following tail eventually sees records that a new leader does not yet know to be committed.
@@ -266,19 +265,19 @@ void TailReader::regroup() {
   }
 }
 
-std::optional<TimeUs> TailReader::start_time(const TailShard& shard) const {
+std::optional<WallTime> TailReader::start_time(const TailShard& shard) const {
   const TailStart& start = options_.tail.start;
   if (start.kind == TailStart::Kind::kTime) return start.time;
   if (!time_cursor_ || time_cursor_->positions.contains(shard.key())) return std::nullopt;
-  return cursor_times_.at(shard.index()) + 1;
+  return cursor_times_.at(shard.index()) + Duration(1);
 }
 
-void TailReader::locate(Moment now) {
+void TailReader::locate(MonotonicTime now) {
   phase_ = Phase::kLocating;
   silent_since_.reset();
   locating_.clear();
   bounds_ = last_ ? last_->ends() : std::vector<TailBounds>(shards_.size());
-  std::map<std::pair<GroupId, std::optional<TimeUs>>, std::vector<std::uint32_t>> by_group;
+  std::map<std::pair<GroupId, std::optional<WallTime>>, std::vector<std::uint32_t>> by_group;
   for (const TailShard& shard : shards_) {
     const std::uint32_t index = shard.index();
     if (deleted_.contains(index)) {
@@ -311,7 +310,7 @@ bool TailReader::confirms_end(std::size_t shard) const {
 }
 
 void TailReader::request_offsets(std::vector<std::uint32_t> shards, RequestMode request_mode,
-                                 Moment now) {
+                                 MonotonicTime now) {
   const TailShard& first = shards_[shards.front()];
   next_token_ = (next_token_ + 1) % kResolveToken;
   TailRequest request{.token = next_token_,
@@ -320,7 +319,8 @@ void TailReader::request_offsets(std::vector<std::uint32_t> shards, RequestMode 
                       .retry = Retry::kIdempotent,
                       .deadline = now + options_.request_timeout};
   wire::OffsetsRequest body;
-  if (const auto at = last_ ? last_->window_start() : start_time(first)) body.set_at_us(*at);
+  if (const auto at = last_ ? last_->window_start() : start_time(first))
+    body.set_at_us(to_micros(*at));
   body.set_linearizable(confirms_end(first.index()));
   if (request_mode == RequestMode::kSingle) {
     request.shard = first.key();
@@ -342,7 +342,7 @@ void TailReader::request_offsets(std::vector<std::uint32_t> shards, RequestMode 
   requests_.push_back(std::move(request));
 }
 
-void TailReader::on_offsets(std::uint64_t token, const CallResult& result, Moment now) {
+void TailReader::on_offsets(std::uint64_t token, const CallResult& result, MonotonicTime now) {
   auto requested = locating_.extract(token);
   if (requested.empty()) return;
   auto& [shards, request_mode] = requested.mapped();
@@ -385,22 +385,23 @@ void TailReader::take_offsets(std::size_t shard, const wire::OffsetsReply& reply
   bounds = {.start = Offset(reply.start_offset()),
             .watermark = Offset(reply.watermark()),
             .at = Offset(reply.has_offset() ? reply.offset() : reply.watermark()),
-            .closed = reply.closed_time_us(),
-            .event_time_lead = reply.event_lead_us()};
-  if (reply.has_watermark_after_us()) bounds.last_append = reply.watermark_after_us();
-  if (reply.has_offset_time_us()) bounds.at_time = reply.offset_time_us();
+            .closed = wall_time(reply.closed_time_us()),
+            .event_time_lead = Duration(reply.event_lead_us())};
+  if (reply.has_watermark_after_us()) bounds.last_append = wall_time(reply.watermark_after_us());
+  if (reply.has_offset_time_us()) bounds.at_time = wall_time(reply.offset_time_us());
 }
 
-bool TailReader::allow_event_lead(TimeUs lead) {
+bool TailReader::allow_event_lead(Duration lead) {
   if (!event_since_) return false;
-  const TimeUs since = *event_since_ > lead ? *event_since_ - lead : 0;
+  const WallTime since =
+      event_since_->time_since_epoch() > lead ? *event_since_ - lead : WallTime();
   if (since >= options_.tail.start.time) return false;
   settings_.since = options_.tail.start.time = since;
   return true;
 }
 
-void TailReader::on_all_located(Moment now) {
-  TimeUs lead = 0;
+void TailReader::on_all_located(MonotonicTime now) {
+  Duration lead{};
   for (const TailBounds& bounds : bounds_) lead = std::max(lead, bounds.event_time_lead);
   if (allow_event_lead(lead)) return locate(now);
   if (options_.tail.start.kind == TailStart::Kind::kLast) {
@@ -509,9 +510,9 @@ void TailReader::begin_reading(const std::vector<TailPosition>& starts,
     shards_[i].begin(at_end ? end : starts.at(i),
                      options_.tail.follow ? std::nullopt : std::optional(end));
     // With the time of its first record, a shard is not read before the merge needs it.
-    const std::optional<TimeUs>& first = ends.at(i).at_time;
+    const std::optional<WallTime>& first = ends.at(i).at_time;
     if (groups_ && first && starts.at(i).offset == ends.at(i).at)
-      shards_[i].raise_bound(*first - 1);
+      shards_[i].raise_bound(*first - Duration(1));
   }
   if (shards_.size() > options_.offset_cursor_shards_max) prepare_time_cursors(ends);
   begin_merge(Phase::kReading);
@@ -526,27 +527,27 @@ void TailReader::begin_merge(Phase phase) {
 namespace {
 
 // The append time after which a tail begins, if its start names one. `end` is the closed time.
-std::optional<TimeUs> time_before(const TailStart& start, TimeUs end) {
+std::optional<WallTime> time_before(const TailStart& start, WallTime end) {
   if (start.kind == TailStart::Kind::kLatest) return end;
-  if (start.kind == TailStart::Kind::kTime) return start.time - 1;
+  if (start.kind == TailStart::Kind::kTime) return start.time - Duration(1);
   return std::nullopt;
 }
 
 }  // namespace
 
 void TailReader::prepare_time_cursors(const std::vector<TailBounds>& ends) {
-  constexpr TimeUs kNever = std::numeric_limits<TimeUs>::max();
+  constexpr WallTime kNever = WallTime::max();
   const TailOptions& tail = options_.tail;
   // The newest stream's position lets a later tail recognize new streams.
   ahead_[std::ranges::max_element(shards_, {}, &TailShard::key)->index()] = kNever;
   for (const TailShard& shard : shards_) {
     // The records of a new stream may be older than the start cursor.
-    const std::optional<TimeUs>& first = ends.at(shard.index()).at_time;
+    const std::optional<WallTime>& first = ends.at(shard.index()).at_time;
     if (time_cursor_ && first && *first <= time_cursor_->time_of(shard.group())) {
-      ahead_.emplace(shard.index(), time_cursor_->time_of(shard.group()) + 1);
+      ahead_.emplace(shard.index(), time_cursor_->time_of(shard.group()) + Duration(1));
     }
-    const TimeUs closed = ends.at(shard.index()).closed;
-    TimeUs& most =
+    const WallTime closed = ends.at(shard.index()).closed;
+    WallTime& most =
         cursor_ranges_.try_emplace(shard.group(), CursorRange{.most = closed}).first->second.most;
     most = std::min(most, closed);
   }
@@ -554,18 +555,18 @@ void TailReader::prepare_time_cursors(const std::vector<TailBounds>& ends) {
     range.least = time_before(tail.start, range.most).value_or(range.least);
     if (time_cursor_) range.least = time_cursor_->time_of(group);
     if (last_) {
-      const TimeUs first = last_->first_time().value_or(tail.until.value_or(kNever));
-      range.least = std::min(range.most, first - 1);
+      const WallTime first = last_->first_time().value_or(tail.until.value_or(kNever));
+      range.least = std::min(range.most, first - Duration(1));
     }
-    range.least = std::max<TimeUs>(range.least, 0);
-    if (tail.follow) range.most = kNever - 1;
+    range.least = std::max(range.least, WallTime());
+    if (tail.follow) range.most = kNever - Duration(1);
   }
   if (!cursor_) return;
   for (const auto& [key, tail_position] : *cursor_) {
     const TailShard* const shard = shards_.find(key);
     if (shard == nullptr) continue;
     if (time_cursor_) {
-      const TimeUs later = cursor_times_.at(shard->index()) + 1;
+      const WallTime later = cursor_times_.at(shard->index()) + Duration(1);
       ahead_.emplace(shard->index(), std::max(later, tail_position.after.value_or(later)));
     } else if (tail_position.after) {
       time_cursor_from_ = std::max(time_cursor_from_, *tail_position.after);
@@ -573,9 +574,9 @@ void TailReader::prepare_time_cursors(const std::vector<TailBounds>& ends) {
   }
 }
 
-void TailReader::search_last(Moment now) {
+void TailReader::search_last(MonotonicTime now) {
   if (!last_) {
-    TimeUs newest = 0;
+    WallTime newest;
     for (const TailBounds& bounds : bounds_) {
       newest = std::max(newest, bounds.closed);
     }
@@ -594,7 +595,7 @@ void TailReader::search_last(Moment now) {
   begin_merge(Phase::kScanning);
 }
 
-void TailReader::scan(Moment now) {
+void TailReader::scan(MonotonicTime now) {
   if (phase_ != Phase::kScanning) return;
   while (true) {
     if (error_) return;

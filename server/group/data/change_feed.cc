@@ -1,7 +1,6 @@
 #include "server/group/data/change_feed.h"
 
 #include <algorithm>
-#include <cstdint>
 #include <expected>
 #include <iterator>
 #include <optional>
@@ -9,14 +8,15 @@
 
 #include "net/routing/sections.h"
 #include "raft/base/buggify.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/group/requests.h"
 
 namespace lignum::server {
 
-TimeUs ChangeFeed::position() {
-  retain_until_ = env_.now().monotonic_us + kRetainUs;
+WallTime ChangeFeed::position() {
+  retain_until_ = env_.now().monotonic + kRetain;
   if (journal_.empty()) journal_.push_back({.append_time = replica_.closed_time()});
   return journal_.back().append_time;
 }
@@ -41,28 +41,27 @@ void ChangeFeed::watch(WatchRequest request, Reply<WatchOutcome> reply) {
   const Now now = env_.now();
   const bool closed = request.close && outcome.closed_time >= *request.close;
   if (outcome.reset || !outcome.changed.empty() || closed || stopping_ ||
-      request.deadline_monotonic_us <= now.monotonic_us) {
+      request.deadline <= now.monotonic) {
     return reply(std::move(outcome));
   }
   if (auto refusal = reader_.refuse_wait(request.close, now)) {
     return reply(std::unexpected(*std::move(refusal)));
   }
-  const std::optional<TimeUs> close = request.close;
+  const std::optional<WallTime> close = request.close;
   if (parked_.size() >= kWatchesMax || buggify(Buggify::kServerParkFull)) {
     reply(std::move(outcome));
   } else {
     // The next wake() then scans only the entries that are new.
     request.since = outcome.closed_time;
-    earliest_deadline_ = parked_.empty()
-                             ? request.deadline_monotonic_us
-                             : std::min(earliest_deadline_, request.deadline_monotonic_us);
+    earliest_deadline_ =
+        parked_.empty() ? request.deadline : std::min(earliest_deadline_, request.deadline);
     parked_.push_back({.request = std::move(request), .reply = std::move(reply)});
     replica_.wake_by(earliest_deadline_);
   }
   if (close) reader_.request_closed_time(*close);
 }
 
-void ChangeFeed::on_applied(TimeUs append_time, std::optional<ShardKey> changed) {
+void ChangeFeed::on_applied(WallTime append_time, std::optional<ShardKey> changed) {
   if (journal_.empty()) return;
   if (journal_.size() == kEntriesMax) journal_.pop_front();
   if (changed) changed = net::shard_of(*changed);
@@ -89,10 +88,10 @@ void ChangeFeed::wake() {
   }
 }
 
-std::optional<std::int64_t> ChangeFeed::on_timer(const Now& now) {
-  if (!parked_.empty() && earliest_deadline_ <= now.monotonic_us) wake();
+std::optional<MonotonicTime> ChangeFeed::on_timer(const Now& now) {
+  if (!parked_.empty() && earliest_deadline_ <= now.monotonic) wake();
   if (!parked_.empty()) return earliest_deadline_;
-  if (retain_until_ <= now.monotonic_us) journal_.clear();
+  if (retain_until_ <= now.monotonic) journal_.clear();
   return std::nullopt;
 }
 

@@ -4,12 +4,12 @@
 // poll per shard (docs/design/0029-many-streams.md).
 
 #include <cstddef>
-#include <cstdint>
 #include <deque>
 #include <functional>
 #include <optional>
 #include <vector>
 
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/group/data/shard_reader.h"
@@ -20,18 +20,18 @@ namespace lignum::server {
 
 struct WatchRequest {
   // A closed time that the reader got from this group, on any replica.
-  TimeUs since = 0;
+  WallTime since{};
   // Selects the streams whose changes are reported. Called on the group's reactor.
   std::function<bool(StreamId)> wanted;
   // Also replies once the closed time has reached this; the leader commits a closed-time entry if
   // necessary.
-  std::optional<TimeUs> close;
+  std::optional<WallTime> close;
   // Waits for a change until this time. Does not wait if it is in the past.
-  std::int64_t deadline_monotonic_us = 0;
+  MonotonicTime deadline{};
 };
 
 struct WatchOutcome {
-  TimeUs closed_time = 0;
+  WallTime closed_time{};
   // The shards that were appended to, trimmed, sealed or dropped after `since` and up to
   // `closed_time`, in ascending order. These are shard numbers, not stored numbers of sections.
   std::vector<ShardKey> changed;
@@ -51,31 +51,31 @@ class ChangeFeed {
   // Maximum number of waiting watches. Further ones get an immediate reply.
   static constexpr std::size_t kWatchesMax = 1024;
   // The journal is freed when it has not been used for this long.
-  static constexpr std::int64_t kRetainUs = 60'000'000;
+  static constexpr Duration kRetain = 60 * kSecond;
 
   // All three must outlive the feed.
   ChangeFeed(Replica& replica, Env& env, ShardReader& reader)
       : replica_(replica), env_(env), reader_(reader) {}
 
   // Returns the closed time, and starts the journal so that a watch can continue from there.
-  TimeUs position();
+  WallTime position();
   // Replies when a wanted shard has changed, `close` is reached, or at the deadline. Fails like a
   // read at the watermark: kNotLeader, kHalted, kSkew.
   void watch(WatchRequest request, Reply<WatchOutcome> reply);
 
   // An entry was applied. `changed` is the stored key of the section that it affects, if any.
-  void on_applied(TimeUs append_time, std::optional<ShardKey> changed);
+  void on_applied(WallTime append_time, std::optional<ShardKey> changed);
   // A snapshot has replaced the state. All watches get a reset.
   void on_restored();
   // Replies to watches whose deadline has passed. Returns when to call it next.
-  std::optional<std::int64_t> on_timer(const Now& now);
+  std::optional<MonotonicTime> on_timer(const Now& now);
   // Replies to all watches.
   void stop();
   [[nodiscard]] std::size_t parked() const { return parked_.size(); }
 
  private:
   struct Change {
-    TimeUs append_time = 0;
+    WallTime append_time{};
     std::optional<ShardKey> shard;
   };
   struct Parked {
@@ -94,10 +94,10 @@ class ChangeFeed {
   ShardReader& reader_;
   // Consecutive entries up to the last applied one. Empty while the feed is not used.
   std::deque<Change> journal_;
-  std::int64_t retain_until_ = 0;
+  MonotonicTime retain_until_;
   std::vector<Parked> parked_;
   // A lower bound for the deadlines of parked_.
-  std::int64_t earliest_deadline_ = 0;
+  MonotonicTime earliest_deadline_;
   bool wake_posted_ = false;
   bool stopping_ = false;
   Lifetime lifetime_;

@@ -20,6 +20,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/output.h"
@@ -102,7 +103,7 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
               .propose = std::bind_front(&DataGroup::propose_command, this),
               .when_current = hooks_.metadata.when_current,
               .reconcile = hooks_.leads}),
-      load_(env.now().monotonic_us),
+      load_(env.now().monotonic),
       retention_log_(replica_.group(), env, hooks_.name_of),
       retention_manager_(
           replica_, *state_, sizes,
@@ -126,7 +127,7 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
 
 void DataGroup::start(Task settled) {
   Group::start(std::move(settled));
-  replica_.wake_by(env_.now().monotonic_us + RetentionManager::kTickUs);
+  replica_.wake_by(env_.now().monotonic + RetentionManager::kTick);
 }
 
 void DataGroup::stop(Task done) {
@@ -146,7 +147,7 @@ void DataGroup::on_admitting() {
   coordinator_.begin();
   settle();
   hooks_.leads();
-  if (has_queued()) replica_.wake_by(env_.now().monotonic_us);
+  if (has_queued()) replica_.wake_by(env_.now().monotonic);
 }
 
 void DataGroup::on_leadership_lost() {
@@ -163,19 +164,19 @@ void DataGroup::append(AppendRequest request, Reply<AppendOutcome> reply) {
   }
   const bool is_first = queue_.empty();
   queued_bytes_ += request.batch.size();
-  if (const std::int64_t due = request.not_before_us; due != 0) {
+  if (const MonotonicTime due = request.not_before; due != MonotonicTime()) {
     delayed_.emplace(due, Queued{.request = std::move(request), .reply = std::move(reply)});
     return replica_.wake_by(due);
   }
   // A delayed append that is due may be an earlier one of the same producer.
-  if (!delayed_.empty()) release_delayed(env_.now().monotonic_us);
+  if (!delayed_.empty()) release_delayed(env_.now().monotonic);
   enqueue({.request = std::move(request), .reply = std::move(reply)});
   if (!is_first) return;
   if (buggify(Buggify::kServerAppendQueued)) {
-    return replica_.wake_by(env_.now().monotonic_us + kSpacePollUs);
+    return replica_.wake_by(env_.now().monotonic + kSpacePoll);
   }
   drain_queue();
-  if (has_queued()) replica_.wake_by(env_.now().monotonic_us + kSweepUs);
+  if (has_queued()) replica_.wake_by(env_.now().monotonic + kSweep);
 }
 
 void DataGroup::enqueue(Queued append) {
@@ -186,8 +187,8 @@ void DataGroup::enqueue(Queued append) {
   queue_.emplace(std::pair(turn, ++arrivals_), std::move(append));
 }
 
-void DataGroup::release_delayed(std::int64_t now_us) {
-  while (!delayed_.empty() && delayed_.begin()->first <= now_us) {
+void DataGroup::release_delayed(MonotonicTime now) {
+  while (!delayed_.empty() && delayed_.begin()->first <= now) {
     enqueue(std::move(delayed_.extract(delayed_.begin()).mapped()));
   }
 }
@@ -253,7 +254,7 @@ bool DataGroup::serve_first() {
   disk_full_ = space == storage::SpaceStatus::kNoSpace;
   if (space == storage::SpaceStatus::kPreparing) {
     if (const auto stall = replica_.checkpoint_stall()) return reject({.error = *stall});
-    replica_.wake_by(env_.now().monotonic_us + kSpacePollUs);
+    replica_.wake_by(env_.now().monotonic + kSpacePoll);
     return false;
   }
   if (space != storage::SpaceStatus::kReady) return reject({.error = replica_.space_error()});
@@ -277,14 +278,14 @@ void DataGroup::forward(Queued append, const net::Section& successor) {
 }
 
 void DataGroup::sweep_queue(const Now& now) {
-  sweep_at_ = now.monotonic_us + kSweepUs;
+  sweep_at_ = now.monotonic + kSweep;
   // Replies are sent last, because they may append again.
   std::vector<Reply<AppendOutcome>> ended;
   const auto sweep = [&](Queue& appends) {
     for (auto each = appends.begin(); each != appends.end();) {
       const AppendRequest& request = each->second.request;
-      if (request.deadline_monotonic_us <= now.monotonic_us ||
-          (request.abandoned && *request.abandoned) || buggify(Buggify::kServerAppendAbandoned)) {
+      if (request.deadline <= now.monotonic || (request.abandoned && *request.abandoned) ||
+          buggify(Buggify::kServerAppendAbandoned)) {
         queued_bytes_ -= request.batch.size();
         ended.push_back(std::move(each->second.reply));
         each = appends.erase(each);
@@ -306,7 +307,7 @@ void DataGroup::sweep_queue(const Now& now) {
 }
 
 void DataGroup::refuse_queue(const Refusal& refusal) {
-  release_delayed(std::numeric_limits<std::int64_t>::max());
+  release_delayed(MonotonicTime::max());
   auto held = std::exchange(held_, {});
   Queue queued = std::exchange(queue_, {});
   queued_bytes_ = 0;
@@ -355,7 +356,7 @@ void DataGroup::propose_batch(AppendRequest request, Reply<AppendOutcome> reply,
   if (!id) return reply(refuse(id.error()));
   admission_.accepted(admission_request(request), base, *id);
   const auto waits = replica_.wait_for(
-      *id, request.deadline_monotonic_us,
+      *id, request.deadline,
       [this, wanted = admission_request(request), base,
        reply = std::move(reply)](ProposalOutcome outcome) mutable {
         if (outcome != ProposalOutcome::kApplied)
@@ -372,7 +373,7 @@ void DataGroup::propose_batch(AppendRequest request, Reply<AppendOutcome> reply,
 void DataGroup::await_original(LogId original, const AppendRequest& request,
                                Reply<AppendOutcome> reply) {
   const auto waits =
-      replica_.wait_for(original, request.deadline_monotonic_us,
+      replica_.wait_for(original, request.deadline,
                         [this, wanted = admission_request(request),
                          reply = std::move(reply)](ProposalOutcome outcome) mutable {
                           if (outcome != ProposalOutcome::kApplied)
@@ -400,7 +401,7 @@ void DataGroup::refuse_when_applied(const Refused& refused, const AppendRequest&
     }
     return refusal;
   };
-  const std::int64_t deadline = request.deadline_monotonic_us;
+  const MonotonicTime deadline = request.deadline;
   if (!refused.depends_on || refused.depends_on->index <= replica_.applied().index) {
     return refuse_when_confirmed<AppendOutcome>(deadline, make_reply, std::move(reply));
   }
@@ -418,13 +419,13 @@ void DataGroup::refuse_when_applied(const Refused& refused, const AppendRequest&
 }
 
 template <class T>
-void DataGroup::refuse_when_confirmed(std::int64_t deadline_monotonic_us,
-                                      std::function<Refusal()> make_reply, Reply<T> reply) {
+void DataGroup::refuse_when_confirmed(MonotonicTime deadline, std::function<Refusal()> make_reply,
+                                      Reply<T> reply) {
   // In a single-member group no other leader can exist.
   if (replica_.leads_alone()) return reply(std::unexpected(make_reply()));
-  replica_.confirm_read(deadline_monotonic_us, [this, make_reply = std::move(make_reply),
-                                                reply = std::move(reply)](
-                                                   const Result<void>& confirmed) mutable {
+  replica_.confirm_read(deadline, [this, make_reply = std::move(make_reply),
+                                   reply =
+                                       std::move(reply)](const Result<void>& confirmed) mutable {
     if (confirmed) return reply(std::unexpected(make_reply()));
     // The request was never admitted, so it may be retried elsewhere.
     reply(std::unexpected(Refusal{.error = confirmed.error(), .leader = replica_.other_leader()}));
@@ -473,19 +474,17 @@ void DataGroup::offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> rep
     back(offsets_now(*shard, request));
   };
   if (!request.linearizable || replica_.leads_alone()) return make_reply(std::move(reply));
-  replica_.confirm_read(
-      request.confirm_by_monotonic_us,
-      [this, make_reply, reply = std::move(reply)](const Result<void>& confirmed) mutable {
-        if (confirmed) return make_reply(std::move(reply));
-        reply(std::unexpected(
-            Refusal{.error = confirmed.error(), .leader = replica_.other_leader()}));
-      });
+  replica_.confirm_read(request.confirm_by, [this, make_reply, reply = std::move(reply)](
+                                                const Result<void>& confirmed) mutable {
+    if (confirmed) return make_reply(std::move(reply));
+    reply(std::unexpected(Refusal{.error = confirmed.error(), .leader = replica_.other_leader()}));
+  });
 }
 
-void DataGroup::when_confirmed(std::int64_t deadline_monotonic_us, Reply<Done> reply) {
+void DataGroup::when_confirmed(MonotonicTime deadline, Reply<Done> reply) {
   if (replica_.leads_alone()) return reply(Done{});
-  replica_.confirm_read(deadline_monotonic_us, [this, reply = std::move(reply)](
-                                                   const Result<void>& confirmed) mutable {
+  replica_.confirm_read(deadline, [this, reply = std::move(reply)](
+                                      const Result<void>& confirmed) mutable {
     if (confirmed) return reply(Done{});
     reply(std::unexpected(Refusal{.error = confirmed.error(), .leader = replica_.other_leader()}));
   });
@@ -501,7 +500,7 @@ std::expected<ShardStatusOutcome, Refusal> DataGroup::shard_status(ShardKey key)
                             .producers = static_cast<std::uint32_t>(shard->producers.size())};
 }
 
-void DataGroup::trim(ShardKey key, Offset before, std::int64_t deadline_monotonic_us,
+void DataGroup::trim(ShardKey key, Offset before, MonotonicTime deadline,
                      Reply<TrimOutcome> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
   const Shard* shard = state_->find(key);
@@ -523,17 +522,16 @@ void DataGroup::trim(ShardKey key, Offset before, std::int64_t deadline_monotoni
   if (before <= shard->start) return reply(TrimOutcome{.start = shard->start});
   const auto id = propose_command(encode_trim_shard(key, before), EntryUse::kFreesSpace);
   if (!id) return reply(refuse(id.error()));
-  const auto waits =
-      replica_.wait_for(*id, deadline_monotonic_us,
-                        [before, reply = std::move(reply)](ProposalOutcome outcome) mutable {
-                          if (outcome != ProposalOutcome::kApplied)
-                            return reply(std::unexpected(not_applied(outcome)));
-                          reply(TrimOutcome{.start = before});
-                        });
+  const auto waits = replica_.wait_for(
+      *id, deadline, [before, reply = std::move(reply)](ProposalOutcome outcome) mutable {
+        if (outcome != ProposalOutcome::kApplied)
+          return reply(std::unexpected(not_applied(outcome)));
+        reply(TrimOutcome{.start = before});
+      });
   CHECK(waits.has_value());
 }
 
-Result<LogId> DataGroup::propose_command(Payload command, EntryUse use, TimeUs min_append_time) {
+Result<LogId> DataGroup::propose_command(Payload command, EntryUse use, WallTime min_append_time) {
   if (!replica_.admitting()) return std::unexpected(replica_.refusal());
   TRY(hooks_.understood(version_of_shard_command(command.bytes())));
   if (!replica_.can_wait()) return fail(Errc::kOverloaded, "too many pending requests; retry");
@@ -550,17 +548,17 @@ Result<LogId> DataGroup::propose_command(Payload command, EntryUse use, TimeUs m
   return propose_entry(std::move(command), min_append_time);
 }
 
-void DataGroup::reply_after(const Result<std::optional<LogId>>& last,
-                            std::int64_t deadline_monotonic_us, Reply<Done> reply) {
+void DataGroup::reply_after(const Result<std::optional<LogId>>& last, MonotonicTime deadline,
+                            Reply<Done> reply) {
   if (!last) return reply(refuse(last.error()));
   const std::optional<LogId>& id = *last;
   if (!id) return reply(Done{});
-  const auto waits = replica_.wait_for(*id, deadline_monotonic_us,
-                                       [reply = std::move(reply)](ProposalOutcome outcome) mutable {
-                                         if (outcome != ProposalOutcome::kApplied)
-                                           return reply(std::unexpected(not_applied(outcome)));
-                                         reply(Done{});
-                                       });
+  const auto waits =
+      replica_.wait_for(*id, deadline, [reply = std::move(reply)](ProposalOutcome outcome) mutable {
+        if (outcome != ProposalOutcome::kApplied)
+          return reply(std::unexpected(not_applied(outcome)));
+        reply(Done{});
+      });
   CHECK(waits.has_value());
 }
 
@@ -585,19 +583,19 @@ void DataGroup::on_applied(const Entry& entry) {
   changes_.on_applied(entry.header.append_time, changed);
   reader_.on_applied(entry);
   // The queue is drained by the timer, because the replica is in the middle of applying.
-  if (has_queued()) replica_.wake_by(env_.now().monotonic_us);
+  if (has_queued()) replica_.wake_by(env_.now().monotonic);
 }
 
-std::optional<std::int64_t> DataGroup::on_timer(const Now& now) {
-  release_delayed(now.monotonic_us);
-  if (has_queued() && now.monotonic_us >= sweep_at_) sweep_queue(now);
+std::optional<MonotonicTime> DataGroup::on_timer(const Now& now) {
+  release_delayed(now.monotonic);
+  if (has_queued() && now.monotonic >= sweep_at_) sweep_queue(now);
   drain_queue();
   if (starts_pending_) forget_below_starts();
   // The retention timer fires every second, which the on_tick() calls below rely on.
-  std::int64_t next = retention_manager_.on_timer(now);
+  MonotonicTime next = retention_manager_.on_timer(now);
   leader_balancer_.on_tick(now);
   idle_work_.on_tick(now);
-  load_.on_tick(now.monotonic_us);
+  load_.on_tick(now.monotonic);
   mover_.on_tick(now);
   if (const auto retention_wake_at = members_.on_timer(now))
     next = std::min(next, *retention_wake_at);
@@ -633,16 +631,16 @@ Result<std::optional<LogId>> DataGroup::propose_opens(const std::vector<ShardSet
       before.retention_bytes = settings.retention_bytes;
       command = encode_take_shard(settings.key, before, settings.after);
     }
-    TRY_ASSIGN(id, propose_command(std::move(command), use, settings.after + 1));
+    TRY_ASSIGN(id, propose_command(std::move(command), use, settings.after + Duration(1)));
     last = id;
   }
   return last;
 }
 
-void DataGroup::open_shards(const std::vector<ShardSettings>& wanted,
-                            std::int64_t deadline_monotonic_us, Reply<Done> reply) {
+void DataGroup::open_shards(const std::vector<ShardSettings>& wanted, MonotonicTime deadline,
+                            Reply<Done> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
-  reply_after(propose_opens(wanted), deadline_monotonic_us, std::move(reply));
+  reply_after(propose_opens(wanted), deadline, std::move(reply));
 }
 
 Result<std::optional<LogId>> DataGroup::propose_drops(const net::RoutingTable& table) {
@@ -657,14 +655,13 @@ Result<std::optional<LogId>> DataGroup::propose_drops(const net::RoutingTable& t
 }
 
 void DataGroup::reconcile(const std::vector<ShardSettings>& wanted, const net::RoutingTable& table,
-                          std::int64_t deadline_monotonic_us, Reply<Done> reply) {
+                          MonotonicTime deadline, Reply<Done> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
   // Drop first, which may free the space that new shards need.
   const auto dropped = propose_drops(table);
   const auto opened = propose_opens(wanted);
   mover_.check_all_sections();
-  reply_after(dropped && (!opened || *opened) ? opened : dropped, deadline_monotonic_us,
-              std::move(reply));
+  reply_after(dropped && (!opened || *opened) ? opened : dropped, deadline, std::move(reply));
 }
 
 bool DataGroup::disk_full() const {

@@ -16,6 +16,7 @@
 #include "net/routing/routing_table.h"
 #include "net/routing/sections.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/env.h"
@@ -80,9 +81,9 @@ struct DataGroupHooks {
 class DataGroup final : public Group {
  public:
   // How often the group checks whether a segment is ready for queued appends.
-  static constexpr std::int64_t kSpacePollUs = 500;
+  static constexpr Duration kSpacePoll = Duration(500);
   // How often the queue is scanned for expired or abandoned appends.
-  static constexpr std::int64_t kSweepUs = 50'000;
+  static constexpr Duration kSweep = 50 * kMillisecond;
   // Appends leave this much of the uncommitted window to commands, which do not queue.
   static constexpr std::size_t kCommandReserveBytes = std::size_t{8} << 10;
 
@@ -106,24 +107,23 @@ class DataGroup final : public Group {
   // named by the request.
   [[nodiscard]] OffsetsOutcome offsets_now(const Shard& shard, const OffsetsRequest& request) const;
   // Replies when the applied state has everything that was committed before the call, on any node.
-  void when_confirmed(std::int64_t deadline_monotonic_us, Reply<Done> reply);
+  void when_confirmed(MonotonicTime deadline, Reply<Done> reply);
   // Becomes false when the group is destroyed. Read it on the reactor.
   [[nodiscard]] std::shared_ptr<const bool> alive() const { return lifetime_.flag(); }
   // The feed that notifies readers of changed shards.
   [[nodiscard]] ChangeFeed& changes() { return changes_; }
   [[nodiscard]] std::expected<ShardStatusOutcome, Refusal> shard_status(ShardKey shard) const;
   // Deletes the records below `before`. kOffsetOutOfRange if that is above the watermark.
-  void trim(ShardKey shard, Offset before, std::int64_t deadline_monotonic_us,
-            Reply<TrimOutcome> reply);
+  void trim(ShardKey shard, Offset before, MonotonicTime deadline, Reply<TrimOutcome> reply);
 
   // Makes the shards of this group match the routing table `table`, which assigns `wanted` to it:
   // opens missing shards, updates the settings of open ones, and drops those of deleted streams.
   // Other shards are kept, because they are newer than the table. Idempotent. Replies when all
   // changes are applied, or immediately if there are none.
   void reconcile(const std::vector<ShardSettings>& wanted, const net::RoutingTable& table,
-                 std::int64_t deadline_monotonic_us, Reply<Done> reply);
+                 MonotonicTime deadline, Reply<Done> reply);
   // Like reconcile(), but drops nothing.
-  void open_shards(const std::vector<ShardSettings>& wanted, std::int64_t deadline_monotonic_us,
+  void open_shards(const std::vector<ShardSettings>& wanted, MonotonicTime deadline,
                    Reply<Done> reply);
 
   // Serves the consumer groups that the shards of this group keep.
@@ -133,7 +133,7 @@ class DataGroup final : public Group {
   [[nodiscard]] ShardMover& mover() { return mover_; }
   // The recent append rate of each shard, measured while this replica led.
   [[nodiscard]] std::map<ShardKey, AppendRate> load() const {
-    return load_.rates(env_.now().monotonic_us);
+    return load_.rates(env_.now().monotonic);
   }
   // True while the membership differs from the one in the cluster metadata.
   [[nodiscard]] bool changes_members() const { return !members_.complete(); }
@@ -157,7 +157,7 @@ class DataGroup final : public Group {
   void on_leadership_lost() override;
   void on_applied(const Entry& entry) override;
   void on_restored() override;
-  std::optional<std::int64_t> on_timer(const Now& now) override;
+  std::optional<MonotonicTime> on_timer(const Now& now) override;
 
   [[nodiscard]] bool has_queued() const {
     return !queue_.empty() || !held_.empty() || !delayed_.empty();
@@ -167,7 +167,7 @@ class DataGroup final : public Group {
   // Inserts the append into queue_ at its account's virtual time.
   void enqueue(Queued append);
   // Moves the delayed appends that are due to the queue.
-  void release_delayed(std::int64_t now_us);
+  void release_delayed(MonotonicTime now);
   // Serves queued appends in order, until one has to wait for space.
   void drain_queue();
   // Serves the first append of queue_. Returns false if it has to wait for space.
@@ -186,16 +186,16 @@ class DataGroup final : public Group {
   // Sends `make_reply()` once it is certain that no other leader could reply differently (invariant
   // A3).
   template <class T>
-  void refuse_when_confirmed(std::int64_t deadline_monotonic_us,
-                             std::function<Refusal()> make_reply, Reply<T> reply);
+  void refuse_when_confirmed(MonotonicTime deadline, std::function<Refusal()> make_reply,
+                             Reply<T> reply);
   // The first offset that a shard keeps. Empty if it may lie in an older section.
   [[nodiscard]] std::optional<Offset> known_start(const AdmissionRequest& request) const;
   void await_original(LogId original, const AppendRequest& request, Reply<AppendOutcome> reply);
   // kUnsupported if a node does not understand the command, because its replica would halt.
   [[nodiscard]] Result<LogId> propose_command(Payload command, EntryUse use,
-                                              TimeUs min_append_time = 0);
+                                              WallTime min_append_time = WallTime());
   // Replies after the entry `last` is applied, or immediately if `last` is empty.
-  void reply_after(const Result<std::optional<LogId>>& last, std::int64_t deadline_monotonic_us,
+  void reply_after(const Result<std::optional<LogId>>& last, MonotonicTime deadline,
                    Reply<Done> reply);
   // Both return the last proposed entry, or nothing if there is nothing to change.
   Result<std::optional<LogId>> propose_opens(const std::vector<ShardSettings>& wanted);
@@ -231,11 +231,11 @@ class DataGroup final : public Group {
   // Appends that were moved out of queue_ to wait for a shard in transition, so that they do not
   // block other shards. They keep their virtual times. No queue in the map is empty.
   std::map<ShardKey, Queue> held_;
-  // Appends that have not entered queue_ yet, by AppendRequest::not_before_us.
-  std::multimap<std::int64_t, Queued> delayed_;
+  // Appends that have not entered queue_ yet, by AppendRequest::not_before.
+  std::multimap<MonotonicTime, Queued> delayed_;
   // Total of queue_, held_ and delayed_.
   std::size_t queued_bytes_ = 0;
-  std::int64_t sweep_at_ = 0;
+  MonotonicTime sweep_at_;
   // The last append that checked for space found the disk full.
   bool disk_full_ = false;
   // forget_below_starts() has not run since startup.

@@ -11,9 +11,9 @@
 namespace lignum::server {
 
 void IdleWork::on_tick(const Now& now) {
-  if (stopped_ || now.monotonic_us < next_poll_) return;
+  if (stopped_ || now.monotonic < next_poll_) return;
   // Use a slightly shorter interval, or every other tick would arrive too early.
-  next_poll_ = now.monotonic_us + kPollIntervalUs * 9 / 10;
+  next_poll_ = now.monotonic + kPollInterval * 9 / 10;
   if (std::exchange(unpublished_, false)) return publish();
   if (job_ == nullptr) run_next();
 }
@@ -54,7 +54,7 @@ void IdleWork::publish() {
 void IdleWork::complete(const Result<void>& outcome) {
   const auto kept = replica_.log().complete_idle(*std::exchange(job_, nullptr), outcome);
   if (outcome) return run_next();
-  next_poll_ = env_.now().monotonic_us + kPauseUs;
+  next_poll_ = env_.now().monotonic + kPause;
   if (kept) return;
   env_.report(
       Severity::kWarn,

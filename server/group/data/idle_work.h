@@ -2,10 +2,10 @@
 
 // Schedules low-priority log maintenance: search indexing and segment compression.
 
-#include <cstdint>
 #include <memory>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "server/base/env.h"
 #include "server/replica/replica.h"
 #include "storage/log/log.h"
@@ -19,9 +19,9 @@ namespace lignum::server {
 // stop(). Owned by a data group; called on its reactor. The references must outlive this object.
 class IdleWork {
  public:
-  static constexpr std::int64_t kPollIntervalUs = 1'000'000;
+  static constexpr Duration kPollInterval = kSecond;
   // Backoff after a failure, such as a full disk.
-  static constexpr std::int64_t kPauseUs = 10'000'000;
+  static constexpr Duration kPause = 10 * kSecond;
 
   IdleWork(Replica& replica, Env& env) : replica_(replica), env_(env) {}
   ~IdleWork() { stop(); }
@@ -44,7 +44,7 @@ class IdleWork {
   // The job has run, but the pool's queue was too full to publish it.
   bool unpublished_ = false;
   bool stopped_ = false;
-  std::int64_t next_poll_ = 0;
+  MonotonicTime next_poll_;
   Lifetime lifetime_;
 };
 

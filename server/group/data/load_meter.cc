@@ -1,10 +1,10 @@
 #include "server/group/data/load_meter.h"
 
 #include <algorithm>
-#include <cstdint>
 #include <map>
 
 #include "net/routing/sections.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 
@@ -17,15 +17,14 @@ void LoadMeter::add(const Entry& batch) {
        .batches = 1};
 }
 
-void LoadMeter::on_tick(std::int64_t now_us) {
-  if (now_us - steps_.back().start_us < kStepUs) return;
-  steps_.push_back({.start_us = now_us, .sums = {}});
-  while (now_us - steps_[1].start_us >= kWindowUs) steps_.pop_front();
+void LoadMeter::on_tick(MonotonicTime now) {
+  if (now - steps_.back().start < kStep) return;
+  steps_.push_back({.start = now, .sums = {}});
+  while (now - steps_[1].start >= kWindow) steps_.pop_front();
 }
 
-std::map<ShardKey, AppendRate> LoadMeter::rates(std::int64_t now_us) const {
-  const double seconds =
-      static_cast<double>(std::max(kStepUs, now_us - steps_.front().start_us)) / 1e6;
+std::map<ShardKey, AppendRate> LoadMeter::rates(MonotonicTime now) const {
+  const double seconds = to_seconds(std::max(kStep, now - steps_.front().start));
   std::map<ShardKey, AppendRate> rates;
   for (const Step& step : steps_) {
     for (const auto& [shard, sum] : step.sums) {

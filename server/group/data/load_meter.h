@@ -2,10 +2,10 @@
 
 // Per-shard append rates.
 
-#include <cstdint>
 #include <deque>
 #include <map>
 
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 
@@ -28,24 +28,23 @@ struct AppendRate {
 // Measures the append rate of each shard of a group over the last ten seconds, while this replica
 // led.
 //
-// Owned by a data group; called on its reactor. Times are monotonic microseconds. A shard without
-// appends costs nothing.
+// Owned by a data group; called on its reactor. A shard without appends costs nothing.
 class LoadMeter {
  public:
-  static constexpr std::int64_t kWindowUs = 10'000'000;
-  static constexpr std::int64_t kStepUs = 1'000'000;
+  static constexpr Duration kWindow = 10 * kSecond;
+  static constexpr Duration kStep = kSecond;
 
-  explicit LoadMeter(std::int64_t now_us) : steps_{{.start_us = now_us, .sums = {}}} {}
+  explicit LoadMeter(MonotonicTime now) : steps_{{.start = now, .sums = {}}} {}
 
   void add(const Entry& batch);
   // Call this at least once a second.
-  void on_tick(std::int64_t now_us);
+  void on_tick(MonotonicTime now);
   // Returns the rate of each shard, summed over its sections.
-  [[nodiscard]] std::map<ShardKey, AppendRate> rates(std::int64_t now_us) const;
+  [[nodiscard]] std::map<ShardKey, AppendRate> rates(MonotonicTime now) const;
 
  private:
   struct Step {
-    std::int64_t start_us = 0;
+    MonotonicTime start{};
     std::map<ShardKey, AppendRate> sums;
   };
   // The oldest first; never empty.

@@ -3,11 +3,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <cstdlib>
 #include <functional>
-#include <limits>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -15,6 +14,7 @@
 
 #include "net/routing/sections.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/env.h"
@@ -31,7 +31,6 @@ namespace lignum::server {
 
 namespace {
 
-constexpr std::int64_t kUsPerMs = 1000;
 // The interval between notes is at most the shortest retention time divided by this.
 constexpr std::int64_t kNotesPerAge = 64;
 
@@ -48,7 +47,7 @@ void AgeTracker::on_admitting(const Now& now) {
 
 void AgeTracker::on_tick(const Now& now, std::int64_t shortest_ms) {
   ConfirmedClock& clock = replica_.confirmed_clock();
-  if (const auto newest = state_.ages().newest()) clock.at_least(newest->confirmed_us, now);
+  if (const auto newest = state_.ages().newest()) clock.at_least(newest->confirmed, now);
   clock.check_wall_clock(now);
   if (!replica_.admitting()) return;
   note_gap(now);
@@ -61,9 +60,9 @@ void AgeTracker::note_gap(const Now& now) {
   ConfirmedClock& clock = replica_.confirmed_clock();
   if (clock.unbroken()) return;
   const auto newest = state_.ages().newest();
-  if (newest) clock.at_least(newest->confirmed_us, now);
+  if (newest) clock.at_least(newest->confirmed, now);
   if (!state_.newest_batch() || state_.ages().has_gap()) return clock.set_unbroken();
-  propose_(encode_note_gap({.append_time = led_from_, .confirmed_us = clock.at(now)}));
+  propose_(encode_note_gap({.append_time = led_from_, .confirmed = clock.at(now)}));
 }
 
 void AgeTracker::note_age(const Now& now, std::int64_t shortest_ms) {
@@ -71,19 +70,20 @@ void AgeTracker::note_age(const Now& now, std::int64_t shortest_ms) {
   if (!append_time) return;
   const ConfirmedClock& clock = replica_.confirmed_clock();
   const AppendAges& ages = state_.ages();
-  const std::int64_t confirmed = clock.at(now);
-  const std::int64_t ahead = now.wall_us - confirmed;
-  const std::int64_t every = std::clamp(shortest_ms / kNotesPerAge, kNoteIntervalMinUs / kUsPerMs,
-                                        kNoteIntervalMaxUs / kUsPerMs);
+  const WallTime confirmed = clock.at(now);
+  const Duration ahead = now.wall - confirmed;
+  const Duration every = std::clamp(shortest_ms / kNotesPerAge, to_millis(kNoteIntervalMin),
+                                    to_millis(kNoteIntervalMax)) *
+                         kMillisecond;
   const auto newest = ages.newest();
-  const bool due = !newest || (newest->append_time < *append_time &&
-                               confirmed - newest->confirmed_us >= every * kUsPerMs);
+  const bool due =
+      !newest || (newest->append_time < *append_time && confirmed - newest->confirmed >= every);
   // Record a forward step of the wall clock, so that it is not mistaken for downtime after a
   // restart.
   const auto before = ages.wall_ahead();
-  const bool set = before && !ages.has_gap() && ahead > *before + clock.tolerance_us();
+  const bool set = before && !ages.has_gap() && ahead > *before + clock.tolerance();
   if (due || set)
-    propose_(encode_note_age({.append_time = *append_time, .confirmed_us = confirmed}, ahead));
+    propose_(encode_note_age({.append_time = *append_time, .confirmed = confirmed}, ahead));
 }
 
 void AgeTracker::compare_with_wall(const Now& now) {
@@ -96,16 +96,16 @@ void AgeTracker::compare_with_wall(const Now& now) {
     return;
   }
   // If the local clock is further ahead, note_age() has already recorded that.
-  const std::int64_t ahead = std::max(*agreed, now.wall_us - clock.at(now));
+  const Duration ahead = std::max(*agreed, now.wall - clock.at(now));
   const auto before = state_.ages().wall_ahead();
-  if (!before || std::abs(ahead - *before) > clock.tolerance_us()) {
+  if (!before || std::chrono::abs(ahead - *before) > clock.tolerance()) {
     propose_(encode_close_gap(ahead));
   }
 }
 
-std::optional<TimeUs> AgeTracker::appended_before(std::int64_t age_ms, const Now& now) const {
-  if (age_ms > std::numeric_limits<std::int64_t>::max() / kUsPerMs / 2) return std::nullopt;
-  return state_.ages().appended_by(replica_.confirmed_clock().at(now) - age_ms * kUsPerMs);
+std::optional<WallTime> AgeTracker::appended_before(std::int64_t age_ms, const Now& now) const {
+  if (age_ms > to_millis(Duration::max()) / 2) return std::nullopt;
+  return state_.ages().appended_by(replica_.confirmed_clock().at(now) - age_ms * kMillisecond);
 }
 
 RetentionLog::RetentionLog(GroupId group, Env& env, std::function<std::string(StreamId)> name_of)
@@ -125,11 +125,11 @@ void RetentionLog::on_trim(const RetentionTrim& cut) {
 
 void RetentionLog::on_tick(const Now& now) {
   if (unreported_.empty()) return;
-  if (now.monotonic_us < next_us_) {
+  if (now.monotonic < next_report_) {
     waited_ = true;
     return;
   }
-  next_us_ = now.monotonic_us + kIntervalUs;
+  next_report_ = now.monotonic + kInterval;
   flush();
 }
 
@@ -165,9 +165,9 @@ RetentionManager::RetentionManager(Replica& replica, const ShardState& state, St
       retention_log_(retention_log),
       ages_(replica, state, propose) {}
 
-std::int64_t RetentionManager::on_timer(const Now& now) {
-  if (next_tick_ <= now.monotonic_us) {
-    next_tick_ = now.monotonic_us + kTickUs;
+MonotonicTime RetentionManager::on_timer(const Now& now) {
+  if (next_tick_ <= now.monotonic) {
+    next_tick_ = now.monotonic + kTick;
     ages_.on_tick(now, shortest_ms_);
     check_shards(now);
     retention_log_.on_tick(now);
@@ -200,7 +200,7 @@ void RetentionManager::check_shard(ShardKey key, const Shard& shard, const Now& 
   const storage::Log& log = replica_.log();
   const RetentionView view{
       .appended_before = [this, &now](std::int64_t ms) { return ages_.appended_before(ms, now); },
-      .find_time = [&log, key](TimeUs time) { return log.find_time(key, time); },
+      .find_time = [&log, key](WallTime time) { return log.find_time(key, time); },
       .fitting = fitting};
   const auto start = retention_start(shard, view);
   // A trim that cannot be proposed now is found again by a later tick.
@@ -219,10 +219,11 @@ Offset RetentionManager::size_limit_start(ShardKey key, const Shard& shard, cons
   }
   const auto limit = static_cast<std::uint64_t>(shard.retention_bytes);
   const storage::Log& log = replica_.log();
-  const TimeUs cut = sizes_.cut(key, limit);
-  const Offset start = cut == 0 ? shard.start
-                                : std::clamp(log.find_time(key, cut + 1).value_or(shard.next),
-                                             shard.start, shard.next);
+  const WallTime cut = sizes_.cut(key, limit);
+  const Offset start = cut == WallTime()
+                           ? shard.start
+                           : std::clamp(log.find_time(key, cut + Duration(1)).value_or(shard.next),
+                                        shard.start, shard.next);
   const auto gone = log.shard_bytes_below(key, start);
   const SizeView view{.start = start,
                       .next = shard.next,
@@ -233,18 +234,18 @@ Offset RetentionManager::size_limit_start(ShardKey key, const Shard& shard, cons
                       },
                       .time_at = [&](Offset offset) { return log.append_time_at(key, offset); }};
   sizes_.report({.key = key, .cut = cut, .size = measure_shard(sizes_.retained(key, limit), view)},
-                limit, now.monotonic_us);
+                limit, now.monotonic);
   return start;
 }
 
 void RetentionManager::reclaim_space(const Now& now) {
-  if (rounds_left_ == 0 || now.monotonic_us < next_clean_ || replica_.checkpoints().busy()) return;
+  if (rounds_left_ == 0 || now.monotonic < next_clean_ || replica_.checkpoints().busy()) return;
   const storage::Log::Usage usage = replica_.log().usage();
   if (usage.segments < 2 || usage.live_bytes >= usage.bytes) {
     rounds_left_ = 0;
     return;
   }
-  next_clean_ = now.monotonic_us + kCleanIntervalUs;
+  next_clean_ = now.monotonic + kCleanInterval;
   if (!replica_.snapshot_file_current()) {
     // A failed checkpoint freed nothing, so its replacement does not count as another round.
     if (!replica_.checkpoint_failed()) --rounds_left_;
@@ -256,7 +257,7 @@ void RetentionManager::reclaim_space(const Now& now) {
   if (replica_.space(0, EntryUse::kFreesSpace) != storage::SpaceStatus::kReady) return;
   Entry closed_time_entry;
   closed_time_entry.header.kind = EntryKind::kNoOp;
-  if (replica_.propose(std::move(closed_time_entry))) next_clean_ = now.monotonic_us;
+  if (replica_.propose(std::move(closed_time_entry))) next_clean_ = now.monotonic;
 }
 
 }  // namespace lignum::server

@@ -12,6 +12,7 @@
 #include <string>
 
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/group/stream_sizes.h"
@@ -27,8 +28,8 @@ namespace lignum::server {
 // minute, or more often if the retention time is less than an hour. An idle group writes nothing.
 class AgeTracker {
  public:
-  static constexpr std::int64_t kNoteIntervalMaxUs = 60'000'000;
-  static constexpr std::int64_t kNoteIntervalMinUs = 1'000'000;
+  static constexpr Duration kNoteIntervalMax = 60 * kSecond;
+  static constexpr Duration kNoteIntervalMin = kSecond;
 
   // `propose` proposes a command. It returns false if that is not possible now.
   AgeTracker(Replica& replica, const ShardState& state, std::function<bool(Payload)> propose);
@@ -38,7 +39,7 @@ class AgeTracker {
   // Call this about once a second. `shortest_ms` is the shortest retention time of all shards.
   void on_tick(const Now& now, std::int64_t shortest_ms);
   // Returns the highest append time of the records that are at least this old. Empty if unknown.
-  [[nodiscard]] std::optional<TimeUs> appended_before(std::int64_t age_ms, const Now& now) const;
+  [[nodiscard]] std::optional<WallTime> appended_before(std::int64_t age_ms, const Now& now) const;
 
  private:
   // If confirmed time was not counted since the last record, notes this gap in the log.
@@ -50,7 +51,7 @@ class AgeTracker {
   const ShardState& state_;
   std::function<bool(Payload)> propose_;
   // The append time of the last entry when this replica began to lead.
-  TimeUs led_from_ = 0;
+  WallTime led_from_;
 };
 
 enum class RetentionReason : std::uint8_t { kAge, kSize };
@@ -70,7 +71,7 @@ struct RetentionTrim {
 class RetentionLog {
  public:
   static constexpr std::size_t kShardsMax = 8;
-  static constexpr std::int64_t kIntervalUs = 3'600'000'000;
+  static constexpr Duration kInterval = kHour;
 
   // `name_of` returns the name of a stream.
   RetentionLog(GroupId group, Env& env, std::function<std::string(StreamId)> name_of);
@@ -88,8 +89,8 @@ class RetentionLog {
   std::map<ShardKey, RetentionTrim> unreported_;
   // Number of records deleted from shards that did not fit into unreported_.
   std::uint64_t more_records_ = 0;
-  std::int64_t next_us_ = 0;
-  // Something in unreported_ has waited for next_us_.
+  MonotonicTime next_report_;
+  // Something in unreported_ has waited for next_report_.
   bool waited_ = false;
 };
 
@@ -99,11 +100,11 @@ class RetentionLog {
 // and proposes trims by age or size (the policy is in server/state/shard/retention.h). AgeTracker
 // provides the age of records. Trimmed segments can be deleted only below the older of two snapshot
 // files (invariant D2). After a trim the manager therefore requests checkpoints, at most once every
-// kCleanIntervalUs, until the log has freed what it can.
+// kCleanInterval, until the log has freed what it can.
 class RetentionManager {
  public:
-  static constexpr std::int64_t kTickUs = 1'000'000;
-  static constexpr std::int64_t kCleanIntervalUs = 5'000'000;
+  static constexpr Duration kTick = kSecond;
+  static constexpr Duration kCleanInterval = 5 * kSecond;
   // Number of shards checked in one tick. The next tick continues after them.
   static constexpr std::size_t kShardsPerTickMax = 1024;
 
@@ -120,8 +121,8 @@ class RetentionManager {
 
   // A trim or drop was applied, so there may be space to reclaim.
   void space_freed() { rounds_left_ = kRounds; }
-  // Returns when it must be called next, in monotonic microseconds.
-  std::int64_t on_timer(const Now& now);
+  // Returns when it must be called next.
+  MonotonicTime on_timer(const Now& now);
 
  private:
   // After this many new snapshot files, the older of two is above a trim.
@@ -141,8 +142,8 @@ class RetentionManager {
   std::function<bool(ShardKey)> is_oldest_;
   RetentionLog& retention_log_;
   AgeTracker ages_;
-  std::int64_t next_tick_ = 0;
-  std::int64_t next_clean_ = 0;
+  MonotonicTime next_tick_;
+  MonotonicTime next_clean_;
   // The last shard that was checked.
   std::optional<ShardKey> last_checked_;
   // The shortest retention time: of all shards, and of those checked so far in this pass.

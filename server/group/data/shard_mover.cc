@@ -18,6 +18,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/env.h"
@@ -35,7 +36,7 @@ namespace lignum::server {
 namespace {
 
 // How long the internal client tries to reach a leader before the step is restarted.
-constexpr std::int64_t kRequestTimeoutUs = 2'000'000;
+constexpr Duration kRequestTimeout = 2 * kSecond;
 
 net::Section own_section(ShardKey stored, const Shard& section, GroupId group) {
   return {.number = net::section_of(stored),
@@ -90,9 +91,9 @@ bool ShardMover::check_all_sections() {
 }
 
 void ShardMover::on_tick(const Now& now) {
-  if (now.monotonic_us < next_tick_ || !deps_.replica.admitting()) return;
+  if (now.monotonic < next_tick_ || !deps_.replica.admitting()) return;
   // The group's timer may come a little early.
-  next_tick_ = now.monotonic_us + kTickUs * 9 / 10;
+  next_tick_ = now.monotonic + kTick * 9 / 10;
   std::vector<ShardKey> due;
   for (auto& [stored, wait] : open_) {
     if (wait == Wait::kReply) continue;
@@ -116,7 +117,7 @@ void ShardMover::compare() {
   if (too_old || !check_all_sections()) return;
   // This entry follows the seals in the log. If it fails, the next tick retries.
   static_cast<void>(deps_.propose(encode_compared(deps_.replica.core().membership().recovery),
-                                  EntryUse::kFreesSpace, 0));
+                                  EntryUse::kFreesSpace, WallTime()));
 }
 
 bool ShardMover::is_oldest(ShardKey stored) const {
@@ -183,7 +184,7 @@ bool ShardMover::step_sealed(ShardKey stored, const Shard& section, const net::S
     return true;
   }
   const auto propose = [this](Payload command) {
-    static_cast<void>(deps_.propose(std::move(command), EntryUse::kFreesSpace, 0));
+    static_cast<void>(deps_.propose(std::move(command), EntryUse::kFreesSpace, WallTime()));
     return true;
   };
   if (!section.producers.sessions().empty()) return propose(encode_forget_producers(stored));
@@ -198,10 +199,10 @@ bool ShardMover::step_sealed(ShardKey stored, const Shard& section, const net::S
 
 void ShardMover::make_offer(ShardKey stored, GroupId to) {
   wire::SectionRequest request;
-  request.set_offer_us(deps_.replica.last_append_time());
-  const std::int64_t by = deps_.env.now().monotonic_us + kOfferUs;
+  request.set_offer_us(to_micros(deps_.replica.last_append_time()));
+  const MonotonicTime by = deps_.env.now().monotonic + kOffer;
   send_request(stored, to, std::move(request), {}, [this, stored, to, by] {
-    if (deps_.env.now().monotonic_us > by) return;
+    if (deps_.env.now().monotonic > by) return;
     // The plan may have been withdrawn.
     deps_.when_current(lifetime_.guard([this, stored, to] {
       if (!deps_.replica.admitting() || holds_appends()) return;
@@ -217,7 +218,7 @@ void ShardMover::make_offer(ShardKey stored, GroupId to) {
 void ShardMover::seal(ShardKey stored, Payload command) {
   if (deps_.admission.is_sealing(stored)) return;
   // A shard can leave a group whose disks are full.
-  const auto id = deps_.propose(std::move(command), EntryUse::kFreesSpace, 0);
+  const auto id = deps_.propose(std::move(command), EntryUse::kFreesSpace, WallTime());
   if (id) deps_.admission.sealing(stored, *id);
 }
 
@@ -252,24 +253,24 @@ void ShardMover::send_request(ShardKey stored, GroupId group, wire::SectionReque
       if (ok && then) then();
     });
   };
-  deps_.router.send_request(std::move(call), kRequestTimeoutUs);
+  deps_.router.send_request(std::move(call), kRequestTimeout);
 }
 
-void ShardMover::offer(TimeUs append_time, std::int64_t deadline_monotonic_us, Reply<Done> reply) {
+void ShardMover::offer(WallTime append_time, MonotonicTime deadline, Reply<Done> reply) {
   Replica& replica = deps_.replica;
   const auto refuse_for = [&](Errc code, const char* why) {
     reply(refuse(
         code, fmt::format("group {} cannot accept the shard: {}", replica.group().value(), why)));
   };
   if (!replica.admitting())
-    return reply_when_applied(fail(Errc::kNotLeader, ""), 0, std::move(reply));
+    return reply_when_applied(fail(Errc::kNotLeader, ""), MonotonicTime(), std::move(reply));
   if (holds_appends()) return refuse_for(Errc::kUnavailable, "it was just recovered");
   if (deps_.state.shards().size() >= ShardState::kShardsMax) {
     return refuse_for(Errc::kInvalidArgument, "it has reached its shard limit");
   }
   // Accepting the shard would push this group's append times ahead of the clock.
   if (append_time >
-      std::max(deps_.env.now().wall_us, replica.last_append_time()) + ShardReader::kSkewMaxUs) {
+      std::max(deps_.env.now().wall, replica.last_append_time()) + ShardReader::kSkewMax) {
     return refuse_for(Errc::kSkew, "the shard's append times are ahead of its clock");
   }
   switch (replica.space(0)) {
@@ -284,11 +285,10 @@ void ShardMover::offer(TimeUs append_time, std::int64_t deadline_monotonic_us, R
   if (!replica.can_wait()) return refuse_for(Errc::kOverloaded, "too many pending requests");
   Entry closed_time_entry;
   closed_time_entry.header.kind = EntryKind::kNoOp;
-  reply_when_applied(replica.propose(std::move(closed_time_entry)), deadline_monotonic_us,
-                     std::move(reply));
+  reply_when_applied(replica.propose(std::move(closed_time_entry)), deadline, std::move(reply));
 }
 
-void ShardMover::take(Payload command, std::int64_t deadline_monotonic_us, Reply<Done> reply) {
+void ShardMover::take(Payload command, MonotonicTime deadline, Reply<Done> reply) {
   const auto checked = deps_.state.check_take(command.bytes());
   if (!checked) return reply(refuse(checked.error()));
   const auto [stored, after] = *checked;
@@ -296,11 +296,11 @@ void ShardMover::take(Payload command, std::int64_t deadline_monotonic_us, Reply
     return reply(Done{});
   }
   // The shard waits for this entry, so it may use the reserve.
-  reply_when_applied(deps_.propose(std::move(command), EntryUse::kFreesSpace, after + 1),
-                     deadline_monotonic_us, std::move(reply));
+  reply_when_applied(deps_.propose(std::move(command), EntryUse::kFreesSpace, after + Duration(1)),
+                     deadline, std::move(reply));
 }
 
-void ShardMover::reply_when_applied(const Result<LogId>& id, std::int64_t deadline_monotonic_us,
+void ShardMover::reply_when_applied(const Result<LogId>& id, MonotonicTime deadline,
                                     Reply<Done> reply) {
   Replica& replica = deps_.replica;
   if (!id) {
@@ -308,8 +308,8 @@ void ShardMover::reply_when_applied(const Result<LogId>& id, std::int64_t deadli
         std::unexpected(Refusal{.error = replica.admitting() ? id.error() : replica.refusal(),
                                 .leader = replica.other_leader()}));
   }
-  const auto waits = replica.wait_for(
-      *id, deadline_monotonic_us, [reply = std::move(reply)](ProposalOutcome outcome) mutable {
+  const auto waits =
+      replica.wait_for(*id, deadline, [reply = std::move(reply)](ProposalOutcome outcome) mutable {
         if (outcome == ProposalOutcome::kApplied) return reply(Done{});
         reply(refuse(Errc::kUnavailable, "the group has not committed the entry in time; retry"));
       });

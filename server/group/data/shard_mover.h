@@ -12,6 +12,7 @@
 #include "net/routing/sections.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/group/requests.h"
@@ -38,9 +39,9 @@ namespace lignum::server {
 // acts.
 class ShardMover {
  public:
-  static constexpr std::int64_t kTickUs = 1'000'000;
+  static constexpr Duration kTick = kSecond;
   // Timeout for an offer. A slower group would make appends pause too long.
-  static constexpr std::int64_t kOfferUs = 200'000;
+  static constexpr Duration kOffer = 200 * kMillisecond;
   // After a recovery, the metadata group must have been reachable for this many ticks. Until then
   // the other groups may not have reported their sections.
   static constexpr int kCompareTicks = 10;
@@ -53,7 +54,7 @@ class ShardMover {
     Admission& admission;
     Router& router;
     // Proposes a command with an append time of at least this time.
-    std::function<Result<LogId>(Payload, EntryUse, TimeUs)> propose;
+    std::function<Result<LogId>(Payload, EntryUse, WallTime)> propose;
     // As in MembershipReconciler::ClusterMetadata.
     std::function<void(Task)> when_current;
     // Requests a new reconciliation round.
@@ -83,9 +84,9 @@ class ShardMover {
 
   // Replies once this group has committed a closed-time entry, or refuses if it should not accept a
   // shard whose append times have reached `append_time`.
-  void offer(TimeUs append_time, std::int64_t deadline_monotonic_us, Reply<Done> reply);
+  void offer(WallTime append_time, MonotonicTime deadline, Reply<Done> reply);
   // Proposes a TakeShard command. Replies when its section is open, or if it was opened earlier.
-  void take(Payload command, std::int64_t deadline_monotonic_us, Reply<Done> reply);
+  void take(Payload command, MonotonicTime deadline, Reply<Done> reply);
 
  private:
   // What a section waits for.
@@ -108,13 +109,12 @@ class ShardMover {
   void compare();
   [[nodiscard]] const net::PlannedMove* plan_of(const net::RoutingTable& table,
                                                 ShardKey stored) const;
-  void reply_when_applied(const Result<LogId>& id, std::int64_t deadline_monotonic_us,
-                          Reply<Done> reply);
+  void reply_when_applied(const Result<LogId>& id, MonotonicTime deadline, Reply<Done> reply);
 
   const Deps deps_;
   // The sections that have unfinished work.
   std::map<ShardKey, Wait> open_;
-  std::int64_t next_tick_ = 0;
+  MonotonicTime next_tick_;
   // The number of ticks of this leadership in which the metadata group has replied, and whether it
   // is established that no seal is missing.
   int confirmed_ticks_ = 0;

@@ -7,7 +7,6 @@
 #include <cstdint>
 #include <expected>
 #include <functional>
-#include <limits>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -17,6 +16,7 @@
 #include "net/wire/budget.h"
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/env.h"
@@ -31,8 +31,7 @@ namespace lignum::server {
 
 namespace {
 
-constexpr std::int64_t kClosedTimeEntrySpacingUs =
-    1'000'000 / ShardReader::kClosedTimeEntriesPerSecond;
+constexpr Duration kClosedTimeEntrySpacing = kSecond / ShardReader::kClosedTimeEntriesPerSecond;
 constexpr std::size_t kClosedTimeEntryBytes = 0;
 // A search result is never truncated, because its collector may have counted the skipped batches.
 static_assert(storage::kSearchBatchesMax <= ShardReader::kReadBatchesMax);
@@ -112,15 +111,15 @@ ShardBounds bounds_of(const Shard& shard) {
                      .next = shard.next,
                      .successor = shard.successor,
                      .event_time_lead = shard.event_time_lead};
-  if (shard.last_append != 0) bounds.last_append = shard.last_append;
-  if (shard.before_first != 0 && shard.start == shard.first) {
+  if (shard.last_append != WallTime()) bounds.last_append = shard.last_append;
+  if (shard.before_first != WallTime() && shard.start == shard.first) {
     bounds.before_start = shard.before_first;
   }
   return bounds;
 }
 
-TimeUs latest_close(const Replica& replica, const Now& now) {
-  return std::max(now.wall_us + ShardReader::kSkewMaxUs, replica.max_append_time());
+WallTime latest_close(const Replica& replica, const Now& now) {
+  return std::max(now.wall + ShardReader::kSkewMax, replica.max_append_time());
 }
 
 ShardReader::ShardReader(Replica& replica, Env& env, BoundsOf bounds_of)
@@ -174,7 +173,7 @@ void ShardReader::read_at_watermark(const ReadRequest& request, const ShardBound
   const Now now = env_.now();
   const bool closed = request.close && replica_.closed_time() >= *request.close;
   const bool over = request.from < bounds.next || (request.canceled && *request.canceled);
-  const bool waits = !closed && !over && request.deadline_monotonic_us > now.monotonic_us;
+  const bool waits = !closed && !over && request.deadline > now.monotonic;
   if (auto refusal = waits ? refuse_wait(request.close, now) : std::nullopt) {
     if (refusal->error.code() == Errc::kSkew) refusal->bounds = bounds;
     return reply(std::unexpected(*std::move(refusal)));
@@ -191,7 +190,8 @@ void ShardReader::read_at_watermark(const ReadRequest& request, const ShardBound
   if (request.close) request_closed_time(*request.close);
 }
 
-std::optional<Refusal> ShardReader::refuse_wait(std::optional<TimeUs> close, const Now& now) const {
+std::optional<Refusal> ShardReader::refuse_wait(std::optional<WallTime> close,
+                                                const Now& now) const {
   // Only a leader advances the closed time, and a replica without a leader receives no records.
   const bool needs_leader =
       !replica_.alone() && !replica_.admitting() && (close || !replica_.other_leader());
@@ -203,7 +203,7 @@ std::optional<Refusal> ShardReader::refuse_wait(std::optional<TimeUs> close, con
   return Refusal{
       .error = Error(Errc::kSkew, fmt::format("the requested closed time is {} ms ahead of this "
                                               "node's clock and later than every known record",
-                                              (*close - now.wall_us) / 1000))};
+                                              to_millis(*close - now.wall)))};
 }
 
 bool ShardReader::continues(const ReadRequest& request, const ShardBounds& bounds) const {
@@ -222,19 +222,16 @@ bool ShardReader::continues(const ReadRequest& request, const ShardBounds& bound
 
 void ShardReader::read_when_confirmed(ReadRequest request, Reply<ReadOutcome> reply) {
   request.linearizable = true;
-  replica_.confirm_read(
-      request.confirm_by_monotonic_us,
-      [this, request, reply = std::move(reply)](const Result<void>& confirmed) mutable {
-        if (confirmed) return read(request, std::move(reply));
-        reply(std::unexpected(
-            Refusal{.error = confirmed.error(), .leader = replica_.other_leader()}));
-      });
+  replica_.confirm_read(request.confirm_by, [this, request, reply = std::move(reply)](
+                                                const Result<void>& confirmed) mutable {
+    if (confirmed) return read(request, std::move(reply));
+    reply(std::unexpected(Refusal{.error = confirmed.error(), .leader = replica_.other_leader()}));
+  });
 }
 
 void ShardReader::park(const ReadRequest& request, Reply<ReadOutcome> reply) {
-  earliest_deadline_ = parked_count_ == 0
-                           ? request.deadline_monotonic_us
-                           : std::min(earliest_deadline_, request.deadline_monotonic_us);
+  earliest_deadline_ =
+      parked_count_ == 0 ? request.deadline : std::min(earliest_deadline_, request.deadline);
   if (request.close) {
     lowest_close_ = lowest_close_ ? std::min(*lowest_close_, *request.close) : *request.close;
   }
@@ -466,24 +463,24 @@ void ShardReader::wake(ShardKey shard) {
   for (Parked& parked : all) read(parked.request, std::move(parked.reply));
 }
 
-std::optional<std::int64_t> ShardReader::on_timer(const Now& now) {
-  if (parked_count_ > 0 && earliest_deadline_ <= now.monotonic_us) {
+std::optional<MonotonicTime> ShardReader::on_timer(const Now& now) {
+  if (parked_count_ > 0 && earliest_deadline_ <= now.monotonic) {
     // Repeating the reads completes the expired ones and parks the rest, which recomputes the
     // earliest deadline.
-    earliest_deadline_ = std::numeric_limits<std::int64_t>::max();
+    earliest_deadline_ = MonotonicTime::max();
     for (const ShardKey shard : parked_shards()) wake(shard);
   }
-  if (requested_closed_time_ && next_close_at_ <= now.monotonic_us) try_advance_closed_time(now);
-  std::optional<std::int64_t> next;
+  if (requested_closed_time_ && next_close_at_ <= now.monotonic) try_advance_closed_time(now);
+  std::optional<MonotonicTime> next;
   if (parked_count_ > 0) next = earliest_deadline_;
   if (requested_closed_time_) next = next ? std::min(*next, next_close_at_) : next_close_at_;
   return next;
 }
 
-void ShardReader::request_closed_time(TimeUs time) {
+void ShardReader::request_closed_time(WallTime time) {
   requested_closed_time_ = requested_closed_time_ ? std::max(*requested_closed_time_, time) : time;
   const Now now = env_.now();
-  if (next_close_at_ <= now.monotonic_us) {
+  if (next_close_at_ <= now.monotonic) {
     try_advance_closed_time(now);
   } else {
     replica_.wake_by(next_close_at_);
@@ -492,14 +489,14 @@ void ShardReader::request_closed_time(TimeUs time) {
 
 void ShardReader::try_advance_closed_time(const Now& now) {
   if (!requested_closed_time_) return;
-  const TimeUs wanted = *requested_closed_time_;
+  const WallTime wanted = *requested_closed_time_;
   requested_closed_time_.reset();
   // An applied or in-flight entry already has a sufficient append time.
   if (replica_.closed_time() >= wanted || replica_.last_append_time() >= wanted) return;
   // Allow a short burst of closed-time entries, so that single records reach a live tail
   // immediately.
-  close_budget_until_ = std::max(close_budget_until_, now.monotonic_us) + kClosedTimeEntrySpacingUs;
-  next_close_at_ = close_budget_until_ - kClosedTimeEntryBurst * kClosedTimeEntrySpacingUs;
+  close_budget_until_ = std::max(close_budget_until_, now.monotonic) + kClosedTimeEntrySpacing;
+  next_close_at_ = close_budget_until_ - kClosedTimeEntryBurst * kClosedTimeEntrySpacing;
   if (!replica_.admitting()) return;
   Entry closed_time_entry;
   closed_time_entry.header.kind = EntryKind::kNoOp;
@@ -507,7 +504,7 @@ void ShardReader::try_advance_closed_time(const Now& now) {
                         replica_.propose_at_least(wanted, std::move(closed_time_entry)).has_value();
   if (!proposed) {
     requested_closed_time_ = wanted;
-    next_close_at_ = now.monotonic_us + kClosedTimeEntrySpacingUs;
+    next_close_at_ = now.monotonic + kClosedTimeEntrySpacing;
     replica_.wake_by(next_close_at_);
   }
 }

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/env.h"
@@ -26,7 +27,7 @@ namespace lignum::server {
 
 // Returns the latest closed time that readers may request: slightly ahead of the clock, or the
 // highest append time that this node has seen, whichever is later.
-[[nodiscard]] TimeUs latest_close(const Replica& replica, const Now& now);
+[[nodiscard]] WallTime latest_close(const Replica& replica, const Now& now);
 
 // Serves reads of a group's shards.
 //
@@ -46,7 +47,7 @@ class ShardReader {
   static constexpr std::int64_t kClosedTimeEntriesPerSecond = 20;
   // Number of closed-time entries that may be proposed without a pause.
   static constexpr std::int64_t kClosedTimeEntryBurst = 10;
-  static constexpr std::int64_t kSkewMaxUs = 500'000;
+  static constexpr Duration kSkewMax = 500 * kMillisecond;
 
   // Returns the bounds of a shard as applied, or nothing if it is not open here.
   using BoundsOf = std::function<std::optional<ShardBounds>(ShardKey)>;
@@ -71,10 +72,10 @@ class ShardReader {
 
   // Returns why a reader cannot wait here for records, or for the closed time `close`: kNotLeader,
   // kHalted or kSkew. Empty if it can.
-  [[nodiscard]] std::optional<Refusal> refuse_wait(std::optional<TimeUs> close,
+  [[nodiscard]] std::optional<Refusal> refuse_wait(std::optional<WallTime> close,
                                                    const Now& now) const;
   // Commits a closed-time entry that closes `time`, as soon as the rate limit allows.
-  void request_closed_time(TimeUs time);
+  void request_closed_time(WallTime time);
 
   // Repeats all reads parked on `shard`. Those that must still wait are parked again.
   void wake(ShardKey shard);
@@ -85,7 +86,7 @@ class ShardReader {
   // A snapshot has replaced the state. Checks all parked reads again.
   void on_restored();
   // Replies to parked reads whose deadline has passed. Returns when to call it next.
-  std::optional<std::int64_t> on_timer(const Now& now);
+  std::optional<MonotonicTime> on_timer(const Now& now);
   // Replies to all parked reads and waiting searches.
   void stop();
   [[nodiscard]] std::size_t parked() const { return parked_count_; }
@@ -145,18 +146,18 @@ class ShardReader {
   std::map<std::uint64_t, Parked> queued_searches_;
   std::uint64_t next_search_ticket_ = 0;
   // Lower bounds for all parked reads. Recomputed when reached.
-  std::int64_t earliest_deadline_ = 0;
-  std::optional<TimeUs> lowest_close_;
+  MonotonicTime earliest_deadline_;
+  std::optional<WallTime> lowest_close_;
   // Shards that have changed since the last wake_ready().
   std::vector<ShardKey> ready_;
   bool closed_moved_ = false;
   bool wake_posted_ = false;
   bool stopping_ = false;
-  std::optional<TimeUs> requested_closed_time_;
-  std::int64_t next_close_at_ = 0;
+  std::optional<WallTime> requested_closed_time_;
+  MonotonicTime next_close_at_;
   // Rate limiter state: the time until which the closed-time entries so far use up
   // kClosedTimeEntriesPerSecond.
-  std::int64_t close_budget_until_ = 0;
+  MonotonicTime close_budget_until_;
   Lifetime lifetime_;
 };
 

@@ -12,6 +12,7 @@
 
 #include "net/peer/snapshot_messages.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/options.h"
 #include "server/base/env.h"
@@ -75,13 +76,13 @@ struct GroupHostDeps {
   // For every group. Node and group are mixed into the seed. Use a new seed at every start.
   raft::Options raft;
   // Duration of a tick of the consensus cores.
-  std::int64_t tick_us = 50'000;
+  Duration tick = 50 * kMillisecond;
   // Duration of a tick of log repair.
-  std::int64_t repair_tick_us = 50'000;
+  Duration repair_tick = 50 * kMillisecond;
   // See ConfirmedClock.
-  std::int64_t clock_proof_us = ConfirmedClock::kProofUs;
+  Duration clock_proof = ConfirmedClock::kProof;
   // See ReplicaAllocator.
-  std::int64_t replace_after_us = 600'000'000;
+  Duration replace_after = 10 * kMinute;
   // See ReplicaDeps.
   std::size_t snapshot_chunk_bytes = net::kSnapshotChunkBytes;
   // Combined rate limit for all snapshots that this node sends. 0 means no limit.

@@ -20,6 +20,7 @@
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/hard_state.h"
 #include "raft/messages.h"
@@ -128,7 +129,7 @@ std::unique_ptr<Group> HostedGroup::make_group(OpenedGroup& opened) {
                       .identity = node.identity,
                       .data_groups = std::move(data_groups),
                       .defaults = shared_.host.defaults,
-                      .replace_after_us = shared_.host.replace_after_us,
+                      .replace_after = shared_.host.replace_after,
                       .cluster_key = shared_.host.cluster_key,
                       .sizes = shared_.sizes,
                       .on_corruption = [this] { on_corrupt(); },
@@ -153,12 +154,12 @@ ReplicaDeps HostedGroup::replica_deps(OpenedGroup& opened) {
               },
           .checkpoints = std::move(opened.checkpoints),
           .raft = tuning,
-          .tick_us = host.tick_us,
+          .tick = host.tick,
           .snapshot_chunk_bytes = host.snapshot_chunk_bytes,
           .pace = shared_.pace,
           .disk = shared_.disk,
           .max_append_time = shared_.max_append_time,
-          .clock_proof_us = host.clock_proof_us,
+          .clock_proof = host.clock_proof,
           .repaired = repaired_,
           .scrub = host.scrub};
 }
@@ -196,10 +197,10 @@ DataGroupHooks HostedGroup::hooks() {
 }
 
 void HostedGroup::when_current(Task task) const {
-  constexpr std::int64_t kPatienceUs = 5'000'000;
+  constexpr Duration kPatience = 5 * kSecond;
   Env& env = *env_;
   shared_.router.on_meta([&env, task = std::move(task)](MetaGroup& meta) mutable {
-    meta.when_current(env.now().monotonic_us + kPatienceUs,
+    meta.when_current(env.now().monotonic + kPatience,
                       [&env, task = std::move(task)](const Result<void>& current) mutable {
                         if (current) env.post(std::move(task));
                       });
@@ -266,8 +267,8 @@ void HostedGroup::send_leave_requests(std::span<const net::NodeRoute> nodes) {
     if (!leave_nonce_) {
       // The nonce differs from every earlier one, even across restarts.
       const Now now = env_->now();
-      leave_nonce_ = static_cast<std::uint64_t>(now.wall_us) ^
-                     std::rotl(static_cast<std::uint64_t>(now.monotonic_us), 32);
+      leave_nonce_ = static_cast<std::uint64_t>(to_micros(now.wall)) ^
+                     std::rotl(static_cast<std::uint64_t>(to_micros(now.monotonic)), 32);
     }
     for (const ReplicaId& other : others) {
       env_->send({.group = id_,
@@ -342,8 +343,8 @@ std::uint32_t HostedGroup::take_pause() {
 // On a full disk a replica may halt as soon as it is installed, and each repair reads the whole
 // log.
 std::uint32_t HostedGroup::pause_after_halt() {
-  const std::int64_t soon_us = LogRepairer::kReopenTicks * shared_.host.repair_tick_us;
-  if (reinstalled_us_ && env_->now().monotonic_us < *reinstalled_us_ + soon_us) return take_pause();
+  const Duration soon = LogRepairer::kReopenTicks * shared_.host.repair_tick;
+  if (reinstalled_at_ && env_->now().monotonic < *reinstalled_at_ + soon) return take_pause();
   pause_ticks_ = LogRepairer::kReopenTicks;
   return 0;
 }
@@ -396,7 +397,7 @@ void HostedGroup::repair(const Repair& how) {
                         .begin = std::move(begin),
                         .snapshot_files = [this] { return files_.snapshot_file_directory(); },
                         .sync_error = [this] { return files_.sync_error(); },
-                        .tick_us = shared_.host.repair_tick_us,
+                        .tick = shared_.host.repair_tick,
                         .chunk_bytes = shared_.host.snapshot_chunk_bytes,
                         .on_complete =
                             [this, scanned = !how.reopen_only](bool repaired) {
@@ -438,7 +439,7 @@ void HostedGroup::on_reopened(OpenedGroup opened) {
   // The store was readable at startup. New corruption affects all groups and is handled at the next
   // restart.
   if (opened.store_corrupt) opened.checkpoints->store_was_replaced();
-  reinstalled_us_ = env_->now().monotonic_us;
+  reinstalled_at_ = env_->now().monotonic;
   read_failures_ = 0;
   clean_scans_ = 0;
   flushed_ = Index();

@@ -13,6 +13,7 @@
 #include "net/peer/peer_message.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/group/data/data_group.h"
@@ -172,7 +173,7 @@ class HostedGroup {
   // The pause before a log that could not be read is retried. Grows each time.
   std::uint32_t pause_ticks_ = LogRepairer::kReopenTicks;
   // When a replica was last installed after a repair.
-  std::optional<std::int64_t> reinstalled_us_;
+  std::optional<MonotonicTime> reinstalled_at_;
   // storage::LogEvidence::flushed of the replica that was stopped.
   Index flushed_{};
 };

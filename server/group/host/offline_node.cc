@@ -15,6 +15,7 @@
 #include <fmt/format.h>
 #include "net/peer/peer_message.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
 #include "raft/entry.h"
@@ -44,7 +45,7 @@ class OfflineNode::InlineEnv final : public Env {
         [work = std::move(work), done = std::move(done)]() mutable { done(work()); });
   }
   void on_wake(std::function<void()> /*callback*/) override {}
-  void wake_at(std::int64_t /*monotonic_us*/) override {}
+  void wake_at(MonotonicTime /*monotonic*/) override {}
   void send(net::PeerMessage /*message*/) override {}
   void disk_failed(std::string text) override { deps_.report(Severity::kError, text); }
   void report(Severity severity, std::string text) override { deps_.report(severity, text); }
@@ -169,7 +170,7 @@ Result<void> OfflineNode::append(storage::Log& log, Entry entry) {
                  : fail(Errc::kNoSpace,
                         "no disk space for the recovery entry; free some space and retry");
   }
-  entry.header.append_time = std::max(deps_.now.wall_us, log.last_append_time() + 1);
+  entry.header.append_time = std::max(deps_.now.wall, log.last_append_time() + Duration(1));
   entry.header.previous_chain = log.last_chain();
   entry.header.payload_bytes = static_cast<std::uint32_t>(entry.payload.size());
   entry.header.payload_crc = crc32c(entry.payload.bytes());

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cstdint>
 #include <memory>
 #include <string>
 #include <utility>
@@ -11,6 +10,7 @@
 
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/hard_state.h"
 #include "server/base/env.h"
@@ -134,21 +134,21 @@ void ReplicaReconciler::reconcile() {
   if (stopping_) return;
   if (stopped_replica_ != nullptr) {
     // Something else may have set the timer to an earlier time.
-    if (env_->now().monotonic_us < delete_at_) return env_->wake_at(delete_at_);
+    if (env_->now().monotonic < delete_at_) return env_->wake_at(delete_at_);
     return delete_files(std::exchange(stopped_replica_, nullptr));
   }
   if (busy_) return;
   const Difference found = difference();
   if (found.empty()) return;
-  const std::int64_t now = env_->now().monotonic_us;
+  const MonotonicTime now = env_->now().monotonic;
   const bool soon = !found.unwanted.empty() || !found.missing.empty();
-  env_->wake_at(now + (soon ? kTickUs : kSlowTickUs));
+  env_->wake_at(now + (soon ? kTick : kSlowTick));
   // Stale metadata may still list a replica that has since been deleted. Recreating it would bring
   // it back without its votes and records.
   shared_.router.on_meta([this, now](MetaGroup& meta) {
-    meta.when_current(now + kTickUs, [this](const Result<void>& current) {
+    meta.when_current(now + kTick, [this](const Result<void>& current) {
       if (current) return step();
-      env_->wake_at(env_->now().monotonic_us + kRecheckUs);
+      env_->wake_at(env_->now().monotonic + kRecheck);
     });
   });
 }
@@ -238,7 +238,7 @@ void ReplicaReconciler::stop_replica(HostedGroup* hosted_group) {
       if (stopped_) return done({}, {});
       // The grace period lets requests that already found the group reach it and be refused.
       stopped_replica_ = hosted_group;
-      delete_at_ = env_->now().monotonic_us + kGraceUs;
+      delete_at_ = env_->now().monotonic + kGrace;
       env_->wake_at(delete_at_);
     });
   });
@@ -252,7 +252,7 @@ void ReplicaReconciler::delete_files(HostedGroup* hosted_group) {
           if (!outcome) {
             // Retry before any other replica is created or deleted.
             stopped_replica_ = hosted_group;
-            delete_at_ = env_->now().monotonic_us + kTickUs;
+            delete_at_ = env_->now().monotonic + kTick;
           }
           done(outcome,
                fmt::format("cannot delete the files of group {}", hosted_group->id().value()));
@@ -271,7 +271,7 @@ void ReplicaReconciler::done(const Result<void>& outcome, const std::string& wha
   if (stopped_) return std::exchange(stopped_, nullptr)();
   // Continue immediately after a success; back off after a failure.
   if (outcome) return reconcile();
-  env_->wake_at(env_->now().monotonic_us + kTickUs);
+  env_->wake_at(env_->now().monotonic + kTick);
 }
 
 void ReplicaReconciler::publish(GroupId group, HostedGroup* hosted_group) {

@@ -2,13 +2,13 @@
 
 // Creates and deletes local replicas at run time, so that they match the cluster metadata.
 
-#include <cstdint>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/group/host/host_context.h"
@@ -63,15 +63,15 @@ class LocalReplicas {
 class ReplicaReconciler {
  public:
   // Polling interval while changes are pending.
-  static constexpr std::int64_t kTickUs = 1'000'000;
+  static constexpr Duration kTick = kSecond;
   // Polling interval if the only differences are replicas that the group may keep.
-  static constexpr std::int64_t kSlowTickUs = 30'000'000;
+  static constexpr Duration kSlowTick = 30 * kSecond;
   // Retry interval after a failure to confirm that the local metadata is current. It is not a
-  // divisor of kTickUs, because nodes that send requests in lockstep may refuse each other every
+  // divisor of kTick, because nodes that send requests in lockstep may refuse each other every
   // time.
-  static constexpr std::int64_t kRecheckUs = 300'000;
+  static constexpr Duration kRecheck = 300 * kMillisecond;
   // Delay between stopping a replica and deleting its files.
-  static constexpr std::int64_t kGraceUs = 200'000;
+  static constexpr Duration kGrace = 200 * kMillisecond;
 
   // `local` tracks the existing replicas. Both arguments must outlive this object. Called on the
   // startup thread.
@@ -117,7 +117,7 @@ class ReplicaReconciler {
   bool busy_ = false;
   // A hosted group that was stopped, and when its files are deleted.
   HostedGroup* stopped_replica_ = nullptr;
-  std::int64_t delete_at_ = 0;
+  MonotonicTime delete_at_;
   std::string reported_;
   Task stopped_;
   bool stopping_ = false;

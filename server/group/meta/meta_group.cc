@@ -24,6 +24,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
 #include "raft/entry.h"
@@ -150,13 +151,13 @@ MetaGroup::MetaGroup(Deps deps, Env& env, Router& router)
                {.wanted = [this] { return desired_members(state_->table().get(), kMetaGroup); },
                 .when_current =
                     [this](Task task) {
-                      when_current(env_.now().monotonic_us + kOwnDeadlineUs,
+                      when_current(env_.now().monotonic + kOwnDeadline,
                                    [task = std::move(task)](const auto& current) mutable {
                                      if (current) task();
                                    });
                     },
                 .stalled = [this](NodeId node) { note_stalled(kMetaGroup, node); }}),
-      allocator_(replica_, state_->map(), deps.replace_after_us),
+      allocator_(replica_, state_->map(), deps.replace_after),
       sizes_(replica_, deps.sizes, env),
       identity_(deps.identity),
       data_groups_(std::move(deps.data_groups)),
@@ -168,7 +169,7 @@ MetaGroup::MetaGroup(Deps deps, Env& env, Router& router)
 
 void MetaGroup::start(Task settled) {
   Group::start(std::move(settled));
-  replica_.wake_by(env_.now().monotonic_us + SizeReporter::kTickUs);
+  replica_.wake_by(env_.now().monotonic + SizeReporter::kTick);
   metadata_changed_();
 }
 
@@ -178,9 +179,9 @@ void MetaGroup::stop(Task done) {
 }
 
 void MetaGroup::on_admitting() {
-  if (!members_.complete() || token_unrecorded()) replica_.wake_by(env_.now().monotonic_us);
+  if (!members_.complete() || token_unrecorded()) replica_.wake_by(env_.now().monotonic);
   allocator_.on_admitting();
-  if (allocator_.active()) replica_.wake_by(env_.now().monotonic_us);
+  if (allocator_.active()) replica_.wake_by(env_.now().monotonic);
   note_nodes_again();
   begin();
 }
@@ -196,12 +197,12 @@ void MetaGroup::begin() {
                                                   outcome.error().error.describe()));
       }
       if (replica_.admitting()) {
-        begin_at_ = env_.now().monotonic_us + kBeginRetryUs;
+        begin_at_ = env_.now().monotonic + kBeginRetry;
         replica_.wake_by(*begin_at_);
       }
       return settle();
     }
-    reconcile(env_.now().monotonic_us + kOwnDeadlineUs,
+    reconcile(env_.now().monotonic + kOwnDeadline,
               [this](const std::expected<Done, Refusal>& /*outcome*/) { settle(); });
   };
   if (state_->cluster()) return go_on(Done{});
@@ -213,7 +214,7 @@ void MetaGroup::begin() {
     if (member.node == identity_.node) continue;
     command.others.push_back(member);
   }
-  propose(encode_init_cluster(command), env_.now().monotonic_us + kOwnDeadlineUs, go_on);
+  propose(encode_init_cluster(command), env_.now().monotonic + kOwnDeadline, go_on);
 }
 
 void MetaGroup::on_leadership_lost() {
@@ -238,13 +239,13 @@ void MetaGroup::on_applied(const Entry& entry) {
                 fmt::format("{}/{} moved from group {} to {}: {}", move.stream, move.shard.value(),
                             move.from.value(), move.to.value(), move.reason));
   }
-  if (!members_.complete() || token_unrecorded()) replica_.wake_by(env_.now().monotonic_us);
+  if (!members_.complete() || token_unrecorded()) replica_.wake_by(env_.now().monotonic);
   if (replica_.admitting() && allocator_.active()) {
-    next_placement_ = 0;
-    replica_.wake_by(env_.now().monotonic_us);
+    next_placement_ = MonotonicTime();
+    replica_.wake_by(env_.now().monotonic);
   }
   // In a single-node cluster, the request that made the change updates the shards.
-  if (!replica_.alone()) reconcile_changes_at(env_.now().monotonic_us + kReconcileSoonUs);
+  if (!replica_.alone()) reconcile_changes_at(env_.now().monotonic + kReconcileSoon);
 }
 
 void MetaGroup::on_restored() {
@@ -252,23 +253,23 @@ void MetaGroup::on_restored() {
   reconcile_soon();
 }
 
-void MetaGroup::reconcile_soon() { reconcile_at(env_.now().monotonic_us + kReconcileSoonUs); }
+void MetaGroup::reconcile_soon() { reconcile_at(env_.now().monotonic + kReconcileSoon); }
 
-void MetaGroup::reconcile_at(std::int64_t monotonic_us) {
+void MetaGroup::reconcile_at(MonotonicTime monotonic) {
   reconciled_ = nullptr;
-  reconcile_changes_at(monotonic_us);
+  reconcile_changes_at(monotonic);
 }
 
-void MetaGroup::reconcile_changes_at(std::int64_t monotonic_us) {
-  next_reconcile_ = dirty_ ? std::min(next_reconcile_, monotonic_us) : monotonic_us;
+void MetaGroup::reconcile_changes_at(MonotonicTime monotonic) {
+  next_reconcile_ = dirty_ ? std::min(next_reconcile_, monotonic) : monotonic;
   dirty_ = true;
   replica_.wake_by(next_reconcile_);
 }
 
-void MetaGroup::when_current(std::int64_t deadline_monotonic_us, ReadWaiters::Callback use) {
+void MetaGroup::when_current(MonotonicTime deadline, ReadWaiters::Callback use) {
   // In a single-member group, no other node can have changed the metadata.
   if (replica_.leads_alone()) return use({});
-  replica_.confirm_read(deadline_monotonic_us, std::move(use));
+  replica_.confirm_read(deadline, std::move(use));
 }
 
 void MetaGroup::publish() {
@@ -286,16 +287,16 @@ void MetaGroup::publish() {
 
 void MetaGroup::when_changed(EpochWaiters::Waiter waiter) {
   if (waiter.above < router_.table()->epoch()) return waiter.callback({});
-  replica_.wake_by(waiter.deadline_monotonic_us);
+  replica_.wake_by(waiter.deadline);
   epoch_waiters_.add(std::move(waiter));
 }
 
-std::optional<std::int64_t> MetaGroup::on_timer(const Now& now) {
-  epoch_waiters_.expire(now.monotonic_us);
+std::optional<MonotonicTime> MetaGroup::on_timer(const Now& now) {
+  epoch_waiters_.expire(now.monotonic);
   record_token(now);
   report_unavailable(now);
   if (hello_unrecorded_ && replica_.admitting()) note_nodes_again();
-  std::optional<std::int64_t> next = sizes_.on_timer(now, [this](StreamId id) {
+  std::optional<MonotonicTime> next = sizes_.on_timer(now, [this](StreamId id) {
     const net::StreamRoute* const stream = state_->table()->find(id);
     const std::int64_t limit = stream == nullptr ? -1 : stream->retention_bytes;
     return limit < 0 ? std::nullopt : std::optional(static_cast<std::uint64_t>(limit));
@@ -307,20 +308,18 @@ std::optional<std::int64_t> MetaGroup::on_timer(const Now& now) {
   return next;
 }
 
-std::optional<std::int64_t> MetaGroup::reconcile_if_due(const Now& now) {
-  if (begin_at_ && *begin_at_ <= now.monotonic_us) begin();
+std::optional<MonotonicTime> MetaGroup::reconcile_if_due(const Now& now) {
+  if (begin_at_ && *begin_at_ <= now.monotonic) begin();
   if (!dirty_) return begin_at_;
   const bool may = !replica_.alone() || replica_.admitting();
-  if (next_reconcile_ <= now.monotonic_us && !reconciling_ && may) {
-    reconcile(now.monotonic_us + kOwnDeadlineUs,
-              [](const std::expected<Done, Refusal>& /*outcome*/) {});
+  if (next_reconcile_ <= now.monotonic && !reconciling_ && may) {
+    reconcile(now.monotonic + kOwnDeadline, [](const std::expected<Done, Refusal>& /*outcome*/) {});
   }
-  const std::int64_t next = std::max(next_reconcile_, now.monotonic_us + kReconcileSoonUs);
+  const MonotonicTime next = std::max(next_reconcile_, now.monotonic + kReconcileSoon);
   return begin_at_ ? std::min(next, *begin_at_) : next;
 }
 
-void MetaGroup::propose(Payload command, std::int64_t deadline_monotonic_us, Reply<Done> reply,
-                        EntryUse use) {
+void MetaGroup::propose(Payload command, MonotonicTime deadline, Reply<Done> reply, EntryUse use) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
   const auto understood =
       check_command_supported(state_->map().nodes(), command_version_of(command));
@@ -336,8 +335,8 @@ void MetaGroup::propose(Payload command, std::int64_t deadline_monotonic_us, Rep
   }
   const auto id = propose_entry(std::move(command));
   if (!id) return reply(refuse(id.error()));
-  const auto waits = replica_.wait_for(
-      *id, deadline_monotonic_us, [reply = std::move(reply)](ProposalOutcome outcome) mutable {
+  const auto waits =
+      replica_.wait_for(*id, deadline, [reply = std::move(reply)](ProposalOutcome outcome) mutable {
         if (outcome == ProposalOutcome::kApplied) return reply(Done{});
         if (outcome == ProposalOutcome::kLost) {
           return reply(refuse(Errc::kNotLeader, "the cluster metadata was not changed; retry"));
@@ -382,20 +381,19 @@ void MetaGroup::request_groups(const GroupShards& shards, const GroupRequest& as
   }
 }
 
-void MetaGroup::reconcile(std::int64_t deadline_monotonic_us, Reply<Done> done) {
+void MetaGroup::reconcile(MonotonicTime deadline, Reply<Done> done) {
   reconciling_ = true;
   // Any change from here on triggers another round.
   dirty_ = false;
-  when_current(deadline_monotonic_us,
-               [this, deadline_monotonic_us, done = std::move(done)](Result<void> current) mutable {
-                 if (current) return reconcile_now(deadline_monotonic_us, std::move(done));
-                 reconciling_ = false;
-                 reconcile_at(env_.now().monotonic_us + kReconcileIntervalUs);
-                 done(refuse(std::move(current).error()));
-               });
+  when_current(deadline, [this, deadline, done = std::move(done)](Result<void> current) mutable {
+    if (current) return reconcile_now(deadline, std::move(done));
+    reconciling_ = false;
+    reconcile_at(env_.now().monotonic + kReconcileInterval);
+    done(refuse(std::move(current).error()));
+  });
 }
 
-void MetaGroup::reconcile_now(std::int64_t deadline_monotonic_us, Reply<Done> done) {
+void MetaGroup::reconcile_now(MonotonicTime deadline, Reply<Done> done) {
   const auto table = state_->table();
   const auto before = std::exchange(reconciled_, table);
   auto changed = before != nullptr ? changed_shards(*table, *before) : std::nullopt;
@@ -408,18 +406,18 @@ void MetaGroup::reconcile_now(std::int64_t deadline_monotonic_us, Reply<Done> do
   });
   request_groups(
       shards,
-      [deadline_monotonic_us, table, all](
-          DataGroup& group, const std::vector<ShardSettings>& wanted, Reply<Done> reply) {
+      [deadline, table, all](DataGroup& group, const std::vector<ShardSettings>& wanted,
+                             Reply<Done> reply) {
         if (led_elsewhere(group)) return reply(Done{});
         // A leader that is transferring leadership also refuses, and is retried. The transfer may
         // fail, and then no new leader would reconcile.
-        if (!all) return group.open_shards(wanted, deadline_monotonic_us, std::move(reply));
-        group.reconcile(wanted, *table, deadline_monotonic_us, std::move(reply));
+        if (!all) return group.open_shards(wanted, deadline, std::move(reply));
+        group.reconcile(wanted, *table, deadline, std::move(reply));
       },
       [this, epoch = table->epoch(),
        done = std::move(done)](const std::expected<Done, Refusal>& outcome) mutable {
         reconciling_ = false;
-        const std::int64_t again = env_.now().monotonic_us + kReconcileIntervalUs;
+        const MonotonicTime again = env_.now().monotonic + kReconcileInterval;
         // A group that has halted meanwhile is not retried.
         if (!outcome && outcome.error().error.code() != Errc::kHalted) reconcile_at(again);
         if (state_->table()->epoch() != epoch) reconcile_changes_at(again);
@@ -451,13 +449,13 @@ void MetaGroup::create_stream(const CreateStreamRequest& request,
     return reply(refuse(valid.error()));
   }
   if (exists) {
-    return when_current(request.deadline_monotonic_us,
+    return when_current(request.deadline,
                         [this, request, reply = std::move(reply)](Result<void> current) mutable {
                           if (!current) return reply(refuse(std::move(current).error()));
                           created(request, true, std::move(reply));
                         });
   }
-  propose(encode_create_stream(command), request.deadline_monotonic_us,
+  propose(encode_create_stream(command), request.deadline,
           [this, request,
            reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
             if (!outcome) return reply(std::unexpected(outcome.error()));
@@ -478,7 +476,7 @@ void MetaGroup::created(const CreateStreamRequest& request, bool existed,
   if (!wanted) return reply(refuse(wanted.error()));
   const auto same = check_same_settings(*stream, *wanted);
   if (!same) return reply(refuse(same.error()));
-  settle_shards(*stream, request.deadline_monotonic_us,
+  settle_shards(*stream, request.deadline,
                 [outcome = CreateStreamOutcome{.stream = *stream, .existed = existed},
                  reply = std::move(reply)](const std::expected<Done, Refusal>& settled) mutable {
                   if (!settled)
@@ -488,18 +486,17 @@ void MetaGroup::created(const CreateStreamRequest& request, bool existed,
                 });
 }
 
-void MetaGroup::settle_shards(const net::StreamRoute& stream, std::int64_t deadline_monotonic_us,
+void MetaGroup::settle_shards(const net::StreamRoute& stream, MonotonicTime deadline,
                               Reply<Done> reply) {
   GroupShards shards;
   add_shards(stream, shards);
   request_groups(
       shards,
-      [deadline_monotonic_us](DataGroup& group, const std::vector<ShardSettings>& wanted,
-                              Reply<Done> done) {
-        group.open_shards(wanted, deadline_monotonic_us, led_elsewhere_is_fine(std::move(done)));
+      [deadline](DataGroup& group, const std::vector<ShardSettings>& wanted, Reply<Done> done) {
+        group.open_shards(wanted, deadline, led_elsewhere_is_fine(std::move(done)));
       },
       [this, reply = std::move(reply)](std::expected<Done, Refusal> settled) mutable {
-        if (!settled) reconcile_at(env_.now().monotonic_us + kReconcileIntervalUs);
+        if (!settled) reconcile_at(env_.now().monotonic + kReconcileInterval);
         reply(std::move(settled));
       });
 }
@@ -512,8 +509,8 @@ void MetaGroup::change_stream(const ChangeStreamRequest& request, Reply<net::Str
                             .retention_ms = request.retention_ms,
                             .retention_bytes = request.retention_bytes,
                             .config = request.config}),
-      request.deadline_monotonic_us,
-      [this, deadline = request.deadline_monotonic_us,
+      request.deadline,
+      [this, deadline = request.deadline,
        reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
         if (!outcome) return reply(std::unexpected(outcome.error()));
         const MetaOutcome& became = state_->last_outcome();
@@ -531,24 +528,23 @@ void MetaGroup::change_stream(const ChangeStreamRequest& request, Reply<net::Str
       EntryUse::kFreesSpace);
 }
 
-void MetaGroup::delete_stream(const std::string& name, std::int64_t deadline_monotonic_us,
+void MetaGroup::delete_stream(const std::string& name, MonotonicTime deadline,
                               Reply<StreamId> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
   propose(
-      encode_delete_stream(name), deadline_monotonic_us,
-      [this, deadline_monotonic_us,
+      encode_delete_stream(name), deadline,
+      [this, deadline,
        reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
         if (!outcome) return reply(std::unexpected(outcome.error()));
         const MetaOutcome& became = state_->last_outcome();
         if (const auto* error = std::get_if<Error>(&became)) return reply(refuse(*error));
         const StreamId id = std::get<StreamDeleted>(became).id;
-        reconcile(deadline_monotonic_us,
-                  [this, id, reply = std::move(reply)](
-                      const std::expected<Done, Refusal>& /*dropped*/) mutable {
-                    // Shards whose opening was in flight are found by the next round.
-                    reconcile_at(env_.now().monotonic_us + kReconcileIntervalUs);
-                    reply(id);
-                  });
+        reconcile(deadline, [this, id, reply = std::move(reply)](
+                                const std::expected<Done, Refusal>& /*dropped*/) mutable {
+          // Shards whose opening was in flight are found by the next round.
+          reconcile_at(env_.now().monotonic + kReconcileInterval);
+          reply(id);
+        });
       },
       EntryUse::kFreesSpace);
 }
@@ -591,7 +587,7 @@ void MetaGroup::add_node(const AddNodeRequest& request, Reply<JoinOutcome> reply
     }
     replaces = node.replica.node;
   }
-  propose(encode_add_node(request.incarnation, replaces), request.deadline_monotonic_us,
+  propose(encode_add_node(request.incarnation, replaces), request.deadline,
           [this, reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
             if (!outcome) return reply(std::unexpected(outcome.error()));
             const MetaOutcome& became = state_->last_outcome();
@@ -624,7 +620,7 @@ std::string MetaGroup::removal_advice(const net::NodeRoute& node) const {
 }
 
 void MetaGroup::report_unavailable(const Now& now) {
-  constexpr std::int64_t kLeaderlessUs = 10'000'000;
+  constexpr Duration kLeaderless = 10 * kSecond;
   const ClusterMap& map = state_->map();
   const ReplicaId self = replica_.core().self();
   // A node that joins finds its id unassigned until it has applied its own entry.
@@ -644,9 +640,8 @@ void MetaGroup::report_unavailable(const Now& now) {
       env_.report(Severity::kInfo, "the metadata group has a leader again");
     return;
   }
-  if (!leaderless_since_) leaderless_since_ = now.monotonic_us;
-  if (now.monotonic_us - *leaderless_since_ < kLeaderlessUs ||
-      std::exchange(reported_leaderless_, true))
+  if (!leaderless_since_) leaderless_since_ = now.monotonic;
+  if (now.monotonic - *leaderless_since_ < kLeaderless || std::exchange(reported_leaderless_, true))
     return;
   env_.report(Severity::kWarn, fmt::format("{}. Run 'logctl cluster status' to see which nodes are "
                                            "reachable and whether this one is still a member",
@@ -663,14 +658,14 @@ void MetaGroup::note_stalled(GroupId group, NodeId node) {
                  .from = replica_.core().self(), .to = *leader, .group = group, .node = node}});
 }
 
-void MetaGroup::remove_node(NodeId node, std::int64_t deadline_monotonic_us, Reply<Done> reply) {
+void MetaGroup::remove_node(NodeId node, MonotonicTime deadline, Reply<Done> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
   const auto table = state_->table();
   for (const net::NodeRoute& each : table->nodes()) {
     if (each.replica.node != node || !is_responsive(each.replica)) continue;
     return reply(refuse(Errc::kInvalidArgument, removal_advice(each)));
   }
-  propose(encode_remove_node(node), deadline_monotonic_us,
+  propose(encode_remove_node(node), deadline,
           [this, reply = std::move(reply)](std::expected<Done, Refusal> outcome) mutable {
             if (outcome) {
               const auto* error = std::get_if<Error>(&state_->last_outcome());
@@ -680,10 +675,10 @@ void MetaGroup::remove_node(NodeId node, std::int64_t deadline_monotonic_us, Rep
           });
 }
 
-std::optional<std::int64_t> MetaGroup::place_if_due(const Now& now) {
+std::optional<MonotonicTime> MetaGroup::place_if_due(const Now& now) {
   if (!replica_.admitting() || !allocator_.active()) return std::nullopt;
-  if (now.monotonic_us < next_placement_) return next_placement_;
-  next_placement_ = now.monotonic_us + ReplicaAllocator::kTickUs;
+  if (now.monotonic < next_placement_) return next_placement_;
+  next_placement_ = now.monotonic + ReplicaAllocator::kTick;
   if (placing_) return next_placement_;
   std::vector<GroupReplicas> places = allocator_.next(now);
   if (places.empty()) return next_placement_;
@@ -696,7 +691,7 @@ std::optional<std::int64_t> MetaGroup::place_if_due(const Now& now) {
                     placement.group.value(), placement.stalled->value()));
   }
   placing_ = true;
-  propose(encode_set_replicas(places), now.monotonic_us + kOwnDeadlineUs,
+  propose(encode_set_replicas(places), now.monotonic + kOwnDeadline,
           [this](const std::expected<Done, Refusal>& /*outcome*/) { placing_ = false; });
   return next_placement_;
 }
@@ -720,7 +715,7 @@ void MetaGroup::drain_node(const DrainNodeRequest& request, Reply<std::vector<Re
   std::vector<ReplicaMove> moves;
   if (request.draining) moves = allocator_.moves_without(request.node);
   if (request.dry_run) return reply(std::move(moves));
-  propose(encode_set_draining(request.node, request.draining), request.deadline_monotonic_us,
+  propose(encode_set_draining(request.node, request.draining), request.deadline,
           [this, moves = std::move(moves),
            reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
             if (!outcome) return reply(std::unexpected(outcome.error()));
@@ -730,7 +725,7 @@ void MetaGroup::drain_node(const DrainNodeRequest& request, Reply<std::vector<Re
           });
 }
 
-void MetaGroup::add_groups(std::uint32_t count, std::int64_t deadline_monotonic_us,
+void MetaGroup::add_groups(std::uint32_t count, MonotonicTime deadline,
                            Reply<std::uint32_t> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
   if (count == 0 || count > kPlacementsPerCommandMax) {
@@ -738,7 +733,7 @@ void MetaGroup::add_groups(std::uint32_t count, std::int64_t deadline_monotonic_
                         fmt::format("between 1 and {} groups can be added at once, not {}",
                                     kPlacementsPerCommandMax, count)));
   }
-  propose(encode_add_groups(allocator_.place_new_groups(count)), deadline_monotonic_us,
+  propose(encode_add_groups(allocator_.place_new_groups(count)), deadline,
           [this, reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
             if (!outcome) return reply(std::unexpected(outcome.error()));
             const auto* error = std::get_if<Error>(&state_->last_outcome());
@@ -765,7 +760,7 @@ void MetaGroup::note_node(const net::NodeRoute& hello_route) {
   net::NodeRoute now = hello_route;
   now.draining = known->draining;
   if (*known == now || !replica_.admitting()) return;
-  propose(encode_set_address(hello_route), env_.now().monotonic_us + kOwnDeadlineUs,
+  propose(encode_set_address(hello_route), env_.now().monotonic + kOwnDeadline,
           [this](const std::expected<Done, Refusal>& outcome) {
             if (!outcome) hello_unrecorded_ = true;
           });
@@ -784,7 +779,7 @@ bool MetaGroup::token_unrecorded() const {
 void MetaGroup::record_token(const Now& now) {
   if (!token_unrecorded() || setting_token_ || !replica_.admitting()) return;
   setting_token_ = true;
-  propose(encode_set_token(cluster_key_), now.monotonic_us + kOwnDeadlineUs,
+  propose(encode_set_token(cluster_key_), now.monotonic + kOwnDeadline,
           [this](const std::expected<Done, Refusal>& /*outcome*/) { setting_token_ = false; });
 }
 
@@ -792,26 +787,26 @@ void MetaGroup::record_token(const Now& now) {
 
 std::uint64_t MetaGroup::pick_id() const {
   const Now now = env_.now();
-  const auto wall = static_cast<std::uint64_t>(now.wall_us);
-  const auto monotonic = static_cast<std::uint64_t>(now.monotonic_us);
+  const auto wall = static_cast<std::uint64_t>(to_micros(now.wall));
+  const auto monotonic = static_cast<std::uint64_t>(to_micros(now.monotonic));
   return Random(wall ^ std::rotl(monotonic, 32), "pick an id").next();
 }
 
-void MetaGroup::new_producer(std::int64_t deadline_monotonic_us, Reply<ProducerId> reply) {
+void MetaGroup::new_producer(MonotonicTime deadline, Reply<ProducerId> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
   if (producers_waiting_.size() >= kProducersWaitingMax) {
     return reply(refuse(Errc::kOverloaded, "too many producers are waiting for an id; retry"));
   }
   producers_waiting_.push_back(std::move(reply));
   serve_producers();
-  allocate_producers(deadline_monotonic_us);
+  allocate_producers(deadline);
 }
 
-void MetaGroup::allocate_producers(std::int64_t deadline_monotonic_us) {
+void MetaGroup::allocate_producers(MonotonicTime deadline) {
   if (producers_waiting_.empty() || allocating_) return;
   allocating_ = true;
   propose(encode_allocate_producers(buggify(Buggify::kServerProducerBlock) ? 1 : kProducerBlock),
-          deadline_monotonic_us, [this](const std::expected<Done, Refusal>& outcome) {
+          deadline, [this](const std::expected<Done, Refusal>& outcome) {
             allocating_ = false;
             if (outcome) {
               const auto* block = std::get_if<ProducersAllocated>(&state_->last_outcome());
@@ -820,7 +815,7 @@ void MetaGroup::allocate_producers(std::int64_t deadline_monotonic_us) {
               next_producer_ = block->first;
               serve_producers();
               // More clients may be waiting than one block can serve.
-              return allocate_producers(env_.now().monotonic_us + kOwnDeadlineUs);
+              return allocate_producers(env_.now().monotonic + kOwnDeadline);
             }
             for (auto& waiting : std::exchange(producers_waiting_, {})) {
               waiting(std::unexpected(outcome.error()));
@@ -847,11 +842,11 @@ void MetaGroup::serve_producers() {
   }
 }
 
-void MetaGroup::change_users(Payload command, std::int64_t deadline_monotonic_us,
+void MetaGroup::change_users(Payload command, MonotonicTime deadline,
                              Reply<Router::UsersPtr> reply) {
   // A full disk must not prevent administrators from revoking permissions.
   propose(
-      std::move(command), deadline_monotonic_us,
+      std::move(command), deadline,
       [this, reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
         if (!outcome) return reply(std::unexpected(outcome.error()));
         const auto* error = std::get_if<Error>(&state_->last_outcome());
@@ -861,11 +856,10 @@ void MetaGroup::change_users(Payload command, std::int64_t deadline_monotonic_us
       EntryUse::kFreesSpace);
 }
 
-void MetaGroup::change_moves(Payload command, std::int64_t deadline_monotonic_us,
-                             Reply<Done> reply) {
+void MetaGroup::change_moves(Payload command, MonotonicTime deadline, Reply<Done> reply) {
   // Use the reserve, so that shards can be moved off a full disk.
   propose(
-      std::move(command), deadline_monotonic_us,
+      std::move(command), deadline,
       [this, known = state_->table()->epoch(),
        reply = std::move(reply)](std::expected<Done, Refusal> outcome) mutable {
         if (!outcome) return reply(std::move(outcome));
@@ -884,9 +878,9 @@ void MetaGroup::note_key_use(const std::string& user, std::uint32_t number) {
   const auto key = std::ranges::find(found->second.keys, number, &UserKey::number);
   const Now now = env_.now();
   // The node that sent this may be behind, or its clock may be ahead.
-  if (key == found->second.keys.end() || now.wall_us - key->used < kKeyUseStepUs) return;
+  if (key == found->second.keys.end() || now.wall - key->used < kKeyUseStep) return;
   if (replica_.admitting()) {
-    return propose(encode_note_key_use(user, number), now.monotonic_us + kOwnDeadlineUs,
+    return propose(encode_note_key_use(user, number), now.monotonic + kOwnDeadline,
                    [](const std::expected<Done, Refusal>& /*outcome*/) {});
   }
   const auto leader = replica_.core().leader();

@@ -17,6 +17,7 @@
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/env.h"
@@ -50,7 +51,7 @@ struct CreateStreamRequest {
   std::optional<std::uint32_t> shards;
   std::optional<std::int64_t> retention_ms;
   std::optional<std::int64_t> retention_bytes;
-  std::int64_t deadline_monotonic_us = 0;
+  MonotonicTime deadline{};
   // True for an internal stream, which may have a reserved name.
   bool internal = false;
   // Topic settings. They take precedence over the retention above.
@@ -64,7 +65,7 @@ struct ChangeStreamRequest {
   std::string name;
   std::optional<std::int64_t> retention_ms;
   std::optional<std::int64_t> retention_bytes;
-  std::int64_t deadline_monotonic_us = 0;
+  MonotonicTime deadline{};
   ConfigChanges config{};
 };
 
@@ -79,7 +80,7 @@ struct DrainNodeRequest {
   bool draining = true;
   // Changes nothing. The reply lists the replicas that would move.
   bool dry_run = false;
-  std::int64_t deadline_monotonic_us = 0;
+  MonotonicTime deadline{};
 };
 
 struct AddNodeRequest {
@@ -88,7 +89,7 @@ struct AddNodeRequest {
   std::string address;
   // See net::kCommandVersion.
   std::uint32_t command_version = 0;
-  std::int64_t deadline_monotonic_us = 0;
+  MonotonicTime deadline{};
 };
 
 // The information that a new node needs to create its data directory.
@@ -113,7 +114,7 @@ struct JoinOutcome {
 // shards are opened in their groups. A crash or a full disk may prevent the second step, so the
 // data groups are reconciled: each gets the full list of its shards, opens missing ones and drops
 // those of deleted streams. Reconciliation is idempotent and skips halted groups. It runs at every
-// start, and every kReconcileIntervalUs while something is known to be missing. If streams were
+// start, and every kReconcileInterval while something is known to be missing. If streams were
 // only created or changed since the last round, a round covers only those.
 //
 // With several nodes, each node reconciles the data groups that it leads, so the metadata group
@@ -122,10 +123,10 @@ struct JoinOutcome {
 // open; until then requests for them get kUnavailable.
 class MetaGroup final : public Group {
  public:
-  static constexpr std::int64_t kReconcileIntervalUs = 1'000'000;
+  static constexpr Duration kReconcileInterval = kSecond;
   // Metadata changes within this time are reconciled together.
-  static constexpr std::int64_t kReconcileSoonUs = 20'000;
-  static constexpr std::int64_t kBeginRetryUs = 1'000'000;
+  static constexpr Duration kReconcileSoon = 20 * kMillisecond;
+  static constexpr Duration kBeginRetry = kSecond;
   // Number of producer ids reserved at a time. Ids that remain at a restart are never used.
   static constexpr std::uint32_t kProducerBlock = 1000;
   // Limit for clients that wait until ids are reserved.
@@ -140,7 +141,7 @@ class MetaGroup final : public Group {
     std::vector<GroupId> data_groups;
     MetaDefaults defaults;
     // See ReplicaAllocator.
-    std::int64_t replace_after_us = 0;
+    Duration replace_after{};
     // See GroupHostDeps.
     std::string cluster_key;
     // The sizes of the shards on this node.
@@ -168,14 +169,13 @@ class MetaGroup final : public Group {
   // Replies when the stream's shards have the new settings, too. kNotFound, kInvalidArgument.
   void change_stream(const ChangeStreamRequest& request, Reply<net::StreamRoute> reply);
   // Replies with the id of the deleted stream. kNotFound.
-  void delete_stream(const std::string& name, std::int64_t deadline_monotonic_us,
-                     Reply<StreamId> reply);
+  void delete_stream(const std::string& name, MonotonicTime deadline, Reply<StreamId> reply);
   // Adds a node without data to the cluster. The same incarnation gets the same id again. If a
   // member with the same address does not respond, the new node replaces it. Groups use the node
   // once its address is known. kUnsupported if it runs an older version than all members.
   void add_node(const AddNodeRequest& request, Reply<JoinOutcome> reply);
   // Removes a node that does not respond. Its replicas stay members until others replace them.
-  void remove_node(NodeId node, std::int64_t deadline_monotonic_us, Reply<Done> reply);
+  void remove_node(NodeId node, MonotonicTime deadline, Reply<Done> reply);
   // Moves the replicas of a node to other nodes. Replies with the moves. kInvalidArgument unless
   // three other nodes remain, or exactly one: then the cluster shrinks to that node.
   void drain_node(const DrainNodeRequest& request, Reply<std::vector<ReplicaMove>> reply);
@@ -183,18 +183,16 @@ class MetaGroup final : public Group {
   // report is forwarded to the metadata leader, which places the replica elsewhere.
   void note_stalled(GroupId group, NodeId node);
   // Adds data groups. Replies with the new number of data groups.
-  void add_groups(std::uint32_t count, std::int64_t deadline_monotonic_us,
-                  Reply<std::uint32_t> reply);
+  void add_groups(std::uint32_t count, MonotonicTime deadline, Reply<std::uint32_t> reply);
   // Handles the hello of a node. If it is a member and the cluster metadata differs, the leader
   // updates it, and retries until that succeeds.
   void note_node(const net::NodeRoute& hello_route);
   // Executes a command of server/state/meta/user_table.h, and replies with the resulting users. The
   // errors are those of UserTable::apply().
-  void change_users(Payload command, std::int64_t deadline_monotonic_us,
-                    Reply<Router::UsersPtr> reply);
+  void change_users(Payload command, MonotonicTime deadline, Reply<Router::UsersPtr> reply);
   // Executes a command of server/state/meta/move_table.h. The errors are those of
   // MoveTable::apply().
-  void change_moves(Payload command, std::int64_t deadline_monotonic_us, Reply<Done> reply);
+  void change_moves(Payload command, MonotonicTime deadline, Reply<Done> reply);
   [[nodiscard]] const MoveTable& moves() const { return state_->moves(); }
   // Decides replica placement. The balancer supplies it with disk usage.
   [[nodiscard]] ReplicaAllocator& allocator() { return allocator_; }
@@ -202,11 +200,11 @@ class MetaGroup final : public Group {
   // to the leader.
   void note_key_use(const std::string& user, std::uint32_t number);
   // Replies with an id that no producer ever had, not even in a history that was rolled back.
-  void new_producer(std::int64_t deadline_monotonic_us, Reply<ProducerId> reply);
+  void new_producer(MonotonicTime deadline, Reply<ProducerId> reply);
 
   // Calls `use` when the local metadata and the router's table contain everything that was
   // committed on any node before the call. If that cannot be confirmed, calls it with the error.
-  void when_current(std::int64_t deadline_monotonic_us, ReadWaiters::Callback use);
+  void when_current(MonotonicTime deadline, ReadWaiters::Callback use);
 
   // Calls the waiter back as soon as the router's table is newer than the one its client knows.
   void when_changed(EpochWaiters::Waiter waiter);
@@ -215,16 +213,16 @@ class MetaGroup final : public Group {
 
  private:
   // Deadline for the node's own requests, for which no client waits.
-  static constexpr std::int64_t kOwnDeadlineUs = 10'000'000;
+  static constexpr Duration kOwnDeadline = 10 * kSecond;
 
   void on_admitting() override;
   void on_leadership_lost() override;
   void on_applied(const Entry& entry) override;
   void on_restored() override;
-  std::optional<std::int64_t> on_timer(const Now& now) override;
-  [[nodiscard]] std::optional<std::int64_t> reconcile_if_due(const Now& now);
+  std::optional<MonotonicTime> on_timer(const Now& now) override;
+  [[nodiscard]] std::optional<MonotonicTime> reconcile_if_due(const Now& now);
   // Leader only. Moves replicas that should be on other nodes.
-  [[nodiscard]] std::optional<std::int64_t> place_if_due(const Now& now);
+  [[nodiscard]] std::optional<MonotonicTime> place_if_due(const Now& now);
 
   // Handles the last hellos again, and forgets those of nodes that are not members.
   void note_nodes_again();
@@ -235,7 +233,7 @@ class MetaGroup final : public Group {
   void record_token(const Now& now);
   // Proposes a command and replies when it is applied. kUnsupported if a member does not understand
   // the command, because its replica would halt.
-  void propose(Payload command, std::int64_t deadline_monotonic_us, Reply<Done> reply,
+  void propose(Payload command, MonotonicTime deadline, Reply<Done> reply,
                EntryUse use = EntryUse::kTakesSpace);
   void publish();
   // This leader has heard from the node within the last election timeout.
@@ -247,12 +245,12 @@ class MetaGroup final : public Group {
   void report_unavailable(const Now& now);
   // Sends every data group the list of its shards. Calls `done` when all have replied. Groups that
   // another node leads are reconciled there.
-  void reconcile(std::int64_t deadline_monotonic_us, Reply<Done> done);
+  void reconcile(MonotonicTime deadline, Reply<Done> done);
   // Like reconcile(), once the local metadata is confirmed to be current.
-  void reconcile_now(std::int64_t deadline_monotonic_us, Reply<Done> done);
+  void reconcile_now(MonotonicTime deadline, Reply<Done> done);
   // Schedules a round over all streams, or over those that have changed since the last round.
-  void reconcile_at(std::int64_t monotonic_us);
-  void reconcile_changes_at(std::int64_t monotonic_us);
+  void reconcile_at(MonotonicTime monotonic);
+  void reconcile_changes_at(MonotonicTime monotonic);
   // request_groups() sends a request to several groups and replies once, with a refusal if any
   // group refused.
   using GroupRequest =
@@ -261,13 +259,12 @@ class MetaGroup final : public Group {
                       const GroupRequest& ask, Reply<Done> done);
   void created(const CreateStreamRequest& request, bool existed, Reply<CreateStreamOutcome> reply);
   // Opens the stream's missing shards and gives all its shards its settings.
-  void settle_shards(const net::StreamRoute& stream, std::int64_t deadline_monotonic_us,
-                     Reply<Done> reply);
+  void settle_shards(const net::StreamRoute& stream, MonotonicTime deadline, Reply<Done> reply);
   // Returns a random number that chooses among reserved ids. Two histories of one data directory
   // get different ones, because the clocks have moved on, if only by microseconds.
   [[nodiscard]] std::uint64_t pick_id() const;
   void serve_producers();
-  void allocate_producers(std::int64_t deadline_monotonic_us);
+  void allocate_producers(MonotonicTime deadline);
 
   Router& router_;
   // Owned by the base class.
@@ -275,10 +272,10 @@ class MetaGroup final : public Group {
   MembershipReconciler members_;
   ReplicaAllocator allocator_;
   SizeReporter sizes_;
-  std::int64_t next_placement_ = 0;
+  MonotonicTime next_placement_;
   bool placing_ = false;
-  // Since when this replica knows no leader (monotonic time), and what was logged.
-  std::optional<std::int64_t> leaderless_since_;
+  // Since when this replica knows no leader, and what was logged.
+  std::optional<MonotonicTime> leaderless_since_;
   bool reported_leaderless_ = false;
   bool reported_removed_ = false;
   EpochWaiters epoch_waiters_;
@@ -297,9 +294,9 @@ class MetaGroup final : public Group {
   // The routing table of the last round. If null, the next round covers all streams.
   Router::TablePtr reconciled_;
   bool reconciling_ = false;
-  std::int64_t next_reconcile_ = 0;
+  MonotonicTime next_reconcile_;
   // Leader only: when begin() is retried.
-  std::optional<std::int64_t> begin_at_;
+  std::optional<MonotonicTime> begin_at_;
   bool begin_failed_ = false;
   // Ids from this one on are reserved for `producers_left_` producers.
   ProducerId next_producer_{0};

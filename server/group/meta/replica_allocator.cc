@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "net/routing/routing_table.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
 #include "server/base/env.h"
@@ -99,7 +100,7 @@ std::vector<PlacementNode> ReplicaAllocator::nodes(const std::vector<NodeId>& lo
 
 std::vector<NodeId> ReplicaAllocator::lost_nodes(const Now& now) {
   std::vector<NodeId> lost;
-  std::map<NodeId, std::int64_t> silent;
+  std::map<NodeId, MonotonicTime> silent;
   for (const raft::PeerStatus& peer : replica_.core().peers()) {
     const NodeId node = peer.replica.node;
     if (peer.recently_active) continue;
@@ -112,12 +113,12 @@ std::vector<NodeId> ReplicaAllocator::lost_nodes(const Now& now) {
       continue;
     }
     const auto before = silent_since_.find(node);
-    silent.emplace(node, before == silent_since_.end() ? now.monotonic_us : before->second);
+    silent.emplace(node, before == silent_since_.end() ? now.monotonic : before->second);
   }
   silent_since_ = std::move(silent);
   if (silent_since_.size() != 1) return lost;
   const auto& [node, since] = *silent_since_.begin();
-  if (now.monotonic_us - since >= replace_after_us_) lost.push_back(node);
+  if (now.monotonic - since >= replace_after_) lost.push_back(node);
   return lost;
 }
 
@@ -135,7 +136,7 @@ std::vector<GroupReplicas> ReplicaAllocator::next(const Now& now) {
     const auto stalled = reported.find(group.group);
     if (stalled == reported.end()) continue;
     const auto since = silent_since_.find(stalled->second);
-    if (since != silent_since_.end() && now.monotonic_us - since->second >= kRetargetAfterUs) {
+    if (since != silent_since_.end() && now.monotonic - since->second >= kRetargetAfter) {
       group.stalled = stalled->second;
     }
   }

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "net/routing/routing_table.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/replica/replica.h"
@@ -43,15 +44,15 @@ struct DiskUsage {
 // called on its reactor.
 class ReplicaAllocator {
  public:
-  static constexpr std::int64_t kTickUs = 1'000'000;
+  static constexpr Duration kTick = kSecond;
   // A replica that is being copied to a node goes to another one once that node has been silent for
   // this long. A restart takes less, so it does not discard the copy.
-  static constexpr std::int64_t kRetargetAfterUs = 10'000'000;
+  static constexpr Duration kRetargetAfter = 10 * kSecond;
 
-  // The replicas of a node that has been unresponsive for `replace_after_us` are replaced. Both
+  // The replicas of a node that has been unresponsive for `replace_after` are replaced. Both
   // references must outlive this object.
-  ReplicaAllocator(const Replica& replica, const ClusterMap& map, std::int64_t replace_after_us)
-      : replica_(replica), map_(map), replace_after_us_(replace_after_us) {}
+  ReplicaAllocator(const Replica& replica, const ClusterMap& map, Duration replace_after)
+      : replica_(replica), map_(map), replace_after_(replace_after) {}
 
   // This replica begins to lead. From now on it measures how long other nodes are silent.
   void on_admitting() {
@@ -69,7 +70,7 @@ class ReplicaAllocator {
   // with replicas is known.
   [[nodiscard]] bool active() const;
   // Returns the groups whose replicas should move now, with their new nodes. A leader calls this
-  // every kTickUs while active(). If only one node is not drained, it gets the only replica of
+  // every kTick while active(). If only one node is not drained, it gets the only replica of
   // every group. GroupReplicas::stalled is set where that node is replaced.
   [[nodiscard]] std::vector<GroupReplicas> next(const Now& now);
   // The nodes for `count` new groups: three responsive nodes, or one if there are fewer.
@@ -94,9 +95,9 @@ class ReplicaAllocator {
 
   const Replica& replica_;
   const ClusterMap& map_;
-  const std::int64_t replace_after_us_;
-  // The nodes with replicas that are silent now, and since when (monotonic time).
-  std::map<NodeId, std::int64_t> silent_since_;
+  const Duration replace_after_;
+  // The nodes with replicas that are silent now, and since when.
+  std::map<NodeId, MonotonicTime> silent_since_;
   // Reported since the last next().
   std::map<GroupId, NodeId> stalled_;
   std::optional<DiskUsage> disks_;

@@ -2,22 +2,22 @@
 
 #include <algorithm>
 #include <cstddef>
-#include <cstdint>
 #include <optional>
 #include <span>
 #include <utility>
 #include <vector>
 
 #include "net/peer/peer_message.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/state/meta/stream_limits.h"
 
 namespace lignum::server {
 
-std::int64_t SizeReporter::on_timer(const Now& now, const StreamLimits::LimitOf& limit_of) {
-  if (now.monotonic_us < next_) return next_;
-  next_ = now.monotonic_us + kTickUs;
+MonotonicTime SizeReporter::on_timer(const Now& now, const StreamLimits::LimitOf& limit_of) {
+  if (now.monotonic < next_) return next_;
+  next_ = now.monotonic + kTick;
   const auto leader =
       replica_.admitting() ? std::optional(replica_.core().self()) : replica_.core().leader();
   if (leader != leader_) {
@@ -35,10 +35,10 @@ std::int64_t SizeReporter::on_timer(const Now& now, const StreamLimits::LimitOf&
 
 void SizeReporter::decide(const Now& now, const StreamLimits::LimitOf& limit_of) {
   const ReplicaId self = replica_.core().self();
-  limits_.observe(self, sizes_.take_updates(now.monotonic_us), now.monotonic_us);
-  for (auto& [node, streams] : limits_.decide(limit_of, now.monotonic_us)) {
+  limits_.observe(self, sizes_.take_updates(now.monotonic), now.monotonic);
+  for (auto& [node, streams] : limits_.decide(limit_of, now.monotonic)) {
     if (node == self) {
-      sizes_.apply_decisions(streams, now.monotonic_us);
+      sizes_.apply_decisions(streams, now.monotonic);
       continue;
     }
     net::SizeCuts cuts{.from = self, .to = node, .streams = {}};
@@ -55,7 +55,7 @@ void SizeReporter::decide(const Now& now, const StreamLimits::LimitOf& limit_of)
 }
 
 void SizeReporter::report_to(const ReplicaId& leader, const Now& now) {
-  const std::vector<net::SizeReport::Shard> updates = sizes_.take_updates(now.monotonic_us);
+  const std::vector<net::SizeReport::Shard> updates = sizes_.take_updates(now.monotonic);
   for (std::span<const net::SizeReport::Shard> rest = updates; !rest.empty();) {
     const std::size_t count = std::min(rest.size(), net::kSizedShardsMax);
     env_.send(
@@ -70,12 +70,12 @@ void SizeReporter::report_to(const ReplicaId& leader, const Now& now) {
 
 void SizeReporter::receive(const net::SizeReport& report) {
   if (replica_.admitting()) {
-    limits_.observe(report.from, report.shards, env_.now().monotonic_us);
+    limits_.observe(report.from, report.shards, env_.now().monotonic);
   }
 }
 
 void SizeReporter::receive(const net::SizeCuts& cuts) {
-  if (leader_ == cuts.from) sizes_.apply_decisions(cuts.streams, env_.now().monotonic_us);
+  if (leader_ == cuts.from) sizes_.apply_decisions(cuts.streams, env_.now().monotonic);
 }
 
 }  // namespace lignum::server

@@ -2,10 +2,10 @@
 
 // Connects local shards to cluster-wide size-based retention.
 
-#include <cstdint>
 #include <optional>
 
 #include "net/peer/peer_message.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/group/stream_sizes.h"
@@ -21,14 +21,14 @@ namespace lignum::server {
 // retention pauses while there is none. Owned by MetaGroup; called on its reactor.
 class SizeReporter {
  public:
-  static constexpr std::int64_t kTickUs = 500'000;
+  static constexpr Duration kTick = 500 * kMillisecond;
 
   // All references must outlive this object.
   SizeReporter(const Replica& replica, StreamSizes& sizes, Env& env)
       : replica_(replica), sizes_(sizes), env_(env) {}
 
-  // Returns when it must be called next, in monotonic microseconds.
-  std::int64_t on_timer(const Now& now, const StreamLimits::LimitOf& limit_of);
+  // Returns when it must be called next.
+  MonotonicTime on_timer(const Now& now, const StreamLimits::LimitOf& limit_of);
   void receive(const net::SizeReport& report);
   void receive(const net::SizeCuts& cuts);
 
@@ -40,7 +40,7 @@ class SizeReporter {
   StreamSizes& sizes_;
   Env& env_;
   StreamLimits limits_;
-  std::int64_t next_ = 0;
+  MonotonicTime next_;
   // The leader that got the last report. The decisions of others are ignored.
   std::optional<ReplicaId> leader_;
 };

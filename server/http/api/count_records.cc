@@ -20,6 +20,7 @@
 #include "net/client/tail/tail_query.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/http/api/read_records.h"
 #include "server/http/backend.h"
@@ -54,18 +55,18 @@ Result<CountBy> count_by(const Request& request) {
   const auto text = request.parameter("step");
   if (!text) return by;
   const auto step = parse_duration(*text);
-  if (!step || step->count() <= 0 || step->count() % 1000 != 0) {
+  if (!step || *step <= Duration::zero() || *step % kMillisecond != Duration::zero()) {
     return fail(
         Errc::kInvalidArgument,
         fmt::format("step: '{}' must be a duration in whole milliseconds, such as 10s", *text));
   }
-  if (by.interval > 0 || !by.second_field.empty() || (by.level && !by.field.empty()) ||
-      !by.of.empty()) {
+  if (by.interval > Duration::zero() || !by.second_field.empty() ||
+      (by.level && !by.field.empty()) || !by.of.empty()) {
     return fail(Errc::kInvalidArgument,
                 "step requires by=level or a single field; for more dimensions omit step, as in "
                 "by=1m,host");
   }
-  by.interval = step->count();
+  by.interval = *step;
   by.level = by.field.empty();
   return by;
 }
@@ -73,7 +74,7 @@ Result<CountBy> count_by(const Request& request) {
 boost::json::object chart_json(const CountTable& stats, const CountBy& by, bool complete) {
   const char* const member = by.level ? "levels" : "values";
   boost::json::array rows;
-  std::optional<TimeUs> time;
+  std::optional<WallTime> time;
   for (const CountTable::Row& row : stats.rows()) {
     if (std::exchange(time, row.group.time) != row.group.time) {
       rows.push_back(boost::json::object{{"time", rfc3339(row.group.time, Zone::kUtc)},
@@ -89,7 +90,7 @@ boost::json::object chart_json(const CountTable& stats, const CountBy& by, bool 
       out[row.others ? "others" : "none"] = row.records;
     }
   }
-  boost::json::object chart{{"step_ms", by.interval / 1000},
+  boost::json::object chart{{"step_ms", to_millis(by.interval)},
                             {"complete", complete && stats.error_max() == 0}};
   if (stats.error_max() > 0) chart["error_max"] = stats.error_max();
   chart["rows"] = std::move(rows);
@@ -101,7 +102,7 @@ boost::json::object chart_json(const CountTable& stats, const CountBy& by, bool 
 Result<bool> count_chart(Exchange& exchange, Tail& tail, CountTable& stats,
                          net::MemoryCharge& charge) {
   const auto until = std::chrono::steady_clock::now() + kChartMax;
-  std::set<TimeUs> times;
+  std::set<WallTime> times;
   bool whole = true;
   while (exchange.is_open() && std::chrono::steady_clock::now() < until) {
     TRY_ASSIGN(item, tail.next(kCountsWait));
@@ -109,7 +110,7 @@ Result<bool> count_chart(Exchange& exchange, Tail& tail, CountTable& stats,
     whole = whole && !unreadable_text(item);
     Counts counts = counts_in(stats.request(), item);
     const std::size_t too_many = std::erase_if(counts.records, [&](const auto& counted) {
-      const TimeUs start = stats.start_of(counted.first.time);
+      const WallTime start = stats.start_of(counted.first.time);
       if (times.size() < kChartRowsMax) times.insert(start);
       return !times.contains(start);
     });
@@ -128,9 +129,8 @@ HandlerResult count_records(const Backend& backend, Exchange& exchange) {
       {"query", "since", "until", "by", "of", "step", "limit", "shard", "tz"}));
   auto zone = TimeZone::named(request.parameter("tz").value_or("UTC"));
   if (!zone) return fail(Errc::kInvalidArgument, "tz: " + zone.error().message());
-  const auto now = std::chrono::floor<std::chrono::microseconds>(std::chrono::system_clock::now());
-  TRY_ASSIGN(selection, parse_record_selection(request, now.time_since_epoch().count(),
-                                               TimeOf::kEvent, backend.memory));
+  const WallTime now = std::chrono::floor<Duration>(std::chrono::system_clock::now());
+  TRY_ASSIGN(selection, parse_record_selection(request, now, TimeOf::kEvent, backend.memory));
   TRY_ASSIGN(by, count_by(request));
   TRY_ASSIGN(limit, request.number("limit"));
   // The reply takes several times the memory of the table.

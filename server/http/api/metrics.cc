@@ -21,6 +21,7 @@
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
@@ -73,18 +74,16 @@ class Families {
     begin(MetricType::Counter, std::move(name), std::move(help)).add(value);
   }
   void histogram(std::string name, std::string help, const Histogram& durations) {
-    constexpr double kSecond = 1e6;
     ClientMetric metric;
     std::uint64_t count = 0;
-    for (std::size_t i = 0; i <= Histogram::kBoundsUs.size(); ++i) {
+    for (std::size_t i = 0; i <= Histogram::kBounds.size(); ++i) {
       count += durations.count(i);
-      if (i == Histogram::kBoundsUs.size()) break;
+      if (i == Histogram::kBounds.size()) break;
       metric.histogram.bucket.push_back(
-          {.cumulative_count = count,
-           .upper_bound = static_cast<double>(Histogram::kBoundsUs[i]) / kSecond});
+          {.cumulative_count = count, .upper_bound = to_seconds(Duration(Histogram::kBounds[i]))});
     }
     metric.histogram.sample_count = count;
-    metric.histogram.sample_sum = static_cast<double>(durations.sum_us()) / kSecond;
+    metric.histogram.sample_sum = to_seconds(Duration(durations.sum_us()));
     begin(MetricType::Histogram, std::move(name), std::move(help));
     families_.back().metric.push_back(std::move(metric));
   }
@@ -231,7 +230,7 @@ ClientMetric::Label label_of(const ConsumerGroup& group) {
 struct StreamLag {
   Labels labels;
   std::uint64_t records = 0;
-  TimeUs time_us = 0;
+  Duration time{};
   // Without any commit the two values above mean nothing.
   bool committed = false;
   // A shard has records but no commit, so the real lag may be larger.
@@ -251,7 +250,7 @@ void collect_lags(const ConsumerGroup& group, const StreamFilter& is_visible,
     lag.committed = lag.committed || shard.committed.has_value();
     lag.partial = lag.partial || (!shard.committed && shard.next > shard.start);
     lag.records += shard.lag_records;
-    lag.time_us = std::max(lag.time_us, shard.lag_us);
+    lag.time = std::max(lag.time, shard.lag);
   }
   for (const ConsumerGroup::Shard& shard : group.shards) {
     if (shard.unavailable) by_stream.erase(name_of(shard));
@@ -297,7 +296,7 @@ void add_consumers(Families& out, const Backend& backend, const Caller& caller,
   for (const StreamLag& lag : lags) out.add(static_cast<double>(lag.records), lag.labels);
   out.begin(MetricType::Gauge, "consumer_lag_seconds",
             "Age of the oldest record after the committed offsets");
-  for (const StreamLag& lag : lags) out.add(static_cast<double>(lag.time_us) / 1e6, lag.labels);
+  for (const StreamLag& lag : lags) out.add(to_seconds(lag.time), lag.labels);
   out.begin(MetricType::Gauge, "consumer_lag_known",
             "0 if the lag of a consumer group is missing or partial");
   if (reports) out.add(known ? 1 : 0);
@@ -306,8 +305,8 @@ void add_consumers(Families& out, const Backend& backend, const Caller& caller,
 }  // namespace
 
 HandlerResult serve_metrics(const Backend& backend, Exchange& exchange) {
-  constexpr double kMillisecond = 1e-3;
-  constexpr double kMicrosecond = 1e-6;
+  constexpr double kSecondsPerMilli = 1e-3;
+  constexpr double kSecondsPerMicro = 1e-6;
   const wire::StatReply stat = backend.stat(exchange.caller());
   wire::Request members;
   members.mutable_cluster();
@@ -318,7 +317,7 @@ HandlerResult serve_metrics(const Backend& backend, Exchange& exchange) {
                {.name = "node", .value = std::to_string(stat.node_id())}});
   out.gauge("cluster_nodes", "Nodes in the cluster, including those that are down", nodes);
   out.gauge("uptime_seconds", "Time since the process started",
-            static_cast<double>(stat.uptime_ms()) * kMillisecond);
+            static_cast<double>(stat.uptime_ms()) * kSecondsPerMilli);
   out.counter("appended_records_total", "Records appended to the groups of this node",
               static_cast<double>(stat.appended_records()));
   out.counter("appended_bytes_total", "Bytes appended to the groups of this node",
@@ -337,9 +336,9 @@ HandlerResult serve_metrics(const Backend& backend, Exchange& exchange) {
   out.gauge("memory_resident_bytes", "Resident memory of the process",
             static_cast<double>(stat.resident_bytes()));
   out.gauge("clock_ahead_seconds", "Offset of this node's wall clock from those of the other nodes",
-            static_cast<double>(stat.clock_ahead_us()) * kMicrosecond);
+            static_cast<double>(stat.clock_ahead_us()) * kSecondsPerMicro);
   out.counter("cpu_seconds_total", "CPU time of the process",
-              static_cast<double>(stat.cpu_us()) * kMicrosecond);
+              static_cast<double>(stat.cpu_us()) * kSecondsPerMicro);
   add_rejections(out, backend.rejections);
   add_pools(out, stat);
   add_certificate(out, stat);

@@ -31,6 +31,7 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/http/authenticator.h"
@@ -56,7 +57,8 @@ std::vector<std::string> split(std::string_view names) {
   return out;
 }
 
-Result<std::optional<TimeUs>> time_of(const Request& request, std::string_view name, TimeUs now) {
+Result<std::optional<WallTime>> time_of(const Request& request, std::string_view name,
+                                        WallTime now) {
   const auto text = request.parameter(name);
   if (!text) return std::nullopt;
   const auto zone = TimeZone::named(request.parameter("tz").value_or("UTC"));
@@ -86,7 +88,7 @@ Result<void> set_shard(const Request& request, RecordSelection& selection) {
 }
 
 // Exactly one parameter sets the start.
-Result<void> set_start(const Request& request, std::optional<TimeUs> since,
+Result<void> set_start(const Request& request, std::optional<WallTime> since,
                        RecordSelection& selection) {
   std::string after(request.header("last-event-id"));
   if (after.empty()) after = request.parameter("after").value_or("");
@@ -123,7 +125,7 @@ Result<std::unique_ptr<Tail>> open_backwards(Client& client, RecordSelection sel
 
 }  // namespace
 
-Result<RecordSelection> parse_record_selection(const Request& request, TimeUs now, TimeOf by,
+Result<RecordSelection> parse_record_selection(const Request& request, WallTime now, TimeOf by,
                                                net::MemoryMeter& memory) {
   RecordSelection selection{.names = split(request.path.at(2)), .options = {}};
   if (selection.names.empty())
@@ -191,7 +193,7 @@ Result<std::unique_ptr<Tail>> open_tail(Client& client, RecordSelection selectio
   if (selection.event_order) {
     selection.event_order->memory = &memory;
     return EventTimeTail::open(client, std::move(selection.options), *selection.event_order,
-                               wall_time());
+                               read_wall_clock());
   }
   if (selection.reverse) return open_backwards(client, std::move(selection), memory);
   return client.tail(std::move(selection.options));
@@ -379,9 +381,8 @@ HandlerResult serve_search_hint(const Backend& backend, Exchange& exchange) {
   return Reply{.body = boost::json::serialize(body) + "\n"};
 }
 
-TimeUs wall_time() {
-  const auto now = std::chrono::system_clock::now().time_since_epoch();
-  return std::chrono::duration_cast<std::chrono::microseconds>(now).count();
+WallTime read_wall_clock() {
+  return std::chrono::time_point_cast<Duration>(std::chrono::system_clock::now());
 }
 
 namespace {
@@ -417,7 +418,7 @@ HandlerResult read_records(const Backend& backend, Exchange& exchange) {
   if (by != "event" && by != "append") {
     return fail(Errc::kInvalidArgument, fmt::format("by: '{}' must be event or append", by));
   }
-  TRY_ASSIGN(selection, parse_record_selection(request, wall_time(),
+  TRY_ASSIGN(selection, parse_record_selection(request, read_wall_clock(),
                                                by == "append" ? TimeOf::kAppend : TimeOf::kEvent,
                                                backend.memory));
   TRY(set_order(request, selection));

@@ -14,6 +14,7 @@
 #include "net/client/tail/event_time_tail.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/http/exchange.h"
 #include "server/http/request.h"
@@ -38,7 +39,7 @@ enum class TimeOf : std::uint8_t { kEvent, kAppend };
 
 // Reads the names in the path, and the parameters query, since, until, shard, from, last, after,
 // reverse and follow. `now` is the wall clock. The query is charged to `memory`.
-[[nodiscard]] Result<RecordSelection> parse_record_selection(const Request& request, TimeUs now,
+[[nodiscard]] Result<RecordSelection> parse_record_selection(const Request& request, WallTime now,
                                                              TimeOf by, net::MemoryMeter& memory);
 
 // Opens a tail for `selection`. Blocks until the start position is resolved.
@@ -89,8 +90,7 @@ class RecordSender {
   std::chrono::steady_clock::time_point last_sent_at_ = std::chrono::steady_clock::now();
 };
 
-// The wall clock.
-[[nodiscard]] TimeUs wall_time();
+[[nodiscard]] WallTime read_wall_clock();
 
 // Returns a warning if the item is a gap of lost or corrupt records, rather than deleted ones.
 [[nodiscard]] std::optional<std::string> unreadable_text(const Tail::Item& item);

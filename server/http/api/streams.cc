@@ -20,6 +20,7 @@
 #include "net/client/client.h"
 #include "net/client/tail/stream_selector.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/http/backend.h"
 #include "server/http/exchange.h"
@@ -48,7 +49,7 @@ json::object described(const StreamDescription& stream) {
 void add_counters(const StreamDescription& stream, json::object& out) {
   std::uint64_t appended = 0;
   std::uint64_t bytes = 0;
-  TimeUs last = 0;
+  WallTime last;
   for (const auto& shard : stream.shards) {
     if (shard.unavailable) return;
     appended += shard.next.value();
@@ -57,7 +58,7 @@ void add_counters(const StreamDescription& stream, json::object& out) {
   }
   out["appended"] = appended;
   out["bytes"] = bytes;
-  if (last != 0) out["last_append"] = rfc3339(last, Zone::kUtc);
+  if (last != WallTime()) out["last_append"] = rfc3339(last, Zone::kUtc);
 }
 
 std::string text_of(const json::value& value) {
@@ -78,7 +79,7 @@ Result<void> take_setting(std::string_view name, const std::string& text, Stream
     options.retention = std::chrono::milliseconds(-1);
     if (text == "forever") return {};
     TRY_ASSIGN(duration, parse_duration(text));
-    if (duration.count() == 0) {
+    if (duration == Duration::zero()) {
       return fail(Errc::kInvalidArgument,
                   "a retention of 0 would keep nothing; write forever for no limit");
     }

@@ -23,6 +23,7 @@
 #include "net/client/client.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/http/backend.h"
 #include "server/http/exchange.h"
@@ -117,8 +118,8 @@ bool is_indexed(const LokiLabel& label) {
 class LineStats {
  public:
   struct Group {
-    // The start of a step, or 0.
-    TimeUs time = 0;
+    // The start of a step, or the epoch.
+    WallTime time{};
     // One for each label; empty if the lines lack it.
     std::vector<std::string> values;
     friend auto operator<=>(const Group&, const Group&) = default;
@@ -130,7 +131,7 @@ class LineStats {
 
   // `reader` and `scope` must outlive this object. Steps begin at the start of the range; 0 means
   // no steps.
-  LineStats(LokiReader& reader, const Scope& scope, std::vector<std::string> labels, TimeUs step)
+  LineStats(LokiReader& reader, const Scope& scope, std::vector<std::string> labels, Duration step)
       : reader_(reader),
         scope_(scope),
         labels_(std::move(labels)),
@@ -232,8 +233,9 @@ class LineStats {
   }
 
   void add(const LokiLine& line, std::vector<std::string> values) {
-    const TimeUs time =
-        steps_.interval > 0 ? query::interval_start(line.time / 1'000'000, steps_) : 0;
+    const WallTime time = steps_.interval > Duration::zero()
+                              ? query::interval_start(line.time / 1'000'000, steps_)
+                              : WallTime();
     add({.time = time, .values = std::move(values)},
         {.lines = 1, .bytes = static_cast<double>(line.row.line.size())});
   }
@@ -507,15 +509,15 @@ std::vector<Field> volume_labels(const VolumeGrouping& by, const std::vector<std
 }
 
 // The largest first. A point has the bytes of the step that ends at its time.
-std::vector<LokiSeries> volume_series(const LineStats& table, const VolumeGrouping& by, TimeUs step,
-                                      TimeUs end) {
+std::vector<LokiSeries> volume_series(const LineStats& table, const VolumeGrouping& by,
+                                      Duration step, WallTime end) {
   std::map<std::vector<std::string>, LokiSeries> by_values;
   for (const auto& [group, volume] : table.groups()) {
     if (by.targeted && std::ranges::any_of(group.values, &std::string::empty)) continue;
     LokiSeries& series = by_values[group.values];
     if (series.points.empty()) series.labels = volume_labels(by, group.values);
-    const TimeUs time = step > 0 ? std::min(group.time + step, end) : end;
-    series.points.push_back({.time = time / 1000, .value = std::round(volume.bytes)});
+    const WallTime time = step > Duration::zero() ? std::min(group.time + step, end) : end;
+    series.points.push_back({.time = to_millis(time), .value = std::round(volume.bytes)});
   }
   std::multimap<double, LokiSeries, std::greater<>> by_size;
   for (auto& [values, series] : by_values) {
@@ -531,7 +533,7 @@ std::vector<LokiSeries> volume_series(const LineStats& table, const VolumeGroupi
 
 Result<std::string> volume(LokiReader& reader) {
   constexpr std::uint64_t kSeries = 100;
-  constexpr TimeUs kPointsMax = 11'000;
+  constexpr std::int64_t kPointsMax = 11'000;
   Request& request = reader.exchange().request();
   TRY(take_loki_parameters(
       request, reader.memory(),
@@ -540,9 +542,9 @@ Result<std::string> volume(LokiReader& reader) {
   TRY_ASSIGN(by, volume_grouping(request));
   TRY_ASSIGN(limit, request.number("limit"));
   TRY_ASSIGN(given_step, loki_step(request, scope.range));
-  const TimeUs step = request.path.back() == "volume" ? 0 : given_step.count();
+  const Duration step = request.path.back() == "volume" ? Duration::zero() : given_step;
   const LokiRange times = event_times_of(scope.range);
-  if (step > 0 && (times.end - times.start) / step > kPointsMax) {
+  if (step > Duration::zero() && (times.end - times.start) / step > kPointsMax) {
     return fail(Errc::kInvalidArgument,
                 fmt::format("more than {} points; use a longer step", kPointsMax));
   }
@@ -551,7 +553,7 @@ Result<std::string> volume(LokiReader& reader) {
   std::vector<LokiSeries> all = volume_series(table, by, step, times.end);
   // For this endpoint, Loki treats 0 as the default.
   keep_first(reader, limit == 0 ? std::nullopt : limit, kSeries, all);
-  return step > 0 ? loki_matrix(all) : loki_vector(all);
+  return step > Duration::zero() ? loki_matrix(all) : loki_vector(all);
 }
 
 // ---------------------------------------------------------------- fields

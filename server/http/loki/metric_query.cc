@@ -16,6 +16,7 @@
 #include "net/client/tail/tail_query.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/http/api/read_records.h"
 #include "server/http/backend.h"
@@ -37,15 +38,18 @@ namespace {
 // Returns how the nodes can count the lines of an aggregation: in intervals that no range cuts, and
 // by the labels of its series. Returns nothing if it needs the lines themselves.
 std::optional<CountBy> count_plan(const RangeAggregation& aggregation, const MetricSteps& steps) {
-  constexpr TimeUs kIntervalsMax = 50'000;
+  constexpr std::int64_t kIntervalsMax = 50'000;
   const bool counts_lines = aggregation.function <= RangeAggregation::Function::kRate;
   if (!counts_lines || !aggregation.by || aggregation.by->without) return std::nullopt;
-  const TimeUs range = aggregation.source.range;
-  const TimeUs interval = steps.points() == 1 ? range : std::gcd(range, steps.step);
+  const Duration range = aggregation.source.range;
+  const Duration interval =
+      steps.points() == 1 ? range : Duration(std::gcd(range.count(), steps.step.count()));
   if ((steps.end - steps.start + range) / interval > kIntervalsMax) return std::nullopt;
   // A point is the last microsecond of an interval.
-  const TimeUs origin = (steps.start - aggregation.source.offset + 1) % interval;
-  CountBy by{.interval = interval, .origin = origin < 0 ? origin + interval : origin};
+  const Duration origin =
+      (steps.start - aggregation.source.offset + Duration(1)).time_since_epoch() % interval;
+  CountBy by{.interval = interval,
+             .origin = WallTime(origin < Duration::zero() ? origin + interval : origin)};
   for (const std::string& label : aggregation.by->labels) {
     by.level = by.level || is_level_label(label);
     if (label == "stream" || is_level_label(label)) continue;
@@ -83,8 +87,8 @@ class LokiSampler {
     const LogRange& source = aggregation.source;
     // An offset or a long range may reach back before 1970.
     const LokiRange range{
-        .start = std::max<TimeUs>(0, steps_.start - source.offset - source.range + 1),
-        .end = std::max<TimeUs>(0, steps_.end - source.offset + 1)};
+        .start = std::max(WallTime(), steps_.start - source.offset - source.range + Duration(1)),
+        .end = std::max(WallTime(), steps_.end - source.offset + Duration(1))};
     TRY_ASSIGN(query, resolved(source.lines));
     const auto by = query.stages.empty() ? count_plan(aggregation, steps_) : std::nullopt;
     if (!by) {
@@ -139,7 +143,7 @@ class LokiSampler {
 
 Result<std::vector<LokiSeries>> loki_metric(const Backend& backend, Exchange& exchange,
                                             const LokiQuery& query, const LokiRange& range,
-                                            TimeUs step, std::set<std::string>& warnings) {
+                                            Duration step, std::set<std::string>& warnings) {
   CHECK(query.metric != nullptr);
   const MetricSteps steps{.start = range.start, .end = range.end, .step = step};
   LokiSampler sampler(backend.client, exchange, steps, warnings);

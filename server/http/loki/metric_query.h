@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/http/backend.h"
 #include "server/http/exchange.h"
@@ -23,7 +24,7 @@ namespace lignum::server::http {
 [[nodiscard]] Result<std::vector<LokiSeries>> loki_metric(const Backend& backend,
                                                           Exchange& exchange,
                                                           const LokiQuery& query,
-                                                          const LokiRange& range, TimeUs step,
+                                                          const LokiRange& range, Duration step,
                                                           std::set<std::string>& warnings);
 
 }  // namespace lignum::server::http

@@ -18,6 +18,7 @@
 
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "server/http/api/read_records.h"
 #include "server/http/http_server.h"
 #include "server/http/loki/logql/lexer.h"
@@ -58,7 +59,7 @@ std::optional<TimeNs> rfc3339_timestamp(std::string text) {
   if (zone != "Z" && !zone.starts_with('+') && !zone.starts_with('-')) return std::nullopt;
   const auto time = parse_calendar_time(text);
   if (!time) return std::nullopt;
-  return timestamp_of(*time / 1'000'000, nanos);
+  return timestamp_of(time->time_since_epoch() / kSecond, nanos);
 }
 
 std::optional<TimeNs> parse_timestamp(const std::string& text) {
@@ -112,7 +113,7 @@ Result<void> take_loki_parameters(Request& request, net::MemoryMeter& memory,
 
 Result<TimeNs> loki_time(const Request& request, std::string_view name) {
   const auto text = request.parameter(name);
-  if (!text) return wall_time() * 1000;
+  if (!text) return to_micros(read_wall_clock()) * 1000;
   if (const auto time = parse_timestamp(*text)) return *time;
   return fail(Errc::kInvalidArgument,
               fmt::format("{}: '{}' is not a time; use nanoseconds or seconds since 1970, or "
@@ -124,7 +125,8 @@ Result<TimestampRange> loki_bounds(const Request& request, std::chrono::nanoseco
   TRY_ASSIGN(since, loki_duration(request, "since"));
   TRY_ASSIGN(end, loki_time(request, "end"));
   if (!request.parameter("start")) {
-    const TimeNs start = std::min(end, wall_time() * 1000) - since.value_or(lookback).count();
+    const TimeNs start =
+        std::min(end, to_micros(read_wall_clock()) * 1000) - since.value_or(lookback).count();
     return TimestampRange{.start = std::max(start, timestamp_of(-kTimestampSecondsMax, 0)),
                           .end = end};
   }
@@ -147,7 +149,7 @@ Result<std::optional<std::chrono::nanoseconds>> loki_duration(const Request& req
       fmt::format("{}: '{}' is not a duration; use seconds, or a unit as in 5m", name, *text));
 }
 
-Result<std::chrono::microseconds> loki_step(const Request& request, const TimestampRange& range) {
+Result<Duration> loki_step(const Request& request, const TimestampRange& range) {
   constexpr TimeNs kPointsWanted = 250;
   TRY_ASSIGN(step, loki_duration(request, "step"));
   if (!step) {
@@ -157,7 +159,7 @@ Result<std::chrono::microseconds> loki_step(const Request& request, const Timest
   if (*step < std::chrono::milliseconds(1)) {
     return fail(Errc::kInvalidArgument, "step must be at least 1ms");
   }
-  return std::chrono::round<std::chrono::microseconds>(*step);
+  return std::chrono::round<Duration>(*step);
 }
 
 Result<std::optional<std::uint64_t>> loki_count(const Request& request, std::string_view name) {

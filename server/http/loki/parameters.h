@@ -12,6 +12,7 @@
 
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "server/http/loki/replies.h"
 #include "server/http/request.h"
 
@@ -44,8 +45,7 @@ struct TimestampRange {
                                                                             std::string_view name);
 
 // The parameter step, at least a millisecond. The default gives about 250 points.
-[[nodiscard]] Result<std::chrono::microseconds> loki_step(const Request& request,
-                                                          const TimestampRange& range);
+[[nodiscard]] Result<Duration> loki_step(const Request& request, const TimestampRange& range);
 
 // Returns the parameter as a positive integer, if it is present.
 [[nodiscard]] Result<std::optional<std::uint64_t>> loki_count(const Request& request,

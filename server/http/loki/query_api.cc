@@ -6,6 +6,7 @@
 #include <string>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "server/http/backend.h"
 #include "server/http/exchange.h"
 #include "server/http/loki/logql/metric_expr.h"
@@ -35,9 +36,9 @@ Result<std::string> instant_query(const Backend& backend, LokiReader& reader) {
     return fail(Errc::kInvalidArgument,
                 "an instant query must be a metric query; use /loki/api/v1/query_range for lines");
   }
-  const LokiRange point{.start = time / 1000, .end = time / 1000};
+  const LokiRange point{.start = wall_time(time / 1000), .end = wall_time(time / 1000)};
   TRY_ASSIGN(series,
-             loki_metric(backend, reader.exchange(), query, point, 1'000'000, reader.warnings()));
+             loki_metric(backend, reader.exchange(), query, point, kSecond, reader.warnings()));
   if (query.metric->scalar()) return loki_scalar(series.front().points.front());
   return loki_vector(series);
 }
@@ -55,9 +56,10 @@ Result<std::string> range_query(const Backend& backend, LokiReader& reader) {
   TRY_ASSIGN(query,
              loki_query(backend.client, request.parameter("query").value_or(""), backend.memory));
   if (query.metric) {
-    const LokiRange points{.start = range.start / 1000, .end = range.end / 1000};
-    TRY_ASSIGN(series, loki_metric(backend, reader.exchange(), query, points, step.count(),
-                                   reader.warnings()));
+    const LokiRange points{.start = wall_time(range.start / 1000),
+                           .end = wall_time(range.end / 1000)};
+    TRY_ASSIGN(series,
+               loki_metric(backend, reader.exchange(), query, points, step, reader.warnings()));
     return loki_matrix(series);
   }
   TRY_ASSIGN(limit, loki_line_limit(request, "limit"));

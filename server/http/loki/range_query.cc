@@ -20,6 +20,7 @@
 #include "net/client/tail/tail_query.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/http/api/read_records.h"
 #include "server/http/exchange.h"
@@ -63,7 +64,8 @@ Result<TailOptions> loki_tail_options(Client& client, const LokiQuery& query,
       .skip_deleted = true};
   TRY_ASSIGN(wanted, query::Query::parse(query.query));
   apply_query(wanted, options);
-  TRY(restrict_to(event_range_text(divide_up(range.start, 1000), divide_up(range.end, 1000)),
+  TRY(restrict_to(event_range_text(divide_up(to_micros(range.start), 1000),
+                                   divide_up(to_micros(range.end), 1000)),
                   options));
   return options;
 }
@@ -71,8 +73,8 @@ Result<TailOptions> loki_tail_options(Client& client, const LokiQuery& query,
 }  // namespace
 
 LokiRange event_times_of(const TimestampRange& range) {
-  return {.start = -divide_up(-range.start, kNanosPerMs) * 1000,
-          .end = divide_up(range.end, kNanosPerMs) * 1000};
+  return {.start = WallTime(-divide_up(-range.start, kNanosPerMs) * kMillisecond),
+          .end = WallTime(divide_up(range.end, kNanosPerMs) * kMillisecond)};
 }
 
 Result<LokiQuery> loki_query(Client& client, std::string_view text, net::MemoryMeter& memory) {
@@ -146,7 +148,7 @@ Result<void> LokiReader::each_line(const LokiQuery& query, const Selection& sele
                                         .limit = selection.limit,
                                         .nanos = nanos,
                                         .memory = &memory_},
-                                       wall_time()));
+                                       read_wall_clock()));
   return drain(*tail, [&](const Tail::Item& item) {
     const auto* const record = std::get_if<ReadRecord>(&item);
     auto line = record == nullptr ? std::nullopt : loki_line(query, *record, memory_);

@@ -14,6 +14,7 @@
 #include "net/client/client.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/http/exchange.h"
 #include "server/http/loki/logql/logql.h"
@@ -24,9 +25,9 @@ namespace lignum::server::http {
 
 // A range of event times. Records store them with millisecond precision.
 struct LokiRange {
-  TimeUs start = 0;
+  WallTime start{};
   // Exclusive.
-  TimeUs end = 0;
+  WallTime end{};
 };
 
 // Returns the event times of all lines with these timestamps.

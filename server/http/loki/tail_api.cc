@@ -22,6 +22,7 @@
 #include "net/client/tail/tail_query.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "server/http/api/read_records.h"
 #include "server/http/backend.h"
 #include "server/http/exchange.h"
@@ -115,7 +116,9 @@ class LiveSender {
     }
   }
 
-  void send_gap(const Gap& gap) { socket_.send(loki_live_gap(gap, wall_time() * 1000)); }
+  void send_gap(const Gap& gap) {
+    socket_.send(loki_live_gap(gap, to_micros(read_wall_clock()) * 1000));
+  }
 
  private:
   // Above this limit, lines are sent before they are due.
@@ -129,14 +132,14 @@ class LiveSender {
     auto line = record == nullptr ? std::nullopt : loki_line(query, *record, charge_.meter());
     if (!line) return charge_.meter().check();
     TRY(charge_.add(reply_memory(*line)));
-    const TimeNs due = std::min(line->time, wall_time() * 1000) + delay_;
+    const TimeNs due = std::min(line->time, to_micros(read_wall_clock()) * 1000) + delay_;
     held_.emplace(due, *std::move(line));
     return {};
   }
 
   // Sends the lines that are due, and as many others as it takes to hold at most `bytes_max`.
   void send_due(std::size_t bytes_max) {
-    const TimeNs now = wall_time() * 1000;
+    const TimeNs now = to_micros(read_wall_clock()) * 1000;
     std::vector<LokiLine> lines;
     std::size_t bytes = charge_.bytes();
     while (!held_.empty() && (held_.begin()->first <= now || bytes > bytes_max)) {

@@ -15,6 +15,7 @@
 #include "net/peer/repair_messages.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "storage/log/log_position.h"
@@ -43,13 +44,13 @@ LogRepairer::LogRepairer(Deps deps)
            .failed = [this](const Error& error) { fail_with(error); }}) {
   std::erase(deps_.peers, deps_.self);
   // Start from the clock, so that replies to an earlier repairer's requests cannot match.
-  number_ = static_cast<std::uint64_t>(deps_.env.now().wall_us);
+  number_ = static_cast<std::uint64_t>(to_micros(deps_.env.now().wall));
   first_number_ = number_ + 1;
 }
 
 void LogRepairer::start(std::uint32_t after_ticks) {
   deps_.env.on_wake(lifetime_.guard([this] { on_timer(); }));
-  deps_.env.wake_at(deps_.env.now().monotonic_us + deps_.tick_us);
+  deps_.env.wake_at(deps_.env.now().monotonic + deps_.tick);
   if (after_ticks == 0) return begin();
   backing_off_ = true;
   ticks_left_ = after_ticks;
@@ -156,9 +157,8 @@ void LogRepairer::disk_failed(const Error& error) {
 
 void LogRepairer::fail_with(const Error& error) {
   if (const auto lost = deps_.sync_error()) return disk_failed(*lost);
-  const std::int64_t now = deps_.env.now().monotonic_us;
-  if (error.code() != Errc::kOverloaded &&
-      (!warned_at_ || now >= *warned_at_ + kReportIntervalUs)) {
+  const MonotonicTime now = deps_.env.now().monotonic;
+  if (error.code() != Errc::kOverloaded && (!warned_at_ || now >= *warned_at_ + kReportInterval)) {
     warned_at_ = now;
     deps_.env.report(Severity::kWarn, fmt::format("group {}: restarting the log repair: {}",
                                                   deps_.group.value(), error.describe()));
@@ -345,7 +345,7 @@ void LogRepairer::send(net::RepairReply reply) {
 
 void LogRepairer::on_timer() {
   if (finished_ || stopped_) return;
-  deps_.env.wake_at(deps_.env.now().monotonic_us + deps_.tick_us);
+  deps_.env.wake_at(deps_.env.now().monotonic + deps_.tick);
   fetch_.tick();
   if (busy_ || !ticks_left_ || --*ticks_left_ > 0) return;
   if (!deps_.begin) return finish();
@@ -356,8 +356,8 @@ void LogRepairer::on_timer() {
 }
 
 void LogRepairer::report_missing() {
-  const std::int64_t now = deps_.env.now().monotonic_us;
-  if ((!missing_ && !state_missing_) || (reported_at_ && now < *reported_at_ + kReportIntervalUs))
+  const MonotonicTime now = deps_.env.now().monotonic;
+  if ((!missing_ && !state_missing_) || (reported_at_ && now < *reported_at_ + kReportInterval))
     return;
   reported_at_ = now;
   deps_.env.report(Severity::kError, fmt::format("group {} stays halted: {}; retrying",

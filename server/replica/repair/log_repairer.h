@@ -13,6 +13,7 @@
 #include "net/peer/peer_message.h"
 #include "net/peer/repair_messages.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/replica/repair/snapshot_fetcher.h"
@@ -71,7 +72,7 @@ class LogRepairer {
   static constexpr std::uint32_t kRescanRounds = 5;
   static constexpr std::uint32_t kRescanRoundsMax = 320;
   // How often to log that part of the log is still missing.
-  static constexpr std::int64_t kReportIntervalUs = 60'000'000;
+  static constexpr Duration kReportInterval = kMinute;
 
   struct Deps {
     GroupId group;
@@ -93,7 +94,7 @@ class LogRepairer {
     std::function<Result<std::shared_ptr<storage::Directory>>()> snapshot_files;
     // Returns the error if a sync of one of the group's directories failed.
     std::function<std::optional<Error>()> sync_error;
-    std::int64_t tick_us = 50'000;
+    Duration tick = 50 * kMillisecond;
     std::size_t chunk_bytes = net::kRepairChunkBytes;
     // Called once, from a posted task on the reactor, when the log is complete. `repaired` is true
     // if anything was repaired.
@@ -186,8 +187,8 @@ class LogRepairer {
   bool backing_off_ = false;
   // If the end of the log is unknown: where a leader's log ended when it first replied.
   std::optional<Index> goal_;
-  std::optional<std::int64_t> reported_at_;
-  std::optional<std::int64_t> warned_at_;
+  std::optional<MonotonicTime> reported_at_;
+  std::optional<MonotonicTime> warned_at_;
   Task stopped_;
   Lifetime lifetime_;
 };

@@ -1,11 +1,11 @@
 #include "server/replica/repair/log_scrubber.h"
 
 #include <algorithm>
-#include <cstdint>
 #include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "storage/log/log.h"
@@ -15,14 +15,13 @@ namespace lignum::server {
 
 LogScrubber::LogScrubber(Deps deps) : deps_(std::move(deps)) {}
 
-void LogScrubber::tick(std::int64_t now) {
+void LogScrubber::tick(MonotonicTime now) {
   if (busy_ || now < next_at_) return;
   const Index to = deps_.log.durable();
   if (at_ >= to) {
     at_ = Index();
     ++passes_;
-    next_at_ =
-        std::max(pass_began_ + deps_.pace.pass_interval_us, now + deps_.pace.chunk_interval_us);
+    next_at_ = std::max(pass_began_ + deps_.pace.pass_interval, now + deps_.pace.chunk_interval);
     return;
   }
   if (at_ == Index()) pass_began_ = now;
@@ -38,7 +37,7 @@ void LogScrubber::tick(std::int64_t now) {
       },
       lifetime_.guard([this, now, to](const Result<Result<Index>>& reached) {
         busy_ = false;
-        next_at_ = now + deps_.pace.chunk_interval_us;
+        next_at_ = now + deps_.pace.chunk_interval;
         if (reached) on_read(*reached, to);
       }));
 }

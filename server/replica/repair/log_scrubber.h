@@ -9,6 +9,7 @@
 #include <optional>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "storage/log/log.h"
@@ -18,8 +19,8 @@ namespace lignum::server {
 // The speed of the scrubber: at most one megabyte per second, and one pass per day.
 struct ScrubRate {
   std::size_t chunk_bytes = std::size_t{1} << 20;
-  std::int64_t chunk_interval_us = 1'000'000;
-  std::int64_t pass_interval_us = std::int64_t{86'400} * 1'000'000;
+  Duration chunk_interval = kSecond;
+  Duration pass_interval = kDay;
 };
 
 // Periodically reads the whole log of a replica, to find corruption while other members still have
@@ -44,8 +45,8 @@ class LogScrubber {
   };
   explicit LogScrubber(Deps deps);
 
-  // Starts to read the next chunk if that is due. `now` is the monotonic time in microseconds.
-  void tick(std::int64_t now);
+  // Starts to read the next chunk if that is due.
+  void tick(MonotonicTime now);
   // A chunk is being read.
   [[nodiscard]] bool busy() const { return busy_; }
   [[nodiscard]] std::uint64_t passes() const { return passes_; }
@@ -56,8 +57,8 @@ class LogScrubber {
   const Deps deps_;
   // Everything up to this entry was read in this pass.
   Index at_;
-  std::int64_t next_at_ = 0;
-  std::int64_t pass_began_ = 0;
+  MonotonicTime next_at_;
+  MonotonicTime pass_began_;
   std::uint64_t passes_ = 0;
   // Failed reads since the last successful one.
   std::uint32_t failed_ = 0;

@@ -11,6 +11,7 @@
 #include "net/peer/repair_messages.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "storage/log/log_position.h"
@@ -22,7 +23,7 @@ namespace lignum::server {
 SnapshotFetcher::SnapshotFetcher(Deps deps)
     : deps_(std::move(deps)),
       // Start from the clock, so that replies to an earlier fetcher's requests cannot match.
-      number_(static_cast<std::uint64_t>(deps_.env.now().wall_us)) {}
+      number_(static_cast<std::uint64_t>(to_micros(deps_.env.now().wall))) {}
 
 void SnapshotFetcher::begin(std::vector<ReplicaId> peers, Index least) {
   CHECK(!in_progress() && !peers.empty());

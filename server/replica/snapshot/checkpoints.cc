@@ -19,6 +19,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/base/state_machine.h"
@@ -52,7 +53,7 @@ std::string encode_position(const AppliedPosition& position, GroupIncarnation in
   store_le<std::uint64_t>(bytes, 0, incarnation.value());
   store_le<std::uint64_t>(bytes, 8, position.id.term.value());
   store_le<std::uint64_t>(bytes, 16, position.id.index.value());
-  store_le<std::int64_t>(bytes, 24, position.append_time);
+  store_le<std::int64_t>(bytes, 24, to_micros(position.append_time));
   store_le<std::uint64_t>(bytes, 32, position.chain.low);
   store_le<std::uint64_t>(bytes, 40, position.chain.high);
   std::string text(kPositionBytes, '\0');
@@ -69,7 +70,7 @@ Result<AppliedPosition> decode_position(std::string_view text, GroupIncarnation 
   }
   return AppliedPosition{.id = {.term = Term(load_le<std::uint64_t>(bytes, 8)),
                                 .index = Index(load_le<std::uint64_t>(bytes, 16))},
-                         .append_time = load_le<std::int64_t>(bytes, 24),
+                         .append_time = wall_time(load_le<std::int64_t>(bytes, 24)),
                          .chain = {.low = load_le<std::uint64_t>(bytes, 32),
                                    .high = load_le<std::uint64_t>(bytes, 40)}};
 }

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/base/state_machine.h"
@@ -27,7 +28,7 @@ namespace lignum::server {
 // after it.
 struct AppliedPosition {
   LogId id;
-  TimeUs append_time = 0;
+  WallTime append_time{};
   Hash128 chain;
   friend bool operator==(const AppliedPosition&, const AppliedPosition&) = default;
 };

@@ -15,6 +15,7 @@
 #include "net/peer/snapshot_messages.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/config_history.h"
 #include "raft/core.h"
@@ -31,14 +32,14 @@
 
 namespace lignum::server {
 
-bool TransferRateLimiter::take(std::size_t bytes, std::int64_t now_us) {
+bool TransferRateLimiter::take(std::size_t bytes, MonotonicTime now) {
   if (rate_ == 0) return true;
-  const auto cost = static_cast<std::int64_t>(bytes * std::uint64_t{1'000'000} / rate_);
-  std::int64_t paid_at = paid_at_us_.load(std::memory_order_relaxed);
+  const Duration cost(static_cast<std::int64_t>(bytes * std::uint64_t{1'000'000} / rate_));
+  MonotonicTime paid_at = paid_at_.load(std::memory_order_relaxed);
   do {
-    if (paid_at > now_us + kBurstUs) return false;
-  } while (!paid_at_us_.compare_exchange_weak(paid_at, std::max(paid_at, now_us) + cost,
-                                              std::memory_order_relaxed));
+    if (paid_at > now + kBurst) return false;
+  } while (!paid_at_.compare_exchange_weak(paid_at, std::max(paid_at, now) + cost,
+                                           std::memory_order_relaxed));
   return true;
 }
 
@@ -200,7 +201,7 @@ void SnapshotSender::on_pull(net::SnapshotPull pull) {
 void SnapshotSender::serve(Transfer& transfer, net::SnapshotPull pull) {
   const bool chunk = pull.want == net::SnapshotPull::Want::kLog ||
                      pull.want == net::SnapshotPull::Want::kSnapshotFile;
-  if (chunk && !pace_.take(chunk_bytes_, env_.now().monotonic_us)) {
+  if (chunk && !pace_.take(chunk_bytes_, env_.now().monotonic)) {
     transfer.held = std::move(pull);
     return;
   }

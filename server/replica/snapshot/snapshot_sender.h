@@ -15,6 +15,7 @@
 #include "net/peer/peer_message.h"
 #include "net/peer/snapshot_messages.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
 #include "raft/messages.h"
@@ -36,16 +37,15 @@ class TransferRateLimiter {
   // 0: unlimited.
   explicit TransferRateLimiter(std::uint64_t bytes_per_second) : rate_(bytes_per_second) {}
 
-  // Returns true if `bytes` may be sent now; otherwise the caller retries later. `now_us` is the
-  // monotonic time.
-  [[nodiscard]] bool take(std::size_t bytes, std::int64_t now_us);
+  // Returns true if `bytes` may be sent now; otherwise the caller retries later.
+  [[nodiscard]] bool take(std::size_t bytes, MonotonicTime now);
 
  private:
-  static constexpr std::int64_t kBurstUs = 100'000;
+  static constexpr Duration kBurst = 100 * kMillisecond;
 
   const std::uint64_t rate_;
   // The time at which the bytes sent so far conform to the rate.
-  std::atomic<std::int64_t> paid_at_us_ = 0;
+  std::atomic<MonotonicTime> paid_at_ = MonotonicTime();
 };
 
 // Sends snapshots to followers: the leader's newest snapshot file and the retained log up to it

@@ -21,6 +21,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/stream_settings.h"
 #include "server/state/meta/cluster_map.h"
@@ -94,7 +95,7 @@ std::string stream_record(const net::StreamRoute& stream) {
   for (const GroupId group : stream.shards) record.add_shard_groups(group.value());
   record.set_retention_ms(stream.retention_ms);
   record.set_retention_bytes(stream.retention_bytes);
-  record.set_created_us(stream.created);
+  record.set_created_us(to_micros(stream.created));
   record.set_creator(stream.creator);
   encode_moved(stream, record);
   encode_config(stream.config, *record.mutable_config());
@@ -391,7 +392,7 @@ Result<void> MetaState::restore_stream(StreamId id, std::string_view value) {
                           .shards = {},
                           .retention_ms = record.retention_ms(),
                           .retention_bytes = record.retention_bytes(),
-                          .created = record.created_us(),
+                          .created = wall_time(record.created_us()),
                           .creator = record.creator()};
   for (const std::uint32_t group : record.shard_groups()) stream.shards.emplace_back(group);
   for (const schema::ConfigRecord& entry : record.config()) {

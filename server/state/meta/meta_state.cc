@@ -20,6 +20,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/membership.h"
@@ -104,7 +105,7 @@ Result<void> MetaState::note_recovery(const Entry& entry) {
   return {};
 }
 
-MetaOutcome MetaState::execute(const schema::MetaCommand& command, TimeUs now) {
+MetaOutcome MetaState::execute(const schema::MetaCommand& command, WallTime now) {
   switch (command.body_case()) {
     case schema::MetaCommand::kInitCluster:
       return init_cluster(command.init_cluster());
@@ -181,7 +182,7 @@ MetaOutcome MetaState::init_cluster(const schema::InitCluster& command) {
   return ClusterInitialized{};
 }
 
-MetaOutcome MetaState::create_stream(const schema::CreateStream& command, TimeUs now) {
+MetaOutcome MetaState::create_stream(const schema::CreateStream& command, WallTime now) {
   if (!cluster_) return Error(Errc::kUnavailable, "the cluster is not initialized yet");
   if (auto checked = check_stream_name(command.name()); !checked) return checked.error();
   if (auto checked = check_shard_count(command.shards()); !checked) return checked.error();

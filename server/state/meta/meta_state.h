@@ -30,6 +30,7 @@
 #include "net/routing/sections.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/access/access_table.h"
@@ -173,9 +174,9 @@ class MetaState final : public StateMachine {
   [[nodiscard]] ProducerId next_producer() const { return next_producer_; }
 
  private:
-  [[nodiscard]] MetaOutcome execute(const schema::MetaCommand& command, TimeUs now);
+  [[nodiscard]] MetaOutcome execute(const schema::MetaCommand& command, WallTime now);
   [[nodiscard]] MetaOutcome init_cluster(const schema::InitCluster& command);
-  [[nodiscard]] MetaOutcome create_stream(const schema::CreateStream& command, TimeUs now);
+  [[nodiscard]] MetaOutcome create_stream(const schema::CreateStream& command, WallTime now);
   // Fails with kInvalidArgument if `shards` additional shards would exceed the --max-shards of the
   // user `creator`.
   [[nodiscard]] Result<void> check_shard_quota(const std::string& creator,

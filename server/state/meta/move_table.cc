@@ -18,6 +18,7 @@
 #include "net/routing/sections.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/stream_settings.h"
 #include "server/state/meta/meta_state.h"
@@ -45,7 +46,7 @@ net::MovedShard& moves_of(net::StreamRoute& stream, ShardNumber shard) {
   return stream.moved.try_emplace(shard, unmoved).first->second;
 }
 
-Result<void> plan_move(const schema::PlanMove& body, TimeUs now, net::StreamRoute& stream,
+Result<void> plan_move(const schema::PlanMove& body, WallTime now, net::StreamRoute& stream,
                        std::span<const GroupId> groups) {
   const ShardNumber shard(body.shard());
   const net::Section newest = stream.newest(shard);
@@ -144,7 +145,7 @@ void encode_moved(const net::StreamRoute& stream, schema::StreamRecord& record) 
     for (const net::Section& section : moved.sections) encode_section(section, *out.add_sections());
     if (!moved.plan) continue;
     out.set_planned_group(moved.plan->to.value());
-    out.set_planned_us(moved.plan->since);
+    out.set_planned_us(to_micros(moved.plan->since));
     out.set_reason(moved.plan->reason);
   }
 }
@@ -164,15 +165,16 @@ Result<void> decode_moved(const schema::StreamRecord& record, net::StreamRoute& 
                   fmt::format("the sections of stream {} are inconsistent", stream.id.value()));
     }
     if (each.planned_group() != 0) {
-      moved.plan = {
-          .to = GroupId(each.planned_group()), .since = each.planned_us(), .reason = each.reason()};
+      moved.plan = {.to = GroupId(each.planned_group()),
+                    .since = wall_time(each.planned_us()),
+                    .reason = each.reason()};
     }
     stream.moved.insert_or_assign(ShardNumber(each.shard()), std::move(moved));
   }
   return {};
 }
 
-Result<std::optional<StreamId>> MoveTable::apply(const schema::MetaCommand& command, TimeUs now,
+Result<std::optional<StreamId>> MoveTable::apply(const schema::MetaCommand& command, WallTime now,
                                                  std::map<StreamId, net::StreamRoute>& streams,
                                                  std::span<const GroupId> groups) {
   if (command.has_plan_move()) {
@@ -206,7 +208,7 @@ Result<std::optional<StreamId>> MoveTable::apply(const schema::MetaCommand& comm
 }
 
 bool MoveTable::note(net::StreamRoute& stream, ShardNumber shard, net::Section section,
-                     TimeUs now) {
+                     WallTime now) {
   const net::Section before = stream.newest(shard);
   if (section.number != before.number + 1 || section.number > net::kSectionNumberMax) return false;
   net::MovedShard& moved = moves_of(stream, shard);
@@ -237,7 +239,7 @@ std::optional<std::string> MoveTable::record() const {
     out.set_shard(move.shard.value());
     out.set_from(move.from.value());
     out.set_to(move.to.value());
-    out.set_time_us(move.time);
+    out.set_time_us(to_micros(move.time));
     out.set_reason(move.reason);
   }
   return record.SerializeAsString();
@@ -256,7 +258,7 @@ Result<void> MoveTable::restore(std::string_view value) {
                       .shard = ShardNumber(move.shard()),
                       .from = GroupId(move.from()),
                       .to = GroupId(move.to()),
-                      .time = move.time_us(),
+                      .time = wall_time(move.time_us()),
                       .reason = move.reason()});
   }
   return {};

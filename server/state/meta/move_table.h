@@ -15,6 +15,7 @@
 #include "net/routing/sections.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::schema {
@@ -61,13 +62,13 @@ class MoveTable {
     ShardNumber shard;
     GroupId from;
     GroupId to;
-    TimeUs time = 0;
+    WallTime time{};
     std::string reason;
   };
 
   // Applies one of the commands above. Returns the stream that changed, if any.
   [[nodiscard]] Result<std::optional<StreamId>> apply(const schema::MetaCommand& command,
-                                                      TimeUs now,
+                                                      WallTime now,
                                                       std::map<StreamId, net::StreamRoute>& streams,
                                                       std::span<const GroupId> groups);
 
@@ -83,7 +84,7 @@ class MoveTable {
 
  private:
   // False if nothing has changed.
-  bool note(net::StreamRoute& stream, ShardNumber shard, net::Section section, TimeUs now);
+  bool note(net::StreamRoute& stream, ShardNumber shard, net::Section section, WallTime now);
 
   bool off_ = false;
   std::deque<Move> moves_;

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <limits>
 #include <map>
 #include <optional>
 #include <ranges>
@@ -14,25 +13,26 @@
 
 #include "net/peer/peer_message.h"
 #include "net/routing/sections.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::server {
 
 void StreamLimits::observe(const ReplicaId& from, std::span<const net::SizeReport::Shard> shards,
-                           std::int64_t now_us) {
+                           MonotonicTime now) {
   for (const net::SizeReport::Shard& shard : shards) {
     streams_[shard.key.stream].shards.insert_or_assign(
         shard.key.shard,
-        ShardReport{.from = from, .received_us = now_us, .cut = shard.cut, .size = shard.size});
+        ShardReport{.from = from, .received = now, .cut = shard.cut, .size = shard.size});
   }
 }
 
-StreamLimits::Decisions StreamLimits::decide(const LimitOf& limit_of, std::int64_t now_us) {
+StreamLimits::Decisions StreamLimits::decide(const LimitOf& limit_of, MonotonicTime now) {
   Decisions decisions;
   for (auto at = streams_.begin(); at != streams_.end();) {
     Stream& stream = at->second;
     std::erase_if(stream.shards,
-                  [&](const auto& each) { return each.second.received_us + kSilentUs < now_us; });
+                  [&](const auto& each) { return each.second.received + kSilent < now; });
     const auto limit = limit_of(at->first);
     if (!limit || stream.shards.empty()) {
       at = streams_.erase(at);
@@ -74,9 +74,9 @@ std::optional<net::StreamExcess> StreamLimits::decide(StreamId id, Stream& strea
 std::vector<net::ShardCut> StreamLimits::cuts_of_older_sections(const Stream& stream) {
   std::vector<net::ShardCut> cuts;
   // By shard, the latest cut among the newer sections.
-  std::map<ShardNumber, TimeUs> latest;
+  std::map<ShardNumber, WallTime> latest;
   for (const auto& [number, shard_report] : stream.shards | std::views::reverse) {
-    TimeUs& cut = latest[net::shard_of({.stream = {}, .shard = number}).shard];
+    WallTime& cut = latest[net::shard_of({.stream = {}, .shard = number}).shard];
     if (shard_report.size.bytes > 0 && shard_report.cut < cut)
       cuts.push_back({.shard = number, .up_to = cut});
     cut = std::max(cut, shard_report.cut);
@@ -86,7 +86,7 @@ std::vector<net::ShardCut> StreamLimits::cuts_of_older_sections(const Stream& st
 
 std::vector<net::ShardCut> StreamLimits::choose(const Stream& stream, std::uint64_t excess) {
   // Up to this time the oldest records of every shard are known.
-  TimeUs known = std::numeric_limits<TimeUs>::max();
+  WallTime known = WallTime::max();
   std::vector<std::pair<ShardNumber, net::OldChunk>> chunks;
   for (const auto& [number, shard_report] : stream.shards) {
     std::uint64_t covered_bytes = 0;
@@ -96,12 +96,12 @@ std::vector<net::ShardCut> StreamLimits::choose(const Stream& stream, std::uint6
     }
     if (covered_bytes >= shard_report.size.bytes) continue;
     known =
-        std::min(known, shard_report.size.oldest.empty() ? std::numeric_limits<TimeUs>::min()
+        std::min(known, shard_report.size.oldest.empty() ? WallTime::min()
                                                          : shard_report.size.oldest.back().last);
   }
   std::ranges::sort(chunks, {},
                     [](const auto& each) { return std::tuple(each.second.last, each.first); });
-  std::map<ShardNumber, TimeUs> cuts;
+  std::map<ShardNumber, WallTime> cuts;
   std::uint64_t gone = 0;
   for (const auto& [number, chunk] : chunks) {
     // A chunk that is too large is reported in smaller chunks once the excess has shrunk.

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "net/peer/peer_message.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::server {
@@ -25,24 +26,24 @@ namespace lignum::server {
 class StreamLimits {
  public:
   // A shard whose leader has not reported for this long counts as empty.
-  static constexpr std::int64_t kSilentUs = 15'000'000;
+  static constexpr Duration kSilent = 15 * kSecond;
   // Returns the limit of a stream. Empty if it has none, or does not exist.
   using LimitOf = std::function<std::optional<std::uint64_t>(StreamId)>;
   // For each node, the oversized streams of which it leads a shard.
   using Decisions = std::map<ReplicaId, std::vector<net::StreamExcess>>;
 
   void observe(const ReplicaId& from, std::span<const net::SizeReport::Shard> shards,
-               std::int64_t now_us);
+               MonotonicTime now);
   // Call this once a second.
-  [[nodiscard]] Decisions decide(const LimitOf& limit_of, std::int64_t now_us);
+  [[nodiscard]] Decisions decide(const LimitOf& limit_of, MonotonicTime now);
   // Discards all state. Called when this node loses the leadership.
   void clear() { streams_.clear(); }
 
  private:
   struct ShardReport {
     ReplicaId from;
-    std::int64_t received_us = 0;
-    TimeUs cut = 0;
+    MonotonicTime received{};
+    WallTime cut{};
     net::ShardSize size;
   };
   struct Stream {

@@ -18,7 +18,7 @@
 #include "net/wire/login.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "server/access/access_table.h"
 #include "server/base/stream_settings.h"
 #include "server/state/meta/meta_state.h"
@@ -86,8 +86,8 @@ std::string user_record(const User& user) {
     schema::KeyRecord& out = *record.add_keys();
     out.set_number(key.number);
     out.set_hash(bytes_of(key.hash));
-    out.set_created_us(key.created);
-    out.set_used_us(key.used);
+    out.set_created_us(to_micros(key.created));
+    out.set_used_us(to_micros(key.used));
   }
   record.set_next_key(user.next_key);
   return record.SerializeAsString();
@@ -139,7 +139,7 @@ Result<void> check_user(const User& user) {
                                                   user.name, bytes, kUserBytesMax));
 }
 
-Result<void> UserTable::apply(const schema::MetaCommand& command, TimeUs now) {
+Result<void> UserTable::apply(const schema::MetaCommand& command, WallTime now) {
   if (command.has_add_user()) {
     return add(command.add_user().user(), command.add_user().key_hash(), now);
   }
@@ -158,7 +158,7 @@ Result<void> UserTable::apply(const schema::MetaCommand& command, TimeUs now) {
 }
 
 Result<void> UserTable::add(const schema::UserSettings& settings, std::string_view key,
-                            TimeUs now) {
+                            WallTime now) {
   User user = read_settings(settings);
   TRY(check_user(user));
   if (users_.contains(user.name)) {
@@ -201,7 +201,7 @@ Result<void> UserTable::remove(std::string_view name) {
   return {};
 }
 
-Result<void> UserTable::add_key(std::string_view name, std::string_view key, TimeUs now) {
+Result<void> UserTable::add_key(std::string_view name, std::string_view key, WallTime now) {
   TRY_ASSIGN(user, find(name));
   if (user.keys.size() >= kKeysPerUserMax) {
     return fail(
@@ -225,10 +225,10 @@ Result<void> UserTable::remove_key(std::string_view name, std::uint32_t number) 
   return {};
 }
 
-Result<void> UserTable::note_key_use(std::string_view name, std::uint32_t number, TimeUs now) {
+Result<void> UserTable::note_key_use(std::string_view name, std::uint32_t number, WallTime now) {
   TRY_ASSIGN(user, find(name));
   const auto key = std::ranges::find(user.keys, number, &UserKey::number);
-  const TimeUs used = now - now % kKeyUseStepUs;
+  const WallTime used = now - now.time_since_epoch() % kKeyUseStep;
   if (key == user.keys.end() || key->used >= used) return {};
   key->used = used;
   put(std::move(user));
@@ -296,8 +296,8 @@ Result<void> UserTable::restore(std::string_view key, std::string_view value) {
     if (!valid) break;
     user.keys.push_back({.number = each.number(),
                          .hash = *hash,
-                         .created = each.created_us(),
-                         .used = each.used_us()});
+                         .created = wall_time(each.created_us()),
+                         .used = wall_time(each.used_us())});
   }
   if (!valid) return fail(Errc::kCorrupt, "the record of a user is out of bounds");
   std::string name = user.name;

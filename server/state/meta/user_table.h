@@ -21,7 +21,7 @@
 #include "net/wire/login.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "server/access/access_table.h"
 #include "storage/node/state_store.h"
 
@@ -37,7 +37,7 @@ inline constexpr std::size_t kUsersMax = 1000;
 inline constexpr std::size_t kUserBytesMax = 4096;
 inline constexpr std::size_t kKeysPerUserMax = 10;
 // The granularity of last-use times.
-inline constexpr TimeUs kKeyUseStepUs = TimeUs{3600} * 1'000'000;
+inline constexpr Duration kKeyUseStep = kHour;
 
 // Validates the name, the rules and their size. User names follow the syntax of new stream names. A
 // rule has a grantable permission and either a name or a prefix followed by '*'; `admin` has no
@@ -56,7 +56,7 @@ class UserTable {
  public:
   // Applies one of the commands above; `now` is the append time of its entry. Changes nothing on
   // failure: kInvalidArgument, kAlreadyExists, kNotFound, or kOverloaded at a limit.
-  Result<void> apply(const schema::MetaCommand& command, TimeUs now);
+  Result<void> apply(const schema::MetaCommand& command, WallTime now);
 
   // The newest snapshot; never null.
   [[nodiscard]] std::shared_ptr<const AccessTable> table() const;
@@ -69,12 +69,12 @@ class UserTable {
   Result<void> restore(std::string_view key, std::string_view value);
 
  private:
-  Result<void> add(const schema::UserSettings& settings, std::string_view key, TimeUs now);
+  Result<void> add(const schema::UserSettings& settings, std::string_view key, WallTime now);
   Result<void> set(const schema::UserSettings& settings);
   Result<void> remove(std::string_view name);
-  Result<void> add_key(std::string_view name, std::string_view key, TimeUs now);
+  Result<void> add_key(std::string_view name, std::string_view key, WallTime now);
   Result<void> remove_key(std::string_view name, std::uint32_t number);
-  Result<void> note_key_use(std::string_view name, std::uint32_t number, TimeUs now);
+  Result<void> note_key_use(std::string_view name, std::uint32_t number, WallTime now);
   [[nodiscard]] Result<User> find(std::string_view name) const;
   // Fails if `user` is the only administrator with a key and would no longer be one.
   [[nodiscard]] Result<void> check_last_administrator(const User& user, bool stays) const;

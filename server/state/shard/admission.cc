@@ -13,6 +13,7 @@
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/state/shard/producer_table.h"
@@ -114,7 +115,7 @@ AdmissionVerdict Admission::decide_producer(const Shard& shard, const ShardQueue
         {.first_sequence = producer_info.base_sequence,
          .last_sequence = sequence_after(producer_info.base_sequence, batch.record_count - 1),
          .base_offset = batch.base_offset,
-         .append_time = 0,
+         .append_time = WallTime(),
          .chain = {}});
     depends_on = batch.id;
   }

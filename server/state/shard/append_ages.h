@@ -3,22 +3,21 @@
 // Tracks the age of records for time-based retention, without trusting wall clocks.
 
 #include <cstddef>
-#include <cstdint>
 #include <deque>
 #include <optional>
 #include <string>
 #include <string_view>
 
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 
 namespace lignum::server {
 
 // All records with append times up to `append_time` had been appended by the confirmed time
-// `confirmed_us`.
+// `confirmed`.
 struct AgeNote {
-  TimeUs append_time = 0;
-  std::int64_t confirmed_us = 0;
+  WallTime append_time{};
+  WallTime confirmed{};
   friend bool operator==(const AgeNote&, const AgeNote&) = default;
 };
 
@@ -46,20 +45,20 @@ class AppendAges {
   void add(AgeNote note);
   // Confirmed time was not counted between the records covered by `note` and the later ones.
   void add_gap(AgeNote note);
-  // While confirmed time was counted, a wall clock was `ahead_us` ahead of it.
-  void observe_wall(std::int64_t ahead_us);
-  // Records that the wall clocks are proven to be `wall_ahead_us` ahead of confirmed time. This
+  // While confirmed time was counted, a wall clock was `ahead` ahead of it.
+  void observe_wall(Duration ahead);
+  // Records that the wall clocks are proven to be `wall_ahead` ahead of confirmed time. This
   // determines the length of an open gap, and is the baseline for the next one.
-  void close_gap(std::int64_t wall_ahead_us);
+  void close_gap(Duration wall_ahead);
 
   // Returns the highest append time S such that all records with append times up to S had been
-  // appended by `confirmed_us`. Empty if unknown.
-  [[nodiscard]] std::optional<TimeUs> appended_by(std::int64_t confirmed_us) const;
+  // appended by `confirmed`. Empty if unknown.
+  [[nodiscard]] std::optional<WallTime> appended_by(WallTime confirmed) const;
   [[nodiscard]] std::optional<AgeNote> newest() const;
   [[nodiscard]] bool has_gap() const { return gap_.has_value(); }
   // How far the wall clocks are ahead of confirmed time: the largest value since the last proof.
   // Empty before the first proof.
-  [[nodiscard]] std::optional<std::int64_t> wall_ahead() const { return wall_ahead_us_; }
+  [[nodiscard]] std::optional<Duration> wall_ahead() const { return wall_ahead_; }
 
   [[nodiscard]] std::string encode() const;
   [[nodiscard]] static Result<AppendAges> decode(std::string_view bytes);
@@ -71,8 +70,8 @@ class AppendAges {
   // Ascending in both members.
   std::deque<AgeNote> notes_;
   // The append time of the newest note before the open gap.
-  std::optional<TimeUs> gap_;
-  std::optional<std::int64_t> wall_ahead_us_;
+  std::optional<WallTime> gap_;
+  std::optional<Duration> wall_ahead_;
 };
 
 }  // namespace lignum::server

@@ -19,6 +19,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/state/shard/shard_records.h"
 #include "storage/node/state_store.h"
@@ -66,7 +67,7 @@ std::string encode_consumers(const StoredConsumers& stored) {
   schema::ConsumersRecord record;
   encode_offsets(stored.offsets, *record.mutable_offsets());
   record.set_members(stored.members);
-  record.set_active_us(stored.active);
+  record.set_active_us(to_micros(stored.active));
   record.set_creator(stored.creator);
   return record.SerializeAsString();
 }
@@ -101,7 +102,7 @@ Payload encode_for(const ConsumerKey& key, Fill fill) {
 }
 
 void forget_stored(const schema::ForgetConsumers& forget, StoredConsumers& stored) {
-  if (forget.has_idle_since_us() && stored.active > forget.idle_since_us()) return;
+  if (forget.has_idle_since_us() && stored.active > wall_time(forget.idle_since_us())) return;
   if (forget.streams().empty() && forget.shards().empty()) {
     stored = {};
     return;
@@ -135,10 +136,10 @@ Payload encode_set_members(const ConsumerKey& key, const std::string& members,
   });
 }
 
-Payload encode_forget_consumers(const ConsumerKey& key, std::optional<TimeUs> idle_since) {
+Payload encode_forget_consumers(const ConsumerKey& key, std::optional<WallTime> idle_since) {
   return encode_for(key, [&](schema::ConsumerCommand& body) {
     schema::ForgetConsumers& forget = *body.mutable_forget();
-    if (idle_since) forget.set_idle_since_us(*idle_since);
+    if (idle_since) forget.set_idle_since_us(to_micros(*idle_since));
   });
 }
 
@@ -159,7 +160,7 @@ Payload encode_forget_shards(const ConsumerKey& key, const std::set<ShardKey>& s
   });
 }
 
-void ConsumerTable::apply(const schema::ConsumerCommand& command, TimeUs append_time) {
+void ConsumerTable::apply(const schema::ConsumerCommand& command, WallTime append_time) {
   const ConsumerKey key{
       .home = {.stream = StreamId(command.stream()), .shard = ShardNumber(command.shard())},
       .name = command.name()};
@@ -288,7 +289,7 @@ Result<const ConsumerTable::Groups::value_type*> ConsumerTable::restore(std::str
   }
   StoredConsumers stored{.offsets = decode_offsets(record.offsets()),
                          .members = record.members(),
-                         .active = record.active_us(),
+                         .active = wall_time(record.active_us()),
                          .creator = record.creator()};
   stored.offset_bytes = bytes_of_offsets(stored.offsets);
   const auto [at, fresh] =

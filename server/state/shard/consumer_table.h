@@ -15,6 +15,7 @@
 
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/node/state_store.h"
 
@@ -56,7 +57,7 @@ struct StoredConsumers {
   // never had members.
   std::string members;
   // Append time of the last commit or rebalance.
-  TimeUs active = 0;
+  WallTime active{};
   // The approximate size of `offsets`.
   std::size_t offset_bytes = 0;
   // The first user that has stored something in it. Empty in a cluster without users.
@@ -74,7 +75,7 @@ struct StoredConsumers {
                                          const std::string& user = {},
                                          std::size_t shard_bytes_max = 0);
 [[nodiscard]] Payload encode_forget_consumers(const ConsumerKey& key,
-                                              std::optional<TimeUs> idle_since);
+                                              std::optional<WallTime> idle_since);
 [[nodiscard]] Payload encode_forget_streams(const ConsumerKey& key,
                                             const std::set<StreamId>& streams);
 // `shards` must not be empty.
@@ -104,7 +105,7 @@ class ConsumerTable {
   using Groups = std::map<ConsumerKey, StoredConsumers>;
 
   // `append_time` is that of the command's entry.
-  void apply(const schema::ConsumerCommand& command, TimeUs append_time);
+  void apply(const schema::ConsumerCommand& command, WallTime append_time);
   // False if the last command would have exceeded a limit.
   [[nodiscard]] bool last_fitted() const { return last_fitted_; }
   // Deletes all consumer groups of a dropped shard.

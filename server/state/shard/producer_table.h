@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/record_batch.h"
 
@@ -24,7 +25,7 @@ struct ProducedBatch {
   std::int32_t first_sequence = 0;
   std::int32_t last_sequence = 0;
   Offset base_offset;
-  TimeUs append_time = 0;
+  WallTime append_time{};
   Hash128 chain;  // of the shard, after the batch
   friend bool operator==(const ProducedBatch&, const ProducedBatch&) = default;
 };

@@ -5,6 +5,7 @@
 #include <optional>
 
 #include "net/peer/peer_message.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/state/shard/shard_state.h"
 
@@ -15,7 +16,7 @@ Offset age_limit_start(const Shard& shard, const RetentionView& view) {
   const auto old = view.appended_before(shard.retention_ms);
   if (!old) return shard.start;
   // If no record is that young, all are deleted. Entries in flight are at or above `next`.
-  const Offset young = view.find_time(*old + 1).value_or(shard.next);
+  const Offset young = view.find_time(*old + Duration(1)).value_or(shard.next);
   return std::max(shard.start, std::min(young, shard.next));
 }
 

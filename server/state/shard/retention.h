@@ -7,6 +7,7 @@
 #include <optional>
 
 #include "net/peer/peer_message.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/state/shard/shard_state.h"
 
@@ -16,9 +17,9 @@ namespace lignum::server {
 struct RetentionView {
   // Returns the highest append time of the records that are at least this old (append_ages.h).
   // Empty if unknown.
-  std::function<std::optional<TimeUs>(std::int64_t age_ms)> appended_before;
+  std::function<std::optional<WallTime>(std::int64_t age_ms)> appended_before;
   // Returns the first offset appended at or after this time. Empty if every record is older.
-  std::function<std::optional<Offset>(TimeUs)> find_time;
+  std::function<std::optional<Offset>(WallTime)> find_time;
   // The first offset to keep so that the stream stays within its size limit
   // (server/group/stream_sizes.h).
   Offset fitting;
@@ -40,7 +41,7 @@ struct SizeView {
   // contains the offset. Empty if that is currently unknown.
   std::function<std::optional<std::uint64_t>(Offset)> bytes_below;
   // Returns the append time of the entry that contains an offset.
-  std::function<std::optional<TimeUs>(Offset)> time_at;
+  std::function<std::optional<WallTime>(Offset)> time_at;
 };
 
 // Measures a range of a shard. ShardSize::oldest covers all but the newest `retained` bytes, and at

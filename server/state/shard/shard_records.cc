@@ -18,6 +18,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/state/shard/append_ages.h"
 #include "server/state/shard/consumer_table.h"
@@ -98,7 +99,7 @@ Payload encode_seal_shard(ShardKey shard, const net::Section& known_successor) {
   return encode(command);
 }
 
-Payload encode_take_shard(ShardKey shard, const Shard& before, TimeUs after) {
+Payload encode_take_shard(ShardKey shard, const Shard& before, WallTime after) {
   schema::ShardCommand command;
   schema::TakeShard& take = *command.mutable_take();
   put({.key = shard,
@@ -107,9 +108,9 @@ Payload encode_take_shard(ShardKey shard, const Shard& before, TimeUs after) {
        .retention_ms = before.retention_ms,
        .retention_bytes = before.retention_bytes},
       *take.mutable_open());
-  take.set_after_us(after);
-  take.set_last_append_us(before.last_append);
-  take.set_event_lead_us(before.event_time_lead);
+  take.set_after_us(to_micros(after));
+  take.set_last_append_us(to_micros(before.last_append));
+  take.set_event_lead_us(to_micros(before.event_time_lead));
   if (const auto evicted = before.producers.evicted()) take.set_evicted_producer(evicted->value());
   for (const auto& [id, session] : before.producers.sessions()) {
     schema::TakenProducer& producer = *take.add_producers();
@@ -131,25 +132,25 @@ Payload encode_compared(std::uint64_t recovery) {
   return encode(command);
 }
 
-Payload encode_note_age(const AgeNote& note, std::int64_t wall_ahead_us) {
+Payload encode_note_age(const AgeNote& note, Duration wall_ahead) {
   schema::ShardCommand command;
-  command.mutable_note_age()->set_append_time_us(note.append_time);
-  command.mutable_note_age()->set_confirmed_us(note.confirmed_us);
-  command.mutable_note_age()->set_wall_ahead_us(wall_ahead_us);
+  command.mutable_note_age()->set_append_time_us(to_micros(note.append_time));
+  command.mutable_note_age()->set_confirmed_us(to_micros(note.confirmed));
+  command.mutable_note_age()->set_wall_ahead_us(to_micros(wall_ahead));
   return encode(command);
 }
 
 Payload encode_note_gap(const AgeNote& note) {
   schema::ShardCommand command;
-  command.mutable_note_age()->set_append_time_us(note.append_time);
-  command.mutable_note_age()->set_confirmed_us(note.confirmed_us);
+  command.mutable_note_age()->set_append_time_us(to_micros(note.append_time));
+  command.mutable_note_age()->set_confirmed_us(to_micros(note.confirmed));
   command.mutable_note_age()->set_gap(true);
   return encode(command);
 }
 
-Payload encode_close_gap(std::int64_t wall_ahead_us) {
+Payload encode_close_gap(Duration wall_ahead) {
   schema::ShardCommand command;
-  command.mutable_close_gap()->set_wall_ahead_us(wall_ahead_us);
+  command.mutable_close_gap()->set_wall_ahead_us(to_micros(wall_ahead));
   return encode(command);
 }
 
@@ -206,15 +207,15 @@ std::string encode_shard_record(const Shard& shard) {
   record.set_next(shard.next.value());
   record.set_chain_low(shard.chain.low);
   record.set_chain_high(shard.chain.high);
-  record.set_last_append_us(shard.last_append);
+  record.set_last_append_us(to_micros(shard.last_append));
   record.set_retention_ms(shard.retention_ms);
   record.set_retention_bytes(shard.retention_bytes);
   const auto evicted = shard.producers.evicted();
   if (evicted) record.set_evicted_producer(evicted->value());
   record.set_first(shard.first.value());
-  record.set_after_us(shard.after);
-  record.set_before_first_us(shard.before_first);
-  record.set_event_lead_us(shard.event_time_lead);
+  record.set_after_us(to_micros(shard.after));
+  record.set_before_first_us(to_micros(shard.before_first));
+  record.set_event_lead_us(to_micros(shard.event_time_lead));
   if (shard.successor) encode_section(*shard.successor, *record.mutable_successor());
   return record.SerializeAsString();
 }
@@ -233,16 +234,16 @@ Result<void> decode_shard_record(std::string_view bytes, Shard& shard) {
   shard.start = Offset(record.start());
   shard.next = Offset(record.next());
   shard.chain = {.low = record.chain_low(), .high = record.chain_high()};
-  shard.last_append = record.last_append_us();
+  shard.last_append = wall_time(record.last_append_us());
   shard.retention_ms = record.retention_ms();
   shard.retention_bytes = record.retention_bytes();
   if (record.has_evicted_producer()) {
     shard.producers.restore_evicted(ProducerId(record.evicted_producer()));
   }
   shard.first = Offset(record.first());
-  shard.after = record.after_us();
-  shard.event_time_lead = record.event_lead_us();
-  shard.before_first = record.before_first_us();
+  shard.after = wall_time(record.after_us());
+  shard.event_time_lead = Duration(record.event_lead_us());
+  shard.before_first = wall_time(record.before_first_us());
   if (record.has_successor()) shard.successor = decode_section(record.successor());
   return {};
 }
@@ -251,16 +252,16 @@ void encode_section(const net::Section& section, schema::SectionRecord& record) 
   record.set_number(section.number);
   record.set_group(section.group.value());
   record.set_first(section.first.value());
-  record.set_after_us(section.after);
-  record.set_listed_us(section.listed);
+  record.set_after_us(to_micros(section.after));
+  record.set_listed_us(to_micros(section.listed));
 }
 
 net::Section decode_section(const schema::SectionRecord& record) {
   return {.number = record.number(),
           .group = GroupId(record.group()),
           .first = Offset(record.first()),
-          .after = record.after_us(),
-          .listed = record.listed_us()};
+          .after = wall_time(record.after_us()),
+          .listed = wall_time(record.listed_us())};
 }
 
 std::string encode_producer_record(const ProducerState& session) {
@@ -272,7 +273,7 @@ std::string encode_producer_record(const ProducerState& session) {
     out.set_first_sequence(static_cast<std::uint32_t>(batch.first_sequence));
     out.set_last_sequence(static_cast<std::uint32_t>(batch.last_sequence));
     out.set_base_offset(batch.base_offset.value());
-    out.set_append_time_us(batch.append_time);
+    out.set_append_time_us(to_micros(batch.append_time));
     out.set_chain_low(batch.chain.low);
     out.set_chain_high(batch.chain.high);
   }
@@ -299,7 +300,7 @@ Result<ProducerState> decode_producer_record(std::string_view bytes) {
     session.batches.push_back({.first_sequence = static_cast<std::int32_t>(batch.first_sequence()),
                                .last_sequence = static_cast<std::int32_t>(batch.last_sequence()),
                                .base_offset = Offset(batch.base_offset()),
-                               .append_time = batch.append_time_us(),
+                               .append_time = wall_time(batch.append_time_us()),
                                .chain = {.low = batch.chain_low(), .high = batch.chain_high()}});
   }
   return session;

@@ -18,6 +18,7 @@
 #include "net/routing/sections.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/state/shard/append_ages.h"
@@ -150,7 +151,7 @@ Result<void> ShardState::apply_command(const Entry& entry) {
       note_age(command.note_age());
       return {};
     case schema::ShardCommand::kCloseGap:
-      ages_.close_gap(command.close_gap().wall_ahead_us());
+      ages_.close_gap(Duration(command.close_gap().wall_ahead_us()));
       ages_changed_ = true;
       return {};
     case schema::ShardCommand::kConsumers:
@@ -187,12 +188,13 @@ Result<void> ShardState::apply_consumers(const schema::ConsumerCommand& command,
 }
 
 void ShardState::note_age(const schema::NoteAge& body) {
-  const AgeNote note{.append_time = body.append_time_us(), .confirmed_us = body.confirmed_us()};
+  const AgeNote note{.append_time = wall_time(body.append_time_us()),
+                     .confirmed = wall_time(body.confirmed_us())};
   if (body.gap()) {
     ages_.add_gap(note);
   } else {
     ages_.add(note);
-    if (body.has_wall_ahead_us()) ages_.observe_wall(body.wall_ahead_us());
+    if (body.has_wall_ahead_us()) ages_.observe_wall(Duration(body.wall_ahead_us()));
   }
   ages_changed_ = true;
 }
@@ -226,7 +228,7 @@ void ShardState::note_changed(ShardKey key, const Shard& shard) {
   changed_shards_.insert(key);
 }
 
-void ShardState::seal(const schema::SealShard& body, TimeUs now) {
+void ShardState::seal(const schema::SealShard& body, WallTime now) {
   const auto found = shards_.find(key_of(body));
   if (found == shards_.end() || found->second.successor) return;
   found->second.successor = body.has_known()
@@ -243,14 +245,14 @@ Result<Shard> ShardState::taken(const schema::TakeShard& body) const {
   Shard shard{.start = Offset(open.start()),
               .next = Offset(open.start()),
               .chain = {.low = open.chain_low(), .high = open.chain_high()},
-              .last_append = body.last_append_us(),
+              .last_append = wall_time(body.last_append_us()),
               .retention_ms = open.retention_ms(),
               .retention_bytes = open.retention_bytes(),
               .producers = ProducerTable(sessions_max_),
               .first = Offset(open.start()),
-              .after = body.after_us(),
-              .before_first = body.last_append_us(),
-              .event_time_lead = body.event_lead_us()};
+              .after = wall_time(body.after_us()),
+              .before_first = wall_time(body.last_append_us()),
+              .event_time_lead = Duration(body.event_lead_us())};
   const auto wrong = [] { return fail(Errc::kCorrupt, "a moved shard has an invalid producer"); };
   if (body.evicted_producer() < 0) return wrong();
   if (body.has_evicted_producer()) {
@@ -264,14 +266,14 @@ Result<Shard> ShardState::taken(const schema::TakeShard& body) const {
   return shard;
 }
 
-Result<std::pair<ShardKey, TimeUs>> ShardState::check_take(Bytes payload) const {
+Result<std::pair<ShardKey, WallTime>> ShardState::check_take(Bytes payload) const {
   schema::ShardCommand command;
   const bool parsed = command.ParseFromArray(payload.data(), static_cast<int>(payload.size()));
   const ShardKey key = key_of(command.take().open());
   if (!parsed || net::section_of(key) == 0 || !taken(command.take())) {
     return fail(Errc::kInvalidArgument, "the payload does not open a section of a shard");
   }
-  return std::pair(key, command.take().after_us());
+  return std::pair(key, wall_time(command.take().after_us()));
 }
 
 Result<void> ShardState::take(const schema::TakeShard& body) {
@@ -279,8 +281,8 @@ Result<void> ShardState::take(const schema::TakeShard& body) {
   // A group keeps even its empty sections, so a late message cannot open one again.
   if (shards_.contains(key)) return {};
   TRY_ASSIGN(shard, taken(body));
-  if (shard.last_append != 0)
-    newest_batch_ = std::max(newest_batch_.value_or(0), shard.last_append);
+  if (shard.last_append != WallTime())
+    newest_batch_ = std::max(newest_batch_.value_or(WallTime()), shard.last_append);
   note_changed(key, shard);
   shards_.insert_or_assign(key, std::move(shard));
   return {};
@@ -346,7 +348,7 @@ Result<void> ShardState::restore_consumers(ShardKey home, std::string_view key,
     return fail(Errc::kCorrupt, "the record of a consumer group has no shard record");
   }
   TRY_ASSIGN(added, consumers_.restore(key, value));
-  newest_batch_ = std::max(newest_batch_.value_or(0), added->second.active);
+  newest_batch_ = std::max(newest_batch_.value_or(WallTime()), added->second.active);
   return {};
 }
 
@@ -369,7 +371,7 @@ Result<void> ShardState::restore(std::string_view key, std::string_view value) {
     Shard shard;
     shard.producers = ProducerTable(sessions_max_);
     TRY(decode_shard_record(value, shard));
-    if (shard.last_append != 0) {
+    if (shard.last_append != WallTime()) {
       newest_batch_ = std::max(newest_batch_.value_or(shard.last_append), shard.last_append);
     }
     shards_.emplace(parsed.shard, std::move(shard));

@@ -16,6 +16,7 @@
 #include "net/routing/sections.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/state_machine.h"
@@ -41,7 +42,7 @@ struct ShardSettings {
   std::int64_t retention_ms = -1;     // -1: forever
   std::int64_t retention_bytes = -1;  // -1: unlimited; of the whole stream
   // Only for a later section; as in net::Section.
-  TimeUs after = 0;
+  WallTime after{};
 };
 
 // The applied state of one shard, or of one section of a shard that has moved.
@@ -49,17 +50,17 @@ struct Shard {
   Offset start;  // first offset kept
   Offset next;   // watermark
   Hash128 chain;
-  TimeUs last_append = 0;
+  WallTime last_append{};
   std::int64_t retention_ms = -1;
   std::int64_t retention_bytes = -1;
   ProducerTable producers;
   // As in net::Section.
   Offset first{};
-  TimeUs after = 0;
+  WallTime after{};
   // Append time of the record before `first`; 0 if there is none, or it is unknown.
-  TimeUs before_first = 0;
+  WallTime before_first{};
   // The largest event_time_lead() of any batch so far, also in older sections.
-  TimeUs event_time_lead = 0;
+  Duration event_time_lead{};
   // Set once this section is sealed. The successor begins at `next`, unless a recovery has lost the
   // records in between.
   std::optional<net::Section> successor{};
@@ -74,13 +75,13 @@ struct Shard {
 [[nodiscard]] Payload encode_seal_shard(ShardKey shard, const net::Section& known_successor);
 // Opens `shard` where `before` ends, with its retention and its producers. `after` is the append
 // time of the seal. At most 3 MB.
-[[nodiscard]] Payload encode_take_shard(ShardKey shard, const Shard& before, TimeUs after);
+[[nodiscard]] Payload encode_take_shard(ShardKey shard, const Shard& before, WallTime after);
 [[nodiscard]] Payload encode_forget_producers(ShardKey shard);
 [[nodiscard]] Payload encode_compared(std::uint64_t recovery);
 // See AppendAges: add() and observe_wall(), add_gap(), close_gap().
-[[nodiscard]] Payload encode_note_age(const AgeNote& note, std::int64_t wall_ahead_us);
+[[nodiscard]] Payload encode_note_age(const AgeNote& note, Duration wall_ahead);
 [[nodiscard]] Payload encode_note_gap(const AgeNote& note);
-[[nodiscard]] Payload encode_close_gap(std::int64_t wall_ahead_us);
+[[nodiscard]] Payload encode_close_gap(Duration wall_ahead);
 // The lowest command version (net::kCommandVersion) of a replica that understands the command.
 [[nodiscard]] std::uint32_t version_of_shard_command(Bytes payload);
 // Returns the shard that this payload trims, drops, seals or takes. Empty for other commands.
@@ -124,10 +125,10 @@ class ShardState final : public StateMachine {
   [[nodiscard]] std::uint64_t compared() const { return compared_; }
   // Validates a TakeShard from another node. Returns the section that it opens, and the time that
   // its entry's append time must exceed. Fails with kInvalidArgument if apply() would fail.
-  [[nodiscard]] Result<std::pair<ShardKey, TimeUs>> check_take(Bytes payload) const;
+  [[nodiscard]] Result<std::pair<ShardKey, WallTime>> check_take(Bytes payload) const;
   // Append time of the newest applied batch of any shard, or of a later change to a consumer group,
   // because those also expire. Empty if there was none.
-  [[nodiscard]] std::optional<TimeUs> newest_batch() const { return newest_batch_; }
+  [[nodiscard]] std::optional<WallTime> newest_batch() const { return newest_batch_; }
 
  private:
   Result<void> apply_batch(const Entry& entry);
@@ -137,7 +138,7 @@ class ShardState final : public StateMachine {
   void note_age(const schema::NoteAge& body);
   void open(const schema::ShardCommand& command);
   void drop(ShardKey key);
-  void seal(const schema::SealShard& body, TimeUs now);
+  void seal(const schema::SealShard& body, WallTime now);
   [[nodiscard]] Result<Shard> taken(const schema::TakeShard& body) const;
   Result<void> take(const schema::TakeShard& body);
   void forget_producers(ShardKey key);
@@ -151,7 +152,7 @@ class ShardState final : public StateMachine {
   bool ages_changed_ = false;
   std::uint64_t compared_ = 0;
   bool compared_changed_ = false;
-  std::optional<TimeUs> newest_batch_;
+  std::optional<WallTime> newest_batch_;
   // Pairs changed since take_changes(); dropped ones are absent from shards_.
   std::set<ShardKey> changed_shards_;
   std::set<std::pair<ShardKey, ProducerId>> changed_producers_;

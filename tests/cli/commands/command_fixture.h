@@ -30,7 +30,7 @@
 #include "cli/output/terminal.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "tests/cli/fake_client.h"
 
 namespace lignum::cli {
@@ -56,7 +56,7 @@ inline CommandResult capture_output(const std::function<Outcome(Terminal&)>& act
 
 // Runs `logctl ARGUMENTS`. The command connects to `client`; relative times count from `now`.
 inline CommandResult run_logctl(Client& client, const std::vector<std::string>& arguments,
-                                TimeUs now = 0,
+                                WallTime now = WallTime(),
                                 const std::optional<std::string>& config_file = std::nullopt) {
   return capture_output([&](Terminal& terminal) -> Outcome {
     TRY_ASSIGN(parsed, parse_command_line(arguments, now));

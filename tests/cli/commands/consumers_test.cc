@@ -14,6 +14,7 @@
 #include "cli/output/exit_code.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/text/utf8.h"
 #include "tests/cli/commands/command_fixture.h"
@@ -29,8 +30,6 @@ using testing::Not;
 
 class Consumers : public testing::Test {
  protected:
-  static constexpr TimeUs kHour = 3'600'000'000;
-
   using Run = CommandResult;
 
   Consumers() {
@@ -46,12 +45,12 @@ class Consumers : public testing::Test {
             .committed = Offset(100 - records),
             .next = Offset(100),
             .lag_records = records,
-            .lag_us = static_cast<TimeUs>(records) * 1'000'000};
+            .lag = static_cast<std::int64_t>(records) * kSecond};
   }
   // Runs `logctl consumers ARGUMENTS`.
   Run run(std::vector<std::string> arguments) {
     arguments.insert(arguments.begin(), "consumers");
-    return run_logctl(client_, arguments, 10 * kHour);
+    return run_logctl(client_, arguments, WallTime(10 * kHour));
   }
   std::string refusal(std::vector<std::string> arguments) {
     const Run refused = run(std::move(arguments));
@@ -129,8 +128,8 @@ TEST_F(Consumers, SeekAcceptsSamePositionsAsTail) {
   };
   EXPECT_EQ(target("--from", "start").kind, Kind::kEarliest);
   EXPECT_EQ(target("--from", "end").kind, Kind::kLatest);
-  EXPECT_EQ(target("--from", "2h").time, 8 * kHour);
-  EXPECT_EQ(target("--since", "1h").time, 9 * kHour);
+  EXPECT_EQ(target("--from", "2h").time, WallTime(8 * kHour));
+  EXPECT_EQ(target("--since", "1h").time, WallTime(9 * kHour));
   EXPECT_EQ(target("-n", "5").count, 5U);
   EXPECT_THAT(refusal({"seek", "billing", "app"}), HasSubstr("one position"));
   EXPECT_THAT(refusal({"seek", "billing", "app", "-n", "1", "-S", "1h"}),

@@ -10,6 +10,7 @@
 #include "cli/output/exit_code.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "tests/cli/busy_tail.h"
@@ -52,7 +53,7 @@ TEST_F(CommandTest, FilteredTailOfBusyStreamShowsLastAndNewMatches) {
   BusyClient busy({"a0", "a1", std::nullopt, "a2", "a3", "b"}, {"a4", "b", "a5", "a6", "a7"});
   asked_ = &busy;
   ReadOptions options;
-  options.start = {.kind = TailStart::Kind::kTime, .time = 1};
+  options.start = {.kind = TailStart::Kind::kTime, .time = wall_time(1)};
   options.last_max = 2;
   options.query = "~a";
   EXPECT_EQ(read(options).out, "a2\na3\n");

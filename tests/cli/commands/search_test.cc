@@ -14,6 +14,7 @@
 #include "net/client/tail/pattern_tail.h"
 #include "net/client/tail/reverse_tail.h"
 #include "net/client/tail/stream_selector.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "tests/cli/commands/command_fixture.h"
@@ -25,7 +26,7 @@ namespace {
 using testing::ElementsAre;
 using testing::HasSubstr;
 
-constexpr TimeUs kNow = 1'800'000'000'000'000;
+constexpr WallTime kNow = wall_time(1'800'000'000'000'000);
 
 // Runs command lines as a user would type them and captures the output.
 class SearchTest : public testing::Test {

@@ -9,6 +9,7 @@
 
 #include "net/client/client.h"
 #include "net/client/connection_string.h"
+#include "raft/base/time.h"
 #include "tests/cli/commands/command_fixture.h"
 #include "tests/cli/fake_client.h"
 
@@ -137,7 +138,7 @@ TEST_F(Users, ListShowsOneRowPerKey) {
   add_ada();
   ASSERT_TRUE(run({"add", "shop", "--write", "app-*", "--write-rate", "10MiB"}).outcome);
   ASSERT_TRUE(run({"key", "add", "shop"}).outcome);
-  client_.users.at("shop").keys.front().used = 1'764'000'000'000'000;
+  client_.users.at("shop").keys.front().used = wall_time(1'764'000'000'000'000);
   EXPECT_EQ(run({"ls"}).out,
             "USER  KEY  LAST USED     WRITES      READS  PERMISSIONS\n"
             "ada   1    never         -           -      admin\n"

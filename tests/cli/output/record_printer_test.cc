@@ -18,6 +18,7 @@
 #include "net/client/ingest/record_parser.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "storage/query/condition.h"
@@ -37,7 +38,7 @@ class Printer : public testing::Test {
             .stream_id = StreamId(7),
             .shard = ShardNumber(2),
             .offset = Offset(41),
-            .append_time = 1'700'000'000'123'456,
+            .append_time = wall_time(1'700'000'000'123'456),
             .event_time = 1'700'000'000'000,
             .key = bytes_of("k1"),
             .value = bytes_of(value),

@@ -14,6 +14,7 @@
 #include "cli/output/terminal.h"
 #include "net/client/tail/stream_selector.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
@@ -29,8 +30,7 @@ using std::chrono::seconds;
 using testing::HasSubstr;
 
 // 2023-11-14T22:13:20Z
-constexpr TimeUs kNow = 1'700'000'000'000'000;
-constexpr TimeUs kSecond = 1'000'000;
+constexpr WallTime kNow = wall_time(1'700'000'000'000'000);
 
 // Sets a time zone east of Greenwich without daylight saving time, so that local and UTC days
 // differ.
@@ -87,30 +87,30 @@ TEST(DurationText, RejectsMissingOrInvalidUnit) {
 }
 
 TEST(TimeText, ParsesRfc3339) {
-  EXPECT_EQ(parse_time("2023-11-14T22:13:20Z", 0), kNow);
-  EXPECT_EQ(parse_time("2023-11-14T22:13:20.5Z", 0), kNow + kSecond / 2);
-  EXPECT_EQ(parse_time("2023-11-14T22:13:20.000001Z", 0), kNow + 1);
-  EXPECT_EQ(parse_time("2023-11-15T00:13:20+02:00", 0), kNow);
-  EXPECT_EQ(parse_time("2023-11-14T16:43:20-05:30", 0), kNow);
-  EXPECT_EQ(parse_time("1969-12-31T23:59:59Z", 0), -kSecond);
+  EXPECT_EQ(parse_time("2023-11-14T22:13:20Z", WallTime()), kNow);
+  EXPECT_EQ(parse_time("2023-11-14T22:13:20.5Z", WallTime()), kNow + kSecond / 2);
+  EXPECT_EQ(parse_time("2023-11-14T22:13:20.000001Z", WallTime()), kNow + Duration(1));
+  EXPECT_EQ(parse_time("2023-11-15T00:13:20+02:00", WallTime()), kNow);
+  EXPECT_EQ(parse_time("2023-11-14T16:43:20-05:30", WallTime()), kNow);
+  EXPECT_EQ(parse_time("1969-12-31T23:59:59Z", WallTime()), WallTime(-kSecond));
 }
 
 TEST(TimeText, ParsesEpochSecondsAndRelativeTimes) {
-  EXPECT_EQ(parse_time("@1700000000", 0), kNow);
-  EXPECT_EQ(parse_time("@1700000000.25", 0), kNow + kSecond / 4);
+  EXPECT_EQ(parse_time("@1700000000", WallTime()), kNow);
+  EXPECT_EQ(parse_time("@1700000000.25", WallTime()), kNow + kSecond / 4);
   EXPECT_EQ(parse_time("5m", kNow), kNow - 300 * kSecond);
   EXPECT_EQ(parse_time("2h", kNow), kNow - 7200 * kSecond);
-  EXPECT_EQ(parse_time("1000000h", kNow), 0);
+  EXPECT_EQ(parse_time("1000000h", kNow), WallTime());
   EXPECT_FALSE(parse_time("@253402300800", kNow));
   EXPECT_EQ(parse_time("now", kNow), kNow);
 }
 
 TEST_F(LocalTime, TimesWithoutZoneAreLocal) {
-  EXPECT_EQ(parse_time("2023-11-15 03:43:20", 0), kNow);
-  EXPECT_EQ(parse_time("2023-11-15 03:43", 0), kNow - 20 * kSecond);
-  EXPECT_EQ(parse_time("2023-11-15", 0), parse_time("2023-11-14T18:30:00Z", 0));
-  EXPECT_EQ(parse_time("today", kNow), parse_time("2023-11-15", 0));
-  EXPECT_EQ(parse_time("yesterday", kNow), parse_time("2023-11-14", 0));
+  EXPECT_EQ(parse_time("2023-11-15 03:43:20", WallTime()), kNow);
+  EXPECT_EQ(parse_time("2023-11-15 03:43", WallTime()), kNow - 20 * kSecond);
+  EXPECT_EQ(parse_time("2023-11-15", WallTime()), parse_time("2023-11-14T18:30:00Z", WallTime()));
+  EXPECT_EQ(parse_time("today", kNow), parse_time("2023-11-15", WallTime()));
+  EXPECT_EQ(parse_time("yesterday", kNow), parse_time("2023-11-14", WallTime()));
   EXPECT_EQ(rfc3339(kNow, Zone::kLocal), "2023-11-15T03:43:20.000000+05:30");
   EXPECT_EQ(short_time(kNow, Zone::kLocal), "Nov 15 03:43:20.000");
 }
@@ -168,15 +168,16 @@ TEST(TimeText, RejectsNonexistentDatesAndTimes) {
   EXPECT_TRUE(parse_time("2024-02-29", kNow));
   EXPECT_TRUE(parse_time("2000-02-29T23:59:59Z", kNow));
   // A leap second maps to the first second of the next minute.
-  EXPECT_EQ(parse_time("2016-12-31T23:59:60Z", 0), parse_time("2017-01-01T00:00:00Z", 0));
+  EXPECT_EQ(parse_time("2016-12-31T23:59:60Z", WallTime()),
+            parse_time("2017-01-01T00:00:00Z", WallTime()));
 }
 
 TEST(TimeText, FormattedTimesRoundTrip) {
-  EXPECT_EQ(rfc3339(kNow + 123456, Zone::kUtc), "2023-11-14T22:13:20.123456Z");
-  EXPECT_EQ(rfc3339(-1, Zone::kUtc), "1969-12-31T23:59:59.999999Z");
-  EXPECT_EQ(short_time(kNow + 7000, Zone::kUtc), "Nov 14 22:13:20.007");
-  for (const TimeUs time : {kNow, kNow + 1, TimeUs{0}, TimeUs{-123456789}}) {
-    EXPECT_EQ(parse_time(rfc3339(time, Zone::kUtc), 0), time);
+  EXPECT_EQ(rfc3339(kNow + Duration(123456), Zone::kUtc), "2023-11-14T22:13:20.123456Z");
+  EXPECT_EQ(rfc3339(wall_time(-1), Zone::kUtc), "1969-12-31T23:59:59.999999Z");
+  EXPECT_EQ(short_time(kNow + 7 * kMillisecond, Zone::kUtc), "Nov 14 22:13:20.007");
+  for (const WallTime time : {kNow, kNow + Duration(1), WallTime(), wall_time(-123456789)}) {
+    EXPECT_EQ(parse_time(rfc3339(time, Zone::kUtc), WallTime()), time);
   }
 }
 

@@ -13,6 +13,7 @@
 
 #include "jepsen/check/history.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen {
@@ -53,7 +54,8 @@ class HistoryGenerator {
     choosers_.resize(options_.choosers);
     for (Chooser& chooser : choosers_) {
       chooser.wanted.labels = random_.chance(1, 2) ? kNoLabel | 4 : 2 | 8;
-      if (random_.chance(1, 3)) chooser.wanted.since = static_cast<TimeUs>(random_.below(5'000));
+      if (random_.chance(1, 3))
+        chooser.wanted.since = wall_time(static_cast<std::int64_t>(random_.below(5'000)));
     }
     while (played_ < options_.operations) {
       ++played_;
@@ -111,12 +113,14 @@ class HistoryGenerator {
   }
 
   void store(const Append& append) {
-    draft_.append_times.push_back(
-        {.who = append.value.client(), .from = end(), .count = append.count, .time = now_});
+    draft_.append_times.push_back({.who = append.value.client(),
+                                   .from = end(),
+                                   .count = append.count,
+                                   .time = wall_time(now_)});
     for (std::uint32_t i = 0; i < append.count; ++i) {
       const std::uint32_t label = 1U << random_.below(4);
       log_.push_back(append.value.plus(i));
-      records_.push_back({.label = label, .time = now_});
+      records_.push_back({.label = label, .time = wall_time(now_)});
       if (label != kNoLabel) {
         draft_.labels.push_back({.value = append.value.plus(i), .label = label});
       }
@@ -174,7 +178,8 @@ class HistoryGenerator {
   }
 
   void search() {
-    const auto time = static_cast<TimeUs>(random_.below(static_cast<std::uint64_t>(now_) + 20));
+    const WallTime time =
+        wall_time(static_cast<std::int64_t>(random_.below(static_cast<std::uint64_t>(now_) + 20)));
     Search search{.client = 50, .time = time, .start = kept_, .end = end()};
     for (std::size_t at = log_.size(); at > kept_.value() && records_[at - 1].time >= time; --at) {
       search.found = Offset(at - 1);
@@ -245,7 +250,7 @@ class HistoryGenerator {
 
   struct Record {
     std::uint32_t label;
-    TimeUs time;
+    WallTime time;
   };
   struct Chooser {
     Wanted wanted;

@@ -9,6 +9,7 @@
 #include "jepsen/check/history.h"
 #include "jepsen/check/violation.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "tests/jepsen/check/history_builder.h"
 #include "tests/jepsen/check/history_mutations.h"
@@ -100,7 +101,7 @@ const std::vector<Mutation> kChoiceMutations = {
          [](Random& random, HistoryDraft& draft) {
            DraftTail* const tail = pick_choice(random, draft);
            if (tail == nullptr) return false;
-           tail->tail.wanted.until = 1;
+           tail->tail.wanted.until = wall_time(1);
            return true;
          }},
     {.name = "a record has two append times",
@@ -109,7 +110,8 @@ const std::vector<Mutation> kChoiceMutations = {
          [](Random& random, HistoryDraft& draft) {
            const Append* const append = pick_ok(random, draft);
            if (append == nullptr) return false;
-           draft.append_times.push_back({.who = 40, .from = *append->offset, .time = kLate});
+           draft.append_times.push_back(
+               {.who = 40, .from = *append->offset, .time = wall_time(kLate)});
            return true;
          }},
     {.name = "a record is older than the one before it",
@@ -120,7 +122,7 @@ const std::vector<Mutation> kChoiceMutations = {
              return one.from > Offset(0);
            });
            if (times == nullptr) return false;
-           times->time = -kLate;
+           times->time = wall_time(-kLate);
            return true;
          }},
     {.name = "a search found too late a record",

@@ -8,7 +8,7 @@
 #include "jepsen/sim/env/world.h"
 #include "jepsen/sim/run.h"
 #include "jepsen/sim/run_plan.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 
 namespace lignum::jepsen {
 namespace {
@@ -18,15 +18,13 @@ RunPlan corruption_plan(std::uint64_t seed) {
   plan.nodes = 3;
   plan.node.members = 3;
   plan.node.pace = {};
-  plan.node.scrub = {.chunk_interval_us = 200 * net::kMillisecond,
-                     .pass_interval_us = 2 * net::kSecond};
-  plan.faults = {.power_cut = 2 * net::kSecond,
-                 .corruption = 500 * net::kMillisecond,
-                 .duration_max = net::kSecond};
+  plan.node.scrub = {.chunk_interval = 200 * kMillisecond, .pass_interval = 2 * kSecond};
+  plan.faults = {
+      .power_cut = 2 * kSecond, .corruption = 500 * kMillisecond, .duration_max = kSecond};
   plan.workload.unreadable = true;
   plan.held_down = 0;
   plan.link_conditions = {};
-  plan.fault_duration = 10 * net::kSecond;
+  plan.fault_duration = 10 * kSecond;
   return plan;
 }
 
@@ -56,7 +54,7 @@ TEST(CorruptionRuns, LosesGroupsButStaysSafeBeyondFaultModel) {
   for (std::uint64_t seed = 1; seed <= 12; ++seed) {
     RunPlan plan = corruption_plan(seed);
     plan.faults.beyond = true;
-    plan.faults.corruption = 150 * net::kMillisecond;
+    plan.faults.corruption = 150 * kMillisecond;
     const RunReport report = run_plan(plan, nullptr);
     EXPECT_EQ(report.verdict, Verdict::kClean) << "seed " << seed << ": " << report.what;
     if (report.faults.contains("shard given up")) ++lost;
@@ -72,7 +70,7 @@ TEST(CorruptionRuns, CheckerDetectsLossThatResemblesTornWrite) {
     RunPlan plan = corruption_plan(seed);
     plan.faults.beyond = true;
     plan.faults.unproven = true;
-    plan.faults.corruption = 100 * net::kMillisecond;
+    plan.faults.corruption = 100 * kMillisecond;
     if (run_plan(plan, nullptr).verdict == Verdict::kSafety) ++noticed;
   }
   EXPECT_GT(noticed, 0U);

@@ -8,21 +8,23 @@
 #include <optional>
 #include <vector>
 
+#include "raft/base/time.h"
+
 namespace lignum::jepsen {
 namespace {
 
 TEST(EventQueue, OrdersByTimeThenBySchedulingOrder) {
   EventQueue queue;
   std::vector<int> ran;
-  queue.at(20, [&] { ran.push_back(4); });
-  queue.at(10, [&] { ran.push_back(1); });
-  queue.at(10, [&] { ran.push_back(2); });
-  queue.after(10, [&] { ran.push_back(3); });
-  EXPECT_EQ(queue.next(), std::optional<Moment>(10));
+  queue.at(monotonic_time(20), [&] { ran.push_back(4); });
+  queue.at(monotonic_time(10), [&] { ran.push_back(1); });
+  queue.at(monotonic_time(10), [&] { ran.push_back(2); });
+  queue.after(Duration(10), [&] { ran.push_back(3); });
+  EXPECT_EQ(queue.next(), std::optional(monotonic_time(10)));
   while (queue.step()) {
   }
   EXPECT_THAT(ran, ::testing::ElementsAre(1, 2, 3, 4));
-  EXPECT_EQ(queue.now(), 20);
+  EXPECT_EQ(queue.now(), monotonic_time(20));
   EXPECT_EQ(queue.steps(), 4U);
   EXPECT_EQ(queue.next(), std::nullopt);
 }
@@ -30,17 +32,17 @@ TEST(EventQueue, OrdersByTimeThenBySchedulingOrder) {
 TEST(EventQueue, ImmediateEventRunsAfterOthersAtSameTime) {
   EventQueue queue;
   std::vector<int> ran;
-  queue.at(5, [&] {
+  queue.at(monotonic_time(5), [&] {
     ran.push_back(1);
-    queue.after(0, [&] { ran.push_back(3); });
+    queue.after(Duration::zero(), [&] { ran.push_back(3); });
     // A time in the past is clamped to now.
-    queue.at(1, [&] { ran.push_back(4); });
+    queue.at(monotonic_time(1), [&] { ran.push_back(4); });
   });
-  queue.at(5, [&] { ran.push_back(2); });
+  queue.at(monotonic_time(5), [&] { ran.push_back(2); });
   while (queue.step()) {
   }
   EXPECT_THAT(ran, ::testing::ElementsAre(1, 2, 3, 4));
-  EXPECT_EQ(queue.now(), 5);
+  EXPECT_EQ(queue.now(), monotonic_time(5));
 }
 
 TEST(Trace, HashDependsOnOrderTimeAndFields) {
@@ -49,9 +51,10 @@ TEST(Trace, HashDependsOnOrderTimeAndFields) {
     for (const Trace::Event& event : events) trace.note(event);
     return trace.hash();
   };
-  const Trace::Event first{.kind = TraceKind::kDisk, .at = 1, .who = 2, .a = 3, .b = 4};
+  const Trace::Event first{
+      .kind = TraceKind::kDisk, .at = monotonic_time(1), .who = 2, .a = 3, .b = 4};
   Trace::Event second = first;
-  second.at = 2;
+  second.at = monotonic_time(2);
   EXPECT_EQ(hash_of({first, second}), hash_of({first, second}));
   EXPECT_NE(hash_of({first, second}), hash_of({second, first}));
   EXPECT_NE(hash_of({first}), hash_of({second}));

@@ -13,7 +13,6 @@
 #include "jepsen/sim/run.h"
 #include "jepsen/sim/run_plan.h"
 #include "jepsen/sim/shrink.h"
-#include "raft/base/monotonic_time.h"
 
 namespace lignum::jepsen {
 namespace {

@@ -16,7 +16,7 @@
 
 #include "jepsen/sim/env/world.h"
 #include "net/client/client.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 
 namespace lignum::jepsen {
 namespace {
@@ -41,15 +41,15 @@ class NetworkTest : public ::testing::Test {
     network.join(0, server);
     network.join(1, client);
   }
-  void run(Moment span) {
-    const Moment until = world.now() + span;
+  void run(Duration span) {
+    const MonotonicTime until = world.now() + span;
     world.queue.at(until, [] {});
     while (world.now() < until && world.queue.step()) {
     }
   }
   StreamNumber connect() {
     const StreamNumber stream = network.connect(1, 0);
-    run(net::kSecond);
+    run(kSecond);
     return stream;
   }
 
@@ -60,7 +60,8 @@ class NetworkTest : public ::testing::Test {
 };
 
 TEST_F(NetworkTest, StreamKeepsOrderDespiteDelayAndLoss) {
-  network.link(1, 0).link_conditions = {.delay_min = 1, .delay_max = 50'000, .loss_rate = 300'000};
+  network.link(1, 0).link_conditions = {
+      .delay_min = Duration(1), .delay_max = 50 * kMillisecond, .loss_rate = 300'000};
   const StreamNumber stream = connect();
   std::string sent;
   for (int i = 0; i < 500; ++i) {
@@ -68,7 +69,7 @@ TEST_F(NetworkTest, StreamKeepsOrderDespiteDelayAndLoss) {
     sent += chunk;
     network.send(1, stream, to_bytes(chunk));
   }
-  run(100 * net::kSecond);
+  run(100 * kSecond);
   EXPECT_EQ(server.text, sent);
 }
 
@@ -76,14 +77,14 @@ TEST_F(NetworkTest, BlockedLinkDelaysBytesThenBreaksStream) {
   const StreamNumber stream = connect();
   network.link(1, 0).cut = true;
   network.send(1, stream, to_bytes("late"));
-  run(5 * net::kSecond);
+  run(5 * kSecond);
   EXPECT_EQ(server.text, "");
   network.heal();
-  run(net::kSecond);
+  run(kSecond);
   EXPECT_EQ(server.text, "late");
   network.link(1, 0).cut = true;
   network.send(1, stream, to_bytes("never"));
-  run(30 * net::kSecond);
+  run(30 * kSecond);
   EXPECT_EQ(server.text, "late");
   EXPECT_THAT(client.closed, ::testing::ElementsAre(stream));
   EXPECT_THAT(server.closed, ::testing::ElementsAre(stream));
@@ -93,11 +94,11 @@ TEST_F(NetworkTest, MachineCrashIsSilentUntilRestart) {
   const StreamNumber stream = connect();
   network.die(0, Death::kSilent);
   network.send(1, stream, to_bytes("anybody there"));
-  run(net::kSecond);
+  run(kSecond);
   EXPECT_THAT(client.closed, ::testing::IsEmpty());
   network.join(0, server);
   network.send(1, stream, to_bytes("and now"));
-  run(net::kSecond);
+  run(kSecond);
   EXPECT_THAT(client.closed, ::testing::ElementsAre(stream));
   EXPECT_EQ(server.text, "");
 }
@@ -105,22 +106,22 @@ TEST_F(NetworkTest, MachineCrashIsSilentUntilRestart) {
 TEST_F(NetworkTest, ProcessCrashResetsAndRefusesConnections) {
   const StreamNumber stream = connect();
   network.die(0, Death::kReset);
-  run(net::kSecond);
+  run(kSecond);
   EXPECT_THAT(client.closed, ::testing::ElementsAre(stream));
   const StreamNumber refused = network.connect(1, 0);
-  run(net::kSecond);
+  run(kSecond);
   EXPECT_THAT(client.closed, ::testing::ElementsAre(stream, refused));
 }
 
 TEST_F(NetworkTest, MessagesAreLostDuplicatedAndReordered) {
-  network.link(1, 0).link_conditions = {.delay_min = 1,
-                                        .delay_max = 10'000,
+  network.link(1, 0).link_conditions = {.delay_min = Duration(1),
+                                        .delay_max = 10 * kMillisecond,
                                         .loss_rate = 200'000,
                                         .duplicate_rate = 200'000,
                                         .reorder_rate = 100'000};
   for (int i = 0; i < 1000; ++i)
     network.send_message(1, 0, {std::byte(i % 256), std::byte(i / 256)});
-  run(net::kSecond);
+  run(kSecond);
   EXPECT_NEAR(static_cast<double>(server.messages.size()), 960, 100);
   EXPECT_FALSE(std::ranges::is_sorted(server.messages, {}, [](const auto& message) {
     return std::to_integer<int>(message[0]) + 256 * std::to_integer<int>(message[1]);
@@ -131,7 +132,7 @@ TEST_F(NetworkTest, RareMessageKindsAreReplayedEquallyOften) {
   network.link(1, 0).link_conditions.replay_rate = 100'000;
   network.send_message(1, 0, {std::byte{7}}, 1);
   for (int i = 0; i < 1000; ++i) network.send_message(1, 0, {std::byte{8}}, 2);
-  run(net::kSecond);
+  run(kSecond);
   const auto seldom = std::ranges::count(server.messages, std::vector{std::byte{7}});
   EXPECT_NEAR(static_cast<double>(seldom), 51, 25);
   EXPECT_NEAR(static_cast<double>(server.messages.size()), 1101, 40);
@@ -140,7 +141,7 @@ TEST_F(NetworkTest, RareMessageKindsAreReplayedEquallyOften) {
 TEST_F(NetworkTest, CorruptionFlipsOneBitAndCutDropsMessages) {
   network.link(1, 0).link_conditions.corrupt_rate = 1'000'000;
   network.send_message(1, 0, std::vector<std::byte>(64));
-  run(net::kSecond);
+  run(kSecond);
   ASSERT_EQ(server.messages.size(), 1U);
   int turned = 0;
   for (const std::byte each : server.messages[0]) {
@@ -149,7 +150,7 @@ TEST_F(NetworkTest, CorruptionFlipsOneBitAndCutDropsMessages) {
   EXPECT_EQ(turned, 1);
   network.link(1, 0).cut = true;
   network.send_message(1, 0, {});
-  run(net::kSecond);
+  run(kSecond);
   EXPECT_EQ(server.messages.size(), 1U);
 }
 

@@ -13,7 +13,7 @@
 #include "jepsen/sim/run.h"
 #include "jepsen/sim/run_plan.h"
 #include "raft/base/buggify.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 
 namespace lignum::jepsen {
 namespace {
@@ -28,14 +28,14 @@ RunPlan quiet_plan(std::uint64_t seed, std::uint32_t nodes) {
   plan.link_conditions = {};
   plan.workload.mix = {};
   plan.workload.kill_rate = 0;
-  plan.fault_duration = 5 * net::kSecond;
+  plan.fault_duration = 5 * kSecond;
   return plan;
 }
 
 TEST(Simulator, RunIsDeterministicForSeed) {
   for (const std::uint64_t seed : {3U, 4U}) {
     RunPlan plan = draw_plan(seed);
-    plan.fault_duration = 10 * net::kSecond;
+    plan.fault_duration = 10 * kSecond;
     const RunReport first = run_plan(plan, nullptr);
     const RunReport second = run_plan(plan, nullptr);
     EXPECT_EQ(first.trace_hash, second.trace_hash);
@@ -66,16 +66,16 @@ TEST(Simulator, DetectsDiskThatIgnoresSync) {
 
 TEST(Simulator, DetectsSlowRecovery) {
   RunPlan plan = quiet_plan(7, 1);
-  plan.recovery_time_max = 10;
+  plan.recovery_time_max = Duration(10);
   const RunReport report = run_plan(plan, nullptr);
   EXPECT_EQ(report.verdict, Verdict::kLiveness);
 }
 
 TEST(Simulator, PowerCutsLoseNoAcknowledgedRecords) {
   RunPlan plan = quiet_plan(7, 1);
-  plan.fault_duration = 20 * net::kSecond;
-  plan.faults.power_cut = 2 * net::kSecond;
-  plan.faults.power_cut_in_call = 2 * net::kSecond;
+  plan.fault_duration = 20 * kSecond;
+  plan.faults.power_cut = 2 * kSecond;
+  plan.faults.power_cut_in_call = 2 * kSecond;
   const RunReport report = run_plan(plan, nullptr);
   EXPECT_EQ(report.verdict, Verdict::kClean) << report.what;
   EXPECT_GT(report.faults.at("power cut"), 2U);
@@ -85,11 +85,11 @@ TEST(Simulator, PowerCutsLoseNoAcknowledgedRecords) {
 RunPlan wiping_plan(std::uint64_t seed, std::uint32_t nodes) {
   RunPlan plan = quiet_plan(seed, nodes);
   plan.held_down = 0;
-  plan.fault_duration = 20 * net::kSecond;
-  plan.faults.wipe = net::kSecond;
-  plan.faults.members = 5 * net::kSecond;
-  plan.faults.kill = 5 * net::kSecond;
-  plan.faults.duration_max = net::kSecond;
+  plan.fault_duration = 20 * kSecond;
+  plan.faults.wipe = kSecond;
+  plan.faults.members = 5 * kSecond;
+  plan.faults.kill = 5 * kSecond;
+  plan.faults.duration_max = kSecond;
   return plan;
 }
 
@@ -116,14 +116,14 @@ TEST(Simulator, DetectsWipedNodeRejoiningAsSameMember) {
 TEST(Simulator, GrowingClusterReachesTargetPlacement) {
   RunPlan plan = quiet_plan(7, 5);
   plan.node.members = 1;
-  plan.node.replace_after_us = 2 * net::kSecond;
+  plan.node.replace_after = 2 * kSecond;
   plan.node.raft.pre_vote = true;
   plan.node.raft.check_quorum = true;
   plan.held_down = 0;
-  plan.fault_duration = 40 * net::kSecond;
-  plan.faults.placement = net::kSecond;
-  plan.faults.kill = 5 * net::kSecond;
-  plan.faults.duration_max = net::kSecond;
+  plan.fault_duration = 40 * kSecond;
+  plan.faults.placement = kSecond;
+  plan.faults.kill = 5 * kSecond;
+  plan.faults.duration_max = kSecond;
   const RunReport report = run_plan(plan, nullptr);
   EXPECT_EQ(report.verdict, Verdict::kClean) << report.what;
   for (const auto* const change :
@@ -138,10 +138,10 @@ TEST(Simulator, PermanentLossOfHalfTheVotersLosesNoData) {
     for (const std::uint64_t seed : {7U, 8U}) {
       RunPlan plan = quiet_plan(seed, nodes);
       plan.held_down = 0;
-      plan.fault_duration = 20 * net::kSecond;
-      plan.faults.quorum = 5 * net::kSecond;
-      plan.faults.kill = 5 * net::kSecond;
-      plan.faults.duration_max = 5 * net::kSecond;
+      plan.fault_duration = 20 * kSecond;
+      plan.faults.quorum = 5 * kSecond;
+      plan.faults.kill = 5 * kSecond;
+      plan.faults.duration_max = 5 * kSecond;
       const RunReport report = run_plan(plan, nullptr);
       EXPECT_EQ(report.verdict, Verdict::kClean) << report.what;
       EXPECT_EQ(report.faults.at("quorum lost"), 1U);
@@ -154,11 +154,11 @@ TEST(Simulator, EveryBuggifyPointFiresWithoutViolation) {
   std::map<std::string_view, std::uint64_t> fired;
   for (const std::uint32_t nodes : {1U, 3U}) {
     RunPlan plan = quiet_plan(11, nodes);
-    plan.fault_duration = 30 * net::kSecond;
-    plan.workload.pause_max = 30 * net::kMillisecond;
+    plan.fault_duration = 30 * kSecond;
+    plan.workload.pause_max = 30 * kMillisecond;
     plan.workload.tails = 1;
     plan.workload.mix = {.conditional = 5, .read = 20, .trim = 5};
-    plan.faults.kill = 5 * net::kSecond;
+    plan.faults.kill = 5 * kSecond;
     plan.buggify_points.fill(50'000);
     // Force the points that are reached only once or twice per run, and set limits that leave room
     // for both branches.

@@ -15,14 +15,15 @@
 #include "jepsen/sim/workload/record_registry.h"
 #include "jepsen/sim/workload/workload.h"
 #include "net/client/client.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 
 namespace lignum::jepsen {
 namespace {
 
-constexpr ShardKey kFirst{.stream = StreamId(1), .shard = ShardNumber(0)};
-constexpr ShardKey kSecond{.stream = StreamId(1), .shard = ShardNumber(1)};
+constexpr ShardKey kFirstShard{.stream = StreamId(1), .shard = ShardNumber(0)};
+constexpr ShardKey kSecondShard{.stream = StreamId(1), .shard = ShardNumber(1)};
 
 class TailOrderCheckerTest : public ::testing::Test {
  protected:
@@ -30,12 +31,12 @@ class TailOrderCheckerTest : public ::testing::Test {
 
   [[nodiscard]] static ReaderPositions both() {
     ReaderPositions positions;
-    positions.shards[kFirst];
-    positions.shards[kSecond];
+    positions.shards[kFirstShard];
+    positions.shards[kSecondShard];
     return positions;
   }
   // Delivers a record with level `shown` that was appended with level `appended`.
-  void show(TailOrderChecker& witness, ShardKey shard, std::uint64_t offset, TimeUs time,
+  void show(TailOrderChecker& witness, ShardKey shard, std::uint64_t offset, std::int64_t micros,
             Level appended = Level::kInfo, Level shown = Level::kInfo) {
     const Value value(1, next_++);
     const std::vector<std::byte> bytes = record_bytes(value, 20);
@@ -44,7 +45,7 @@ class TailOrderCheckerTest : public ::testing::Test {
                   .stream_id = shard.stream,
                   .shard = shard.shard,
                   .offset = Offset(offset),
-                  .append_time = time,
+                  .append_time = wall_time(micros),
                   .value = bytes,
                   .level = shown});
   }
@@ -60,59 +61,60 @@ class TailOrderCheckerTest : public ::testing::Test {
 
 TEST_F(TailOrderCheckerTest, OrdersByTimeThenShardThenOffset) {
   TailOrderChecker witness(workload, both(), {});
-  show(witness, kSecond, 0, 10);
-  show(witness, kFirst, 0, 20);
-  show(witness, kFirst, 1, 20);
-  show(witness, kSecond, 1, 20);
+  show(witness, kSecondShard, 0, 10);
+  show(witness, kFirstShard, 0, 20);
+  show(witness, kFirstShard, 1, 20);
+  show(witness, kSecondShard, 1, 20);
   EXPECT_EQ(violation(), "");
-  show(witness, kFirst, 2, 20);
+  show(witness, kFirstShard, 2, 20);
   EXPECT_TRUE(violation().contains("is out of order: 2 of shard 1/0")) << violation();
 }
 
 TEST_F(TailOrderCheckerTest, ChecksOrderAcrossCursor) {
   TailOrderChecker before(workload, both(), {});
-  show(before, kFirst, 0, 20);
+  show(before, kFirstShard, 0, 20);
   TailOrderChecker after(workload, before.positions(), {});
   EXPECT_EQ(violation(), "");
-  show(after, kSecond, 0, 10);
+  show(after, kSecondShard, 0, 10);
   EXPECT_TRUE(violation().contains("is out of order")) << violation();
 }
 
 TEST_F(TailOrderCheckerTest, DetectsChangedLevel) {
   TailOrderChecker witness(workload, both(), {});
-  show(witness, kFirst, 0, 10, Level::kInfo, Level::kWarn);
+  show(witness, kFirstShard, 0, 10, Level::kInfo, Level::kWarn);
   EXPECT_TRUE(violation().contains("another key, level or field")) << violation();
 }
 
 TEST_F(TailOrderCheckerTest, DetectsRecordOfUnrequestedShard) {
   ReaderPositions positions;
-  positions.shards[kFirst];
+  positions.shards[kFirstShard];
   TailOrderChecker witness(workload, positions, {});
-  show(witness, kSecond, 0, 10);
+  show(witness, kSecondShard, 0, 10);
   EXPECT_TRUE(violation().contains("which it does not read")) << violation();
 }
 
 TEST_F(TailOrderCheckerTest, DetectsMoreLastRecordsThanRequested) {
   TailOrderChecker witness(workload, both(), {});
-  show(witness, kFirst, 0, 10);
-  show(witness, kFirst, 1, 20);
-  witness.end_last(1, {{kFirst, Offset(2)}});
+  show(witness, kFirstShard, 0, 10);
+  show(witness, kFirstShard, 1, 20);
+  witness.end_last(1, {{kFirstShard, Offset(2)}});
   EXPECT_TRUE(violation().contains("was to show the last 1 records, and showed 2")) << violation();
 }
 
 // Two of the last three records were trimmed after the tail had found its start position.
 TEST_F(TailOrderCheckerTest, TrimmedRecordsCountAmongTheLast) {
-  workload.add({.name = "app", .id = kFirst.stream, .shards = 2});
+  workload.add({.name = "app", .id = kFirstShard.stream, .shards = 2});
   TailOrderChecker witness(workload, both(), {});
-  witness.take(Gap{.stream = "app", .shard = kFirst.shard, .from = Offset(4), .to = Offset(6)});
-  show(witness, kSecond, 7, 50);
-  witness.end_last(3, {{kFirst, Offset(6)}, {kSecond, Offset(8)}});
+  witness.take(
+      Gap{.stream = "app", .shard = kFirstShard.shard, .from = Offset(4), .to = Offset(6)});
+  show(witness, kSecondShard, 7, 50);
+  witness.end_last(3, {{kFirstShard, Offset(6)}, {kSecondShard, Offset(8)}});
   EXPECT_EQ(violation(), "");
-  const Tail& before = workload.history().shard(kSecond).tails().back();
+  const Tail& before = workload.history().shard(kSecondShard).tails().back();
   EXPECT_EQ(before.event, TailEvent::kBegin);
   EXPECT_EQ(before.to, Offset(7));
   // Older records may exist.
-  EXPECT_EQ(before.wanted.since, 51);
+  EXPECT_EQ(before.wanted.since, wall_time(51));
 }
 
 }  // namespace

@@ -14,6 +14,7 @@
 #include "net/proto/backup.pb.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/checksums.h"
@@ -23,7 +24,7 @@ namespace {
 
 constexpr GroupId kGroup{3};
 
-Entry make_entry(Random& random, std::size_t bytes_max, Offset base, TimeUs time) {
+Entry make_entry(Random& random, std::size_t bytes_max, Offset base, WallTime time) {
   std::vector<std::byte> bytes(1 + random.below(bytes_max));
   // Half of the payloads are compressible.
   const bool plain = random.below(2) == 0;
@@ -51,10 +52,10 @@ std::vector<Entry> make_entries(std::size_t count, std::size_t bytes_max) {
   Random random(1, "bundle");
   std::vector<Entry> entries;
   std::vector<Offset> next(3);
-  TimeUs time = 1'700'000'000'000'000;
+  WallTime time = wall_time(1'700'000'000'000'000);
   for (std::size_t i = 0; i < count; ++i) {
     const std::size_t shard = random.below(next.size());
-    time += 1 + static_cast<TimeUs>(random.below(1'000'000));
+    time += Duration(1 + static_cast<std::int64_t>(random.below(1'000'000)));
     Entry entry = make_entry(random, bytes_max, next[shard], time);
     entry.header.shard.shard = ShardNumber(static_cast<std::uint32_t>(shard));
     next[shard] = entry.header.base_offset + entry.header.record_count;
@@ -100,7 +101,8 @@ TEST(Bundle, ReportsShardRangeAfterGap) {
   EXPECT_TRUE(writer.empty());
   // Records 10 to 19 were deleted between two requests, so the earlier ones no longer count.
   for (const std::uint64_t base : {0U, 20U}) {
-    Entry entry = make_entry(random, 10, Offset(base), static_cast<TimeUs>(base) + 1);
+    Entry entry =
+        make_entry(random, 10, Offset(base), wall_time(static_cast<std::int64_t>(base) + 1));
     entry.header.record_count = 10;
     ASSERT_TRUE(writer.add(entry));
   }

@@ -20,7 +20,7 @@
 #include "net/client/routing_cache.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
@@ -98,7 +98,7 @@ class Wire {
     response.mutable_failure()->set_code(static_cast<std::uint32_t>(code));
     answer(request, std::move(response));
   }
-  void call(Retry retry, Moment timeout = 10 * kSecond,
+  void call(Retry retry, Duration timeout = 10 * kSecond,
             std::optional<ShardKey> shard = std::nullopt) {
     Call made;
     made.request.mutable_stat();
@@ -109,8 +109,8 @@ class Wire {
     core.call(std::move(made), now);
     collect();
   }
-  void pass(Moment time) {
-    const Moment end = now + time;
+  void pass(Duration time) {
+    const MonotonicTime end = now + time;
     while (core.next_wakeup() <= end) {
       now = std::max(now, core.next_wakeup());
       core.on_tick(now);
@@ -126,7 +126,7 @@ class Wire {
   }
 
   ClientCore core;
-  Moment now = 1000;
+  MonotonicTime now = monotonic_time(1000);
   std::vector<std::pair<ClientCore::ConnectionId, ConnectionCore::OpenSocket>> opened;
   std::vector<Sent> sent;
   int closed = 0;
@@ -361,8 +361,8 @@ TEST(ClientCoreTest, SilentNodeIsDisconnectedAtFirstDeadline) {
   EXPECT_EQ(wire.closed, 1);
 }
 
-const Moment kPingAfter = ConnectionCore::Options{}.ping_after;
-const Moment kPingTimeout = ConnectionCore::Options{}.ping_timeout;
+const Duration kPingAfter = ConnectionCore::Options{}.ping_after;
+const Duration kPingTimeout = ConnectionCore::Options{}.ping_timeout;
 
 TEST(ClientCoreTest, SilentNodeIsPingedThenDisconnected) {
   Wire wire({"a:1", "b:2"});
@@ -370,12 +370,12 @@ TEST(ClientCoreTest, SilentNodeIsPingedThenDisconnected) {
   wire.call(Retry::kIdempotent, 10 * kSecond);
   wire.accept();
   wire.take();
-  wire.pass(kPingAfter - 1);
+  wire.pass(kPingAfter - Duration(1));
   EXPECT_THAT(wire.sent, IsEmpty());
-  wire.pass(1);
+  wire.pass(Duration(1));
   ASSERT_EQ(wire.sent.size(), 1U);
   EXPECT_TRUE(wire.take().request.has_ping());
-  wire.pass(kPingTimeout - 1);
+  wire.pass(kPingTimeout - Duration(1));
   EXPECT_EQ(wire.closed, 0);
   wire.pass(kSecond / 2);
   EXPECT_EQ(wire.closed, 1);
@@ -395,7 +395,7 @@ TEST(ClientCoreTest, SlowNodeThatRepliesToPingsStaysConnected) {
     ASSERT_EQ(wire.sent.size(), 1U);
     const auto ping = wire.take();
     ASSERT_TRUE(ping.request.has_ping());
-    wire.pass(kPingTimeout - 1);
+    wire.pass(kPingTimeout - Duration(1));
     // An older node does not support pings, but its error still proves that it is alive.
     i % 2 == 0 ? wire.reply_with_failure(ping, Errc::kUnsupported) : wire.answer(ping, {});
   }
@@ -413,7 +413,7 @@ TEST(ClientCoreTest, PartialMessageCountsAsLiveness) {
   wire.accept();
   const auto slow = wire.take();
   for (int i = 0; i < 10; ++i) {
-    wire.pass(kPingAfter - 1);
+    wire.pass(kPingAfter - Duration(1));
     wire.core.on_bytes(slow.connection, slow.generation, wire.now);
   }
   EXPECT_THAT(wire.sent, IsEmpty());
@@ -708,7 +708,7 @@ TEST(ClientCoreTest, StopEndsEveryCall) {
 TEST(ConnectionCoreTest, RefusesRequestsBeyondOutstandingLimit) {
   ConnectionCore connection({.address = "a:1", .client_name = "test"});
   for (std::size_t i = 0; i <= ConnectionCore::kOutstandingMax; ++i) {
-    connection.submit(i, {}, {}, kSecond, 0);
+    connection.submit(i, {}, {}, MonotonicTime(kSecond), MonotonicTime());
   }
   const auto finished = connection.take_finished();
   ASSERT_EQ(finished.size(), 1U);
@@ -766,16 +766,16 @@ TEST(RoutingCacheTest, ANodeWithoutTheGroupDoesNotReplaceItsLeader) {
 }
 
 TEST(BackoffTest, DoublesWithinBoundsAndResets) {
-  Backoff backoff({.first = 100, .most = 1000}, 42);
-  Moment range = 100;
+  Backoff backoff({.first = Duration(100), .most = kMillisecond}, 42);
+  Duration range(100);
   for (int i = 0; i < 10; ++i) {
-    const Moment pause = backoff.next();
+    const Duration pause = backoff.next();
     EXPECT_GE(pause, range / 2);
     EXPECT_LT(pause, range);
-    range = std::min<Moment>(1000, range * 2);
+    range = std::min(kMillisecond, range * 2);
   }
   backoff.reset();
-  EXPECT_LT(backoff.next(), 100);
+  EXPECT_LT(backoff.next(), Duration(100));
 }
 
 }  // namespace

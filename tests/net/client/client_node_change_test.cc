@@ -19,7 +19,7 @@
 #include "net/client/connection_core.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
@@ -57,8 +57,8 @@ class World {
     }
     serve();
   }
-  void pass(Moment time) {
-    const Moment end = now_ + time;
+  void pass(Duration time) {
+    const MonotonicTime end = now_ + time;
     while (core_.next_wakeup() <= end) {
       now_ = std::max(now_, core_.next_wakeup());
       core_.on_tick(now_);
@@ -174,12 +174,12 @@ class World {
   }
 
   ClientCore core_;
-  Moment now_ = 1;
+  MonotonicTime now_ = monotonic_time(1);
   std::map<ClientCore::ConnectionId, Socket> sockets_;
 };
 
 // Long enough for a routing refresh, even if the previous one failed.
-constexpr Moment kRefreshed = 2 * ClientCore::kRefreshEvery;
+constexpr Duration kRefreshed = 2 * ClientCore::kRefreshEvery;
 
 TEST(ClientNodeChange, ClientOutlivesAllInitialNodes) {
   for (const bool refresh_fails : {false, true}) {

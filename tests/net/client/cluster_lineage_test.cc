@@ -16,7 +16,7 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/message.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 namespace {
@@ -27,9 +27,9 @@ constexpr const char* kOld = "0123456789abcdef";
 constexpr const char* kOther = "fedcba9876543210";
 
 TEST(ClusterLineageTest, LaterRestoresReplaceEarlierOnes) {
-  const std::string first = successor_id(kOld, 1'800'000'000'000'000);
-  const std::string again = successor_id(kOld, 1'800'000'000'000'001);
-  const std::string with_wrong_clock = successor_id(again, 5);
+  const std::string first = successor_id(kOld, wall_time(1'800'000'000'000'000));
+  const std::string again = successor_id(kOld, wall_time(1'800'000'000'000'001));
+  const std::string with_wrong_clock = successor_id(again, wall_time(5));
   EXPECT_TRUE(replaces(first, kOld));
   EXPECT_TRUE(replaces(again, first));
   EXPECT_TRUE(replaces(with_wrong_clock, again));
@@ -91,11 +91,11 @@ class Nodes : public ::testing::Test {
   // The address and the cluster of each connection.
   std::map<ClientCore::ConnectionId, std::pair<std::string, std::string>> sockets_;
   ClientCore core_{{.endpoints = {"a:1", "b:1"}, .client_name = "test", .backoff = {}}};
-  Moment now_ = kSecond;
+  MonotonicTime now_ = MonotonicTime(kSecond);
 };
 
 TEST_F(Nodes, AClientNeverReturnsToAReplacedCluster) {
-  clusters_ = {{"a:1", kOld}, {"b:1", successor_id(kOld, 1)}};
+  clusters_ = {{"a:1", kOld}, {"b:1", successor_id(kOld, wall_time(1))}};
   EXPECT_EQ(ask(), "a:1");
   refusing_ = "a:1";
   EXPECT_EQ(ask(), "b:1");

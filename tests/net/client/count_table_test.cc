@@ -19,7 +19,7 @@
 #include "net/client/tail/time_buckets.h"
 #include "raft/base/error.h"
 #include "raft/base/random.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/query/counting.h"
 #include "storage/text/time_zone.h"
 #include "storage/text/units.h"
@@ -32,11 +32,7 @@ using testing::HasSubstr;
 using testing::Not;
 using testing::StartsWith;
 
-constexpr TimeUs kMinute = 60'000'000;
-constexpr TimeUs kHour = 60 * kMinute;
-constexpr TimeUs kDay = 24 * kHour;
-
-Counts counts_of(std::optional<std::string> value, std::uint64_t records = 1, TimeUs time = 0) {
+Counts counts_of(std::optional<std::string> value, std::uint64_t records = 1, WallTime time = {}) {
   Counts counts;
   counts.records[{.time = time, .value = std::move(value)}] = records;
   return counts;
@@ -85,9 +81,9 @@ TEST(CountTable, CountsStayWithinErrorBoundOverMemoryLimit) {
 TEST(CountTable, TooManyIntervalsAreRefused) {
   CountTable tally({.interval = kMinute, .field = ""}, TimeZone::utc(), 10'000);
   Result<void> added;
-  TimeUs rows = 0;
+  int rows = 0;
   for (; added && rows < 1000; ++rows)
-    added = tally.add(counts_of(std::nullopt, 1, rows * kMinute));
+    added = tally.add(counts_of(std::nullopt, 1, WallTime(rows * kMinute)));
   ASSERT_FALSE(added);
   EXPECT_GT(rows, 100);
   EXPECT_THAT(added.error().message(), HasSubstr("count by a longer duration"));
@@ -112,16 +108,16 @@ TEST(CountTable, RoundedNumbersAreMarked) {
   EXPECT_THAT(printed({1234567890123.25}), HasSubstr(R"("sum":1234567890123,)"));
 }
 
-TimeUs utc(std::string_view text) { return *parse_time(text, 0, TimeZone::utc()); }
+WallTime utc(std::string_view text) { return *parse_time(text, WallTime(), TimeZone::utc()); }
 
 // The starts of four buckets in UTC, from the one that contains `from`.
-std::vector<std::string> starts(std::string_view zone, TimeUs length, std::string_view from) {
+std::vector<std::string> starts(std::string_view zone, Duration length, std::string_view from) {
   const TimeBuckets buckets(length, *TimeZone::named(zone));
   std::vector<std::string> texts;
-  for (TimeUs start = buckets.start_of(utc(from)); texts.size() < 4;
+  for (WallTime start = buckets.start_of(utc(from)); texts.size() < 4;
        start = buckets.next_start(start)) {
     texts.push_back(rfc3339(start, Zone::kUtc).substr(5, 11));
-    EXPECT_EQ(start % buckets.resolution(), 0) << zone;
+    EXPECT_EQ(start.time_since_epoch() % buckets.resolution(), Duration::zero()) << zone;
     EXPECT_EQ(buckets.start_of(start), start) << zone;
   }
   return texts;
@@ -166,7 +162,7 @@ TEST(TimeBuckets, NodesCountByTheLongestIntervalThatFits) {
 
 TEST(TimeZone, AppliesToTimesWithoutExplicitZone) {
   const TimeZone tokyo = *TimeZone::named("Asia/Tokyo");
-  const TimeUs now = utc("2026-05-01 20:00");
+  const WallTime now = utc("2026-05-01 20:00");
   EXPECT_EQ(parse_time("2026-05-01", now, tokyo), utc("2026-04-30 15:00"));
   EXPECT_EQ(parse_time("today", now, tokyo), utc("2026-05-01 15:00"));
   EXPECT_EQ(parse_time("2026-05-01T00:00:00Z", now, tokyo), utc("2026-05-01"));

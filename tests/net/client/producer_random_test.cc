@@ -20,7 +20,7 @@
 #include "net/client/producer/producer_batch.h"
 #include "net/client/producer/producer_shard.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "tests/net/client_simulation.h"
 
@@ -41,10 +41,10 @@ class History {
   void run() {
     const int appends = 150;
     for (int i = 0; i < appends; ++i) {
-      world_.at(1 + static_cast<Moment>(world_.draw(6'000'000)), [this, i] { append(i); });
+      world_.at(monotonic_time(1) + world_.draw_duration(6 * kSecond), [this, i] { append(i); });
     }
     const auto all_ended = [&] { return ended_ == appends; };
-    ASSERT_TRUE(world_.run(all_ended, 60 * kSecond))
+    ASSERT_TRUE(world_.run(all_ended, MonotonicTime(60 * kSecond)))
         << "some append has no outcome: " << ended_ << " ended";
     EXPECT_EQ(producer_.buffered_bytes(), 0U);
     // Let the requests that are still in flight arrive.
@@ -60,7 +60,7 @@ class History {
     options.settings.batch_bytes = 300;
     options.settings.append_deadline = 2 * kSecond;
     options.settings.attempt_timeout = kSecond / 2;
-    options.settings.linger = seed % 3 == 0 ? 20 * kMillisecond : 0;
+    options.settings.linger = seed % 3 == 0 ? 20 * kMillisecond : Duration::zero();
     options.settings.backoff = {.first = 5 * kMillisecond, .most = 100 * kMillisecond};
     options.seed = seed;
     return options;
@@ -90,7 +90,7 @@ class History {
     ASSERT_TRUE(added.has_value());
   }
 
-  Moment turn() {
+  MonotonicTime turn() {
     if (producer_.wants_turn() || producer_.next_wakeup() <= world_.now()) {
       producer_.turn(world_.now());
     }

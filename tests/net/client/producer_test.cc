@@ -24,8 +24,8 @@
 #include "net/client/producer/producer_shard.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/record_batch.h"
 #include "tests/net/model_cluster.h"
@@ -152,7 +152,7 @@ class Bench {
     producer.on_reply(send.shard, send.attempt, result, now);
     turn();
   }
-  void pass(Moment time) {
+  void pass(Duration time) {
     now += time;
     turn();
   }
@@ -168,7 +168,7 @@ class Bench {
   ModelCluster cluster;
   StreamId stream = cluster.create("app", 1, 1);
   Producer producer;
-  Moment now = 1;
+  MonotonicTime now = monotonic_time(1);
   std::deque<SendBatch> sends;
   std::map<std::string, Result<AppendAck>> outcomes;
   std::int64_t identities = 0;
@@ -356,7 +356,7 @@ TEST(ProducerTest, DeadlineOfAnUnsentBatchIsATimeout) {
 // Records appended during an outage share a batch, which expires with its first record.
 TEST(ProducerTest, ARecordDoesNotInheritTheDeadlineOfAnOlderOne) {
   Bench bench;
-  const auto refuse_until = [&](Moment time) {
+  const auto refuse_until = [&](MonotonicTime time) {
     while (bench.now < time) {
       while (!bench.sends.empty()) bench.refuse(Errc::kOverloaded);
       bench.pass(100 * kMillisecond);
@@ -367,11 +367,11 @@ TEST(ProducerTest, ARecordDoesNotInheritTheDeadlineOfAnOlderOne) {
     bench.turn();
   }
   ASSERT_EQ(bench.sends.size(), ProducerShard::kEagerMax);
-  refuse_until(kSecond);
+  refuse_until(MonotonicTime(kSecond));
   bench.append("old");
-  refuse_until(2800 * kMillisecond);
+  refuse_until(MonotonicTime(2800 * kMillisecond));
   bench.append("young");
-  refuse_until(4200 * kMillisecond);
+  refuse_until(MonotonicTime(4200 * kMillisecond));
   EXPECT_EQ(bench.code("old"), "timeout");
   EXPECT_EQ(bench.code("young"), "open");
   for (int i = 0; i < 10 && bench.code("young") == "open"; ++i) {
@@ -384,18 +384,18 @@ TEST(ProducerTest, ARecordDoesNotInheritTheDeadlineOfAnOlderOne) {
 
 TEST(ProducerTest, ResolveTimeoutFailsOnlyExpiredRecords) {
   Producer producer(small_options());
-  const auto append = [&](Moment now) {
+  const auto append = [&](MonotonicTime now) {
     const auto added =
         producer.append("app", {}, {.listener = nullptr, .tag = 0, .callback = [](const auto&) {}},
                         {.moment = now, .wall = 1});
     ASSERT_TRUE(added.has_value());
   };
-  append(0);
-  producer.turn(0);
+  append(MonotonicTime());
+  producer.turn(MonotonicTime());
   EXPECT_THAT(producer.take_output().resolve, ElementsAre("app"));
-  append(2 * kSecond);
+  append(MonotonicTime(2 * kSecond));
   producer.on_stream_failed("app", Error(Errc::kTimeout, "no answer"));
-  producer.turn(3 * kSecond);
+  producer.turn(MonotonicTime(3 * kSecond));
   const Producer::Output output = producer.take_output();
   EXPECT_EQ(output.outcomes.size(), 1U);
   EXPECT_THAT(output.resolve, ElementsAre("app"));
@@ -759,14 +759,15 @@ TEST(ProducerTest, FullBufferRefuses) {
   const std::vector<std::byte> value(100);
   BorrowedRecord record;
   record.value = value;
-  const auto second = bench.producer.append("app", record, {}, {.moment = 1, .wall = 1});
+  const auto second =
+      bench.producer.append("app", record, {}, {.moment = monotonic_time(1), .wall = 1});
   ASSERT_FALSE(second);
   EXPECT_EQ(second.error().code(), Errc::kOverloaded);
 }
 
 TEST(ProducerTest, OnlyAppendedStreamsCountTowardLimit) {
   Producer producer(small_options());
-  const Producer::Now now{.moment = 1, .wall = 1};
+  const Producer::Now now{.moment = monotonic_time(1), .wall = 1};
   const auto append = [&](const std::string& name) {
     return producer.append(name, {},
                            {.listener = nullptr, .tag = 0, .callback = [](const auto&) {}}, now);
@@ -811,7 +812,7 @@ TEST(ProducerTest, StopDeliversOutcomesInAppendOrder) {
                         {.listener = nullptr,
                          .tag = 0,
                          .callback = [&reported, i](const auto&) { reported.push_back(i); }},
-                        {.moment = 1, .wall = 1});
+                        {.moment = monotonic_time(1), .wall = 1});
     ASSERT_TRUE(added.has_value());
   }
   producer.stop();
@@ -824,7 +825,7 @@ TEST(ProducerTest, StopDeliversOutcomesInAppendOrder) {
 // The node is slow, so an attempt that starts shortly before the deadline gets no reply.
 TEST(Producer, ReportsFullDiskInsteadOfLastAttemptTimeout) {
   Bench bench;
-  const Moment deadline = bench.now + small_options().settings.append_deadline;
+  const MonotonicTime deadline = bench.now + small_options().settings.append_deadline;
   bench.append("a");
   for (bench.turn(); bench.outcomes.empty(); bench.turn()) {
     if (!bench.sends.empty() && deadline - bench.now > 500 * kMillisecond)

@@ -22,8 +22,8 @@
 #include "net/client/tail/tail_shard.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/compression.h"
 #include "storage/format/level.h"
@@ -50,6 +50,9 @@ inline std::vector<std::byte> batch_of(
   return *builder.build(std::nullopt, codec);
 }
 
+// The wall clock at the start of a test.
+inline constexpr WallTime kStart{1000 * kSecond};
+
 // Every test runs with per-shard requests (narrow) and with per-group requests (wide).
 enum class Width : std::uint8_t { kNarrow, kWide };
 using TailTest = ::testing::TestWithParam<Width>;
@@ -68,7 +71,7 @@ class TailFixture {
   explicit TailFixture(std::uint64_t seed, SimFaults faults = {}) : world(seed, faults) {
     app = world.cluster.create("app", 3, 3);
     web = world.cluster.create("web", 2, 3);
-    world.cluster.set_wall(1'000'000'000);
+    world.cluster.set_wall(kStart);
     world.client_turn = [this] { return turn(); };
   }
 
@@ -82,9 +85,9 @@ class TailFixture {
   // seed.
   void fill(int count, std::uint64_t content_seed) {
     std::mt19937_64 random(content_seed);
-    TimeUs wall = 1'000'000'000;
+    WallTime wall = kStart;
     for (int i = 0; i < count; ++i) {
-      wall += static_cast<TimeUs>(random() % 50'000);
+      wall += Duration(static_cast<std::int64_t>(random() % 50'000));
       world.cluster.set_wall(wall);
       append_random(i, random);
     }
@@ -118,11 +121,11 @@ class TailFixture {
         .seed = 1,
         .narrow_shards_max = TailTest::GetParam() == Width::kNarrow ? SIZE_MAX : 0,
         .offset_cursor_shards_max = 0});
-    stalled_at_ = kMomentMax;
+    stalled_at_ = MonotonicTime::max();
   }
 
   // Reads until the end, an error, or `limit` lines.
-  void read(std::size_t limit = SIZE_MAX, Moment time = 300 * kSecond) {
+  void read(std::size_t limit = SIZE_MAX, Duration time = 300 * kSecond) {
     line_limit_ = limit;
     finished_ =
         world.run([&] { return ended || error || lines.size() >= limit; }, world.now() + time);
@@ -140,7 +143,7 @@ class TailFixture {
     if (of.empty()) {
       of = {{app, 3}, {web, 2}};
     }
-    std::vector<std::tuple<TimeUs, StreamId, std::uint32_t, Offset, std::string>> all;
+    std::vector<std::tuple<WallTime, StreamId, std::uint32_t, Offset, std::string>> all;
     for (const auto& [stream, shards] : of) {
       for (std::uint32_t shard = 0; shard < shards; ++shard) {
         const auto& model = world.cluster.shard(stream, shard);
@@ -163,7 +166,7 @@ class TailFixture {
   }
 
   ClientSimulation world;
-  Moment request_timeout = 60 * kSecond;
+  Duration request_timeout = 60 * kSecond;
   // If set, every group is halted and linearizable offset requests fail.
   bool halted = false;
   StreamId app;
@@ -183,9 +186,9 @@ class TailFixture {
     return value;
   }
 
-  Moment turn() {
+  MonotonicTime turn() {
     if (!tail) {
-      return kMomentMax;
+      return MonotonicTime::max();
     }
     drain();
     tail->scan(world.now());
@@ -235,7 +238,7 @@ class TailFixture {
   int opened_ = 0;
   std::size_t line_limit_ = SIZE_MAX;
   bool finished_ = false;
-  Moment stalled_at_ = kMomentMax;
+  MonotonicTime stalled_at_ = MonotonicTime::max();
 };
 
 }  // namespace lignum::net::tail_world

@@ -13,17 +13,16 @@
 #include <gtest/gtest.h>
 
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
 namespace {
 
-constexpr TimeUs kSecond = 1'000'000;
-constexpr TimeUs kHour = 3'600 * kSecond;
-constexpr TimeUs kNow = 1'000'000 * kHour;
+constexpr WallTime kNow{1'000'000 * kHour};
 
 // The append times of each shard's records, indexed by offset.
-using Logs = std::vector<std::vector<TimeUs>>;
+using Logs = std::vector<std::vector<WallTime>>;
 using Passes = std::function<bool(std::size_t shard, std::uint64_t offset)>;
 
 bool everything(std::size_t /*shard*/, std::uint64_t /*offset*/) { return true; }
@@ -34,9 +33,9 @@ struct Found {
   std::uint64_t scanned = 0;
 };
 
-std::vector<TailBounds> bounds(const Logs& logs, TimeUs at) {
+std::vector<TailBounds> bounds(const Logs& logs, WallTime at) {
   std::vector<TailBounds> all;
-  for (const std::vector<TimeUs>& log : logs) {
+  for (const std::vector<WallTime>& log : logs) {
     const auto first = std::ranges::lower_bound(log, at) - log.begin();
     all.push_back({.start = Offset(0),
                    .watermark = Offset(log.size()),
@@ -47,7 +46,7 @@ std::vector<TailBounds> bounds(const Logs& logs, TimeUs at) {
 }
 
 struct Place {
-  TimeUs time;
+  WallTime time;
   std::size_t shard;
   std::uint64_t offset;
   auto operator<=>(const Place&) const = default;
@@ -65,7 +64,7 @@ std::vector<Place> merged(const Logs& logs, const std::function<std::uint64_t(st
 }
 
 Found search(const Logs& logs, std::uint64_t count, const Passes& passes = everything) {
-  LastRecordsSearch last(count, bounds(logs, 0), kNow);
+  LastRecordsSearch last(count, bounds(logs, WallTime()), kNow);
   Found found;
   while (true) {
     ++found.questions;
@@ -81,7 +80,7 @@ Found search(const Logs& logs, std::uint64_t count, const Passes& passes = every
          merged(logs, [&](std::size_t shard) { return last.scan_start(shard).value(); })) {
       ++found.scanned;
       if (passes(place.shard, place.offset)) {
-        last.on_record(place.shard, Offset(place.offset), 0);
+        last.on_record(place.shard, Offset(place.offset), WallTime());
       }
     }
     if (auto starts = last.on_scanned()) {
@@ -96,7 +95,7 @@ std::vector<Offset> by_looking_at_all(const Logs& logs, std::uint64_t count, con
   std::erase_if(places, [&](const Place& place) { return !passes(place.shard, place.offset); });
   const std::size_t kept = std::min<std::size_t>(count, places.size());
   std::vector<Offset> starts;
-  for (const std::vector<TimeUs>& log : logs) {
+  for (const std::vector<WallTime>& log : logs) {
     starts.emplace_back(log.size());
   }
   for (std::size_t i = places.size() - kept; i < places.size(); ++i) {
@@ -106,17 +105,17 @@ std::vector<Offset> by_looking_at_all(const Logs& logs, std::uint64_t count, con
 }
 
 // Returns 10,000 records that span ten seconds and end `age` ago.
-std::vector<TimeUs> filled(TimeUs age) {
-  std::vector<TimeUs> log;
-  for (TimeUs i = 0; i < 10'000; ++i) {
-    log.push_back(kNow - age - 10 * kSecond + i * 1'000);
+std::vector<WallTime> filled(Duration age) {
+  std::vector<WallTime> log;
+  for (int i = 0; i < 10'000; ++i) {
+    log.push_back(kNow - age - 10 * kSecond + i * kMillisecond);
   }
   return log;
 }
 
 TEST(LastRecordsSearch, IdleStreamIsNotScannedInFull) {
-  for (const TimeUs age : {TimeUs{0}, kSecond, 40 * kSecond, kHour, 1000 * kHour}) {
-    SCOPED_TRACE(age);
+  for (const Duration age : {Duration::zero(), kSecond, 40 * kSecond, kHour, 1000 * kHour}) {
+    SCOPED_TRACE(to_micros(age));
     const Logs logs = {filled(age), {}, filled(age + kSecond)};
     for (const std::uint64_t count : {1U, 10U, 1000U}) {
       const Found found = search(logs, count);
@@ -140,7 +139,7 @@ TEST(LastRecordsSearch, SelectiveFilterQuadruplesWindow) {
 }
 
 TEST(LastRecordsSearch, ScansEverythingAndEndsIfNothingMatches) {
-  const Logs logs = {{kNow - kHour, kNow - 10}, {kNow - 2 * kHour}};
+  const Logs logs = {{kNow - kHour, kNow - Duration(10)}, {kNow - 2 * kHour}};
   const Found found = search(logs, 3, [](std::size_t, std::uint64_t) { return false; });
   EXPECT_EQ(found.starts, (std::vector{Offset(2), Offset(1)}));
   EXPECT_EQ(search({{}, {}}, 3).starts, (std::vector{Offset(0), Offset(0)}));
@@ -151,13 +150,16 @@ TEST(LastRecordsSearch, AgreesWithFullScan) {
     SCOPED_TRACE(seed);
     Random random(seed);
     Logs logs(1 + random.below(4));
-    for (std::vector<TimeUs>& log : logs) {
+    for (std::vector<WallTime>& log : logs) {
       // Bursts separated by pauses of widely varying length. The records of a burst share a
       // timestamp.
-      TimeUs time = kNow - static_cast<TimeUs>(random.below(std::uint64_t{1} << random.below(50)));
+      WallTime time =
+          kNow -
+          Duration(static_cast<std::int64_t>(random.below(std::uint64_t{1} << random.below(50))));
       for (std::uint64_t bursts = random.below(6); bursts > 0 && time <= kNow; --bursts) {
         log.insert(log.end(), 1 + random.below(40), time);
-        time += static_cast<TimeUs>(random.below(std::uint64_t{1} << random.below(40)));
+        time +=
+            Duration(static_cast<std::int64_t>(random.below(std::uint64_t{1} << random.below(40))));
       }
     }
     const std::uint64_t one_of = 1 + random.below(8);

@@ -15,8 +15,8 @@
 #include "net/client/tail/tail_shard.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
@@ -25,20 +25,20 @@ namespace {
 using ::testing::HasSubstr;
 
 // Returns the reply to a read from offset 0, with `count` one-record batches and the closed time
-// `closed`.
-CallResult batches(std::uint32_t count, TimeUs closed) {
+// `closed_us`.
+CallResult batches(std::uint32_t count, std::int64_t closed_us) {
   CallResult result;
   wire::ReadReply& reply = *result.response.mutable_read();
   for (std::uint32_t i = 0; i < count; ++i) {
     wire::BatchInfo& info = *reply.add_batches();
     info.set_base_offset(i);
     info.set_record_count(1);
-    info.set_append_time_us(closed - count + 1 + i);
+    info.set_append_time_us(closed_us - count + 1 + i);
     info.set_bytes(1);
   }
   reply.set_next_offset(count);
   reply.set_watermark(count);
-  reply.set_closed_time_us(closed);
+  reply.set_closed_time_us(closed_us);
   result.payload = Payload(std::vector<std::byte>(count));
   return result;
 }
@@ -48,17 +48,18 @@ constexpr ShardKey kShard{.stream = StreamId(1), .shard = ShardNumber(0)};
 TEST(TailShardTest, CorruptionAfterUntilIsNotAGap) {
   TailShard::Settings settings;
   settings.follow = true;
-  settings.until = 20;
+  settings.until = wall_time(20);
   for (const std::uint32_t count : {0U, 1U}) {
     SCOPED_TRACE(count);
     TailShard shard(settings, kShard, "app", 1, 1);
     shard.begin({.offset = Offset(0)}, std::nullopt);
     std::vector<TailRequest> requests;
-    shard.turn(1, requests);
-    shard.request_close(19, 1, requests);
+    shard.turn(monotonic_time(1), requests);
+    shard.request_close(wall_time(19), monotonic_time(1), requests);
     ASSERT_EQ(requests.size(), 2U);
     // One read finishes the shard while the other is in flight.
-    EXPECT_EQ(shard.on_reply(requests[1].token, batches(count, 30), 2), TailShard::Effect::kNone);
+    EXPECT_EQ(shard.on_reply(requests[1].token, batches(count, 30), monotonic_time(2)),
+              TailShard::Effect::kNone);
     ASSERT_TRUE(shard.finished());
     if (shard.head() != nullptr) {
       shard.finish();
@@ -66,7 +67,8 @@ TEST(TailShardTest, CorruptionAfterUntilIsNotAGap) {
     CallResult corrupt;
     corrupt.error = Error(Errc::kCorrupt, "damaged");
     corrupt.response.mutable_failure()->set_readable_offset(7);
-    EXPECT_EQ(shard.on_reply(requests[0].token, corrupt, 3), TailShard::Effect::kNone);
+    EXPECT_EQ(shard.on_reply(requests[0].token, corrupt, monotonic_time(3)),
+              TailShard::Effect::kNone);
     EXPECT_FALSE(shard.gap());
     EXPECT_EQ(shard.resume_from().offset, Offset(0));
   }
@@ -77,30 +79,32 @@ TEST(TailShardTest, RetriesLaggingNodeAfterBackoff) {
   TailShard shard(settings, kShard, "app", 1, 1);
   shard.begin({.offset = Offset(0)}, TailPosition{.offset = Offset(5)});
   std::vector<TailRequest> requests;
-  shard.turn(1, requests);
+  shard.turn(monotonic_time(1), requests);
   ASSERT_EQ(requests.size(), 1U);
-  EXPECT_EQ(shard.on_reply(requests[0].token, batches(0, 1), 2), TailShard::Effect::kNone);
-  shard.turn(2, requests);
+  EXPECT_EQ(shard.on_reply(requests[0].token, batches(0, 1), monotonic_time(2)),
+            TailShard::Effect::kNone);
+  shard.turn(monotonic_time(2), requests);
   EXPECT_EQ(requests.size(), 1U);
-  const Moment again = shard.next_wakeup();
-  ASSERT_LT(again, kSecond);
+  const MonotonicTime again = shard.next_wakeup();
+  ASSERT_LT(again, MonotonicTime(kSecond));
   shard.turn(again, requests);
   EXPECT_EQ(requests.size(), 2U);
 }
 
 TEST(TailShardTest, PositionAtEndHasTimeOfPrecedingRecord) {
   const TailShard::Settings settings{};
-  const TailPosition end{.offset = Offset(2), .after = 18};
+  const TailPosition end{.offset = Offset(2), .after = wall_time(18)};
   TailShard shard(settings, kShard, "app", 1, 1);
   shard.begin({.offset = Offset(0)}, end);
   std::vector<TailRequest> requests;
-  shard.turn(1, requests);
+  shard.turn(monotonic_time(1), requests);
   ASSERT_EQ(requests.size(), 1U);
   // Appended at 17, 18, 19 and 20; the last two after the end was requested.
-  EXPECT_EQ(shard.on_reply(requests[0].token, batches(4, 20), 2), TailShard::Effect::kNone);
-  for (const TimeUs after : {17, 18, 18, 18}) {
+  EXPECT_EQ(shard.on_reply(requests[0].token, batches(4, 20), monotonic_time(2)),
+            TailShard::Effect::kNone);
+  for (const int after : {17, 18, 18, 18}) {
     shard.pass(shard.take());
-    EXPECT_EQ(shard.tail_position().after, after);
+    EXPECT_EQ(shard.tail_position().after, wall_time(after));
   }
   EXPECT_EQ(shard.tail_position(), end);
 }
@@ -113,9 +117,9 @@ TEST(TailGroupsTest, RangesCoverAllIdsAndKeepTheLargestGaps) {
 }
 
 TEST(TailCursorTest, TimeCursorRoundTripsAndRejectsMalformedText) {
-  const TimeCursor cursor{.time = 17,
-                          .groups = {{GroupId(2), 19}},
-                          .positions = {{kShard, {.offset = Offset(4), .after = 18}}}};
+  const TimeCursor cursor{.time = wall_time(17),
+                          .groups = {{GroupId(2), wall_time(19)}},
+                          .positions = {{kShard, {.offset = Offset(4), .after = wall_time(18)}}}};
   EXPECT_EQ(format_time_cursor(cursor), "t1:17,2=19/v2:1:0=4@18");
   EXPECT_EQ(*parse_time_cursor("t1:17,2=19/v2:1:0=4@18"), cursor);
   EXPECT_EQ(*parse_time_cursor("t1:0"), TimeCursor());
@@ -127,7 +131,8 @@ TEST(TailCursorTest, TimeCursorRoundTripsAndRejectsMalformedText) {
 
 TEST(TailCursorTest, OffsetCursorRoundTripsAndRejectsMalformedText) {
   const TailPositions positions = {
-      {{.stream = StreamId(7), .shard = ShardNumber(0)}, {.offset = Offset(12), .after = 1700}},
+      {{.stream = StreamId(7), .shard = ShardNumber(0)},
+       {.offset = Offset(12), .after = wall_time(1700)}},
       {{.stream = StreamId(7), .shard = ShardNumber(1)}, {.offset = Offset(0)}},
       {{.stream = StreamId(9), .shard = ShardNumber(3)}, {.offset = Offset(UINT64_MAX)}}};
   const std::string text = format_cursor(positions);

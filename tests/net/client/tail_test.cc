@@ -22,7 +22,7 @@
 #include "net/client/tail/tail_shard.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "tests/net/client/tail_fixture.h"
@@ -36,6 +36,7 @@ using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 
 using tail_world::batch_of;
+using tail_world::kStart;
 using tail_world::offsets_of;
 using tail_world::reads;
 using tail_world::TailFixture;
@@ -97,7 +98,7 @@ TEST_P(TailTest, FollowsLiveAppendsInMergeOrder) {
     world.fill(30, static_cast<std::uint64_t>(seed));
     auto random = std::make_shared<std::mt19937_64>(static_cast<std::uint64_t>(seed));
     for (int i = 0; i < 80; ++i) {
-      world.world.at(1 + static_cast<Moment>((*random)() % 2'000'000),
+      world.world.at(monotonic_time(1 + static_cast<std::int64_t>((*random)() % 2'000'000)),
                      [&world, i, random] { world.append_random(100 + i, *random); });
     }
     TailOptions options = from(TailStart::Kind::kEarliest);
@@ -158,13 +159,13 @@ TEST_P(TailTest, LevelFilterKeepsTheOrder) {
 TEST_P(TailTest, TimeRangeBoundsMergedOrder) {
   TailFixture world(3);
   for (int i = 0; i < 10; ++i) {
-    world.world.cluster.set_wall(1'000'000'000 + i * 1000);
+    world.world.cluster.set_wall(kStart + i * kMillisecond);
     world.append(i % 2 == 0 ? world.app : world.web, static_cast<std::uint32_t>(i % 2),
                  std::to_string(i));
   }
   TailOptions options = from(TailStart::Kind::kTime);
-  options.start.time = 1'000'003'000;
-  options.until = 1'000'007'000;
+  options.start.time = kStart + 3 * kMillisecond;
+  options.until = kStart + 7 * kMillisecond;
   EXPECT_THAT(world.read_all(options), ElementsAre("3", "4", "5", "6"));
   // The cursor of a tail that ended at `until` resumes there.
   TailOptions rest = from(TailStart::Kind::kCursor);
@@ -175,12 +176,12 @@ TEST_P(TailTest, TimeRangeBoundsMergedOrder) {
 TEST_P(TailTest, CursorOfLastBeforeUntilResumesInEveryShard) {
   TailFixture world(3);
   for (int i = 0; i < 10; ++i) {
-    world.world.cluster.set_wall(1'000'000'000 + i * 1000);
+    world.world.cluster.set_wall(kStart + i * kMillisecond);
     world.append(i % 2 == 0 ? world.app : world.web, static_cast<std::uint32_t>(i % 2),
                  std::to_string(i));
   }
   TailOptions options = last(1);
-  options.until = 1'000'007'000;
+  options.until = kStart + 7 * kMillisecond;
   EXPECT_THAT(world.read_all(options), ElementsAre("6"));
   TailOptions rest = from(TailStart::Kind::kCursor);
   rest.start.cursor = world.tail->cursor();
@@ -192,7 +193,7 @@ TEST_P(TailTest, FollowUntilEndsOnIdleGroupsToo) {
   world.append(world.app, 0, "a");
   TailOptions options = from(TailStart::Kind::kEarliest);
   options.follow = true;
-  options.until = 1'000'000'000 + 5 * kSecond;
+  options.until = kStart + 5 * kSecond;
   EXPECT_THAT(world.read_all(options), ElementsAre("a"));
 }
 
@@ -201,7 +202,8 @@ TEST_P(TailTest, WithoutFollowEndsAtInitialWatermarks) {
   world.append(world.app, 0, "a");
   world.open(from(TailStart::Kind::kEarliest));
   for (int i = 0; i < 1000; ++i) {
-    world.world.at(20'000 + i * 100, [&world] { world.append(world.app, 1, "late"); });
+    world.world.at(monotonic_time(20'000 + i * 100),
+                   [&world] { world.append(world.app, 1, "late"); });
   }
   world.read();
   EXPECT_TRUE(world.ended);
@@ -243,7 +245,7 @@ TEST_P(TailTest, LatestDeliversOnlyNewRecords) {
   TailOptions options = from(TailStart::Kind::kLatest);
   options.follow = true;
   world.open(options);
-  world.world.at(kSecond, [&world] { world.append(world.app, 0, "new"); });
+  world.world.at(MonotonicTime(kSecond), [&world] { world.append(world.app, 0, "new"); });
   world.read(1, 5 * kSecond);
   EXPECT_THAT(world.lines, ElementsAre("new"));
 }
@@ -253,8 +255,8 @@ TEST_P(TailTest, RequestsClosedTimeFromIdleGroups) {
   TailOptions options = from(TailStart::Kind::kEarliest);
   options.follow = true;
   world.open(options);
-  world.world.at(kSecond, [&world] { world.append(world.app, 0, "only"); });
-  const Moment start = world.world.now();
+  world.world.at(MonotonicTime(kSecond), [&world] { world.append(world.app, 0, "only"); });
+  const MonotonicTime start = world.world.now();
   world.read(1, 5 * kSecond);
   EXPECT_THAT(world.lines, ElementsAre("only"));
   EXPECT_LT(world.world.now() - start, 2 * kSecond);
@@ -347,7 +349,7 @@ TEST_P(TailTest, DeletedStreamEndsTheTail) {
   TailOptions options = from(TailStart::Kind::kEarliest);
   options.follow = true;
   world.open(options);
-  world.world.at(kSecond, [&world] {
+  world.world.at(MonotonicTime(kSecond), [&world] {
     world.world.cluster.remove("web");
     world.world.cluster_changed();
   });
@@ -366,7 +368,7 @@ TEST_P(TailTest, SkipsADeletedStreamAtEveryStage) {
     const std::vector<std::string> kept = world.expected(0xFFFFFFFFU, {{world.app, 3}});
     TailOptions options = step % 2 == 0 ? from(TailStart::Kind::kEarliest) : last(1000);
     options.skip_deleted = true;
-    world.world.at(Moment{step} * step * 50, [&world] {
+    world.world.at(monotonic_time(std::int64_t{step} * step * 50), [&world] {
       world.world.cluster.remove("web");
       world.world.cluster_changed();
     });
@@ -412,7 +414,7 @@ TEST_P(TailTest, BoundedTailTimesOutOnSilentNode) {
       world.read(3);
     }
     ASSERT_FALSE(world.error || world.ended);
-    const Moment fell_silent = world.world.now();
+    const MonotonicTime fell_silent = world.world.now();
     world.world.swallows = reads;
     world.read(SIZE_MAX, 100 * kSecond);
     ASSERT_TRUE(world.error);
@@ -428,7 +430,7 @@ TEST_P(TailTest, BoundedTailContinuesWhileRepliesArrive) {
   TailFixture world(7, {.delay_max = 400 * kMillisecond});
   world.request_timeout = kSecond;
   fill_large(world, 60);
-  const Moment begun = world.world.now();
+  const MonotonicTime begun = world.world.now();
   world.open(thrifty(TailStart::Kind::kEarliest));
   world.read();
   EXPECT_TRUE(world.ended) << (world.error ? world.error->describe() : "no end");
@@ -476,7 +478,7 @@ TEST_P(TailTest, ResolvesManyNamesInSeveralRequests) {
     names.push_back(std::string(245, 'x') + std::to_string(100 + i));
     const StreamId stream = world.world.cluster.create(names.back(), 1, 3);
     values.push_back(std::to_string(i));
-    world.world.cluster.set_wall(1'000'000'000 + i * 1000);
+    world.world.cluster.set_wall(kStart + i * kMillisecond);
     world.append(stream, 0, values.back());
   }
   ASSERT_GT(names.size() * names.front().size(), 2 * TailReader::kNamesBytesMax);
@@ -546,14 +548,14 @@ Error error_with_shards(std::uint32_t shards, const std::optional<CountBy>& coun
   options.tail.start.kind = TailStart::Kind::kEarliest;
   options.tail.count = count;
   TailReader tail(std::move(options));
-  tail.turn(kSecond);
+  tail.turn(MonotonicTime(kSecond));
   CallResult result;
   wire::StreamInfo& stream = *result.response.mutable_resolve()->add_streams();
   stream.set_id(1);
   stream.set_name("app");
   for (std::uint32_t shard = 0; shard < shards; ++shard) stream.add_shards()->set_shard(shard);
   for (const TailRequest& request : tail.take_requests()) {
-    tail.on_reply(request.token, result, kSecond);
+    tail.on_reply(request.token, result, MonotonicTime(kSecond));
   }
   const auto item = tail.next();
   return item ? Error(Errc::kInternal, "the tail has not failed") : item.error();
@@ -607,14 +609,16 @@ TEST_P(TailTest, ShardMovesAndWatchResetsLoseNoRecords) {
     TailFixture world(static_cast<std::uint64_t>(seed), bad_network(seed));
     std::mt19937_64 random(static_cast<std::uint64_t>(seed));
     for (int i = 0; i < 120; ++i) {
-      world.world.at(1 + static_cast<Moment>(random() % 3'000'000), [&world, &random, i] {
-        if (i % 20 == 0) world.world.cluster.reset_watches();
-        if (i % 6 == 0) {
-          world.world.cluster.move(world.app, static_cast<std::uint32_t>(random() % 3),
-                                   GroupId(static_cast<std::uint32_t>(1 + random() % 4)));
-        }
-        world.append_random(i, random);
-      });
+      world.world.at(monotonic_time(1 + static_cast<std::int64_t>(random() % 3'000'000)),
+                     [&world, &random, i] {
+                       if (i % 20 == 0) world.world.cluster.reset_watches();
+                       if (i % 6 == 0) {
+                         world.world.cluster.move(
+                             world.app, static_cast<std::uint32_t>(random() % 3),
+                             GroupId(static_cast<std::uint32_t>(1 + random() % 4)));
+                       }
+                       world.append_random(i, random);
+                     });
     }
     TailOptions options = from(TailStart::Kind::kEarliest);
     options.follow = true;
@@ -635,7 +639,7 @@ TEST_P(TailTest, AWideTailDoesNotHoldABatchOfEveryShard) {
   options.streams.clear();
   for (int i = 0; i < 200; ++i) {
     options.streams.push_back("large-" + std::to_string(i));
-    world.world.cluster.set_wall(1'000'000'000 + i);
+    world.world.cluster.set_wall(kStart + Duration(i));
     world.append(world.world.cluster.create(options.streams.back(), 1, 3), 0,
                  std::string(40'000, 'x') + std::to_string(i));
   }
@@ -660,7 +664,8 @@ TEST_P(TailTest, LastRecordsSearchSkipsOlderShards) {
   TailOptions options = last(3);
   options.streams = add_streams(world, 100);
   for (std::uint64_t i = 0; i < 100; ++i) {
-    world.world.cluster.set_wall(900'000'000 + static_cast<TimeUs>(i) * 100'000);
+    world.world.cluster.set_wall(WallTime(900 * kSecond) +
+                                 static_cast<int>(i) * 100 * kMillisecond);
     world.append(StreamId(3 + i), 0, std::to_string(i));
   }
   int asked = 0;
@@ -707,7 +712,7 @@ TEST_P(TailTest, TimeCursorAtEndMissesNoRecordOfLaggingGroup) {
     options.start = start;
     world.read_all(options);
     options.start = {.kind = TailStart::Kind::kCursor, .cursor = world.tail->short_cursor()};
-    world.world.cluster.set_wall(5);
+    world.world.cluster.set_wall(wall_time(5));
     world.append(world.app, 1, "behind");
     EXPECT_THAT(world.read_all(options), ElementsAre("behind")) << options.start.cursor;
   }
@@ -719,7 +724,7 @@ TEST_P(TailTest, ATimeCursorReadsANewerStreamFromItsBeginning) {
   const StreamId late = world.world.cluster.create("late", 2, 3);
   for (std::uint32_t i = 0; i < 4; ++i) world.append(late, i % 2, std::to_string(i));
   const std::vector<std::string> wanted = world.expected(0xFFFFFFFFU, {{late, 2}});
-  world.world.cluster.set_wall(1'000'000'100);
+  world.world.cluster.set_wall(kStart + Duration(100));
   for (std::uint32_t i = 0; i < 3; ++i) world.append(world.app, i, "seen");
   TailOptions options = from(TailStart::Kind::kEarliest);
   world.read_all(options);

@@ -19,6 +19,7 @@
 #include "net/wire/message.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/messages.h"
@@ -50,7 +51,7 @@ Entry entry(std::uint64_t index, std::uint64_t term, std::string_view payload) {
                  .shard = {.stream = StreamId(4), .shard = ShardNumber(5)},
                  .base_offset = Offset(6),
                  .record_count = 7,
-                 .append_time = 8,
+                 .append_time = wall_time(8),
                  .level_mask = 9,
                  .event_time_min = -10,
                  .event_time_max = 11,
@@ -125,16 +126,16 @@ TEST(RaftCodecTest, ClockFieldsRoundTrip) {
   PeerMessage sent = message(raft::TimeoutNow{.term = Term(7)});
   auto received = through(sent);
   ASSERT_TRUE(received);
-  EXPECT_EQ(received->confirmed_us, std::nullopt);
-  EXPECT_EQ(received->wall_ahead_us, std::nullopt);
-  sent.max_append_time = 1'700'000'000'000'000;
-  sent.confirmed_us = 7;
-  sent.wall_ahead_us = -9;
+  EXPECT_EQ(received->confirmed, std::nullopt);
+  EXPECT_EQ(received->wall_ahead, std::nullopt);
+  sent.max_append_time = wall_time(1'700'000'000'000'000);
+  sent.confirmed = wall_time(7);
+  sent.wall_ahead = Duration(-9);
   received = through(sent);
   ASSERT_TRUE(received);
   EXPECT_EQ(received->max_append_time, sent.max_append_time);
-  EXPECT_EQ(received->confirmed_us, 7);
-  EXPECT_EQ(received->wall_ahead_us, -9);
+  EXPECT_EQ(received->confirmed, wall_time(7));
+  EXPECT_EQ(received->wall_ahead, Duration(-9));
 }
 
 TEST(RaftCodecTest, VotesRoundTrip) {
@@ -222,7 +223,7 @@ TEST(RaftCodecTest, RejectsMalformedMessages) {
 TEST(RaftCodecTest, GossipRoundTripsAndIsValidated) {
   const NodeGossip news{.from = kOne,
                         .to = kTwo,
-                        .clock = {.wall_us = -5, .monotonic_us = 6},
+                        .clock = {.wall = wall_time(-5), .monotonic = monotonic_time(6)},
                         .addresses_hash = 7,
                         .addresses = {{.node = NodeId(3), .address = "three:1", .start = 8}}};
   const auto received = [](const NodeGossip& sent) {
@@ -235,7 +236,7 @@ TEST(RaftCodecTest, GossipRoundTripsAndIsValidated) {
   EXPECT_EQ(std::get<NodeGossip>(back->body).addresses, news.addresses);
   // Subtracting such times would overflow.
   NodeGossip wild = news;
-  wild.clock.wall_us = INT64_MIN;
+  wild.clock.wall = WallTime::min();
   EXPECT_FALSE(received(wild));
 }
 
@@ -272,7 +273,7 @@ TEST(RaftCodecTest, RejectsInstallSnapshotFromPeer) {
 storage::LogPosition mark(std::uint64_t index) {
   return {.id = {.term = Term(3), .index = Index(index)},
           .chain = {.low = index * 7, .high = index * 11},
-          .append_time = static_cast<TimeUs>(index * 13)};
+          .append_time = wall_time(static_cast<std::int64_t>(index * 13))};
 }
 
 template <class T>
@@ -398,19 +399,20 @@ TEST(RaftCodecTest, KeyUseRoundTrips) {
 TEST(RaftCodecTest, SizeMessagesRoundTripAndAreValidated) {
   const ShardKey key{.stream = StreamId(4), .shard = ShardNumber(2)};
   SizeReport report{
-      .shards = {
-          {.key = key, .cut = 50, .size = {.bytes = 700, .oldest = {{.last = 60, .bytes = 300}}}}}};
+      .shards = {{.key = key,
+                  .cut = wall_time(50),
+                  .size = {.bytes = 700, .oldest = {{.last = wall_time(60), .bytes = 300}}}}}};
   EXPECT_EQ(snapshot_back(report)->shards, report.shards);
-  report.shards[0].size.oldest.push_back({.last = 70, .bytes = 401, .one_batch = true});
+  report.shards[0].size.oldest.push_back({.last = wall_time(70), .bytes = 401, .one_batch = true});
   EXPECT_EQ(snapshot_back(report).error().code(), Errc::kProtocol);
   EXPECT_TRUE(snapshot_back(SizeReport{})->shards.empty());
 
   SizeCuts cuts{.streams = {{.stream = StreamId(4),
                              .limit = 600,
                              .bytes = 700,
-                             .cuts = {{.shard = ShardNumber(2), .up_to = 60}}}}};
+                             .cuts = {{.shard = ShardNumber(2), .up_to = wall_time(60)}}}}};
   EXPECT_EQ(snapshot_back(cuts)->streams, cuts.streams);
-  cuts.streams[0].cuts[0].up_to = INT64_MAX;
+  cuts.streams[0].cuts[0].up_to = WallTime::max();
   EXPECT_EQ(snapshot_back(cuts).error().code(), Errc::kProtocol);
 }
 

@@ -18,6 +18,7 @@
 #include "net/routing/routing_table.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
@@ -131,7 +132,7 @@ TEST(RoutingTable, FindsStreamsByNameAndById) {
                         .shards = {GroupId(2), GroupId(1)},
                         .retention_ms = 5,
                         .retention_bytes = 6,
-                        .created = 7};
+                        .created = wall_time(7)};
   const RoutingTable table(Epoch(9), groups_up_to(2), {{app.id, app}});
   EXPECT_EQ(table.epoch(), Epoch(9));
   ASSERT_NE(table.find("app"), nullptr);

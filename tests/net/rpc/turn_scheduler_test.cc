@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "net/wire/session_account.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 
 namespace lignum::net {
 namespace {
@@ -18,7 +18,7 @@ namespace {
 class TurnSchedulerTest : public testing::Test {
  public:
   // A connection that always has work. Each turn takes `cost`, and is recorded in `turns`.
-  void add_busy(const std::string& account, Moment cost) {
+  void add_busy(const std::string& account, Duration cost) {
     scheduler.wait(account, [this, account, cost] {
       turns += account;
       scheduler.charge(account, cost);
@@ -58,10 +58,10 @@ TEST_F(TurnSchedulerTest, InternalClientsGetTheTimeOfEightUsers) {
 }
 
 TEST_F(TurnSchedulerTest, AccountWaitsOnlyAfterFullQuantum) {
-  scheduler.charge("a", TurnScheduler::kQuantum - 1);
+  scheduler.charge("a", TurnScheduler::kQuantum - Duration(1));
   EXPECT_TRUE(scheduler.may_run("a"));
   EXPECT_TRUE(posted.empty());
-  scheduler.charge("a", 1);
+  scheduler.charge("a", Duration(1));
   EXPECT_FALSE(scheduler.may_run("a"));
   run_rounds(1);
   EXPECT_TRUE(scheduler.may_run("a"));

@@ -22,8 +22,8 @@
 #include "net/tls/tls_session.h"
 #include "net/wire/session.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "tests/net/tls_fixture.h"
 
 namespace lignum::net {
@@ -46,7 +46,7 @@ struct InnerSessionState {
   // The session still owes a reply.
   bool busy = false;
   bool closed = false;
-  std::optional<Moment> first_tick;
+  std::optional<MonotonicTime> first_tick;
 };
 
 // An inner session that records its input and sends the replies that the test supplies.
@@ -72,7 +72,7 @@ class Recorder final : public Session {
     inside_.replies.erase(inside_.replies.begin(),
                           inside_.replies.begin() + static_cast<std::ptrdiff_t>(bytes));
   }
-  [[nodiscard]] bool on_tick(Moment now) override {
+  [[nodiscard]] bool on_tick(MonotonicTime now) override {
     inside_.first_tick = inside_.first_tick.value_or(now);
     return false;
   }
@@ -95,7 +95,7 @@ class TlsSessionTest : public testing::Test {
   void open() {
     inside_ = {};
     session_ = sessions_({.connection = 1, .peer = "test"}, [] {});
-    EXPECT_FALSE(session_->on_tick(0));
+    EXPECT_FALSE(session_->on_tick(MonotonicTime()));
   }
 
   // Feeds bytes for as long as the session reads, and returns their count.
@@ -161,7 +161,7 @@ TEST_F(TlsSessionTest, PlainTextPassesUnchanged) {
   ASSERT_TRUE(inside_.facts);
   EXPECT_FALSE(inside_.facts->encrypted);
   EXPECT_EQ(inside_.received, bytes_of("LGNM and so on"));
-  EXPECT_EQ(inside_.first_tick, 0);
+  EXPECT_EQ(inside_.first_tick, MonotonicTime());
   inside_.replies = bytes_of("reply");
   EXPECT_EQ(take(), bytes_of("reply"));
 }
@@ -176,7 +176,7 @@ TEST_F(TlsSessionTest, InnerSessionLearnsAuthenticationState) {
     EXPECT_TRUE(inside_.facts->encrypted);
     EXPECT_EQ(inside_.facts->has_token, has_token);
     // The login timeout counts from when the connection was opened.
-    EXPECT_EQ(inside_.first_tick, 0);
+    EXPECT_EQ(inside_.first_tick, MonotonicTime());
     say(*client, "question");
     exchange(*client);
     EXPECT_EQ(inside_.received, bytes_of("question"));
@@ -209,8 +209,8 @@ TEST_F(TlsSessionTest, IncompleteHandshakeTimesOut) {
     open();
     static_cast<void>(feed(Bytes(hello).first(sent)));
     static_cast<void>(take());
-    EXPECT_FALSE(session_->on_tick(5 * kSecond - 1)) << sent;
-    EXPECT_TRUE(session_->on_tick(5 * kSecond)) << sent;
+    EXPECT_FALSE(session_->on_tick(MonotonicTime(5 * kSecond) - Duration(1))) << sent;
+    EXPECT_TRUE(session_->on_tick(MonotonicTime(5 * kSecond))) << sent;
   }
 }
 
@@ -271,12 +271,12 @@ TEST_F(TlsSessionTest, UnreadOutputIsBoundedAndTimesOut) {
   ASSERT_EQ(session_->output(buffers), 1U);
   EXPECT_LT(buffers[0].size(), 2 * TlsEngine::kOutputMax);
   EXPECT_GT(inside_.replies.size(), std::size_t{900'000});
-  EXPECT_FALSE(session_->on_tick(100 * kSecond));
-  EXPECT_FALSE(session_->on_tick(159 * kSecond));
+  EXPECT_FALSE(session_->on_tick(MonotonicTime(100 * kSecond)));
+  EXPECT_FALSE(session_->on_tick(MonotonicTime(159 * kSecond)));
   session_->sent(1);
-  EXPECT_FALSE(session_->on_tick(160 * kSecond));
-  EXPECT_FALSE(session_->on_tick(161 * kSecond));
-  EXPECT_TRUE(session_->on_tick(221 * kSecond));
+  EXPECT_FALSE(session_->on_tick(MonotonicTime(160 * kSecond)));
+  EXPECT_FALSE(session_->on_tick(MonotonicTime(161 * kSecond)));
+  EXPECT_TRUE(session_->on_tick(MonotonicTime(221 * kSecond)));
 }
 
 TEST_F(TlsSessionTest, IdleConnectionReleasesBuffers) {

@@ -23,8 +23,8 @@
 #include "net/wire/message.h"
 #include "net/wire/session_account.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
 
@@ -282,8 +282,8 @@ TEST_F(ServerSessionMemory, WaitForMemoryHasADeadline) {
   handshake();
   const Grant other = hold({.name = "other"}, 800'000);
   put(stat(2), 90'000);
-  EXPECT_FALSE(session().on_tick(0));
-  EXPECT_TRUE(session().on_tick(options_.stall_deadline));
+  EXPECT_FALSE(session().on_tick(MonotonicTime()));
+  EXPECT_TRUE(session().on_tick(MonotonicTime(options_.stall_deadline)));
 }
 
 TEST_F(ServerSessionMemory, MessageThatCanNeverFitFailsWithPoolName) {
@@ -488,50 +488,50 @@ TEST_F(ServerSessionTest, UnreadRepliesPauseReadingThenCloseSession) {
 }
 
 TEST_F(ServerSessionTest, TheHandshakeHasADeadline) {
-  EXPECT_FALSE(session().on_tick(100 * kSecond));
+  EXPECT_FALSE(session().on_tick(MonotonicTime(100 * kSecond)));
   put(Bytes(encode_message(hello(), {})).first(10));
-  EXPECT_FALSE(session().on_tick((105 * kSecond) - 1));
-  EXPECT_TRUE(session().on_tick(105 * kSecond));
+  EXPECT_FALSE(session().on_tick(MonotonicTime(105 * kSecond) - Duration(1)));
+  EXPECT_TRUE(session().on_tick(MonotonicTime(105 * kSecond)));
   EXPECT_EQ(session().broken()->code(), Errc::kTimeout);
 }
 
 TEST_F(ServerSessionTest, IdleConnectionNeverTimesOutAfterHandshake) {
-  EXPECT_FALSE(session().on_tick(0));
+  EXPECT_FALSE(session().on_tick(MonotonicTime()));
   handshake();
-  EXPECT_FALSE(session().on_tick(10 * kSecond));
-  EXPECT_FALSE(session().on_tick(1'000'000 * kSecond));
+  EXPECT_FALSE(session().on_tick(MonotonicTime(10 * kSecond)));
+  EXPECT_FALSE(session().on_tick(MonotonicTime(1'000'000 * kSecond)));
   session().release_idle();
   EXPECT_FALSE(session().holds_buffer());
 }
 
 // A Slowloris attack after the handshake: one byte every 10 s.
 TEST_F(ServerSessionTest, AMessageHasADeadline) {
-  EXPECT_FALSE(session().on_tick(0));
+  EXPECT_FALSE(session().on_tick(MonotonicTime()));
   handshake();
   const Buffer bytes = encode_message(stat(1), {});
-  Moment now = 0;
-  for (std::size_t i = 0; i + 1 < bytes.size() && now < 80 * kSecond; ++i) {
+  MonotonicTime now;
+  for (std::size_t i = 0; i + 1 < bytes.size() && now < MonotonicTime(80 * kSecond); ++i) {
     put(Bytes(bytes).subspan(i, 1));
     now += 10 * kSecond;
     const bool late = session().on_tick(now);
-    ASSERT_EQ(late, now >= 70 * kSecond) << now;
+    ASSERT_EQ(late, now >= MonotonicTime(70 * kSecond)) << to_micros(now);
     if (late) return;
   }
   FAIL();
 }
 
 TEST_F(ServerSessionTest, ReadingRepliesHasADeadline) {
-  EXPECT_FALSE(session().on_tick(0));
+  EXPECT_FALSE(session().on_tick(MonotonicTime()));
   handshake();
   put(stat(1));
   answer(1, {Payload(Buffer(100'000))});
-  EXPECT_FALSE(session().on_tick(10 * kSecond));
-  EXPECT_FALSE(session().on_tick(69 * kSecond));
+  EXPECT_FALSE(session().on_tick(MonotonicTime(10 * kSecond)));
+  EXPECT_FALSE(session().on_tick(MonotonicTime(69 * kSecond)));
   // Any progress resets the deadline.
   session().sent(1);
-  EXPECT_FALSE(session().on_tick(70 * kSecond));
-  EXPECT_FALSE(session().on_tick(129 * kSecond));
-  EXPECT_TRUE(session().on_tick(130 * kSecond));
+  EXPECT_FALSE(session().on_tick(MonotonicTime(70 * kSecond)));
+  EXPECT_FALSE(session().on_tick(MonotonicTime(129 * kSecond)));
+  EXPECT_TRUE(session().on_tick(MonotonicTime(130 * kSecond)));
 }
 
 TEST_F(ServerSessionTest, DrainCompletesOutstandingAndRefusesNewRequests) {

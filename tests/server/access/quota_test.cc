@@ -16,6 +16,7 @@
 
 #include <fmt/format.h>
 #include "net/wire/login.h"
+#include "raft/base/time.h"
 #include "server/access/caller.h"
 #include "server/access/rate_limits.h"
 #include "server/process/access_log.h"
@@ -30,14 +31,14 @@ using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 using Flow = RateLimits::Flow;
 
-constexpr std::int64_t kSecond = 1'000'000;
+constexpr MonotonicTime kBegin{};
 
 TEST(RateLimits, EnforcesQuotaOverTime) {
   RateLimits limits;
   std::uint64_t passed = 0;
   constexpr std::uint64_t kRate = 1000;
-  for (std::int64_t now = 0; now < 100 * kSecond; now += kSecond / 50) {
-    if (limits.admit("ada", Flow::kWrite, kRate, 200, now) == 0) passed += 200;
+  for (MonotonicTime now = kBegin; now < kBegin + 100 * kSecond; now += kSecond / 50) {
+    if (limits.admit("ada", Flow::kWrite, kRate, 200, now) == Duration::zero()) passed += 200;
   }
   // The upper bound includes the initially full bucket.
   EXPECT_GE(passed, 100 * kRate);
@@ -46,16 +47,19 @@ TEST(RateLimits, EnforcesQuotaOverTime) {
 
 TEST(RateLimits, LargeBatchPassesAndDelaysLaterBatches) {
   RateLimits limits;
-  EXPECT_EQ(limits.admit("ada", Flow::kWrite, 1000, 3500, 0), 0);
-  EXPECT_EQ(limits.admit("ada", Flow::kWrite, 1000, 1, 0), 2'500'000);
-  EXPECT_EQ(limits.admit("ada", Flow::kWrite, 1000, 1, 2'000'000), 500'000);
-  EXPECT_EQ(limits.admit("ada", Flow::kWrite, 1000, 1, 2'500'000), 0);
+  EXPECT_EQ(limits.admit("ada", Flow::kWrite, 1000, 3500, kBegin), Duration::zero());
+  EXPECT_EQ(limits.admit("ada", Flow::kWrite, 1000, 1, kBegin), 2500 * kMillisecond);
+  EXPECT_EQ(limits.admit("ada", Flow::kWrite, 1000, 1, kBegin + 2 * kSecond), 500 * kMillisecond);
+  EXPECT_EQ(limits.admit("ada", Flow::kWrite, 1000, 1, kBegin + 2500 * kMillisecond),
+            Duration::zero());
 }
 
 TEST(RateLimits, ChargesDelayedButNotRejectedRequests) {
   RateLimits limits;
-  const auto admit = [&] { return limits.admit("ada", Flow::kWrite, 1000, 2000, 0, 4 * kSecond); };
-  EXPECT_EQ(admit(), 0);
+  const auto admit = [&] {
+    return limits.admit("ada", Flow::kWrite, 1000, 2000, kBegin, 4 * kSecond);
+  };
+  EXPECT_EQ(admit(), Duration::zero());
   EXPECT_EQ(admit(), 1 * kSecond);
   EXPECT_EQ(admit(), 3 * kSecond);
   EXPECT_EQ(admit(), 5 * kSecond);
@@ -64,11 +68,12 @@ TEST(RateLimits, ChargesDelayedButNotRejectedRequests) {
 
 TEST(RateLimits, UsersAndDirectionsHaveSeparateQuotas) {
   RateLimits limits;
-  limits.charge("ada", Flow::kRead, 10, 1000, 0);
-  EXPECT_GT(limits.admit("ada", Flow::kRead, 10, 0, 0), 0);
-  EXPECT_EQ(limits.admit("ada", Flow::kWrite, 10, 1, 0), 0);
-  EXPECT_EQ(limits.admit("bob", Flow::kRead, 10, 0, 0), 0);
-  EXPECT_EQ(limits.admit("ada", Flow::kRead, 0, 0, 0), 0) << "the limit was taken away";
+  limits.charge("ada", Flow::kRead, 10, 1000, kBegin);
+  EXPECT_GT(limits.admit("ada", Flow::kRead, 10, 0, kBegin), Duration::zero());
+  EXPECT_EQ(limits.admit("ada", Flow::kWrite, 10, 1, kBegin), Duration::zero());
+  EXPECT_EQ(limits.admit("bob", Flow::kRead, 10, 0, kBegin), Duration::zero());
+  EXPECT_EQ(limits.admit("ada", Flow::kRead, 0, 0, kBegin), Duration::zero())
+      << "the limit was taken away";
 }
 
 class AccessLogTest : public ::testing::Test {
@@ -111,8 +116,8 @@ class AccessLogTest : public ::testing::Test {
 };
 
 TEST_F(AccessLogTest, LogsUserActionAndOutcome) {
-  log_.note_at(0, ada(51234), {.action = "delete stream", .name = "app"});
-  log_.note_at(0, {.address = "10.0.0.8:1"},
+  log_.note_at(kBegin, ada(51234), {.action = "delete stream", .name = "app"});
+  log_.note_at(kBegin, {.address = "10.0.0.8:1"},
                {.action = "read", .name = "a\nb", .failure = "log in first", .refused = true});
   EXPECT_THAT(lines(), ElementsAre("access user=ada key=2 from=10.0.0.7:51234 client=logctl "
                                    "action=\"delete stream\" name=app outcome=done",
@@ -122,13 +127,14 @@ TEST_F(AccessLogTest, LogsUserActionAndOutcome) {
 
 TEST_F(AccessLogTest, EveryChangeIsLogged) {
   ASSERT_TRUE(logging_.set_level("error"));
-  for (int i = 0; i < 30; ++i) log_.note_at(i, ada(), {.action = "delete stream", .name = "app"});
+  for (int i = 0; i < 30; ++i)
+    log_.note_at(monotonic_time(i), ada(), {.action = "delete stream", .name = "app"});
   EXPECT_EQ(lines().size(), 30U);
 }
 
 TEST_F(AccessLogTest, LongValuesDoNotPushTheOutcomeOutOfTheLine) {
   const std::string odd(100'000, '\x01');
-  log_.note_at(0, {.address = "a:1", .name = odd, .acts_for_others = true, .acts_for = odd},
+  log_.note_at(kBegin, {.address = "a:1", .name = odd, .acts_for_others = true, .acts_for = odd},
                {.action = "read", .name = odd, .failure = odd, .refused = true});
   EXPECT_THAT(lines(),
               ElementsAre(::testing::AllOf(HasSubstr("outcome=refused"), EndsWith("...\""))));
@@ -136,30 +142,31 @@ TEST_F(AccessLogTest, LongValuesDoNotPushTheOutcomeOutOfTheLine) {
 
 TEST_F(AccessLogTest, AnonymousFailuresAreLimitedAndDoNotHideThoseOfUsers) {
   for (int i = 0; i < 1000; ++i) {
-    log_.note_at(0, {.address = "a:1"},
+    log_.note_at(kBegin, {.address = "a:1"},
                  {.action = "add user", .name = std::to_string(i), .failure = "no leader"});
   }
   EXPECT_EQ(lines().size(), AccessLog::kAnonymousLinesMax);
-  log_.note_at(0, ada(), {.action = "read", .failure = "no right", .refused = true});
+  log_.note_at(kBegin, ada(), {.action = "read", .failure = "no right", .refused = true});
   EXPECT_THAT(lines(), ElementsAre(HasSubstr("user=ada")));
 }
 
 TEST_F(AccessLogTest, RepeatedLinesAreAggregatedPerMinute) {
-  for (int i = 0; i < 1000; ++i) log_.note_at(i, ada(i), {.action = "login", .changes = false});
+  for (int i = 0; i < 1000; ++i)
+    log_.note_at(monotonic_time(i), ada(i), {.action = "login", .changes = false});
   EXPECT_THAT(lines(), ElementsAre(EndsWith("action=login outcome=done")));
-  log_.note_at(AccessLog::kMinuteUs, ada(), {.action = "login", .changes = false});
+  log_.note_at(kBegin + kMinute, ada(), {.action = "login", .changes = false});
   EXPECT_THAT(lines(), ElementsAre(EndsWith("outcome=done count=999"), EndsWith("outcome=done")));
 }
 
 TEST_F(AccessLogTest, LimitsLinesFromUnauthenticatedClients) {
   for (int i = 0; i < 10'000; ++i) {
-    log_.note_at(0, {.address = fmt::format("10.0.{}.{}:1", i / 250, i % 250)},
+    log_.note_at(kBegin, {.address = fmt::format("10.0.{}.{}:1", i / 250, i % 250)},
                  {.action = "login", .failure = "wrong", .refused = true});
   }
   EXPECT_EQ(lines().size(), AccessLog::kAnonymousLinesMax);
-  log_.note_at(0, ada(), {.action = "remove user", .name = "bob"});
+  log_.note_at(kBegin, ada(), {.action = "remove user", .name = "bob"});
   EXPECT_THAT(lines(), ElementsAre(HasSubstr("remove user")));
-  log_.note_at(AccessLog::kMinuteUs, ada(), {.action = "login", .changes = false});
+  log_.note_at(kBegin + kMinute, ada(), {.action = "login", .changes = false});
   EXPECT_THAT(lines(), ElementsAre(HasSubstr("9900 other lines"), HasSubstr("user=ada")));
   EXPECT_THAT(lines(), IsEmpty());
 }

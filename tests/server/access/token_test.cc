@@ -10,6 +10,7 @@
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/group/data/data_group.h"
@@ -32,7 +33,7 @@ class Token : public testing::NodeTest {
   // Starts the node and waits for the first leader to register the cluster token.
   void serve() {
     start();
-    node->world.advance(100'000);
+    node->world.advance(100 * kMillisecond);
   }
   std::optional<ServiceReply> join() {
     wire::Request request;
@@ -50,7 +51,7 @@ class Token : public testing::NodeTest {
                       .command_version = command_version});
     });
     node->world.run();
-    node->world.advance(1'000'000);
+    node->world.advance(kSecond);
   }
 
   // Returns the newest age note of the group that holds shard 0 of `stream`.
@@ -71,7 +72,7 @@ TEST_F(Token, RotatedTokenGrantsNothingAfterACrash) {
   for (const char* key : {"second", "first"}) {
     cell.cluster_key = key;
     restart_after_kill();
-    node->world.advance(100'000);
+    node->world.advance(100 * kMillisecond);
   }
   EXPECT_EQ(node->host().router().token_state(), TokenState::kRetired);
   node->has_token = true;
@@ -102,10 +103,10 @@ TEST_F(Token, DataGroupProposesOnlyCommandsAllNodesSupport) {
   greet(2, 0);
   const std::uint64_t stream = create("app");
   ASSERT_TRUE(append(stream, 0, 1)->response.has_append());
-  node->world.advance(60'000'000);
+  node->world.advance(60 * kSecond);
   EXPECT_EQ(newest_note(stream), std::nullopt);
   greet(3, net::kCommandVersion);
-  node->world.advance(60'000'000);
+  node->world.advance(60 * kSecond);
   EXPECT_NE(newest_note(stream), std::nullopt);
 }
 

@@ -33,6 +33,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "tests/server/batches.h"
@@ -45,8 +46,6 @@ namespace {
 using net::BackupResult;
 using StoreCall = jepsen::MemoryStore::Call;
 using Fault = jepsen::MemoryStore::Fault;
-
-constexpr TimeUs kDay = TimeUs{24} * 3600 * 1'000'000;
 
 net::BackupSigner signer_with(const net::ClusterKeys& keys) {
   return
@@ -77,7 +76,7 @@ class BackupTest : public ClusterTest {
                                          make_batch(records, std::nullopt, text));
         if (answer && answer->response.has_append()) return true;
       }
-      cluster.advance(50'000);
+      cluster.advance(50 * kMillisecond);
     }
     return false;
   }
@@ -106,7 +105,7 @@ class BackupTest : public ClusterTest {
     net::CallResult result{
         .error = Error(Errc::kTimeout, "no leader"), .response = {}, .payload = {}};
     for (std::size_t i = 0; i < 300; ++i) {
-      if (i % cluster.size() == 0 && i > 0) cluster.advance(50'000);
+      if (i % cluster.size() == 0 && i > 0) cluster.advance(50 * kMillisecond);
       const auto answer =
           cluster.up(i % cluster.size()) ? cluster.call(i % cluster.size(), request) : std::nullopt;
       if (!answer) continue;
@@ -140,7 +139,7 @@ class BackupTest : public ClusterTest {
     EXPECT_TRUE(checked) << checked.error().message();
     return checked.value_or(net::BackupVerification());
   }
-  net::Expired expire(const BackupResult& newest, TimeUs keep) {
+  net::Expired expire(const BackupResult& newest, Duration keep) {
     net::BackupRepository repository(store, net::cluster_name(newest.backup.cluster_id()),
                                      genuine_keys());
     const auto expired = net::expire_backups(repository, newest.name, keep);
@@ -157,7 +156,7 @@ class BackupTest : public ClusterTest {
   using Disks = std::vector<std::unique_ptr<jepsen::SimDisk>>;
   Disks copy_disks() {
     Disks disks;
-    cluster.advance(100'000);
+    cluster.advance(100 * kMillisecond);
     for (std::size_t i = 0; i < cluster.size(); ++i) disks.push_back(cluster.cell(i).disk->clone());
     return disks;
   }
@@ -166,7 +165,7 @@ class BackupTest : public ClusterTest {
       cluster.kill(i);
       cluster.cell(i).disk = std::move(disks[i]);
     }
-    cluster.advance(5'000'000);
+    cluster.advance(5 * kSecond);
     static_cast<void>(cluster.start_all());
   }
   void expect_complete_copy(std::uint64_t start = 0) {
@@ -454,7 +453,7 @@ TEST_F(BackupTest, ChainMismatchTriggersFullCopy) {
 
 TEST_F(BackupTest, BackupTimeAdvancesOnIdleCluster) {
   const auto first = back_up();
-  cluster.advance(60'000'000);
+  cluster.advance(kMinute);
   const auto second = back_up();
   ASSERT_TRUE(first && second);
   EXPECT_GE(second->backup.moment_us(), first->backup.moment_us() + 60'000'000);
@@ -499,7 +498,7 @@ TEST_F(BackupTest, ToleratesDelayedObjectListing) {
   store.lists_late = true;
   const auto first = back_up();
   ASSERT_TRUE(first) << first.error().message();
-  expire(*first, 0);
+  expire(*first, Duration::zero());
   store.lists_late = false;
   expect_intact();
 }
@@ -526,7 +525,7 @@ TEST_F(BackupTest, RecopiesOverwrittenObject) {
   const std::string bundle = bundles_of(*first).front();
   std::ranges::fill(store.objects[bundle], std::byte{7});
   // Its date is not later than that of the backup.
-  --store.written[bundle];
+  store.written[bundle] -= Duration(1);
   const auto second = back_up();
   ASSERT_TRUE(second);
   EXPECT_EQ(restored(*second), known());
@@ -571,20 +570,21 @@ TEST_F(BackupTest, DoesNotResumeBackupOfAnotherHistory) {
 TEST_F(BackupTest, ConcurrentStreamDeletionAdvancesBackupTime) {
   wire::Request remove;
   remove.mutable_delete_stream()->set_name("app");
-  TimeUs deleted = 0;
+  WallTime deleted;
   store.fault = [&](StoreCall call, const std::string& name) {
-    if (call != StoreCall::kPut || !name.contains("/open/") || deleted != 0) return Fault::kNone;
-    cluster.advance(1'000'000);
-    deleted = cluster.node(0).world.now.wall_us;
+    if (call != StoreCall::kPut || !name.contains("/open/") || deleted != WallTime())
+      return Fault::kNone;
+    cluster.advance(kSecond);
+    deleted = cluster.node(0).world.now.wall;
     EXPECT_TRUE(ask_any(remove).response.has_delete_stream());
-    cluster.advance(1'000'000);
+    cluster.advance(kSecond);
     return Fault::kNone;
   };
   const auto outcome = back_up();
   ASSERT_TRUE(outcome) << outcome.error().message();
   EXPECT_TRUE(outcome->complete());
   EXPECT_EQ(outcome->backup.streams(), 0U);
-  EXPECT_GT(outcome->backup.moment_us(), deleted);
+  EXPECT_GT(wall_time(outcome->backup.moment_us()), deleted);
 }
 
 TEST_F(BackupTest, LatestBackupSortsFirstDespiteClockSkew) {
@@ -592,7 +592,7 @@ TEST_F(BackupTest, LatestBackupSortsFirstDespiteClockSkew) {
   ASSERT_TRUE(first);
   net::BackupRepository repository(store, directory_name());
   schema::BackupRecord future = first->backup;
-  future.set_moment_us(future.moment_us() + 365 * kDay);
+  future.set_moment_us(future.moment_us() + to_micros(365 * kDay));
   ASSERT_TRUE(repository.put_backup(future, signer_with(keys_of_sim_cluster())));
   for (int i = 0; i < 3; ++i) {
     const auto outcome = back_up();
@@ -630,8 +630,8 @@ class ForgedBackup : public BackupTest {
     net::BackupRepository repository(store, directory_name(), {.encryption = keys});
     backup.set_cluster_key(forger->public_key());
     backup.set_key_id(repository.keys().writing_id());
-    backup.set_moment_us(backup.moment_us() + kDay / 24);
-    backup.set_started_us(backup.started_us() + kDay / 24);
+    backup.set_moment_us(backup.moment_us() + to_micros(kHour));
+    backup.set_started_us(backup.started_us() + to_micros(kHour));
     return repository.put_backup(backup, signer_with(*forger)).value();
   }
   // Stops a backup after it has stored some bundles. Returns the files with their lists.
@@ -834,7 +834,7 @@ TEST_F(BackupTest, ExpiryKeepsBundlesReusedByRunningBackup) {
   store.fault = [&, done = false](StoreCall call, const std::string& name) mutable {
     if (call == StoreCall::kPut && name.contains("/backups/") && !std::exchange(done, true)) {
       trim(0, 1);
-      cluster.advance(1'000'000);
+      cluster.advance(kSecond);
       EXPECT_EQ(expire(*back_up(), kDay).backups, 1U);
       EXPECT_TRUE(store.objects.contains(bundle));
     }
@@ -847,9 +847,8 @@ TEST_F(BackupTest, ExpiryKeepsBundlesReusedByRunningBackup) {
 }
 
 TEST(BackupAges, ComputesNextDueTime) {
-  constexpr TimeUs kNow = 100 * kDay;
-  constexpr TimeUs kHour = kDay / 24;
-  const auto due = [](std::optional<TimeUs> newest, std::optional<TimeUs> complete) {
+  constexpr WallTime kNow{100 * kDay};
+  const auto due = [](std::optional<WallTime> newest, std::optional<WallTime> complete) {
     return net::BackupAges{.newest = newest, .complete = complete, .missing = {}}.due(kNow, kDay);
   };
   EXPECT_LE(due({}, {}), kNow);

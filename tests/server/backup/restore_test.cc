@@ -29,6 +29,7 @@
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/app/app.h"
@@ -63,7 +64,7 @@ net::CallResult ask(SimCluster& cluster, const wire::Request& request,
                     const std::vector<std::byte>& payload = {}) {
   net::CallResult result{
       .error = Error(Errc::kTimeout, "no leader"), .response = {}, .payload = {}};
-  for (int i = 0; i < 200; ++i, cluster.advance(50'000)) {
+  for (int i = 0; i < 200; ++i, cluster.advance(50 * kMillisecond)) {
     const auto answer = cluster.call(0, request, payload);
     if (!answer) continue;
     result.error = net::failure_of(answer->response);
@@ -142,12 +143,12 @@ class RestoreTest : public ClusterTest {
   }
   // Returns a new cluster that begins with this disk.
   std::unique_ptr<SimCluster> serve(std::shared_ptr<jepsen::SimDisk> disk,
-                                    std::int64_t later_us = 1'000'000) {
+                                    Duration later = kSecond) {
     auto restored = std::make_unique<SimCluster>(1, kSegments);
     restored->cell(0).disk = std::move(disk);
     restored->cell(0).groups = kGroups;
     // It is later than the backup.
-    restored->advance(cluster.now() + later_us);
+    restored->advance(cluster.now().time_since_epoch() + later);
     EXPECT_TRUE(restored->start(0)) << restored->node(0).error;
     return restored;
   }
@@ -155,8 +156,9 @@ class RestoreTest : public ClusterTest {
   std::vector<Entry> batches_of(SimCluster& from, GroupId group) {
     std::vector<Entry> all;
     net::ClusterReader reader = reader_of(from);
-    for (TimeUs after = 0; after < backup.moment_us();) {
-      auto page = reader.batches(group, after, backup.moment_us());
+    const WallTime moment = wall_time(backup.moment_us());
+    for (WallTime after; after < moment;) {
+      auto page = reader.batches(group, after, moment);
       EXPECT_TRUE(page) << page.error().message();
       if (!page) return all;
       for (Entry& batch : page->batches) all.push_back(std::move(batch));
@@ -237,7 +239,7 @@ TEST_F(RestoreTest, DoesNotReuseProducerOrStreamIds) {
 TEST_F(RestoreTest, ConsumerGroupsKeepTheirOffsetsAndLoseTheirMembers) {
   using kafka::Code;
   const auto call = [](SimCluster& to, const auto& request) {
-    kafka::MemoryBroker broker(to.node(0), [&to](std::int64_t us) { to.advance(us); });
+    kafka::MemoryBroker broker(to.node(0), [&to](Duration duration) { to.advance(duration); });
     return kafka::MemoryClient(broker).call(request);
   };
   ASSERT_EQ(call(cluster, kafka::FindCoordinator{.group = kafka::kGroup}).error, Code::kNone);
@@ -248,9 +250,9 @@ TEST_F(RestoreTest, ConsumerGroupsKeepTheirOffsetsAndLoseTheirMembers) {
   auto disk = std::make_shared<jepsen::SimDisk>();
   ASSERT_TRUE(restore(*disk));
   // The seven-day expiry restarts, like record retention.
-  const auto restored = serve(disk, std::int64_t{30} * 24 * 3'600'000'000);
+  const auto restored = serve(disk, 30 * kDay);
   // Long enough for idle consumer groups to be looked for.
-  restored->advance(130'000'000);
+  restored->advance(130 * kSecond);
   EXPECT_EQ(call(*restored, kafka::heartbeat_of(member)).error, Code::kUnknownMemberId);
   EXPECT_EQ(first_of(call(*restored, kafka::committed_offset())).offset, 5);
   EXPECT_EQ(first_of(call(*restored, kafka::commit_of(6))).error, Code::kNone);
@@ -326,8 +328,7 @@ TEST_F(RestoreTest, RejectsCorruptBackup) {
 
 // The age of the backup must not count toward retention.
 TEST_F(RestoreTest, RetentionPeriodRestartsAfterRestore) {
-  constexpr std::int64_t kMinute = 60'000'000;
-  stream = make_stream("short", 20 * kMinute / 1000);
+  stream = make_stream("short", to_millis(20 * kMinute));
   ASSERT_EQ(append(cluster, 0, 5), std::nullopt);
   back_up();
   cluster.advance(5 * kMinute);
@@ -385,9 +386,9 @@ class RestoreCommand : public RestoreTest {
       net::ClusterReader reader = reader_of(cluster);
       const auto outcome = net::make_backup(reader, backups, {});
       ASSERT_TRUE(outcome);
-      moments.push_back(outcome->backup.moment_us());
+      moments.push_back(wall_time(outcome->backup.moment_us()));
       records.push_back(outcome->backup.records());
-      cluster.advance(5'000'000);
+      cluster.advance(5 * kSecond);
       ASSERT_EQ(append(cluster, 0, 1), std::nullopt);
     }
   }
@@ -399,7 +400,7 @@ class RestoreCommand : public RestoreTest {
     const auto done =
         run_restore(request, {.data = directory + "/data",
                               .token_file = token_file,
-                              .now = {.wall_us = moments.back()},
+                              .now = {.wall = moments.back(), .monotonic = {}},
                               .make_number = [&] { return ++number; },
                               .make_token = [] { return std::string(64, 'b'); },
                               .print = [this](const std::string& text) { out += text; },
@@ -408,7 +409,7 @@ class RestoreCommand : public RestoreTest {
   }
 
   std::string directory;
-  std::vector<TimeUs> moments;
+  std::vector<WallTime> moments;
   std::vector<std::uint64_t> records;
   std::string out;
 };
@@ -440,12 +441,12 @@ TEST_F(RestoreCommand, LogdStartsFromRestoredDirectory) {
 
 TEST_F(RestoreCommand, SelectsRequestedBackup) {
   // Omit the fraction of a second, as in the backup list.
-  const std::string between = rfc3339(moments[0] - moments[0] % 1'000'000, Zone::kUtc);
+  const std::string between =
+      rfc3339(moments[0] - moments[0].time_since_epoch() % kSecond, Zone::kUtc);
   ASSERT_EQ(run({.at = between}), std::nullopt);
   EXPECT_THAT(out, HasSubstr(fmt::format("restored {} records", records[0])));
   std::filesystem::remove_all(directory + "/data");
-  EXPECT_EQ(run({.at = rfc3339(moments[0] - 1'000'000, Zone::kUtc)}).value().code(),
-            Errc::kNotFound);
+  EXPECT_EQ(run({.at = rfc3339(moments[0] - kSecond, Zone::kUtc)}).value().code(), Errc::kNotFound);
   EXPECT_EQ(run({.cluster = std::string(32, '1')}).value().code(), Errc::kNotFound);
   EXPECT_EQ(run({.old_cluster_is_gone = true}).value().code(), Errc::kInvalidArgument);
   const std::string file = directory + "/token";

@@ -32,14 +32,14 @@
 
 #include "net/proto/commands.pb.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "server/consumers/consumer_membership.h"
 
 namespace lignum::server {
 namespace {
 
-constexpr std::int64_t kSecondUs = 1'000'000;
 constexpr std::int32_t kSessionMs = 4000;
-constexpr std::int64_t kSessionUs = std::int64_t{kSessionMs} * 1000;
+constexpr Duration kSession = kSessionMs * kMillisecond;
 
 // How often the runs have met each case.
 using Seen = std::map<std::string_view, std::uint64_t>;
@@ -71,8 +71,8 @@ class ConsumersHistory {
   using Next = Consumer::Next;
   // The member's last contact was between `surely` and `at_most`.
   struct Heard {
-    std::int64_t surely = 0;
-    std::int64_t at_most = 0;
+    MonotonicTime surely;
+    MonotonicTime at_most;
   };
 
   void disturb() {
@@ -83,8 +83,8 @@ class ConsumersHistory {
     } else if (dice < 62) {
       end_save(random_.chance(3, 4));
     } else if (dice < 74) {
-      pass(
-          static_cast<std::int64_t>(random_.below(random_.chance(1, 6) ? 6 * kSecondUs : 400'000)));
+      const std::uint64_t most_us = random_.chance(1, 6) ? 6'000'000 : 400'000;
+      pass(Duration(static_cast<std::int64_t>(random_.below(most_us))));
     } else if (dice < 88) {
       commit(random_.chance(1, 2) ? consumer.claim : claims_.at(random_.below(claims_.size())));
     } else if (dice < 98) {
@@ -308,12 +308,13 @@ class ConsumersHistory {
   }
 
   // Advances time, firing the timer at each deadline and just before it.
-  void pass(std::int64_t duration) {
-    const std::int64_t end = now_ + duration;
+  void pass(Duration duration) {
+    const MonotonicTime end = now_ + duration;
     for (int rings = 0; rings < 100; ++rings) {
-      const std::int64_t due = std::min(members_.deadline().value_or(end + 1), end + 1);
+      const MonotonicTime due =
+          std::min(members_.deadline().value_or(end + Duration(1)), end + Duration(1));
       if (due > now_) {
-        now_ = due - 1;
+        now_ = due - Duration(1);
         expect_nothing_due();
       }
       if (due > end) return;
@@ -332,7 +333,7 @@ class ConsumersHistory {
     EXPECT_EQ(state(), before);
     EXPECT_FALSE(members_.take_unsaved(now_));
     if (members_.phase() != Phase::kStable) return;
-    for (const std::string& id : in_generation_) EXPECT_LT(now_, heard_[id].at_most + kSessionUs);
+    for (const std::string& id : in_generation_) EXPECT_LT(now_, heard_[id].at_most + kSession);
   }
 
   void ring() {
@@ -342,7 +343,7 @@ class ConsumersHistory {
     const std::set<std::string> after = ids();
     for (const std::string& id : before) {
       if (after.contains(id)) continue;
-      EXPECT_GE(now_, heard_[id].surely + kSessionUs);
+      EXPECT_GE(now_, heard_[id].surely + kSession);
       ++seen_["silent member"];
     }
     settle();
@@ -362,7 +363,7 @@ class ConsumersHistory {
         end_save(true);
         settle();
       }
-      pass(kSecondUs / 2);
+      pass(kSecond / 2);
     }
     std::set<std::string> alive;
     for (const Consumer& each : consumers_) {
@@ -377,7 +378,7 @@ class ConsumersHistory {
 
   Random random_;
   Seen& seen_;
-  std::int64_t now_ = kSecondUs;
+  MonotonicTime now_{kSecond};
   std::uint64_t serial_ = 0;
   std::array<Consumer, 4> consumers_;
   // Every identity that a consumer has ever had.

@@ -4,7 +4,6 @@
 
 #include <atomic>
 #include <cstddef>
-#include <cstdint>
 #include <expected>
 #include <map>
 #include <memory>
@@ -14,6 +13,7 @@
 #include <vector>
 
 #include "net/proto/commands.pb.h"
+#include "raft/base/time.h"
 #include "server/consumers/consumer_membership.h"
 
 namespace lignum::server {
@@ -46,18 +46,18 @@ class MembershipTest : public ::testing::Test {
   MemberIdentity claim(const std::string& name) {
     return {.member = name, .generation = joined.at(name).value().number};
   }
-  void pass(std::int64_t microseconds) { members.on_timer(now += microseconds); }
+  void pass(Duration duration) { members.on_timer(now += duration); }
   // The leader "a" and the member "b".
   void make_stable() {
     join("a");
     join("b");
-    pass(ConsumerMembership::kFirstJoinUs);
+    pass(ConsumerMembership::kFirstJoin);
     sync("a", {{.member = "a", .data = "0"}, {.member = "b", .data = "1"}});
     ASSERT_TRUE(stored.ParseFromString(members.take_unsaved(now).value()));
     members.saved({}, now);
   }
 
-  std::int64_t now = 1;
+  MonotonicTime now = monotonic_time(1);
   std::map<std::string, CoordinatorResult<Generation>> joined;
   std::map<std::string, CoordinatorResult<std::string>> synced;
   schema::ConsumerMembers stored;
@@ -66,11 +66,11 @@ class MembershipTest : public ::testing::Test {
 
 TEST_F(MembershipTest, MembersThatStartTogetherShareOneRebalance) {
   join("a", join_request_of("", {"range", "sticky"}));
-  pass(ConsumerMembership::kFirstJoinUs - 1);
+  pass(ConsumerMembership::kFirstJoin - Duration(1));
   join("b", join_request_of("", {"other", "sticky", "range"}));
   join("c", join_request_of("", {"sticky", "range"}));
   EXPECT_TRUE(joined.empty());
-  pass(1);
+  pass(Duration(1));
   EXPECT_EQ(joined.at("a").value().peers.size(), 3U);
   EXPECT_EQ(joined.at("c").value().number, 1);
   EXPECT_EQ(joined.at("c").value().protocol, "sticky");
@@ -79,7 +79,7 @@ TEST_F(MembershipTest, MembersThatStartTogetherShareOneRebalance) {
 TEST_F(MembershipTest, AssignmentsAreSentAfterBeingStored) {
   join("a");
   join("b");
-  pass(ConsumerMembership::kFirstJoinUs);
+  pass(ConsumerMembership::kFirstJoin);
   sync("b", {{.member = "b", .data = "only the leader assigns"}});
   EXPECT_FALSE(members.take_unsaved(now));
   sync("a", {{.member = "a", .data = "0"}, {.member = "b", .data = "1"}});
@@ -93,9 +93,9 @@ TEST_F(MembershipTest, AssignmentsAreSentAfterBeingStored) {
 
 TEST_F(MembershipTest, ANewCoordinatorContinuesWithoutARebalance) {
   make_stable();
-  now += 3'600'000'000;
+  now += kHour;
   members = ConsumerMembership(stored, now);
-  pass(9'999'999);
+  pass(10 * kSecond - Duration(1));
   EXPECT_TRUE(members.heartbeat(claim("a"), now));
   sync("b");
   EXPECT_EQ(synced.at("b"), "1");
@@ -105,7 +105,7 @@ TEST_F(MembershipTest, NewCoordinatorDoesNotFenceUnstoredReplacement) {
   JoinParams first = join_request_of("");
   first.member.set_instance("pod");
   join("old", first);
-  pass(ConsumerMembership::kFirstJoinUs);
+  pass(ConsumerMembership::kFirstJoin);
   sync("old");
   ASSERT_TRUE(stored.ParseFromString(members.take_unsaved(now).value()));
   members = ConsumerMembership(stored, now);
@@ -118,9 +118,9 @@ TEST_F(MembershipTest, NewCoordinatorDoesNotFenceUnstoredReplacement) {
 TEST_F(MembershipTest, ASilentMemberIsRemovedAndCannotCommit) {
   make_stable();
   const MemberIdentity old = claim("a");
-  pass(9'999'999);
+  pass(10 * kSecond - Duration(1));
   EXPECT_TRUE(members.heartbeat(old, now));
-  pass(1);
+  pass(Duration(1));
   EXPECT_EQ(members.heartbeat(old, now), std::unexpected(CoordinatorError::kRebalancing));
   EXPECT_EQ(members.check_commit(claim("b"), now),
             std::unexpected(CoordinatorError::kUnknownMember));
@@ -135,13 +135,13 @@ TEST_F(MembershipTest, HeartbeatsCannotDelayRebalanceForever) {
   join("a", join_request_of("a"));
   for (int second = 0; second < 30; ++second) {
     EXPECT_EQ(members.heartbeat(claim("b"), now), std::unexpected(CoordinatorError::kRebalancing));
-    pass(1'000'000);
+    pass(kSecond);
   }
   EXPECT_EQ(joined.at("a").value().peers.size(), 1U);
   // Nor does a leader that never assigns.
   for (int second = 0; second < 30; ++second) {
     EXPECT_TRUE(members.heartbeat(claim("a"), now));
-    pass(1'000'000);
+    pass(kSecond);
   }
   EXPECT_EQ(members.phase(), ConsumerMembership::Phase::kEmpty);
 }
@@ -150,7 +150,7 @@ TEST_F(MembershipTest, StaticMemberFencesPreviousInstance) {
   JoinParams wish = join_request_of("");
   wish.member.set_instance("web1");
   join("old", wish);
-  pass(ConsumerMembership::kFirstJoinUs);
+  pass(ConsumerMembership::kFirstJoin);
   join("new", wish);
   EXPECT_EQ(joined.at("new").value().peers.size(), 1U);
   EXPECT_EQ(members.heartbeat({.member = "old", .instance = "web1", .generation = 2}, now),
@@ -162,7 +162,7 @@ TEST_F(MembershipTest, ANewMemberWithAClosedConnectionGetsNoShards) {
   wish.closed = std::make_shared<std::atomic<bool>>(true);
   join("a", wish);
   join("b");
-  pass(ConsumerMembership::kFirstJoinUs);
+  pass(ConsumerMembership::kFirstJoin);
   EXPECT_FALSE(joined.at("a"));
   EXPECT_EQ(joined.at("b").value().peers.size(), 1U);
 }

@@ -9,6 +9,7 @@
 
 #include "jepsen/sim/env/sim_disk.h"
 #include "net/routing/routing_table.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/router.h"
@@ -74,7 +75,7 @@ TEST_F(MetadataAddresses, RecordsHelloAfterDiskSpaceIsFreed) {
   std::uint64_t start = 1;
   while (recorded(other, start) && start < 10'000) {
     greet(other, leader, ++start);
-    cluster.advance(100'000);
+    cluster.advance(100 * kMillisecond);
   }
   ASSERT_FALSE(recorded(other, start));
   disk.set_capacity(std::uint64_t{1} << 40U);

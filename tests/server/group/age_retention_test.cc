@@ -11,6 +11,7 @@
 
 #include "jepsen/sim/env/sim_disk.h"
 #include "net/proto/client.pb.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/replica/clocks.h"
@@ -32,11 +33,7 @@ using ::testing::HasSubstr;
 using testing::make_batch;
 using testing::NodeTest;
 
-constexpr std::int64_t kSecond = 1'000'000;
-constexpr std::int64_t kMinute = 60 * kSecond;
-constexpr std::int64_t kHour = 60 * kMinute;
-constexpr std::int64_t kDay = 24 * kHour;
-constexpr std::int64_t kYear = 365 * kDay;
+constexpr Duration kYear = 365 * kDay;
 
 wire::Request offsets_request(std::uint64_t stream) {
   wire::Request request;
@@ -45,18 +42,18 @@ wire::Request offsets_request(std::uint64_t stream) {
   return request;
 }
 
-wire::Request kept_for(std::int64_t age_us) {
+wire::Request kept_for(Duration age) {
   wire::Request request = create_request("app");
   request.mutable_create_stream()->set_shards(1);
-  request.mutable_create_stream()->set_retention_ms(age_us / 1000);
+  request.mutable_create_stream()->set_retention_ms(to_millis(age));
   return request;
 }
 
 class NodeAge : public NodeTest {
  protected:
-  void serve(std::int64_t kept_us) {
+  void serve(Duration kept) {
     start();
-    const auto made = node->call(kept_for(kept_us));
+    const auto made = node->call(kept_for(kept));
     ASSERT_TRUE(made && made->response.has_create_stream());
     stream = made->response.create_stream().stream().id();
   }
@@ -64,11 +61,11 @@ class NodeAge : public NodeTest {
   std::uint64_t deleted() {
     return node->call(offsets_request(stream))->response.offsets().start_offset();
   }
-  void pass(std::int64_t time_us) { node->world.advance(time_us); }
-  void set_clock(std::int64_t by_us) { node->world.now.wall_us += by_us; }
-  // Kills the node, and restarts it after `time_us` with the wall clock shifted by `clock_us`.
-  void restart_after(std::int64_t time_us, std::int64_t clock_us = 0) {
-    cell.wall_us = node->world.now.wall_us + time_us + clock_us;
+  void pass(Duration time) { node->world.advance(time); }
+  void set_clock(Duration by) { node->world.now.wall += by; }
+  // Kills the node, and restarts it after `time` with the wall clock shifted by `step`.
+  void restart_after(Duration time, Duration step = {}) {
+    cell.wall = node->world.now.wall + time + step;
     restart_after_kill();
   }
 
@@ -107,9 +104,9 @@ TEST_F(NodeAge, ClockErrorUnderOneHourDeletesNothing) {
   serve(7 * kDay);
   append_one();
   pass(2 * kHour);
-  for (const std::int64_t distance : {2 * kSecond, kHour, 30 * kDay, 10 * kYear}) {
-    for (const std::int64_t lasts : {2 * kSecond, 10 * kMinute, 59 * kMinute}) {
-      for (const std::int64_t by : {distance, -distance}) {
+  for (const Duration distance : {2 * kSecond, kHour, 30 * kDay, 10 * kYear}) {
+    for (const Duration lasts : {2 * kSecond, 10 * kMinute, 59 * kMinute}) {
+      for (const Duration by : {distance, -distance}) {
         set_clock(by);
         pass(lasts / 2);
         append_one();
@@ -125,7 +122,7 @@ TEST_F(NodeAge, ClockErrorUnderOneHourDeletesNothing) {
 
 // Without a clock battery, the time is correct only after the network is up.
 TEST_F(NodeAge, ClockStepDoesNotAgeRecords) {
-  cell.wall_us -= kYear / 2;
+  cell.wall -= kYear / 2;
   serve(7 * kDay);
   append_one();
   pass(5 * kHour);
@@ -187,11 +184,11 @@ TEST_F(NodeAge, RecordsBetweenRestartsGetMinimumAge) {
 }
 
 TEST_F(NodeAge, RecordsWithWrongAppendTimeExpireOnSchedule) {
-  for (const std::int64_t by : {kHour, 10 * kYear}) {
-    for (const std::int64_t signed_by : {by, -by}) {
+  for (const Duration by : {kHour, 10 * kYear}) {
+    for (const Duration signed_by : {by, -by}) {
       cell.disk = std::make_shared<jepsen::SimDisk>();
       cell.store = std::make_shared<storage::MemoryStateStore>();
-      cell.wall_us = 1'700'000'000'000'000;
+      cell.wall = wall_time(1'700'000'000'000'000);
       serve(kDay);
       append_one();
       set_clock(signed_by);
@@ -201,27 +198,27 @@ TEST_F(NodeAge, RecordsWithWrongAppendTimeExpireOnSchedule) {
       pass(2 * kHour);
       append_one();
       pass(21 * kHour);
-      EXPECT_EQ(deleted(), 0U) << signed_by;
+      EXPECT_EQ(deleted(), 0U) << to_micros(signed_by);
       pass(kHour + 12 * kMinute);
-      EXPECT_EQ(deleted(), 2U) << signed_by;
+      EXPECT_EQ(deleted(), 2U) << to_micros(signed_by);
       pass(2 * kHour);
-      EXPECT_EQ(deleted(), 3U) << signed_by;
+      EXPECT_EQ(deleted(), 3U) << to_micros(signed_by);
     }
   }
 }
 
 TEST(ConfirmedClock, FollowerResetsWhenLeaderHasLostItsCount) {
-  const auto at = [](std::int64_t us) { return Now{.monotonic_us = us}; };
-  ConfirmedClock clock(ConfirmedClock::kProofUs, at(0));
-  clock.follow(Term(1), 5000, at(0));
+  const auto at = [](std::int64_t us) { return Now{.wall = {}, .monotonic = monotonic_time(us)}; };
+  ConfirmedClock clock(ConfirmedClock::kProof, at(0));
+  clock.follow(Term(1), wall_time(5000), at(0));
   clock.follow(Term(2), std::nullopt, at(100));
   EXPECT_FALSE(clock.unbroken());
-  EXPECT_EQ(clock.at(at(100)), 0);
-  clock.follow(Term(2), 3000, at(200));
+  EXPECT_EQ(clock.at(at(100)), WallTime());
+  clock.follow(Term(2), wall_time(3000), at(200));
   // A delayed message from the same leader.
   clock.follow(Term(2), std::nullopt, at(300));
   EXPECT_TRUE(clock.unbroken());
-  EXPECT_EQ(clock.at(at(300)), 3100);
+  EXPECT_EQ(clock.at(at(300)), wall_time(3100));
 }
 
 TEST_F(NodeAge, IdleNodeWritesNothing) {
@@ -237,10 +234,10 @@ TEST_F(NodeAge, IdleNodeWritesNothing) {
 class ClusterAge : public ClusterTest {
  protected:
   ClusterAge() {
-    for (std::size_t i = 0; i < cluster.size(); ++i) cluster.cell(i).clock_proof_us = 10 * kSecond;
+    for (std::size_t i = 0; i < cluster.size(); ++i) cluster.cell(i).clock_proof = 10 * kSecond;
   }
-  void begin(std::int64_t kept_us) {
-    const auto made = cluster.make_stream(kept_for(kept_us), testing::kData);
+  void begin(Duration kept) {
+    const auto made = cluster.make_stream(kept_for(kept), testing::kData);
     ASSERT_TRUE(made.has_value());
     stream = *made;
     ASSERT_TRUE(append(1));
@@ -263,7 +260,7 @@ class ClusterAge : public ClusterTest {
 
 TEST_F(ClusterAge, NewLeaderWithClockAheadDeletesNothing) {
   ASSERT_TRUE(cluster.start_all());
-  cluster.node(0).world.now.wall_us += 10 * kYear;
+  cluster.node(0).world.now.wall += 10 * kYear;
   begin(60 * kSecond);
   for (const std::size_t next : {0U, 1U, 0U}) {
     ASSERT_TRUE(lead(next));
@@ -280,7 +277,7 @@ TEST_F(ClusterAge, AnIdleLeaderWhoseClockIsAheadWritesNothing) {
   begin(kHour);
   // The preferred leader leads by then, and stays.
   cluster.advance(60 * kSecond);
-  cluster.node(*cluster.leader(testing::kData)).world.now.wall_us += 10 * kYear;
+  cluster.node(*cluster.leader(testing::kData)).world.now.wall += 10 * kYear;
   ASSERT_TRUE(append(1));
   cluster.advance(2 * kMinute);
   const LogId last = leading_replica().log().last();
@@ -294,7 +291,7 @@ TEST_F(ClusterAge, SingleWrongClockDoesNotDetermineDowntime) {
   cluster.advance(20 * kSecond);
   for (std::size_t i = 0; i < cluster.size(); ++i) cluster.kill(i);
   ASSERT_TRUE(cluster.start_all());
-  cluster.node(0).world.now.wall_us += 10 * kYear;
+  cluster.node(0).world.now.wall += 10 * kYear;
   ASSERT_TRUE(lead(0));
   cluster.advance(20 * kSecond);
   EXPECT_EQ(deleted(), 0U);
@@ -306,7 +303,7 @@ TEST_F(ClusterAge, MajorityOfClocksDeterminesDowntime) {
   cluster.advance(20 * kSecond);
   for (std::size_t i = 0; i < cluster.size(); ++i) cluster.kill(i);
   ASSERT_TRUE(cluster.start_all());
-  for (std::size_t i = 0; i < 2; ++i) cluster.node(i).world.now.wall_us += 100 * kSecond;
+  for (std::size_t i = 0; i < 2; ++i) cluster.node(i).world.now.wall += 100 * kSecond;
   ASSERT_TRUE(lead(2));
   cluster.advance(9 * kSecond);
   EXPECT_EQ(deleted(), 0U);

@@ -12,6 +12,7 @@
 
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/membership.h"
@@ -34,14 +35,13 @@ using testing::make_batch;
 using testing::NodeTest;
 using testing::read_request;
 
-constexpr std::int64_t kHour = 3'600'000'000;
-constexpr std::int64_t kYear = kHour * 24 * 365;
+constexpr Duration kYear = 365 * kDay;
 
 // The request that a merging reader sends to a shard with no pending records.
-wire::Request close_request(std::uint64_t stream, std::uint32_t shard, TimeUs target) {
+wire::Request close_request(std::uint64_t stream, std::uint32_t shard, WallTime target) {
   wire::Request request = read_request(stream, shard, 0);
   request.mutable_read()->set_wait_ms(1'000);
-  request.mutable_read()->set_close_us(target);
+  request.mutable_read()->set_close_us(to_micros(target));
   return request;
 }
 
@@ -60,25 +60,25 @@ class NodeClock : public NodeTest {
 TEST_F(NodeClock, FutureAppendTimeCanBeClosedInEveryGroup) {
   start();
   make_stream();
-  node->world.now.wall_us += kHour;
+  node->world.now.wall += kHour;
   ASSERT_TRUE(append(stream, 0, 1)->response.has_append());
-  node->world.now.wall_us -= kHour;
+  node->world.now.wall -= kHour;
   const auto late = append(stream, 0, 1);
-  const TimeUs append_time = late->response.append().append_time_us();
-  ASSERT_GT(append_time, node->world.now.wall_us + kHour / 2);
+  const WallTime append_time = wall_time(late->response.append().append_time_us());
+  ASSERT_GT(append_time, node->world.now.wall + kHour / 2);
   const auto closed = node->call(close_request(stream, 1, append_time));
   ASSERT_TRUE(closed && closed->response.has_read()) << closed->response.failure().message();
-  EXPECT_GE(closed->response.read().closed_time_us(), append_time);
+  EXPECT_GE(wall_time(closed->response.read().closed_time_us()), append_time);
 }
 
 TEST_F(NodeClock, RestartRecoversMaxAppendTime) {
   start();
   make_stream();
-  node->world.now.wall_us += kYear;
+  node->world.now.wall += kYear;
   const auto ahead = append(stream, 0, 1);
   restart_after_kill();
-  const TimeUs append_time = ahead->response.append().append_time_us();
-  ASSERT_GT(append_time, node->world.now.wall_us + kYear / 2);
+  const WallTime append_time = wall_time(ahead->response.append().append_time_us());
+  ASSERT_GT(append_time, node->world.now.wall + kYear / 2);
   const auto closed = node->call(close_request(stream, 1, append_time));
   ASSERT_TRUE(closed && closed->response.has_read()) << closed->response.failure().message();
 }
@@ -86,18 +86,18 @@ TEST_F(NodeClock, RestartRecoversMaxAppendTime) {
 TEST_F(NodeClock, ReaderCannotCloseTimeFarBeyondMaxAppendTime) {
   start();
   make_stream();
-  const auto latest = append(stream, 0, 1)->response.append().append_time_us();
-  for (const std::int64_t ahead : {kHour, kYear}) {
+  const WallTime latest = wall_time(append(stream, 0, 1)->response.append().append_time_us());
+  for (const Duration ahead : {kHour, kYear}) {
     const auto refused = node->call(close_request(stream, 1, latest + ahead));
     EXPECT_EQ(code_of(refused), Errc::kSkew);
   }
   // Repeated requests for the maximum lead do not accumulate.
   for (int i = 0; i < 100; ++i) {
-    node->send(close_request(stream, 1, node->world.now.wall_us + 500'000));
-    node->world.advance(1'000);
+    node->send(close_request(stream, 1, node->world.now.wall + 500 * kMillisecond));
+    node->world.advance(kMillisecond);
   }
-  const auto appended_at = append(stream, 1, 1)->response.append().append_time_us();
-  EXPECT_LE(appended_at, node->world.now.wall_us + 501'000);
+  const WallTime appended_at = wall_time(append(stream, 1, 1)->response.append().append_time_us());
+  EXPECT_LE(appended_at, node->world.now.wall + 501 * kMillisecond);
 }
 
 class ClusterClock : public ClusterTest {
@@ -125,7 +125,7 @@ TEST_F(ClusterClock, RemoteGroupClosesAppendTimeSeenOnOtherNode) {
   const GroupId ahead(1);
   const GroupId other(2);
   ASSERT_TRUE(cluster.start_all());
-  cluster.node(0).world.now.wall_us += kYear;
+  cluster.node(0).world.now.wall += kYear;
   ASSERT_TRUE(lead(ahead, 0) && lead(other, 1));
   // Until both groups have a shard.
   std::map<GroupId, std::uint32_t> shards;
@@ -139,19 +139,19 @@ TEST_F(ClusterClock, RemoteGroupClosesAppendTimeSeenOnOtherNode) {
       shards[*table->group_of({.stream = StreamId(stream), .shard = ShardNumber(shard)})] = shard;
     }
   }
-  std::optional<TimeUs> append_time;
+  std::optional<WallTime> append_time;
   ASSERT_TRUE(cluster.wait([&] {
     const auto answer =
         cluster.call(0, append_request(stream, shards.at(ahead)), make_batch(1, std::nullopt));
     if (answer && answer->response.has_append())
-      append_time = answer->response.append().append_time_us();
+      append_time = wall_time(answer->response.append().append_time_us());
     return append_time.has_value();
   }));
-  ASSERT_GT(*append_time, cluster.node(1).world.now.wall_us + kYear / 2);
+  ASSERT_GT(*append_time, cluster.node(1).world.now.wall + kYear / 2);
   ASSERT_EQ(cluster.leader(other), 1U);
   const auto closed = cluster.call(1, close_request(stream, shards.at(other), *append_time));
   ASSERT_TRUE(closed && closed->response.has_read()) << message_of(closed);
-  EXPECT_GE(closed->response.read().closed_time_us(), *append_time);
+  EXPECT_GE(wall_time(closed->response.read().closed_time_us()), *append_time);
 }
 
 // A read callback runs while the replica drains its Raft core, so the change is staged only after
@@ -162,7 +162,7 @@ TEST_F(ClusterTest, MembershipChangeGetsAppendTimeBeforeNextProposal) {
   const std::size_t leader = *cluster.leader(testing::kData);
   Replica& replica = leading_replica();
   std::optional<Result<LogId>> proposed;
-  replica.confirm_read(cluster.node(leader).world.now.monotonic_us + kHour, [&](const auto&) {
+  replica.confirm_read(cluster.node(leader).world.now.monotonic + kHour, [&](const auto&) {
     const raft::MemberChange change{.replica = cluster.cell((leader + 1) % 3).self,
                                     .role = raft::MemberRole::kLearner};
     EXPECT_TRUE(replica.change_membership({&change, 1}));

@@ -16,6 +16,7 @@
 #include "net/proto/client.pb.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/output.h"
 #include "server/replica/replica.h"
@@ -63,7 +64,7 @@ class Life {
         trim();
       }
       const std::uint64_t most = kind_ == Kind::kTrimmed ? 1'500'000 : 40'000;
-      cluster_.advance(1'000 + static_cast<std::int64_t>(random_.below(most)));
+      cluster_.advance(kMillisecond + Duration(static_cast<std::int64_t>(random_.below(most))));
       harvest();
     }
     recover();

@@ -18,6 +18,7 @@
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/messages.h"
@@ -43,7 +44,7 @@ using ::testing::Contains;
 using testing::create_request;
 using ::testing::HasSubstr;
 using testing::kData;
-using testing::kElectionUs;
+using testing::kElection;
 using testing::make_batch;
 using testing::Pending;
 using testing::read_request;
@@ -65,7 +66,7 @@ TEST_F(ClusterTest, OneLeaderIsElectedInEveryGroup) {
 TEST_F(ClusterTest, NodesWithSameSeedStillElectLeader) {
   cluster.seed_alike();
   ASSERT_TRUE(cluster.start_all());
-  cluster.advance(4 * kElectionUs);
+  cluster.advance(4 * kElection);
   EXPECT_TRUE(cluster.leader(kMetaGroup).has_value());
   EXPECT_TRUE(cluster.leader(kData).has_value());
 }
@@ -76,7 +77,7 @@ TEST_F(ClusterTest, IgnoresMessagesFromAnotherCluster) {
     return true;
   });
   ASSERT_TRUE(cluster.start_all());
-  cluster.advance(20 * kElectionUs);
+  cluster.advance(20 * kElection);
   EXPECT_GT(cluster.delivered(), 0U);
   EXPECT_FALSE(cluster.leader(kData).has_value());
   cluster.on_deliver(nullptr);
@@ -103,12 +104,12 @@ TEST_F(ClusterTest, CommitIndexIsPiggybackedOrSentPromptly) {
   for (std::size_t i = 0; i < kAppends; ++i) {
     const Pending pending = cluster.node(*cluster.leader(kData))
                                 .send(append_request(stream, 0), make_batch(1, std::nullopt));
-    cluster.advance(500);
+    cluster.advance(Duration(500));
     ASSERT_TRUE(pending->has_value());
   }
   EXPECT_LT(without_entries, kAppends);
   // Much less than the time to the next heartbeat.
-  cluster.advance(5'000);
+  cluster.advance(5 * kMillisecond);
   EXPECT_TRUE(agree_on(kData));
   cluster.on_deliver(nullptr);
 }
@@ -132,7 +133,7 @@ TEST_F(ClusterTest, WipedNodeDoesNotActAsItsFormerReplica) {
   ASSERT_TRUE(append(1));
   // There is no leader now, so candidates request the wiped node's vote.
   cluster.kill(*cluster.leader(kData));
-  cluster.advance(10'000'000);
+  cluster.advance(10 * kSecond);
   EXPECT_FALSE(cluster.leader(kData));
   EXPECT_GT(asked, 0U);
   EXPECT_EQ(said, 0U);
@@ -155,10 +156,10 @@ TEST_F(ClusterTest, NothingIsAckedBeforeAMajorityHasFlushed) {
   for (std::size_t i = 0; i < 3; ++i) cluster.node(i).world.hold_flushes(i != leader);
   const Pending pending =
       cluster.node(leader).send(append_request(stream, 0), make_batch(1, std::nullopt));
-  cluster.advance(200'000);
+  cluster.advance(200 * kMillisecond);
   EXPECT_FALSE(pending->has_value());
   cluster.node((leader + 1) % 3).world.hold_flushes(false);
-  cluster.advance(200'000);
+  cluster.advance(200 * kMillisecond);
   ASSERT_TRUE(pending->has_value());
   EXPECT_TRUE((*pending)->response.has_append());
 }
@@ -170,12 +171,12 @@ TEST_F(ClusterTest, CommitDoesNotWaitForLeaderFlush) {
   cluster.node(leader).world.hold_flushes(true);
   const Pending pending =
       cluster.node(leader).send(append_request(stream, 0), make_batch(1, std::nullopt));
-  cluster.advance(200'000);
+  cluster.advance(200 * kMillisecond);
   // The two followers commit the entry, but the leader applies only locally durable entries.
   EXPECT_FALSE(pending->has_value());
   EXPECT_GT(cluster.status_of(leader, kData).commit, cluster.status_of(leader, kData).durable);
   cluster.node(leader).world.hold_flushes(false);
-  cluster.advance(200'000);
+  cluster.advance(200 * kMillisecond);
   EXPECT_TRUE(pending->has_value() && (*pending)->response.has_append());
 }
 
@@ -187,17 +188,17 @@ TEST_F(ClusterTest, LeaderWithSlowDiskDoesNotRejectCommittedOffset) {
   cluster.node(leader).world.hold_flushes(true);
   const Pending pending =
       cluster.node(leader).send(append_request(stream, 0), make_batch(1, std::nullopt));
-  cluster.advance(200'000);
+  cluster.advance(200 * kMillisecond);
   const auto ahead = cluster.call((leader + 1) % 3, read_request(stream, 0, 0));
   ASSERT_TRUE(ahead && ahead->response.has_read()) << message_of(ahead);
   const std::uint64_t end = ahead->response.read().watermark();
   const auto shows = [&](const Pending& read) { return (*read)->response.has_read(); };
   const Pending there = cluster.node(leader).send(read_request(stream, 0, end), {});
   const Pending above = cluster.node(leader).send(read_request(stream, 0, end + 1), {});
-  cluster.advance(100'000);
+  cluster.advance(100 * kMillisecond);
   EXPECT_FALSE(there->has_value() || above->has_value());
   cluster.node(leader).world.hold_flushes(false);
-  cluster.advance(200'000);
+  cluster.advance(200 * kMillisecond);
   ASSERT_TRUE(there->has_value() && above->has_value());
   EXPECT_TRUE(shows(there)) << message_of(*there);
   EXPECT_EQ(code_of(*above), Errc::kOffsetOutOfRange);
@@ -357,7 +358,7 @@ TEST_F(ClusterTest, LastVoterDefersLinearizableReadUntilElected) {
 TEST_F(ClusterTest, EveryNodeHasTheRoutingTable) {
   serve();
   ASSERT_TRUE(cluster.call(*cluster.leader(kMetaGroup), create_request("other")));
-  cluster.advance(1'000'000);
+  cluster.advance(kSecond);
   for (std::size_t i = 0; i < 3; ++i) {
     wire::Request request;
     request.mutable_routing();
@@ -384,10 +385,10 @@ TEST_F(ClusterTest, StoppingLeaderTransfersLeadership) {
   constexpr int kMost = 100;
   int milliseconds = 0;
   for (; milliseconds < 5'000 && cluster.leader(kData) == old; ++milliseconds) {
-    cluster.advance(1'000);
+    cluster.advance(kMillisecond);
   }
   EXPECT_LT(milliseconds, kMost);
-  for (; milliseconds < 5'000 && !*stopped; ++milliseconds) cluster.advance(1'000);
+  for (; milliseconds < 5'000 && !*stopped; ++milliseconds) cluster.advance(kMillisecond);
   EXPECT_TRUE(*stopped);
   EXPECT_LT(milliseconds, kMost);
   for (const Pending& pending : asked) {
@@ -416,7 +417,7 @@ TEST_F(ClusterTest, IsolatedLeaderStopsWithoutTransfer) {
   const std::size_t old = *cluster.leader(kData);
   cluster.cut_off(old);
   const auto stopped = cluster.node(old).begin_stop();
-  cluster.advance(2 * Leadership::kHandOverUs);
+  cluster.advance(2 * Leadership::kHandOver);
   EXPECT_TRUE(*stopped);
 }
 
@@ -428,22 +429,22 @@ TEST_F(ClusterTest, LeaderTransfersLeadershipAfterClockStep) {
   // This also applies to a busy leader.
   const Pending busy =
       cluster.node(old).send(append_request(stream, 0), make_batch(1, std::nullopt));
-  cluster.advance(1);
-  const TimeUs appended_at = leading_replica().last_append_time();
-  cluster.node(old).world.now.wall_us += 3'600'000'000;
+  cluster.advance(Duration(1));
+  const WallTime appended_at = leading_replica().last_append_time();
+  cluster.node(old).world.now.wall += kHour;
   // The leader does not close time up to the new clock value either.
   Entry mark;
   mark.header.kind = EntryKind::kNoOp;
-  EXPECT_FALSE(leading_replica().propose_at_least(appended_at + 1, std::move(mark)));
+  EXPECT_FALSE(leading_replica().propose_at_least(appended_at + Duration(1), std::move(mark)));
   const auto refused = cluster.call(old, append_request(stream, 0), make_batch(1, std::nullopt));
   EXPECT_EQ(code_of(refused), Errc::kNotLeader) << message_of(refused);
-  cluster.advance(kElectionUs);
+  cluster.advance(kElection);
   ASSERT_NE(cluster.leader(kData), old);
   EXPECT_TRUE(busy->has_value() && (*busy)->response.has_append());
   ASSERT_TRUE(append(1));
   // No entry carries the stepped time.
   EXPECT_GT(leading_replica().last_append_time(), appended_at);
-  EXPECT_LT(leading_replica().last_append_time(), appended_at + 60'000'000);
+  EXPECT_LT(leading_replica().last_append_time(), appended_at + kMinute);
   expect_same_bytes();
 }
 

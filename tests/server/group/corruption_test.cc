@@ -18,6 +18,7 @@
 #include "jepsen/sim/env/sim_disk.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/halted.h"
 #include "server/group/data/data_group.h"
@@ -74,7 +75,8 @@ class CorruptionTest : public ::testing::Test {
     const Pending pending =
         node->send(append_request(stream, 0), make_batch(1, {}, text_of(number)));
     // A segment may have to be prepared first.
-    for (int i = 0; i < 40 && !*pending && !node->world.dead; ++i) node->world.advance(10'000);
+    for (int i = 0; i < 40 && !*pending && !node->world.dead; ++i)
+      node->world.advance(10 * kMillisecond);
     return *pending;
   }
   void fill(int count) {
@@ -162,7 +164,7 @@ TEST_F(CorruptionTest, ReadOfCorruptDataHaltsGroupWithInstructions) {
   // A halted group's closed time cannot advance, so the read fails instead of waiting.
   auto close = read_request(stream, 0, 21);
   close.mutable_read()->set_wait_ms(1000);
-  close.mutable_read()->set_close_us(node->world.now.wall_us + 400'000);
+  close.mutable_read()->set_close_us(to_micros(node->world.now.wall + 400 * kMillisecond));
   EXPECT_EQ(code_of(node->call(close)), Errc::kHalted);
   // Other reads still succeed.
   EXPECT_EQ(read(4)->response.read().next_offset(), 21U);
@@ -220,7 +222,7 @@ TEST_F(CorruptionTest, PreallocationFailureIsReportedEarlyAndRecovers) {
   ASSERT_EQ(code_of(answer), Errc::kUnavailable);
   EXPECT_THAT(answer->response.failure().message(),
               AllOf(HasSubstr("groups/1/"), HasSubstr("injected fault")));
-  node->world.advance(20'000'000);
+  node->world.advance(20 * kSecond);
   EXPECT_EQ(code_of(append(taken)), Errc::kUnavailable);
   // Once a minute.
   const auto reported = reports_of("cannot be prepared");
@@ -230,7 +232,7 @@ TEST_F(CorruptionTest, PreallocationFailureIsReportedEarlyAndRecovers) {
   ASSERT_FALSE(node->world.dead) << node->world.death;
   cell.disk->clear_faults();
   // Preallocation is retried without an append.
-  node->world.advance(3'000'000);
+  node->world.advance(3 * kSecond);
   EXPECT_THAT(state().status.error, IsEmpty());
   EXPECT_EQ(reports_of("can be prepared again").size(), 1U);
   EXPECT_TRUE(append(taken)->response.has_append());
@@ -250,7 +252,7 @@ TEST_F(CorruptionTest, FullDiskReportsRequiredSpaceAndRecovers) {
   EXPECT_TRUE(state().disk_full);
   EXPECT_THAT(state().status.error, HasSubstr("no-space"));
   cell.disk->set_capacity(kNoLimit);
-  node->world.advance(3'000'000);
+  node->world.advance(3 * kSecond);
   EXPECT_FALSE(state().disk_full);
   EXPECT_THAT(state().status.error, IsEmpty());
   EXPECT_TRUE(append(100)->response.has_append());

@@ -27,6 +27,7 @@
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "server/group/host/group_files.h"
 #include "storage/node/state_store.h"
 #include "tests/server/batches.h"
@@ -89,10 +90,10 @@ class Workload {
       append(client_history_.streams[1], 0, 100);
       trim(client_history_.streams[0], 0, 2 * static_cast<std::uint64_t>(round + 1));
       // Let sync markers, retention, checkpoints and cleaning run.
-      node_.world.advance(6'000'000);
+      node_.world.advance(6 * kSecond);
     }
     remove("doomed", client_history_.streams[1]);
-    node_.world.advance(12'000'000);
+    node_.world.advance(12 * kSecond);
     append(client_history_.streams[0], 1, 10);
     static_cast<void>(node_.stop());
   }
@@ -108,7 +109,7 @@ class Workload {
     const std::string text = fmt::format("{:0{}}/", client_history_.next++, bytes);
     client_history_.sent[text] = 0;
     const auto pending = node_.send(append_request(stream, shard), make_batch(1, {}, text));
-    node_.world.advance(2'000);
+    node_.world.advance(2 * kMillisecond);
     const auto& answer = *pending;
     if (answer && answer->response.has_append()) {
       client_history_.acked[{stream, shard}][answer->response.append().base_offset()] = text;
@@ -246,7 +247,7 @@ Outcome live(Cell& cell, std::uint64_t seed) {
     const auto pending = node.send(append_request(client_history.streams[0], 0),
                                    make_batch(1, {}, "after the crash"));
     // It may have to wait for a segment.
-    node.world.advance(1'000'000);
+    node.world.advance(kSecond);
     const auto& answer = *pending;
     if (!answer || !answer->response.has_append()) {
       return ::testing::AssertionFailure()

@@ -24,6 +24,7 @@
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "server/group/host/group_files.h"
 #include "storage/node/state_store.h"
 #include "tests/server/batches.h"
@@ -85,7 +86,8 @@ class Client {
     const std::string text = fmt::format("{:0{}}/", known_.next++, bytes);
     const auto pending = node_.send(append_request(known_.stream, 0), make_batch(1, {}, text));
     // A segment may have to be prepared first.
-    for (int i = 0; i < 40 && !*pending && !node_.world.dead; ++i) node_.world.advance(10'000);
+    for (int i = 0; i < 40 && !*pending && !node_.world.dead; ++i)
+      node_.world.advance(10 * kMillisecond);
     const auto& answer = *pending;
     if (answer && answer->response.has_append()) {
       known_.acked[answer->response.append().base_offset()] = text;
@@ -145,9 +147,9 @@ void work(SimNode& node, Known& known) {
   for (std::uint64_t round = 1; round <= 3 && !node.world.dead; ++round) {
     for (int i = 0; i < 7; ++i) client.append(9000);
     client.trim(4 * round);
-    node.world.advance(6'000'000);
+    node.world.advance(6 * kSecond);
   }
-  node.world.advance(12'000'000);
+  node.world.advance(12 * kSecond);
   client.append(10);
 }
 
@@ -189,7 +191,7 @@ Struck run_with(const DiskFault& fault, bool boot) {
     if (started && !node.world.dead && known.stream != 0) {
       // The node survived, so it must recover.
       cell.disk->clear_faults();
-      node.world.advance(30'000'000);
+      node.world.advance(30 * kSecond);
       Client client(node, known);
       if (!client.append_after_error(9000)) struck.wrong = "no append after the fault is gone";
       if (std::string wrong = client.missing(); !wrong.empty()) struck.wrong = wrong;
@@ -269,7 +271,7 @@ TEST(DiskFaults, GroupUnreadableAtStartupRecoversLater) {
   ASSERT_TRUE(node.start()) << node.error;
   EXPECT_EQ(node.report.halted, 1U);
   cell.disk->clear_faults();
-  node.world.advance(30'000'000);
+  node.world.advance(30 * kSecond);
   Client client(node, known);
   EXPECT_TRUE(client.append_after_error(100));
   EXPECT_EQ(client.missing(), "");
@@ -296,12 +298,12 @@ class FullDisk : public ::testing::Test {
     EXPECT_EQ(client->missing(), "");
     for (std::uint64_t i = 1; i <= 10; ++i) ASSERT_TRUE(client->trim(i));
     EXPECT_EQ(client->missing(), "");
-    node->world.advance(10'000'000);
+    node->world.advance(10 * kSecond);
     ASSERT_FALSE(node->world.dead) << node->world.death;
   }
   void expect_heals() {
     cell.disk->set_capacity(kNoLimit);
-    node->world.advance(10'000'000);
+    node->world.advance(10 * kSecond);
     EXPECT_TRUE(client->append_after_error(5000));
     EXPECT_EQ(client->missing(), "");
     EXPECT_EQ(after_power_cut(cell, known), "");
@@ -351,7 +353,7 @@ TEST_F(FullDisk, AcceptsDeletionAfterTrimsExhaustReserve) {
   request.mutable_delete_stream()->set_name("app");
   const auto answer = node->call(request);
   EXPECT_TRUE(answer && answer->response.has_delete_stream());
-  node->world.advance(10'000'000);
+  node->world.advance(10 * kSecond);
   ASSERT_FALSE(node->world.dead) << node->world.death;
 }
 

@@ -14,6 +14,7 @@
 #include "jepsen/sim/env/sim_disk.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/membership.h"
@@ -31,7 +32,7 @@ using testing::append_request;
 using testing::ClusterTest;
 using testing::code_of;
 using testing::kData;
-using testing::kElectionUs;
+using testing::kElection;
 using testing::make_batch;
 using testing::read_request;
 
@@ -56,7 +57,7 @@ TEST_F(ClusterTest, FullDisksAllowElectionAndTrims) {
     return leads && leads != old;
   }));
   cluster.heal();
-  cluster.advance(10 * kElectionUs);
+  cluster.advance(10 * kElection);
   for (std::uint64_t before = 1; before <= 20; ++before) {
     wire::Request request;
     request.mutable_trim()->set_stream(stream);
@@ -76,7 +77,7 @@ TEST_F(ClusterTest, TruncationWaitsForDiskSpace) {
   cluster.cut_off(old);
   (void)cluster.node(old).send(append_request(stream, 0), make_batch(1, {}));
   // Wait until the idle log releases its preallocated segment.
-  cluster.advance(15'000'000);
+  cluster.advance(15 * kSecond);
   ASSERT_NE(cluster.leader(kData), old);
   ASSERT_TRUE(append(1));
   jepsen::SimDisk& disk = *cluster.cell(old).disk;
@@ -87,7 +88,7 @@ TEST_F(ClusterTest, TruncationWaitsForDiskSpace) {
       return each.contains("cannot flush the log; retrying");
     });
   }));
-  cluster.advance(10'000'000);
+  cluster.advance(10 * kSecond);
   ASSERT_FALSE(cluster.node(old).world.dead) << cluster.node(old).world.death;
   disk.set_capacity(std::uint64_t{1} << 40U);
   expect_same_bytes();
@@ -128,7 +129,7 @@ TEST_F(ClusterTest, ReadThatClosesTimeIsRedirectedToLeader) {
   const std::size_t leads = *cluster.leader(kData);
   auto request = read_request(stream, 0, 1);
   request.mutable_read()->set_wait_ms(5000);
-  request.mutable_read()->set_close_us(cluster.node(leads).world.now.wall_us);
+  request.mutable_read()->set_close_us(to_micros(cluster.node(leads).world.now.wall));
   const auto refused = cluster.call((leads + 1) % cluster.size(), request);
   EXPECT_EQ(code_of(refused), Errc::kNotLeader);
   const auto answer = cluster.call(leads, request);

@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <cstdint>
 
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/membership.h"
 #include "server/group/membership_reconciler.h"
@@ -15,8 +16,6 @@ namespace {
 
 using testing::ClusterTest;
 using testing::kData;
-
-constexpr std::int64_t kSecond = 1'000'000;
 
 class Spread : public ClusterTest {
  protected:

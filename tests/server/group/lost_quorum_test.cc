@@ -19,6 +19,7 @@
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/output.h"
 #include "raft/recovery.h"
@@ -57,15 +58,16 @@ using SurvivorsByGroup = std::map<GroupId, std::vector<raft::Survivor>>;
 class Opened {
  public:
   explicit Opened(jepsen::SimDisk& disk, storage::MemoryStateStore& store) : root_(disk.root()) {
-    auto opened = OfflineNode::open({.root = *root_,
-                                     .store = store,
-                                     .reset_store = [&store]() -> Result<void> {
-                                       store = storage::MemoryStateStore();
-                                       return {};
-                                     },
-                                     .segments = kSegments,
-                                     .now = {.wall_us = 1'800'000'000'000'000, .monotonic_us = 1},
-                                     .report = [](Severity, const std::string&) {}});
+    auto opened = OfflineNode::open(
+        {.root = *root_,
+         .store = store,
+         .reset_store = [&store]() -> Result<void> {
+           store = storage::MemoryStateStore();
+           return {};
+         },
+         .segments = kSegments,
+         .now = {.wall = wall_time(1'800'000'000'000'000), .monotonic = monotonic_time(1)},
+         .report = [](Severity, const std::string&) {}});
     if (opened) {
       node = std::move(*opened);
     } else {
@@ -98,7 +100,7 @@ class LostQuorum {
             cluster.call(*leads, append_request(stream, 0), make_batch(records, std::nullopt));
         if (answer && answer->response.has_append()) return true;
       }
-      cluster.advance(50'000);
+      cluster.advance(50 * kMillisecond);
     }
     return false;
   }
@@ -212,7 +214,7 @@ class ForgottenMove : public ::testing::Test {
     clients.emplace(cluster);
   }
   void advance(int seconds) {
-    if (clients) clients->advance(seconds * std::int64_t{1'000'000});
+    if (clients) clients->advance(seconds * kSecond);
   }
   wire::Response call(GroupId leader_of, wire::Request request, std::vector<std::byte> batch = {}) {
     if (!clients) return {};
@@ -246,16 +248,16 @@ TEST_F(ForgottenMove, GroupThatLostItsSealRejectsAppends) {
 TEST_F(ForgottenMove, ATimeAmongLostRecordsFindsTheStartOfTheGap) {
   ASSERT_NO_FATAL_FAILURE(play(true, false));
   advance(15);
-  const auto offset_at = [this](TimeUs time) {
+  const auto offset_at = [this](WallTime time) {
     wire::Request request;
     request.mutable_offsets()->set_stream(trial.stream);
-    request.mutable_offsets()->set_at_us(time);
+    request.mutable_offsets()->set_at_us(to_micros(time));
     return call(kData, request).offsets().offset();
   };
-  const TimeUs before_gap = read(0).read().batches(0).append_time_us();
-  const TimeUs after_gap = read(5).read().batches(0).append_time_us();
+  const WallTime before_gap = wall_time(read(0).read().batches(0).append_time_us());
+  const WallTime after_gap = wall_time(read(5).read().batches(0).append_time_us());
   EXPECT_EQ(offset_at(before_gap), 0U);
-  EXPECT_EQ(offset_at(before_gap + 1), 3U);
+  EXPECT_EQ(offset_at(before_gap + Duration(1)), 3U);
   EXPECT_THAT(read(3).failure().message(), HasSubstr("offsets 3 to 4 were lost"));
   EXPECT_EQ(offset_at(after_gap), 5U);
 }
@@ -277,7 +279,7 @@ TEST(LostQuorum, RecoversWithOneOfThreeReplicas) {
 
   // Alone it can do nothing.
   ASSERT_TRUE(cluster.start(0));
-  cluster.advance(20'000'000);
+  cluster.advance(20 * kSecond);
   EXPECT_FALSE(cluster.leader(kData));
   cluster.kill(0);
 
@@ -299,7 +301,7 @@ TEST(LostQuorum, RecoversWithOneOfThreeReplicas) {
   // The lost nodes return, and form a majority of their old configuration.
   ASSERT_TRUE(cluster.start(1));
   ASSERT_TRUE(cluster.start(2));
-  cluster.advance(30'000'000);
+  cluster.advance(30 * kSecond);
   for (const std::size_t old : {1U, 2U}) {
     const ReplicaStatus status = cluster.status_of(old, kData);
     EXPECT_EQ(status.role, raft::Role::kFollower);
@@ -315,7 +317,7 @@ TEST(LostQuorum, RecoversWithOneOfThreeReplicas) {
   cluster.cut_off(0);
   ASSERT_TRUE(cluster.start(1));
   ASSERT_TRUE(cluster.start(2));
-  cluster.advance(30'000'000);
+  cluster.advance(30 * kSecond);
   for (const std::size_t old : {1U, 2U}) {
     EXPECT_EQ(cluster.status_of(old, kData).role, raft::Role::kFollower);
   }
@@ -345,7 +347,7 @@ TEST(LostQuorum, RecoversWithTwoOfFiveReplicasUsingLongerLog) {
   }
   // One of two is no majority of the new voters either.
   ASSERT_TRUE(cluster.start(seed));
-  cluster.advance(20'000'000);
+  cluster.advance(20 * kSecond);
   EXPECT_FALSE(cluster.leader(kData));
   ASSERT_TRUE(cluster.start(other));
   ASSERT_TRUE(trial.append(2));
@@ -357,7 +359,7 @@ TEST(LostQuorum, RecoversWithTwoOfFiveReplicasUsingLongerLog) {
   for (std::size_t old = 0; old < 5; ++old) {
     if (!cluster.up(old)) ASSERT_TRUE(cluster.start(old));
   }
-  cluster.advance(30'000'000);
+  cluster.advance(30 * kSecond);
   for (std::size_t old = 0; old < 5; ++old) {
     if (old == seed || old == other) continue;
     EXPECT_NE(cluster.status_of(old, kData).role, raft::Role::kLeader);
@@ -382,7 +384,7 @@ TEST(LostQuorum, SurvivorDoesNotJoinStaleMajority) {
   ASSERT_TRUE(trial.recover_on(other, facts));
   // Two of the lost and the survivor would be three of five.
   for (const std::size_t i : {other, std::size_t{2}, std::size_t{3}}) ASSERT_TRUE(cluster.start(i));
-  cluster.advance(30'000'000);
+  cluster.advance(30 * kSecond);
   EXPECT_FALSE(cluster.leader(kData));
   ASSERT_TRUE(cluster.start(seed));
   ASSERT_TRUE(trial.append(1));
@@ -403,7 +405,7 @@ TEST(LostQuorum, AbortedRecoveryDoesNotBlockOtherNodes) {
   ASSERT_TRUE(trial.recover_on(other, facts));
   ASSERT_TRUE(cluster.start_all());
   ASSERT_TRUE(trial.append(2));
-  cluster.advance(30'000'000);
+  cluster.advance(30 * kSecond);
   ASSERT_TRUE(trial.append(2));
   for (std::size_t i = 0; i < 5; ++i) {
     const ReplicaStatus status = cluster.status_of(i, kData);
@@ -459,12 +461,12 @@ TEST(LostQuorum, CorruptSurvivorIgnoresStaleLeader) {
   for (std::size_t i = 3; i < 7; ++i) ASSERT_TRUE(cluster.start(i));
   ASSERT_TRUE(cluster.wait([&] { return cluster.leader(kData).has_value(); }));
   ASSERT_TRUE(cluster.start(victim));
-  cluster.advance(10'000'000);
+  cluster.advance(10 * kSecond);
   ASSERT_TRUE(cluster.start(behind));
-  cluster.advance(30'000'000);
+  cluster.advance(30 * kSecond);
   // The corrupt replica is repaired from the one that has all entries.
   ASSERT_TRUE(cluster.start(leads));
-  cluster.advance(30'000'000);
+  cluster.advance(30 * kSecond);
   ASSERT_TRUE(trial.append(1));
   const auto after = trial.bytes_of(*cluster.leader(kData));
   ASSERT_GT(after.size(), acknowledged.size());

@@ -16,6 +16,7 @@
 #include "net/proto/moves.pb.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/service/call.h"
 #include "storage/format/record_batch.h"
@@ -31,8 +32,6 @@ using testing::code_of;
 using ::testing::Contains;
 using ::testing::ElementsAre;
 using ::testing::HasSubstr;
-
-constexpr std::int64_t kSecond = 1'000'000;
 
 class Moves : public ::testing::Test {
  protected:
@@ -94,11 +93,11 @@ class Moves : public ::testing::Test {
       request.mutable_read()->set_after_us(reply.next_after_us());
     }
   }
-  wire::OffsetsReply offsets(std::optional<TimeUs> at = {}) {
+  wire::OffsetsReply offsets(std::optional<WallTime> at = {}) {
     wire::Request request;
     request.mutable_offsets()->set_stream(stream);
     request.mutable_offsets()->set_linearizable(true);
-    if (at) request.mutable_offsets()->set_at_us(*at);
+    if (at) request.mutable_offsets()->set_at_us(to_micros(*at));
     const ServiceReply answer = ask(request);
     EXPECT_FALSE(answer.response.has_failure()) << answer.response.failure().message();
     return answer.response.offsets();
@@ -118,12 +117,12 @@ class Moves : public ::testing::Test {
 
 TEST_F(Moves, ShardMovedAwayAndBackIsReadAsOneSequence) {
   ASSERT_NO_FATAL_FAILURE(serve());
-  const TimeUs early = append(3).append_time_us();
+  const WallTime early = wall_time(append(3).append_time_us());
   const wire::MoveShardReply done = move(other).response.shards().move();
   EXPECT_TRUE(done.moved());
   EXPECT_EQ(done.first_offset(), 3U);
   EXPECT_EQ(group(), other);
-  const TimeUs middle = append(2).append_time_us();
+  const WallTime middle = wall_time(append(2).append_time_us());
   ASSERT_NO_FATAL_FAILURE(bounce());
   EXPECT_EQ(append(4).base_offset(), 5U);
 
@@ -132,20 +131,20 @@ TEST_F(Moves, ShardMovedAwayAndBackIsReadAsOneSequence) {
   EXPECT_EQ(offsets().start_offset(), 0U);
   EXPECT_EQ(offsets().watermark(), 9U);
   EXPECT_EQ(offsets(early).offset(), 0U);
-  EXPECT_EQ(offsets(early + 1).offset(), 3U);
-  EXPECT_EQ(offsets(middle + 1).offset(), 5U);
+  EXPECT_EQ(offsets(early + Duration(1)).offset(), 3U);
+  EXPECT_EQ(offsets(middle + Duration(1)).offset(), 5U);
   EXPECT_FALSE(move(first).response.shards().move().moved());
 }
 
 TEST_F(Moves, ACursorOfAnotherHistoryIsRefusedAtTheBeginningOfASection) {
   ASSERT_NO_FATAL_FAILURE(serve());
-  const TimeUs time = append(3).append_time_us();
+  const WallTime time = wall_time(append(3).append_time_us());
   ASSERT_NO_FATAL_FAILURE(bounce());
   append(2);
   wire::Request request = testing::read_request(stream, 0, 3);
-  request.mutable_read()->set_after_us(time);
+  request.mutable_read()->set_after_us(to_micros(time));
   EXPECT_EQ(inner().call(leader(other), request).response.read().batches_size(), 1);
-  request.mutable_read()->set_after_us(time - 1);
+  request.mutable_read()->set_after_us(to_micros(time) - 1);
   EXPECT_EQ(code_of(inner().call(leader(other), request)), Errc::kOtherHistory);
 }
 

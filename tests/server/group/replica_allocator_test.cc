@@ -1,5 +1,5 @@
 // Tests replacing the replicas of unresponsive nodes: one node at a time, and only after
-// GroupHostDeps::replace_after_us without contact. Also covers drains and shrinking to one node.
+// GroupHostDeps::replace_after without contact. Also covers drains and shrinking to one node.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -20,6 +20,7 @@
 
 #include "net/peer/peer_message.h"
 #include "net/routing/routing_table.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/membership.h"
 #include "server/group/meta/meta_group.h"
@@ -39,14 +40,13 @@ using testing::ClusterTest;
 using ::testing::HasSubstr;
 using testing::kData;
 
-constexpr std::int64_t kSecond = 1'000'000;
-constexpr std::int64_t kReplaceAfter = 20 * kSecond;
+constexpr Duration kReplaceAfter = 20 * kSecond;
 
 class ReplicaAllocatorTest : public ClusterTest {
  protected:
   explicit ReplicaAllocatorTest(std::size_t nodes = 6) : ClusterTest(nodes) {
     for (std::size_t i = 0; i < cluster.size(); ++i) {
-      cluster.cell(i).replace_after_us = kReplaceAfter;
+      cluster.cell(i).replace_after = kReplaceAfter;
     }
   }
 
@@ -89,7 +89,7 @@ class ReplicaAllocatorTest : public ClusterTest {
     return nodes.front() == cluster.leader(kMetaGroup) ? nodes.back() : nodes.front();
   }
 
-  using Meta = std::function<void(MetaGroup&, std::int64_t deadline, Reply<Done>)>;
+  using Meta = std::function<void(MetaGroup&, MonotonicTime deadline, Reply<Done>)>;
   // Runs a command on the metadata leader. Returns "ok" or the error message.
   std::string command(const Meta& send) {
     const auto outcome = std::make_shared<std::string>();
@@ -110,8 +110,8 @@ class ReplicaAllocatorTest : public ClusterTest {
   }
   std::string drain(std::size_t node, bool draining = true) {
     return command([id = cluster.cell(node).self.node, draining](
-                       MetaGroup& meta, std::int64_t deadline, Reply<Done> reply) {
-      meta.drain_node({.node = id, .draining = draining, .deadline_monotonic_us = deadline},
+                       MetaGroup& meta, MonotonicTime deadline, Reply<Done> reply) {
+      meta.drain_node({.node = id, .draining = draining, .deadline = deadline},
                       [reply = std::move(reply)](
                           const std::expected<std::vector<ReplicaMove>, Refusal>& moves) mutable {
                         if (!moves) return reply(std::unexpected(moves.error()));
@@ -120,7 +120,7 @@ class ReplicaAllocatorTest : public ClusterTest {
     });
   }
   std::string remove(std::size_t node) {
-    return command([id = cluster.cell(node).self.node](MetaGroup& meta, std::int64_t deadline,
+    return command([id = cluster.cell(node).self.node](MetaGroup& meta, MonotonicTime deadline,
                                                        Reply<Done> reply) {
       meta.remove_node(id, deadline, std::move(reply));
     });
@@ -189,8 +189,7 @@ TEST_F(ReplicaAllocatorTest, ReplacedNodeDoesNotBlockNextReplacement) {
 class DrainTest : public ReplicaAllocatorTest {
  protected:
   explicit DrainTest(std::size_t nodes = 6) : ReplicaAllocatorTest(nodes) {
-    for (std::size_t i = 0; i < cluster.size(); ++i)
-      cluster.cell(i).replace_after_us = 3600 * kSecond;
+    for (std::size_t i = 0; i < cluster.size(); ++i) cluster.cell(i).replace_after = kHour;
   }
 };
 
@@ -201,7 +200,7 @@ TEST_F(DrainTest, AReplicaWhoseTargetDiesGoesToAnotherNode) {
   ASSERT_EQ(drain(drained), "ok");
   const std::size_t target = newcomer(before);
   cluster.kill(target);
-  cluster.advance(ReplicaAllocator::kRetargetAfterUs / 2);
+  cluster.advance(ReplicaAllocator::kRetargetAfter / 2);
   EXPECT_TRUE(has_replica(target)) << "a restart does not discard the copy";
   ASSERT_TRUE(cluster.wait([&] { return replica_of(drained) == nullptr; }));
   const std::vector<std::size_t> after = replicas();
@@ -215,7 +214,7 @@ TEST_F(DrainTest, ASilentVoterKeepsItsReplicaDuringADrain) {
   ASSERT_NO_FATAL_FAILURE(begin());
   const std::vector<std::size_t> before = replicas();
   cluster.kill(before[0]);
-  cluster.advance(2 * ReplicaAllocator::kRetargetAfterUs);
+  cluster.advance(2 * ReplicaAllocator::kRetargetAfter);
   ASSERT_EQ(drain(before[1]), "ok");
   ASSERT_TRUE(cluster.wait([&] { return replica_of(before[1]) == nullptr; }));
   EXPECT_TRUE(has_replica(before[0]));

@@ -11,6 +11,7 @@
 
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/data/data_group.h"
 #include "server/group/host/group_files.h"
@@ -29,7 +30,6 @@ using testing::read_request;
 using testing::SimNode;
 
 constexpr std::size_t kSegment = std::size_t{64} << 10;
-constexpr std::int64_t kSecondUs = 1'000'000;
 
 class ResourceExhaustionTest : public ::testing::Test {
  protected:
@@ -53,7 +53,8 @@ class ResourceExhaustionTest : public ::testing::Test {
   std::optional<Errc> append() {
     const auto pending =
         node->send(append_request(stream, 0), make_batch(1, {}, std::string(8000, 'x')));
-    for (int i = 0; i < 40 && !*pending && !node->world.dead; ++i) node->world.advance(10'000);
+    for (int i = 0; i < 40 && !*pending && !node->world.dead; ++i)
+      node->world.advance(10 * kMillisecond);
     if (*pending && (*pending)->response.has_append()) {
       next = (*pending)->response.append().base_offset() + 1;
       return std::nullopt;
@@ -105,7 +106,7 @@ TEST_F(ResourceExhaustionTest, RestartsOnFullDiskAndTrimFreesSpace) {
     SCOPED_TRACE(round);
     // A segment is prepared only where 16 MiB stay free beside it.
     cell.disk->set_capacity(cell.disk->used_bytes() + (std::uint64_t{17} << 20));
-    node->world.advance(2 * kSecondUs);
+    node->world.advance(2 * kSecond);
     ASSERT_EQ(append_until_refused(), Errc::kNoSpace);
     take_the_rest();
     node.reset();
@@ -117,7 +118,7 @@ TEST_F(ResourceExhaustionTest, RestartsOnFullDiskAndTrimFreesSpace) {
     ASSERT_TRUE(trim(first));
     for (int second = 0; second < 30; ++second) {
       take_the_rest();
-      node->world.advance(kSecondUs);
+      node->world.advance(kSecond);
     }
     ASSERT_FALSE(node->world.dead) << node->world.death;
     EXPECT_LT(log_bytes(), before / 2);
@@ -137,10 +138,10 @@ TEST_F(ResourceExhaustionTest, RejectsAppendsWhileOutOfFileDescriptors) {
     // Reads from disk fail.
     EXPECT_EQ(code_of(node->call(read_request(stream, 0, 0))), Errc::kTooManyFiles);
     EXPECT_EQ(read_all(next - 1), next);
-    node->world.advance(20 * kSecondUs);
+    node->world.advance(20 * kSecond);
     ASSERT_FALSE(node->world.dead) << node->world.death;
     cell.disk->set_files_max(1000);
-    node->world.advance(2 * kSecondUs);
+    node->world.advance(2 * kSecond);
     ASSERT_EQ(append(), std::nullopt);
     EXPECT_EQ(read_all(0), next);
   }

@@ -15,6 +15,7 @@
 #include "jepsen/sim/env/sim_disk.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/host/group_files.h"
 #include "server/service/call.h"
@@ -45,7 +46,7 @@ class RollbackTest : public ::testing::Test {
     start();
   }
   void start() {
-    cell.wall_us += way_back_us;
+    cell.wall += way_back;
     node = std::make_unique<SimNode>(cell);
     ASSERT_TRUE(node->start()) << node->error;
   }
@@ -85,18 +86,18 @@ class RollbackTest : public ::testing::Test {
                                      const std::string& text = "record ") {
     const auto pending = node->send(append_request(stream, 0), make_batch(records, producer, text));
     // A segment may have to be prepared first.
-    for (int i = 0; i < 40 && !*pending; ++i) node->world.advance(10'000);
+    for (int i = 0; i < 40 && !*pending; ++i) node->world.advance(10 * kMillisecond);
     return *pending;
   }
   std::optional<ServiceReply> read(std::uint64_t stream, std::uint64_t from,
-                                   std::optional<TimeUs> after = {}) {
+                                   std::optional<WallTime> after = {}) {
     auto request = read_request(stream, 0, from);
-    if (after) request.mutable_read()->set_after_us(*after);
+    if (after) request.mutable_read()->set_after_us(to_micros(*after));
     return node->call(request);
   }
 
   // How far the clock advances at each restart.
-  TimeUs way_back_us = 1'000'000;
+  Duration way_back = kSecond;
   Cell cell;
   std::unique_ptr<SimNode> node;
   std::unique_ptr<jepsen::SimDisk> copied_disk;
@@ -104,7 +105,7 @@ class RollbackTest : public ::testing::Test {
 };
 
 TEST_F(RollbackTest, DoesNotReuseIdsOfLostHistory) {
-  way_back_us = 1;
+  way_back = Duration(1);
   new_producer();
   create("before");
   copy();
@@ -156,16 +157,16 @@ TEST_F(RollbackTest, RejectsReaderOfLostHistoryAsLogGrows) {
   copy();
   fill(20);
   // Maps offsets to the append time that a reader holds at that position.
-  std::map<std::uint64_t, TimeUs> places;
+  std::map<std::uint64_t, WallTime> places;
   for (std::uint64_t from = 0; from < 120;) {
     const auto answer = read(stream, from);
     ASSERT_TRUE(answer && answer->response.has_read());
     for (const wire::BatchInfo& info : answer->response.read().batches()) {
-      places[info.base_offset() + 1] = info.append_time_us();
-      places[info.base_offset() + 3] = info.append_time_us();
+      places[info.base_offset() + 1] = wall_time(info.append_time_us());
+      places[info.base_offset() + 3] = wall_time(info.append_time_us());
     }
     from = answer->response.read().next_offset();
-    EXPECT_EQ(answer->response.read().next_after_us(), places.at(from));
+    EXPECT_EQ(wall_time(answer->response.read().next_after_us()), places.at(from));
   }
   const auto expect_refused_above = [&](std::uint64_t last_known) {
     for (const auto& [offset, time] : places) {

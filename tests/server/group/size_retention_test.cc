@@ -13,6 +13,7 @@
 #include "net/peer/peer_message.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/host/group_files.h"
 #include "server/group/stream_sizes.h"
@@ -25,12 +26,11 @@ namespace lignum::server {
 namespace {
 
 struct Batch {
-  TimeUs time = 0;
+  WallTime time;
   std::uint64_t bytes = 0;
 };
 
 constexpr StreamId kStream{7};
-constexpr std::int64_t kSecond = 1'000'000;
 
 // One stream whose shards are led by several nodes. Each batch holds three records.
 class Model {
@@ -99,7 +99,7 @@ class Model {
     StreamSizes& sizes = nodes_.at(leaders_.at(number));
     const std::vector<Batch>& batches = shards_.at(number);
     std::size_t& start = starts_.at(number);
-    const TimeUs cut = sizes.cut(key, limit);
+    const WallTime cut = sizes.cut(key, limit);
     while (start < batches.size() && batches.at(start).time <= cut) ++start;
     const SizeView view{.start = Offset(start * 3),
                         .next = Offset(batches.size() * 3),
@@ -110,7 +110,7 @@ class Model {
                           }
                           return bytes;
                         },
-                        .time_at = [&](Offset offset) -> std::optional<TimeUs> {
+                        .time_at = [&](Offset offset) -> std::optional<WallTime> {
                           return batches.at(offset.value() / 3).time;
                         }};
     sizes.report({.key = key, .cut = cut, .size = measure_shard(sizes.retained(key, limit), view)},
@@ -123,13 +123,14 @@ class Model {
   std::vector<std::size_t> leaders_;
   StreamLimits limits_;
   Random random_{3, "lost"};
-  std::int64_t now_ = kSecond;
+  MonotonicTime now_{kSecond};
 };
 
-std::vector<Batch> run_of(TimeUs first, std::size_t count, TimeUs step = 1) {
+std::vector<Batch> run_of(std::int64_t first_us, std::size_t count, std::int64_t step_us = 1) {
   std::vector<Batch> batches;
   for (std::size_t i = 0; i < count; ++i) {
-    batches.push_back({.time = first + static_cast<TimeUs>(i) * step, .bytes = 10});
+    batches.push_back(
+        {.time = wall_time(first_us + static_cast<std::int64_t>(i) * step_us), .bytes = 10});
   }
   return batches;
 }
@@ -165,10 +166,11 @@ TEST(StreamSize, DeletesNoMoreThanNecessary) {
     const std::uint64_t largest = random.chance(1, 4) ? 10'000 : 150;
     Model model(std::vector<std::vector<Batch>>(1 + random.below(6)), 1 + random.below(5));
     const std::size_t shards = model.shards();
-    TimeUs time = 1;
+    std::int64_t time_us = 1;
     const auto append = [&] {
       const std::uint64_t most = random.chance(1, 9) ? largest : 100;
-      model.append(random.below(shards), {.time = time++, .bytes = 61 + random.below(most - 60)});
+      model.append(random.below(shards),
+                   {.time = wall_time(time_us++), .bytes = 61 + random.below(most - 60)});
     };
     for (std::uint64_t i = random.below(200); i > 0; --i) append();
     const std::uint64_t limit = random.below(model.bytes() + 100);
@@ -196,11 +198,11 @@ net::SizeReport::Shard shard_of(std::uint32_t number, std::uint64_t bytes, net::
 TEST(StreamSize, UnreportedShardDoesNotCountTowardLimit) {
   StreamLimits limits;
   const auto limit = [](StreamId) { return std::optional<std::uint64_t>(100); };
-  const net::OldChunk all{.last = 5, .bytes = 90, .one_batch = true};
-  limits.observe(kOne, std::vector{shard_of(0, 90, all), shard_of(1, 90, all)}, 0);
-  EXPECT_EQ(limits.decide(limit, 0).size(), 1U);
-  limits.observe(kOne, std::vector{shard_of(1, 90, all)}, StreamLimits::kSilentUs);
-  EXPECT_TRUE(limits.decide(limit, StreamLimits::kSilentUs + 1).empty());
+  const net::OldChunk all{.last = wall_time(5), .bytes = 90, .one_batch = true};
+  limits.observe(kOne, std::vector{shard_of(0, 90, all), shard_of(1, 90, all)}, MonotonicTime());
+  EXPECT_EQ(limits.decide(limit, MonotonicTime()).size(), 1U);
+  limits.observe(kOne, std::vector{shard_of(1, 90, all)}, MonotonicTime(StreamLimits::kSilent));
+  EXPECT_TRUE(limits.decide(limit, MonotonicTime(StreamLimits::kSilent) + Duration(1)).empty());
 }
 
 // Shard 0 may have deleted its records already, though its report is late. If older ones of shard 1
@@ -209,20 +211,21 @@ TEST(StreamSize, DecisionIsKeptUntilApplied) {
   StreamLimits limits;
   const auto cuts = [&] {
     const auto limit = [](StreamId) { return std::optional<std::uint64_t>(100); };
-    const StreamLimits::Decisions orders = limits.decide(limit, 0);
+    const StreamLimits::Decisions orders = limits.decide(limit, MonotonicTime());
     return orders.empty() ? std::vector<net::ShardCut>() : orders.at(kOne).at(0).cuts;
   };
   limits.observe(kOne,
-                 std::vector{shard_of(0, 75, {.last = 50, .bytes = 40}),
-                             shard_of(1, 75, {.last = 90, .bytes = 60})},
-                 0);
-  const std::vector<net::ShardCut> first{{.shard = ShardNumber(0), .up_to = 50}};
+                 std::vector{shard_of(0, 75, {.last = wall_time(50), .bytes = 40}),
+                             shard_of(1, 75, {.last = wall_time(90), .bytes = 60})},
+                 MonotonicTime());
+  const std::vector<net::ShardCut> first{{.shard = ShardNumber(0), .up_to = wall_time(50)}};
   EXPECT_EQ(cuts(), first);
-  limits.observe(kOne, std::vector{shard_of(1, 75, {.last = 30, .bytes = 45})}, 0);
+  limits.observe(kOne, std::vector{shard_of(1, 75, {.last = wall_time(30), .bytes = 45})},
+                 MonotonicTime());
   EXPECT_EQ(cuts(), first);
-  net::SizeReport::Shard done = shard_of(0, 35, {.last = 60, .bytes = 5});
-  done.cut = 50;
-  limits.observe(kOne, std::vector{done}, 0);
+  net::SizeReport::Shard done = shard_of(0, 35, {.last = wall_time(60), .bytes = 5});
+  done.cut = wall_time(50);
+  limits.observe(kOne, std::vector{done}, MonotonicTime());
   EXPECT_TRUE(cuts().empty());
 }
 
@@ -230,23 +233,25 @@ TEST(StreamSize, DecisionIsKeptUntilApplied) {
 TEST(StreamSize, TrimsOlderSectionThatReportsLate) {
   StreamLimits limits;
   const auto limit = [](StreamId) { return std::optional<std::uint64_t>(100); };
-  net::SizeReport::Shard newer = shard_of(10'000, 80, {.last = 90, .bytes = 80});
-  newer.cut = 50;
-  net::SizeReport::Shard older = shard_of(0, 5, {.last = 10, .bytes = 5});
-  limits.observe(kOne, std::vector{newer, older, shard_of(1, 5, {.last = 10, .bytes = 5})}, 0);
-  const std::vector<net::ShardCut> wanted{{.shard = ShardNumber(0), .up_to = 50}};
-  EXPECT_EQ(limits.decide(limit, 0).at(kOne).at(0).cuts, wanted);
-  older.cut = 50;
+  net::SizeReport::Shard newer = shard_of(10'000, 80, {.last = wall_time(90), .bytes = 80});
+  newer.cut = wall_time(50);
+  net::SizeReport::Shard older = shard_of(0, 5, {.last = wall_time(10), .bytes = 5});
+  limits.observe(kOne,
+                 std::vector{newer, older, shard_of(1, 5, {.last = wall_time(10), .bytes = 5})},
+                 MonotonicTime());
+  const std::vector<net::ShardCut> wanted{{.shard = ShardNumber(0), .up_to = wall_time(50)}};
+  EXPECT_EQ(limits.decide(limit, MonotonicTime()).at(kOne).at(0).cuts, wanted);
+  older.cut = wall_time(50);
   older.size = {};
-  limits.observe(kOne, std::vector{older}, 0);
-  EXPECT_TRUE(limits.decide(limit, 0).empty());
+  limits.observe(kOne, std::vector{older}, MonotonicTime());
+  EXPECT_TRUE(limits.decide(limit, MonotonicTime()).empty());
 }
 
 TEST(StreamSize, UnknownLogSizeDeletesNothing) {
   const SizeView view{.start = Offset(0),
                       .next = Offset(9),
                       .bytes_below = [](Offset) { return std::nullopt; },
-                      .time_at = [](Offset) { return TimeUs{1}; }};
+                      .time_at = [](Offset) { return wall_time(1); }};
   EXPECT_TRUE(measure_shard(0, view).oldest.empty());
 }
 
@@ -265,10 +270,10 @@ TEST(StreamSize, NodeRetainsUpToLimitInOneShard) {
   for (int i = 0; i < 64; ++i) {
     const auto pending = node.send(testing::append_request(stream, 2),
                                    testing::make_batch(1, {}, std::string(8000, 'x')));
-    node.world.advance(20'000);
+    node.world.advance(20 * kMillisecond);
     ASSERT_TRUE(*pending && (*pending)->response.has_append());
   }
-  node.world.advance(10'000'000);
+  node.world.advance(10 * kSecond);
   wire::Request describe;
   describe.mutable_describe_stream()->set_name("app");
   const auto answer = node.call(describe);

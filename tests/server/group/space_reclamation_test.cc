@@ -11,6 +11,7 @@
 
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/data/data_group.h"
 #include "server/group/data/retention_manager.h"
@@ -53,7 +54,7 @@ class SpaceTest : public ::testing::Test {
     for (int i = 0; i < 64; ++i) {
       const auto pending =
           node->send(append_request(stream, 0), make_batch(1, {}, std::string(8000, 'x')));
-      node->world.advance(20'000);
+      node->world.advance(20 * kMillisecond);
       ASSERT_TRUE(*pending && (*pending)->response.has_append());
     }
   }
@@ -85,7 +86,7 @@ TEST_F(SpaceTest, ReclaimsTrimmedRecords) {
   trim.mutable_trim()->set_stream(stream);
   trim.mutable_trim()->set_before_offset(60);
   EXPECT_EQ(node->call(trim)->response.trim().start_offset(), 60U);
-  node->world.advance(30'000'000);
+  node->world.advance(30 * kSecond);
   EXPECT_LE(bytes(), 3 * kSegment);
   EXPECT_EQ(node->call(read_request(stream, 0, 60))->response.read().next_offset(), 64U);
 }
@@ -100,7 +101,7 @@ TEST_F(SpaceTest, ReclaimsDeletedStreamAfterRestart) {
   node.reset();
   start();
   EXPECT_GE(bytes(), 8 * kSegment);
-  node->world.advance(30'000'000);
+  node->world.advance(30 * kSecond);
   EXPECT_LE(bytes(), 3 * kSegment);
 }
 
@@ -113,7 +114,7 @@ TEST_F(SpaceTest, DropsShardEvenIfOpeningOthersLacksSpace) {
   for (int i = 0; i < 200 && refused != Errc::kNoSpace; ++i) {
     const auto pending =
         node->send(append_request(stream, 0), make_batch(1, {}, std::string(8000, 'x')));
-    node->world.advance(1'000'000);
+    node->world.advance(kSecond);
     refused = testing::code_of(*pending);
   }
   ASSERT_EQ(refused, Errc::kNoSpace);
@@ -127,12 +128,12 @@ TEST_F(SpaceTest, DropsShardEvenIfOpeningOthersLacksSpace) {
     EXPECT_TRUE(group.shard_status(dropped).has_value());
     net::RoutingTable without_streams;
     without_streams.set_next_stream(StreamId(stream + 1));
-    group.reconcile(wanted, without_streams, INT64_MAX, [&outcome](const auto& done) {
+    group.reconcile(wanted, without_streams, MonotonicTime::max(), [&outcome](const auto& done) {
       outcome = done ? Errc{} : done.error().error.code();
     });
   });
   ASSERT_TRUE(sent);
-  node->world.advance(1'000'000);
+  node->world.advance(kSecond);
   EXPECT_EQ(outcome, Errc::kNoSpace);
   const auto look = node->host().router().on_group(GroupId(1), [&](const DataGroup& group) {
     EXPECT_FALSE(group.shard_status(dropped).has_value());
@@ -145,7 +146,7 @@ TEST_F(SpaceTest, ReclaimsRecordsBeyondSizeLimit) {
   start();
   const auto stream = create("app", 100'000);
   fill(stream);
-  node->world.advance(30'000'000);
+  node->world.advance(30 * kSecond);
   EXPECT_LE(bytes(), 5 * kSegment);
   const auto read = node->call(read_request(stream, 0, 63));
   EXPECT_EQ(read->response.read().batches_size(), 1);
@@ -171,7 +172,7 @@ TEST(RetentionLog, FirstReportAnnouncesHourlySummaries) {
   cut(10, 20);
   cut(20, 500);
   EXPECT_TRUE(world.reports.empty());
-  world.now.monotonic_us += RetentionLog::kIntervalUs;
+  world.now.monotonic += RetentionLog::kInterval;
   news.on_tick(world.now);
   EXPECT_EQ(world.reports,
             std::vector<std::string>({"retention deleted offsets 10 to 499 of app/2 since the last "

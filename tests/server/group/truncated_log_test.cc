@@ -13,6 +13,7 @@
 #include "jepsen/sim/env/sim_disk.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "server/group/host/group_files.h"
 #include "storage/format/byte_order.h"
 #include "storage/log/frame_codec.h"
@@ -48,7 +49,7 @@ class TruncatedLogTest : public ::testing::Test {
     for (int i = 0; i < 5; ++i) {
       const auto pending =
           node.send(append_request(stream, 0), make_batch(1, {}, std::string(500, 'x')));
-      node.world.advance(1'000);
+      node.world.advance(kMillisecond);
       ASSERT_TRUE(*pending && (*pending)->response.has_append());
     }
     // A clean stop writes a checkpoint and a snapshot file.

@@ -16,6 +16,7 @@
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/app/app.h"
@@ -76,7 +77,7 @@ TEST_F(HttpAccessTest, MetricsShowLagOnlyForPermittedConsumerGroups) {
   const ConsumerGroup::Shard shard =
       admin->list_consumers("shop-1").value().groups.at(0).shards.at(0);
   EXPECT_EQ(shard.lag_records, 2U);
-  EXPECT_GT(shard.lag_us, 0);
+  EXPECT_GT(shard.lag, Duration::zero());
 
   const std::string all = call("GET", "/metrics", {}, ada).body;
   EXPECT_EQ(count(all, "\nlignum_consumer_lag_seconds{"), 3U);

@@ -17,6 +17,7 @@
 #include "net/proto/cluster.pb.h"
 #include "net/wire/login.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "server/access/access_table.h"
 #include "server/group/router.h"
 #include "server/http/exchange.h"
@@ -37,7 +38,7 @@ constexpr std::string_view kOldKey = "basic YWRhOm90aGVy";
 
 class AuthenticatorTest : public ::testing::Test {
  protected:
-  AuthenticatorTest() { router.note_users_known(0); }
+  AuthenticatorTest() { router.note_users_known(MonotonicTime()); }
   void add_ada() {
     User ada{.name = "ada",
              .rules = {{.permission = Permission::kWrite, .names = "*"},

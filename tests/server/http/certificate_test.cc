@@ -73,8 +73,8 @@ TEST_F(CertificateManagerTest, ReloadKeepsOldCertificateWhileNewFilesAreInvalid)
 }
 
 TEST_F(CertificateManagerTest, WarnsFourteenDaysBeforeExpiryAndThenDaily) {
-  constexpr TimeMs kDay = TimeMs{24} * 3600 * 1000;
-  constexpr TimeMs kEnd = kNow + (net::ClusterKeys::kValidDays - 1) * kDay;
+  constexpr TimeMs kDayMs = TimeMs{24} * 3600 * 1000;
+  constexpr TimeMs kEnd = kNow + (net::ClusterKeys::kValidDays - 1) * kDayMs;
   const auto certificate = keys->sign_certificate({"logs.example"}, kNow).value();
   write("chain", certificate.chain);
   write("key", certificate.key);
@@ -83,9 +83,9 @@ TEST_F(CertificateManagerTest, WarnsFourteenDaysBeforeExpiryAndThenDaily) {
   options.tls_key = directory + "/key";
   CertificateManager manager(options, server,
                              [this](const std::string& text) { reports.push_back(text); });
-  ASSERT_TRUE(manager.start(nullptr, kEnd - 14 * kDay - 1));
+  ASSERT_TRUE(manager.start(nullptr, kEnd - 14 * kDayMs - 1));
   EXPECT_THAT(reports, IsEmpty());
-  for (const TimeMs now : {kEnd - 14 * kDay, kEnd - 13 * kDay - 1, kEnd - 13 * kDay}) {
+  for (const TimeMs now : {kEnd - 14 * kDayMs, kEnd - 13 * kDayMs - 1, kEnd - 13 * kDayMs}) {
     manager.on_tick(nullptr, now);
     EXPECT_EQ(manager.status().value().remaining_ms(), kEnd - now);
     EXPECT_TRUE(manager.status().value().valid());
@@ -97,14 +97,14 @@ TEST_F(CertificateManagerTest, WarnsFourteenDaysBeforeExpiryAndThenDaily) {
 }
 
 TEST_F(CertificateManagerTest, ClusterSignedCertificateSurvivesClockJumps) {
-  constexpr TimeMs kYear = TimeMs{365} * 24 * 3600 * 1000;
+  constexpr TimeMs kYearMs = TimeMs{365} * 24 * 3600 * 1000;
   CertificateManager manager(Options(), server,
                              [this](const std::string& text) { reports.push_back(text); });
   ASSERT_TRUE(manager.start(keys.get(), kNow));
-  for (const TimeMs now : {kNow + 5 * kYear, kNow - kYear}) {
+  for (const TimeMs now : {kNow + 5 * kYearMs, kNow - kYearMs}) {
     manager.on_tick(keys.get(), now);
     EXPECT_TRUE(manager.status().value().valid());
-    EXPECT_GT(manager.status().value().remaining_ms(), kYear);
+    EXPECT_GT(manager.status().value().remaining_ms(), kYearMs);
   }
   EXPECT_THAT(reports, IsEmpty());
 }

@@ -14,6 +14,7 @@
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/http/loki/logql/evaluation.h"
 #include "server/http/loki/logql/logql.h"
@@ -30,7 +31,6 @@ using ::testing::HasSubstr;
 
 class LogqlMetric : public ::testing::Test {
  protected:
-  static constexpr TimeUs kSecond = 1'000'000;
   struct Sent {
     TimeMs time = 0;
     std::string host;
@@ -77,7 +77,7 @@ class LogqlMetric : public ::testing::Test {
                              {.time = 10'000, .host = "a", .text = "n=1 path=/x"},
                              {.time = 30'000, .host = "b", .text = "n=9 path=/y"},
                              {.time = 20'000, .host = "a", .text = "n=7 path=/y"}};
-  MetricSteps steps_ = {.start = 60 * kSecond, .end = 60 * kSecond};
+  MetricSteps steps_ = {.start = WallTime(60 * kSecond), .end = WallTime(60 * kSecond)};
   MetricLimits limits_;
 
  private:
@@ -178,7 +178,7 @@ TEST_F(LogqlMetric, ComputesRangeAggregations) {
 }
 
 TEST_F(LogqlMetric, RangeExcludesStartAndIncludesEnd) {
-  steps_ = {.start = 0, .end = 69 * kSecond, .step = 10 * kSecond};
+  steps_ = {.start = WallTime(), .end = WallTime(69 * kSecond), .step = 10 * kSecond};
   expect({{"sum(count_over_time({}[20s]))", "{} 1@10 2@20 2@30 2@40 1@50"},
           {"sum(count_over_time({}[20001ms]))", "{} 1@10 2@20 3@30 3@40 2@50 1@60"},
           {"sum(count_over_time({}[1s] offset 20s))", "{} 1@30 1@40 1@50 1@60"},
@@ -208,12 +208,12 @@ TEST_F(LogqlMetric, UnhandledPipelineErrorFailsQuery) {
 }
 
 TEST_F(LogqlMetric, QueryOverLimitIsRejectedNotTruncated) {
-  steps_ = {.start = 0, .end = 10'999 * kSecond, .step = kSecond};
+  steps_ = {.start = WallTime(), .end = WallTime(10'999 * kSecond), .step = kSecond};
   EXPECT_THAT(answer("vector(1)"), HasSubstr(" 1@10999"));
   steps_.end += kSecond;
   EXPECT_EQ(answer("vector(1)"), "more than 11000 points; use a longer step");
 
-  steps_.end = 99 * kSecond;
+  steps_.end = WallTime(99 * kSecond);
   limits_.visits_max = 4 * 30 - 1;
   for (const std::string_view start : {"quantile_over_time(0.5, ", "max_over_time("}) {
     const std::string logql = std::string(start) + "{} | logfmt | unwrap n ";

@@ -9,7 +9,7 @@
 #include <variant>
 
 #include "net/peer/peer_message.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/messages.h"
 #include "raft/output.h"
@@ -29,12 +29,13 @@ class KafkaFailover : public testing::ClusterTest {
   void SetUp() override {
     ASSERT_NO_FATAL_FAILURE(serve());
     for (std::size_t i = 0; i < brokers.size(); ++i) {
-      brokers.at(i).emplace(cluster.node(i), [this](std::int64_t us) { cluster.advance(us); });
+      brokers.at(i).emplace(cluster.node(i),
+                            [this](Duration duration) { cluster.advance(duration); });
     }
     ASSERT_EQ(call(*cluster.leader(kMetaGroup), FindCoordinator{.group = kGroup}).error,
               Code::kNone);
     // By then leadership has settled on the preferred leaders.
-    cluster.advance(60 * net::kSecond);
+    cluster.advance(60 * kSecond);
     // A node refuses all clients until it has learned that the cluster has no users.
     for (std::size_t i = 0; i < brokers.size(); ++i) {
       ASSERT_EQ(first_of(call(i, fetch_of({0}))).error, Code::kNone);
@@ -54,7 +55,7 @@ class KafkaFailover : public testing::ClusterTest {
   std::size_t next_leader() {
     EXPECT_TRUE(
         cluster.wait([this] { return cluster.leader(testing::kData).value_or(old) != old; }));
-    cluster.advance(2 * net::kSecond);
+    cluster.advance(2 * kSecond);
     return cluster.leader(testing::kData).value();
   }
 

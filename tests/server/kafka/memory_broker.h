@@ -7,7 +7,6 @@
 #include <array>
 #include <atomic>
 #include <cstddef>
-#include <cstdint>
 #include <functional>
 #include <memory>
 #include <span>
@@ -23,8 +22,8 @@
 #include "net/wire/session.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
 #include "server/group/host/data_directory.h"
@@ -55,7 +54,7 @@ inline testing::Cell cell_in_memory() {
 class MemoryBroker final : net::RequestHandler {
  public:
   // `node` must have started. `pass` advances time for it and the rest of its cluster.
-  MemoryBroker(testing::SimNode& node, std::function<void(std::int64_t)> pass,
+  MemoryBroker(testing::SimNode& node, std::function<void(Duration)> pass,
                const net::ServerSession::Options& options = {})
       : pass_time(std::move(pass)),
         context{.router = node.host().router(),
@@ -66,14 +65,14 @@ class MemoryBroker final : net::RequestHandler {
 
   [[nodiscard]] std::size_t held() const { return shared->options.budgets.memory.usage().held; }
 
-  const std::function<void(std::int64_t)> pass_time;
+  const std::function<void(Duration)> pass_time;
   const ServiceContext context;
   const std::shared_ptr<net::RpcSession::Shared> shared;
   Broker broker{
       .node = context,
       .is_open = [] { return true; },
       .serve = std::bind_front(dispatch, std::cref(context)),
-      .call_cluster = [this](net::Call call, net::Moment /*time_limit*/) { ask(std::move(call)); },
+      .call_cluster = [this](net::Call call, Duration /*time_limit*/) { ask(std::move(call)); },
       .is_alive = [](NodeId /*node*/) { return true; },
       .note = [](const auto& /*caller*/, const auto& /*event*/) {},
       .warn = [](const std::string& /*text*/) {},
@@ -118,12 +117,12 @@ class MemoryClient final : public TestClient {
     for (bool busy = true; busy && !ended_;) {
       if (!unread_.empty() && session_.wants_read()) feed();
       if (std::exchange(awake_, false) && session_.advance()) awake_ = true;
-      node_.pass_time(0);
+      node_.pass_time(Duration::zero());
       busy = awake_ || (!unread_.empty() && session_.wants_read());
     }
   }
   void tick() {
-    ended_ = ended_ || session_.on_tick(node_.context.router.now().monotonic_us);
+    ended_ = ended_ || session_.on_tick(node_.context.router.now().monotonic);
     run();
   }
   // Returns the session's pending output, up to `bytes_max` bytes.
@@ -159,7 +158,7 @@ class MemoryClient final : public TestClient {
     for (int i = 0; i < 6000; ++i) {
       std::string bytes = take();
       if (!bytes.empty() || ended()) return bytes;
-      node_.pass_time(10 * net::kMillisecond);
+      node_.pass_time(10 * kMillisecond);
       tick();
     }
     throw std::runtime_error("the node does not reply");

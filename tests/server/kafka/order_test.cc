@@ -17,7 +17,7 @@
 #include "net/proto/moves.pb.h"
 #include "net/wire/budget.h"
 #include "net/wire/server_session.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
 #include "server/base/env.h"
@@ -44,7 +44,7 @@ class KafkaOrder : public ::testing::Test {
     ASSERT_TRUE(node->start());
     net::ServerSession::Options options;
     options.budgets.memory = net::Budget({.name = "memory", .units = kMemoryBytes});
-    broker.emplace(*node, [this](std::int64_t us) { node->world.advance(us); }, options);
+    broker.emplace(*node, [this](Duration duration) { node->world.advance(duration); }, options);
     client = connect();
     ASSERT_EQ(client->call(creation_of(kTopic, 1)).topics.at(0).error, Code::kNone);
   }
@@ -61,7 +61,7 @@ class KafkaOrder : public ::testing::Test {
     }
   }
   std::int64_t end() {
-    node->world.advance(net::kSecond);
+    node->world.advance(kSecond);
     return first_of(connect()->call(offset_at(ListOffsets::kLatest))).offset;
   }
   std::uint64_t queued() {
@@ -75,7 +75,7 @@ class KafkaOrder : public ::testing::Test {
   }
   // Queues the node's internal requests, and their replies, in `steps`.
   void delay_inner_requests() {
-    node->host().router().set_internal_client([this](net::Call call, std::int64_t /*limit_us*/) {
+    node->host().router().set_internal_client([this](net::Call call, Duration /*limit*/) {
       steps.emplace_back([this, call = std::move(call)] {
         dispatch(
             broker->context,
@@ -153,7 +153,7 @@ TEST_F(KafkaOrder, QueuedBatchesOfClosedConnectionsAreStoredButLimited) {
     const auto producer = connect();
     for (int batch = 0; batch < 20; ++batch) producer->send(unacknowledged);
   }
-  node->world.advance(200 * net::kMillisecond);
+  node->world.advance(200 * kMillisecond);
   const std::uint64_t before = queued();
   EXPECT_GT(broker->held(), before * 3'000'000);
   client->send(produce_of(testing::make_batch(8, std::nullopt, std::string(1'000'000, 'x'))));
@@ -218,7 +218,7 @@ TEST_F(KafkaOrder, MovedShardKeepsTheOrderAtEveryStep) {
     node->world.hold_flushes(false);
     node->world.run();
     client->send(record_of(10));
-    node->world.advance(100 * net::kMillisecond);
+    node->world.advance(100 * kMillisecond);
   }
   ASSERT_EQ(node->host().router().table()->find(kTopic)->shards.at(0), target);
   expect_stored_in_order(batches);

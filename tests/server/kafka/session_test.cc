@@ -16,7 +16,7 @@
 #include "net/proto/client.pb.h"
 #include "net/proto/consumers.pb.h"
 #include "net/wire/login_slots.h"
-#include "raft/base/monotonic_time.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/consumers/consumer_membership.h"
 #include "server/consumers/coordinator.h"
@@ -37,8 +37,6 @@
 namespace lignum::server::kafka {
 namespace {
 
-constexpr std::int64_t kHourUs = 3600 * net::kSecond;
-
 class KafkaSessions : public ::testing::Test {
  protected:
   void SetUp() override {
@@ -46,7 +44,7 @@ class KafkaSessions : public ::testing::Test {
     node.emplace(cell);
     ASSERT_TRUE(node->start());
     node->has_token = true;
-    broker.emplace(*node, [this](std::int64_t us) { node->world.advance(us); });
+    broker.emplace(*node, [this](Duration duration) { node->world.advance(duration); });
     client = connect();
     ASSERT_EQ(client->call(creation_of(kTopic, 2)).topics.at(0).error, Code::kNone);
     ASSERT_EQ(client->call(FindCoordinator{.group = kGroup}).error, Code::kNone);
@@ -73,13 +71,13 @@ class KafkaSessions : public ::testing::Test {
     EXPECT_EQ(parked(), 2U);
     return reader;
   }
-  [[nodiscard]] std::int64_t now() const { return node->world.now.monotonic_us; }
+  [[nodiscard]] MonotonicTime now() const { return node->world.now.monotonic; }
   // Advances the clock in jumps of an hour, which is faster than tick by tick.
   void pass_hours(int hours) {
     for (int i = 0; i < hours; ++i) {
-      node->world.now.monotonic_us += kHourUs;
-      node->world.now.wall_us += kHourUs;
-      node->world.advance(net::kSecond);
+      node->world.now.monotonic += kHour;
+      node->world.now.wall += kHour;
+      node->world.advance(kSecond);
     }
   }
   std::int64_t committed() { return first_of(client->call(committed_offset())).offset; }
@@ -92,7 +90,7 @@ class KafkaSessions : public ::testing::Test {
 
 TEST_F(KafkaSessions, FirstRecordCompletesFetchAndReleasesReads) {
   const auto reader = wait_for(1, connect());
-  const std::int64_t before = now();
+  const MonotonicTime before = now();
   ASSERT_EQ(produce(1), Code::kNone);
   EXPECT_EQ(first_of(reader->receive<Fetch>()).records.buffers.size(), 1U);
   EXPECT_EQ(now(), before);
@@ -107,7 +105,7 @@ TEST_F(KafkaSessions, ClosedConnectionReleasesReadsAndMemory) {
 
 TEST_F(KafkaSessions, ShutdownCompletesWaitingFetch) {
   const auto reader = wait_for(1, connect());
-  const std::int64_t before = now();
+  const MonotonicTime before = now();
   reader->drain();
   EXPECT_EQ(first_of(reader->receive<Fetch>()).error, Code::kNone);
   EXPECT_EQ(now(), before);
@@ -116,16 +114,16 @@ TEST_F(KafkaSessions, ShutdownCompletesWaitingFetch) {
 
 TEST_F(KafkaSessions, TopicDeletionCompletesWaitingFetch) {
   const auto reader = wait_for(1, connect());
-  const std::int64_t before = now();
+  const MonotonicTime before = now();
   ASSERT_EQ(client->call(DeleteTopics{.topics = {kTopic}}).topics.at(0).error, Code::kNone);
   EXPECT_TRUE(first_of(reader->receive<Fetch>()).records.buffers.empty());
-  EXPECT_LT(now(), before + 5 * net::kSecond);
+  EXPECT_LT(now(), before + 5 * kSecond);
 }
 
 TEST_F(KafkaSessions, FetchWaitsForMinBytes) {
   const std::size_t size = testing::make_batch(1, std::nullopt).size();
   const auto two = wait_for(static_cast<std::int32_t>(2 * size), connect());
-  const std::int64_t before = now();
+  const MonotonicTime before = now();
   ASSERT_EQ(produce(1), Code::kNone);
   EXPECT_EQ(two->take(), "");
   ASSERT_EQ(produce(1), Code::kNone);
@@ -136,8 +134,8 @@ TEST_F(KafkaSessions, FetchWaitsForMinBytes) {
   more.wait_ms = 1000;
   more.bytes_min = 100'000;
   EXPECT_EQ(joined(first_of(two->call(more)).records.buffers).size(), 2 * size);
-  EXPECT_GE(now(), before + 900 * net::kMillisecond);
-  EXPECT_LE(now(), before + 1100 * net::kMillisecond);
+  EXPECT_GE(now(), before + 900 * kMillisecond);
+  EXPECT_LE(now(), before + 1100 * kMillisecond);
 }
 
 TEST_F(KafkaSessions, StalledClientHoldsLittleMemoryAndIsDropped) {
@@ -146,7 +144,7 @@ TEST_F(KafkaSessions, StalledClientHoldsLittleMemoryAndIsDropped) {
   for (int i = 0; i < 500; ++i) slow->send(fetch_of({0}));
   EXPECT_LT(broker->held(), std::size_t{1} << 20);
   slow->tick();
-  node->world.advance(broker->shared->options.stall_deadline + net::kSecond);
+  node->world.advance(broker->shared->options.stall_deadline + kSecond);
   slow->tick();
   EXPECT_TRUE(slow->ended());
 }
@@ -194,7 +192,7 @@ TEST_F(KafkaSessions, RetentionMsDeletesARecordInTheHourAfterItsLimit) {
                      .changes = {{.name = "retention.ms", .value = "172800000"}}}}};
   ASSERT_EQ(client->call(two_days).resources.at(0).error, Code::kNone);
   ASSERT_EQ(produce(1), Code::kNone);
-  node->world.advance(120 * net::kSecond);
+  node->world.advance(120 * kSecond);
   pass_hours(47);
   EXPECT_EQ(first_of(client->call(offset_at(ListOffsets::kEarliest))).offset, 0);
   pass_hours(2);
@@ -204,7 +202,7 @@ TEST_F(KafkaSessions, RetentionMsDeletesARecordInTheHourAfterItsLimit) {
 TEST_F(KafkaSessions, WallClockJumpExpiresNoOffsets) {
   ASSERT_EQ(first_of(client->call(commit_of(5))).error, Code::kNone);
   pass_hours(1);
-  node->world.now.wall_us += kHourUs * 24 * 3650;
+  node->world.now.wall += 3650 * kDay;
   pass_hours(3 * 24);
   EXPECT_EQ(committed(), 5);
 }
@@ -216,9 +214,9 @@ TEST_F(KafkaSessions, GroupWithMemberKeepsItsOffsets) {
   ASSERT_EQ(client->call(sync_of(member)).error, Code::kNone);
   ASSERT_EQ(first_of(client->call(commit_of(5, member))).error, Code::kNone);
   for (int i = 0; i < 9 * 48; ++i) {
-    node->world.now.monotonic_us += kHourUs / 2;
-    node->world.now.wall_us += kHourUs / 2;
-    node->world.advance(100 * net::kMillisecond);
+    node->world.now.monotonic += kHour / 2;
+    node->world.now.wall += kHour / 2;
+    node->world.advance(100 * kMillisecond);
     ASSERT_EQ(client->call(heartbeat_of(member)).error, Code::kNone);
   }
   // The seven days start when the member's session expires.
@@ -279,9 +277,9 @@ TEST_F(KafkaGroups, GroupWithoutOffsetsIsEmptyForTenMinutes) {
   const auto member = subscribe({kTopic}, "connect");
   EXPECT_EQ(state(), "Stable/connect");
   leave(member);
-  node->world.advance(9 * 60 * net::kSecond);
+  node->world.advance(9 * kMinute);
   EXPECT_EQ(state(), "Empty/connect");
-  node->world.advance(4 * 60 * net::kSecond);
+  node->world.advance(4 * kMinute);
   EXPECT_EQ(state(), "Dead/");
 }
 
@@ -523,10 +521,10 @@ TEST_F(KafkaPermissions, UserRemovedDuringFetchGetsNoRecords) {
 TEST_F(KafkaPermissions, UserOverQuotaIsThrottledNotRejected) {
   const std::size_t size = testing::make_batch(5000, std::nullopt).size();
   client = log_in("ben", {{"write", "*"}}, size);
-  const std::int64_t before = now();
+  const MonotonicTime before = now();
   for (int i = 0; i < 20; ++i) ASSERT_EQ(produce(5000), Code::kNone);
-  EXPECT_GT(now(), before + 8 * net::kSecond);
-  EXPECT_LT(now(), before + 21 * net::kSecond);
+  EXPECT_GT(now(), before + 8 * kSecond);
+  EXPECT_LT(now(), before + 21 * kSecond);
 }
 
 }  // namespace

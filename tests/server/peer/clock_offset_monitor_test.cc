@@ -4,6 +4,7 @@
 
 #include <gtest/gtest.h>
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -11,36 +12,35 @@
 #include <string>
 #include <vector>
 
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 
 namespace lignum::server {
 namespace {
 
-constexpr std::int64_t kSecond = 1'000'000;
-constexpr std::int64_t kHour = 3600 * kSecond;
-
 // Nodes with given offsets from the true time, which exchange delayed messages.
 class Clocks : public testing::Test {
  protected:
-  void make(const std::vector<std::int64_t>& ahead_us) {
-    ahead_us_ = ahead_us;
-    for (std::uint32_t i = 1; i <= ahead_us.size(); ++i) {
+  void make(const std::vector<Duration>& ahead) {
+    ahead_ = ahead;
+    for (std::uint32_t i = 1; i <= ahead.size(); ++i) {
       watches_.push_back(std::make_unique<ClockOffsetMonitor>(NodeId(i)));
     }
   }
   [[nodiscard]] Now now(std::size_t i) const {
     // Monotonic clocks begin when their machines do.
-    return {.wall_us = true_us_ + ahead_us_[i],
-            .monotonic_us = true_us_ + static_cast<std::int64_t>(i) * kHour};
+    return {.wall = true_time_ + ahead_[i],
+            .monotonic = MonotonicTime(true_time_.time_since_epoch()) +
+                         static_cast<std::int64_t>(i) * kHour};
   }
-  // Every node sends its reading to each other one, which takes `delay_us`.
-  void exchange(std::int64_t delay_us = 1000) {
+  // Every node sends its reading to each other one, which takes `delay`.
+  void exchange(Duration delay = kMillisecond) {
     for (std::size_t from = 0; from < watches_.size(); ++from) {
       for (std::size_t to = 0; to < watches_.size(); ++to) {
         if (from == to) continue;
         const auto reading = watches_[from]->reading_for(id(to), now(from));
-        true_us_ += delay_us;
+        true_time_ += delay;
         watches_[to]->observe(id(from), reading, now(to));
       }
     }
@@ -54,29 +54,29 @@ class Clocks : public testing::Test {
     for (const std::string& line : watches_[i]->changes(now(i))) all += line + "\n";
     return all;
   }
-  [[nodiscard]] std::int64_t own(std::size_t i) const { return *watches_[i]->own(now(i)); }
+  [[nodiscard]] Duration own(std::size_t i) const { return *watches_[i]->own(now(i)); }
 
-  std::vector<std::int64_t> ahead_us_;
-  std::int64_t true_us_ = 1'700'000'000 * kSecond;
+  std::vector<Duration> ahead_;
+  WallTime true_time_{1'700'000'000 * kSecond};
   std::vector<std::unique_ptr<ClockOffsetMonitor>> watches_;
 };
 
 TEST_F(Clocks, AllNodesIdentifyWrongClock) {
-  make({0, kHour, 20'000});
+  make({Duration::zero(), kHour, 20 * kMillisecond});
   exchange();
   exchange();
   EXPECT_EQ(lines(0).find("the clock of node 2 is 1h ahead of those of the other nodes"), 0U);
   EXPECT_EQ(lines(1).find("the clock of this node is 1h ahead of those of the other nodes"), 0U);
   EXPECT_EQ(lines(2).find("the clock of node 2 is 1h ahead of"), 0U);
   EXPECT_EQ(lines(0), "") << "reported only once";
-  EXPECT_NEAR(static_cast<double>(own(1)), kHour, 50'000);
-  EXPECT_LT(own(0), 50'000);
+  EXPECT_LE(std::chrono::abs(own(1) - kHour), 50 * kMillisecond);
+  EXPECT_LT(own(0), 50 * kMillisecond);
 
   // The node uses this offset to correct its append times.
   EXPECT_EQ(watches_[1]->own_error(now(1)), own(1));
   EXPECT_EQ(watches_[0]->own_error(now(0)), std::nullopt);
 
-  ahead_us_[1] = 0;
+  ahead_[1] = Duration::zero();
   exchange();
   exchange();
   EXPECT_EQ(lines(0), "the clock of node 2 agrees with those of the other nodes again\n");
@@ -85,7 +85,7 @@ TEST_F(Clocks, AllNodesIdentifyWrongClock) {
 }
 
 TEST_F(Clocks, ReportsOffsetAboveOneSecond) {
-  make({0, 0, -kSecond - 100'000});
+  make({Duration::zero(), Duration::zero(), -kSecond - 100 * kMillisecond});
   exchange();
   exchange();
   EXPECT_TRUE(lines(0).contains("the clock of node 3 is 1s")) << lines(0);
@@ -93,7 +93,7 @@ TEST_F(Clocks, ReportsOffsetAboveOneSecond) {
 }
 
 TEST_F(Clocks, NetworkDelayIsNotReportedAsOffset) {
-  make({0, 0, 0});
+  make({Duration::zero(), Duration::zero(), Duration::zero()});
   for (int i = 0; i < 5; ++i) {
     exchange(4 * kSecond);
     for (std::size_t node = 0; node < 3; ++node) EXPECT_EQ(lines(node), "");
@@ -101,24 +101,24 @@ TEST_F(Clocks, NetworkDelayIsNotReportedAsOffset) {
 }
 
 TEST_F(Clocks, TwoNodesCannotIdentifyWrongClock) {
-  make({0, kHour});
+  make({Duration::zero(), kHour});
   exchange();
   exchange();
   EXPECT_EQ(lines(0).find("the clock of node 2 is 1h ahead of that of this node, and no"), 0U);
   EXPECT_EQ(lines(1).find("the clock of node 1 is 1h behind that of this node, and no"), 0U);
   EXPECT_EQ(lines(1), "") << "reported only once";
-  EXPECT_NEAR(static_cast<double>(own(0)), -kHour, 50'000);
-  EXPECT_NEAR(static_cast<double>(own(1)), kHour, 50'000);
+  EXPECT_LE(std::chrono::abs(own(0) + kHour), 50 * kMillisecond);
+  EXPECT_LE(std::chrono::abs(own(1) - kHour), 50 * kMillisecond);
   EXPECT_EQ(watches_[0]->own_error(now(0)), std::nullopt)
       << "two nodes cannot determine which clock is wrong";
 }
 
 TEST_F(Clocks, IgnoresStaleReadings) {
-  make({0, kHour});
+  make({Duration::zero(), kHour});
   exchange();
   exchange();
   ASSERT_TRUE(watches_[0]->own(now(0)));
-  true_us_ += ClockOffsetMonitor::kFreshUs + kSecond;
+  true_time_ += ClockOffsetMonitor::kFresh + kSecond;
   EXPECT_FALSE(watches_[0]->own(now(0)));
   EXPECT_EQ(lines(0), "");
 }

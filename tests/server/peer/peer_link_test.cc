@@ -23,9 +23,9 @@
 #include "net/wire/message.h"
 #include "net/wire/session.h"
 #include "raft/base/error.h"
-#include "raft/base/monotonic_time.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/peer/peer_link.h"
 #include "tests/net/rpc_fixture.h"
@@ -56,7 +56,7 @@ class SilentSession final : public net::Session {
     return 1;
   }
   void sent(std::size_t bytes) override { sent_ += bytes; }
-  [[nodiscard]] bool on_tick(net::Moment /*now*/) override { return false; }
+  [[nodiscard]] bool on_tick(MonotonicTime /*now*/) override { return false; }
   void drain() override {}
   [[nodiscard]] bool finished() const override { return !reply_.empty() && sent_ == reply_.size(); }
   [[nodiscard]] bool broken() const override { return false; }

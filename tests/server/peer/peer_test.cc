@@ -24,6 +24,7 @@
 #include "net/wire/session.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/messages.h"
@@ -321,12 +322,14 @@ TEST(InboundSession, GossipIsNotDeliveredToGroups) {
   Listener here;
   InboundSession inbound(here.shared, {.peer = "here:1", .local = true});
   Listener::feed(inbound, hello_to(kTwo.node));
-  const net::NodeGossip gossip{
-      .from = kOne,
-      .to = kTwo,
-      .clock = {.wall_us = 7, .monotonic_us = 8, .echo_us = 0, .held_us = 9},
-      .addresses_hash = 10,
-      .addresses = {{.node = kThree, .address = "three:1", .start = 4}}};
+  const net::NodeGossip gossip{.from = kOne,
+                               .to = kTwo,
+                               .clock = {.wall = wall_time(7),
+                                         .monotonic = monotonic_time(8),
+                                         .echo = MonotonicTime(),
+                                         .held = Duration(9)},
+                               .addresses_hash = 10,
+                               .addresses = {{.node = kThree, .address = "three:1", .start = 4}}};
   Listener::feed(inbound, net::encode_peer_message({.group = kMetaGroup, .body = gossip}).head);
   ASSERT_EQ(here.gossip.size(), 1U) << here.report;
   EXPECT_EQ(here.gossip[0].clock, gossip.clock);
@@ -386,7 +389,7 @@ TEST(InboundSession, OnlyAuthenticatedPeerTriggersWrongCluster) {
 // kCorrupt makes the other node stop. This one goes on, even if it has no streams.
 TEST(InboundSession, ANodeOfAReplacedClusterIsToldToStop) {
   Listener here;
-  const std::string id = net::successor_id(std::string(16, '\0'), 1);
+  const std::string id = net::successor_id(std::string(16, '\0'), wall_time(1));
   std::memcpy(here.shared.identity.cluster.bytes.data(), id.data(), id.size());
   InboundSession old(here.shared, {.peer = "there:1", .local = false, .has_token = true});
   Listener::feed(old, hello_to(kTwo.node));
@@ -402,11 +405,11 @@ TEST(InboundSession, ConnectionsWithoutProofEndWhenTheClusterGetsUsers) {
   InboundSession proved(here.shared, {.peer = "here:2", .local = true, .has_token = true});
   for (InboundSession* const inbound : {&plain, &proved}) {
     Listener::feed(*inbound, hello_to(kTwo.node));
-    EXPECT_FALSE(inbound->on_tick(0));
+    EXPECT_FALSE(inbound->on_tick(MonotonicTime()));
   }
   here.locked = true;
-  EXPECT_TRUE(plain.on_tick(1));
-  EXPECT_FALSE(proved.on_tick(1));
+  EXPECT_TRUE(plain.on_tick(monotonic_time(1)));
+  EXPECT_FALSE(proved.on_tick(monotonic_time(1)));
 }
 
 }  // namespace

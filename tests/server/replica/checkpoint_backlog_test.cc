@@ -14,6 +14,7 @@
 #include "jepsen/sim/env/sim_disk.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "server/base/env.h"
 #include "server/group/host/group_files.h"
 #include "server/replica/replica.h"
@@ -59,7 +60,7 @@ class BacklogTest : public ::testing::Test {
     const auto pending = node->send(append_request(stream, 0),
                                     make_batch(kRecords, {}, std::string(kRecordBytes, 'x')));
     // A segment may have to be prepared first.
-    for (int i = 0; i < 100 && !*pending; ++i) node->world.advance(1'000);
+    for (int i = 0; i < 100 && !*pending; ++i) node->world.advance(kMillisecond);
     return *pending;
   }
   // Appends until rejected, and returns the number of bytes accepted.
@@ -98,7 +99,7 @@ TEST_F(BacklogTest, IsBoundedAndClearsAutomatically) {
 
   // The checkpoint is retried without any request.
   cell.disk->clear_faults();
-  node->world.advance(2 * Replica::kCheckpointRetryUs);
+  node->world.advance(2 * Replica::kCheckpointRetry);
   const auto answer = append();
   EXPECT_TRUE(answer && answer->response.has_append());
 }
@@ -115,13 +116,13 @@ TEST_F(BacklogTest, HangingCheckpointIsReportedAsStuckDisk) {
   };
   for (int i = 0; i < 100; ++i) {
     ASSERT_EQ(code_of(append()), Errc::kUnavailable);
-    node->world.advance(100'000);
+    node->world.advance(100 * kMillisecond);
   }
   EXPECT_FALSE(stuck());
-  node->world.slow(Pool::kBackground, 1'000'000'000);
+  node->world.slow(Pool::kBackground, 1000 * kSecond);
   for (int i = 0; i < 100; ++i) {
     ASSERT_EQ(code_of(append()), Errc::kUnavailable);
-    node->world.advance(100'000);
+    node->world.advance(100 * kMillisecond);
   }
   EXPECT_TRUE(stuck());
 }
@@ -144,7 +145,7 @@ TEST_F(BacklogTest, LimitPersistsAcrossCrash) {
   start();
   EXPECT_EQ(code_of(append()), Errc::kUnavailable);
   cell.disk->clear_faults();
-  node->world.advance(2 * Replica::kCheckpointRetryUs);
+  node->world.advance(2 * Replica::kCheckpointRetry);
   const auto answer = append();
   EXPECT_TRUE(answer && answer->response.has_append());
 }

@@ -12,6 +12,7 @@
 #include "jepsen/sim/env/sim_disk.h"
 #include "net/peer/peer_message.h"
 #include "net/peer/repair_messages.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/messages.h"
 #include "server/replica/replica.h"
@@ -64,7 +65,7 @@ TEST_F(RepairTest, LateReplyToEarlierRequestDoesNotEndLog) {
   });
   ASSERT_TRUE(cluster.start(victim));
   ASSERT_TRUE(cluster.start(behind));
-  cluster.advance(20'000'000);
+  cluster.advance(20 * kSecond);
   EXPECT_GT(late, 0);
   EXPECT_EQ(replica(victim), nullptr);
   EXPECT_FALSE(leader().has_value());
@@ -99,7 +100,7 @@ TEST_F(RepairTest, ALeaderWhoseFlushHangsDoesNotEndTheLogTooEarly) {
   cluster.kill(victim);
   cluster.cell(victim).disk->erase(segment(victim, "1", true));
   ASSERT_TRUE(cluster.start(victim));
-  cluster.advance(5'000'000);
+  cluster.advance(5 * kSecond);
   EXPECT_GT(answers, 0);
   EXPECT_EQ(replica(victim), nullptr)
       << "its log ends at entry " << cluster.status_of(victim, kGroup).log_last.value();

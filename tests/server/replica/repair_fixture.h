@@ -15,6 +15,7 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 #include "net/proto/client.pb.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/host/group_files.h"
 #include "server/replica/replica.h"
@@ -46,7 +47,7 @@ class RepairTest : public ::testing::Test {
       const auto answer =
           cluster.call(*leads, append_request(stream, 0), make_batch(1, {}, text_of(number)));
       if (answer && answer->response.has_append()) return true;
-      cluster.advance(50'000);
+      cluster.advance(50 * kMillisecond);
     }
     return false;
   }

@@ -21,6 +21,7 @@
 #include "net/peer/repair_messages.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/membership.h"
 #include "raft/messages.h"
@@ -168,7 +169,7 @@ TEST_F(RepairTest, ReplacementReplicaUsesFreshReadIds) {
   const auto confirm = [&] {
     bool confirmed = false;
     cluster.wait([&] { return cluster.status_of(victim, kGroup).leader.has_value(); });
-    replica(victim)->confirm_read(cluster.now() + 1'000'000,
+    replica(victim)->confirm_read(cluster.now() + kSecond,
                                   [&](const auto& result) { confirmed = result.has_value(); });
     return cluster.wait([&] { return confirmed; });
   };
@@ -191,11 +192,11 @@ TEST_F(RepairTest, ReopensLogOnlyAfterPreallocationFinishes) {
   world.hold_preparations(true);
   for (int i = 0; i < 20 && world.preparations_waiting() == 0; ++i) {
     fill(1);
-    cluster.advance(100'000);
+    cluster.advance(100 * kMillisecond);
   }
   ASSERT_EQ(world.preparations_waiting(), 1U);
   replica(victim)->halt_unreadable(Error(Errc::kCorrupt, "a bad frame was read"));
-  cluster.advance(10'000'000);
+  cluster.advance(10 * kSecond);
   EXPECT_EQ(replica(victim), nullptr);
   const std::size_t before = cluster.cell(victim).disk->calls().size();
   world.hold_preparations(false);
@@ -218,11 +219,12 @@ TEST_F(RepairTest, ScrubberFindsUnreadCorruption) {
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t victim = (*leader() + 1) % 3;
   ASSERT_TRUE(cluster.stop(victim));
-  cluster.cell(victim).scrub = {.chunk_interval_us = 50'000, .pass_interval_us = 500'000};
+  cluster.cell(victim).scrub = {.chunk_interval = 50 * kMillisecond,
+                                .pass_interval = 500 * kMillisecond};
   ASSERT_TRUE(cluster.start(victim));
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const Replica* const before = replica(victim);
-  cluster.advance(2'000'000);
+  cluster.advance(2 * kSecond);
   EXPECT_EQ(replica(victim), before);
   corrupt_record(victim, 4);
   ASSERT_TRUE(cluster.wait(
@@ -296,7 +298,7 @@ TEST_F(RepairTest, RecoversFromTransientErrorWithoutLeader) {
   replica(victim)->halt_unreadable(Error(Errc::kIo, "a read failed"));
   ASSERT_TRUE(cluster.wait([&] { return reported(victim, "the extent of the log from entry"); }));
   // The first retry happens while the fault persists.
-  cluster.advance(10'000'000);
+  cluster.advance(10 * kSecond);
   EXPECT_EQ(replica(victim), nullptr);
   disk.clear_faults();
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
@@ -311,7 +313,8 @@ TEST_F(RepairTest, ScrubberFindsPersistentReadError) {
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t victim = (*leader() + 1) % 3;
   ASSERT_TRUE(cluster.stop(victim));
-  cluster.cell(victim).scrub = {.chunk_interval_us = 50'000, .pass_interval_us = 500'000};
+  cluster.cell(victim).scrub = {.chunk_interval = 50 * kMillisecond,
+                                .pass_interval = 500 * kMillisecond};
   ASSERT_TRUE(cluster.start(victim));
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const Replica* const before = replica(victim);
@@ -321,9 +324,9 @@ TEST_F(RepairTest, ScrubberFindsPersistentReadError) {
                                        .path_part = segment(victim, "1", false)};
   // Two or three tries.
   disk.fail(bad_position);
-  cluster.advance(150'000);
+  cluster.advance(150 * kMillisecond);
   disk.clear_faults();
-  cluster.advance(2'000'000);
+  cluster.advance(2 * kSecond);
   EXPECT_GT(disk.faults_injected(), 1U);
   EXPECT_EQ(replica(victim), before);
   disk.fail(bad_position);
@@ -398,7 +401,7 @@ TEST_F(RepairTest, LogWithLostEndWaitsForLeader) {
   cluster.cell(victim).disk->erase(segment(victim, "1", true));
   ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
   ASSERT_TRUE(cluster.start(behind));
-  cluster.advance(20'000'000);
+  cluster.advance(20 * kSecond);
   EXPECT_EQ(replica(victim), nullptr);
   EXPECT_FALSE(leader().has_value());
   EXPECT_TRUE(reported(victim, "stays halted: the extent of the log from entry"));
@@ -415,7 +418,8 @@ TEST_F(RepairTest, ReplicaWithZeroedSegmentWaitsForLeader) {
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t victim = (*leader() + 1) % 3;
   for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
-  cluster.cell(victim).scrub = {.chunk_interval_us = 50'000, .pass_interval_us = 500'000};
+  cluster.cell(victim).scrub = {.chunk_interval = 50 * kMillisecond,
+                                .pass_interval = 500 * kMillisecond};
   // Alone, the replica learns of no commit.
   ASSERT_TRUE(cluster.start(victim));
   const Index had = replica(victim)->log().durable();
@@ -424,7 +428,7 @@ TEST_F(RepairTest, ReplicaWithZeroedSegmentWaitsForLeader) {
   std::vector<std::byte> bytes = cluster.cell(victim).disk->contents(path);
   std::fill(bytes.begin() + 4096, bytes.end(), std::byte{0});
   cluster.cell(victim).disk->put(path, bytes);
-  cluster.advance(20'000'000);
+  cluster.advance(20 * kSecond);
   EXPECT_TRUE(reported(victim, "group 1 halted"));
   EXPECT_TRUE(reported(victim, "the extent of the log from entry"));
   EXPECT_EQ(replica(victim), nullptr);
@@ -458,8 +462,8 @@ TEST_F(RepairTest, UnconfirmedLeaderDoesNotReportEndOfLog) {
     return true;
   });
   ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
-  for (int i = 0; i < 50 && asked == 0; ++i) cluster.advance(10'000);
-  cluster.advance(10'000);
+  for (int i = 0; i < 50 && asked == 0; ++i) cluster.advance(10 * kMillisecond);
+  cluster.advance(10 * kMillisecond);
   EXPECT_GT(asked, 0);
   EXPECT_EQ(cluster.status_of(leads, kGroup).role, raft::Role::kLeader);
   EXPECT_EQ(received, 0);
@@ -553,7 +557,7 @@ TEST_F(RepairTest, AStateThatIsLostIsFetchedFromAnotherMember) {
   cluster.cut_off(victim);
   lose_state();
   ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
-  cluster.advance(20'000'000);
+  cluster.advance(20 * kSecond);
   EXPECT_EQ(replica(victim), nullptr);
   EXPECT_TRUE(reported(victim, "no other member has supplied a snapshot file"));
   cluster.heal();
@@ -667,7 +671,7 @@ TEST_F(RepairTest, GroupStaysHaltedWithoutIntactCopy) {
   for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
   for (std::size_t i = 0; i < 3; ++i) corrupt_record(i, 25);
   for (std::size_t i = 0; i < 3; ++i) ASSERT_TRUE(cluster.start(i));
-  cluster.advance(20'000'000);
+  cluster.advance(20 * kSecond);
   for (std::size_t i = 0; i < 3; ++i) {
     EXPECT_EQ(replica(i), nullptr);
     EXPECT_TRUE(reported(i, "stays halted: no other member has log entries"));

@@ -16,6 +16,7 @@
 #include "jepsen/sim/env/sim_disk.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/hard_state.h"
@@ -87,7 +88,7 @@ class Owner final : public ReplicaOwner {
   void on_leadership_lost() override { ++lost; }
   void on_halted() override { ++halted; }
   void on_applied(const Entry& entry) override { applied.push_back(entry.header.index.value()); }
-  std::optional<std::int64_t> on_timer(const Now& /*now*/) override { return std::nullopt; }
+  std::optional<MonotonicTime> on_timer(const Now& /*now*/) override { return std::nullopt; }
   int admitting = 0;
   int lost = 0;
   int halted = 0;
@@ -103,7 +104,7 @@ class ReplicaTest : public ::testing::Test {
     replica.reset();
     env.reset();
     world = std::make_unique<ManualWorld>();
-    world->now.wall_us = wall_us;
+    world->now.wall = wall;
     env = world->make_env();
     machine = Counter();
     owner = Owner();
@@ -160,12 +161,12 @@ class ReplicaTest : public ::testing::Test {
     wait(*id);
     return *id;
   }
-  void wait(LogId id, std::int64_t patience_us = 1'000'000) {
-    EXPECT_TRUE(replica->wait_for(id, world->now.monotonic_us + patience_us,
+  void wait(LogId id, Duration patience = kSecond) {
+    EXPECT_TRUE(replica->wait_for(id, world->now.monotonic + patience,
                                   [this, id](ProposalOutcome fate) { fates[id] = fate; }));
   }
 
-  TimeUs wall_us = 1'700'000'000'000'000;
+  WallTime wall = wall_time(1'700'000'000'000'000);
   std::shared_ptr<MemoryDisk> disk = std::make_shared<MemoryDisk>();
   std::vector<raft::HardState> votes;
   std::size_t entries_at_vote = 0;
@@ -247,14 +248,14 @@ TEST_F(ReplicaTest, AFailedFlushAcknowledgesNothing) {
 // No other replica can take over, so the only action is to report it once.
 TEST_F(ReplicaTest, ReportsStuckDiskOnce) {
   serve();
-  world->advance(1'000'000);
+  world->advance(kSecond);
   world->hold_flushes(true);
   const LogId id = propose();
-  world->advance(900'000);
+  world->advance(900 * kMillisecond);
   EXPECT_THAT(world->reports, Not(Contains(HasSubstr("the disk has not"))));
   EXPECT_EQ(replica->status().error, "");
   const std::size_t before = world->reports.size();
-  world->advance(60'000'000);
+  world->advance(60 * kSecond);
   ASSERT_EQ(world->reports.size(), before + 1);
   EXPECT_THAT(world->reports.back(),
               AllOf(HasSubstr("group 3"), HasSubstr("acknowledges no appends"),
@@ -273,7 +274,7 @@ TEST_F(ReplicaTest, HaltedReplicaClearsStuckDiskState) {
   serve();
   world->hold_flushes(true);
   static_cast<void>(propose());
-  world->advance(60'000'000);
+  world->advance(60 * kSecond);
   EXPECT_TRUE(watch.stuck());
   disk->fail_flushes = true;
   world->hold_flushes(false);
@@ -286,7 +287,7 @@ TEST_F(ReplicaTest, ExpiredDeadlineGivesUnknownOutcome) {
   serve();
   world->hold_flushes(true);
   const LogId id = propose();
-  world->advance(2'000'000);
+  world->advance(2 * kSecond);
   EXPECT_EQ(fates.at(id), ProposalOutcome::kUnknown);
 }
 
@@ -294,18 +295,18 @@ TEST_F(ReplicaTest, AppendTimesIncreaseAcrossRestartsAndClockSteps) {
   serve();
   propose();
   world->run();
-  world->now.wall_us -= 3'600'000'000;
+  world->now.wall -= kHour;
   propose();
   propose();
   world->run();
   EXPECT_THAT(world->reports, Contains(HasSubstr("stepped by -3600000 ms")));
   stop();
   replica.reset();
-  wall_us -= 7'200'000'000;
+  wall -= 2 * kHour;
   serve();
   propose();
   world->run();
-  TimeUs last = 0;
+  WallTime last;
   for (const Entry& entry : disk->entries) {
     EXPECT_GT(entry.header.append_time, last);
     last = entry.header.append_time;
@@ -410,11 +411,11 @@ TEST_F(ReplicaTest, WritesSyncMarkerAfterTenIdleMilliseconds) {
   propose();
   world->run();
   const auto before = disk->markers;
-  world->advance(9'000);
+  world->advance(9 * kMillisecond);
   EXPECT_EQ(disk->markers, before);
-  world->advance(2'000);
+  world->advance(2 * kMillisecond);
   EXPECT_EQ(disk->markers, before + 1);
-  world->advance(1'000'000);
+  world->advance(kSecond);
   EXPECT_EQ(disk->markers, before + 1);
 }
 
@@ -423,12 +424,12 @@ TEST_F(ReplicaTest, ReleasesSpareSegmentAfterTenIdleSeconds) {
   for (int i = 0; i < 5; ++i) {
     propose();
     world->run();
-    world->advance(9'000'000);
+    world->advance(9 * kSecond);
   }
   EXPECT_EQ(disk->spares_released, 0);
-  world->advance(2'000'000);
+  world->advance(2 * kSecond);
   EXPECT_EQ(disk->spares_released, 1);
-  world->advance(60'000'000);
+  world->advance(60 * kSecond);
   EXPECT_EQ(disk->spares_released, 1);
 }
 

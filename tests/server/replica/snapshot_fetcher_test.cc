@@ -26,8 +26,8 @@ namespace lignum::server {
 namespace {
 
 constexpr ReplicaId kSelf{.node = NodeId(1), .incarnation = NodeIncarnation(1)};
-constexpr ReplicaId kFirst{.node = NodeId(2), .incarnation = NodeIncarnation(2)};
-constexpr ReplicaId kSecond{.node = NodeId(3), .incarnation = NodeIncarnation(3)};
+constexpr ReplicaId kFirstPeer{.node = NodeId(2), .incarnation = NodeIncarnation(2)};
+constexpr ReplicaId kSecondPeer{.node = NodeId(3), .incarnation = NodeIncarnation(3)};
 
 class SnapshotFetcherTest : public ::testing::Test {
  protected:
@@ -35,7 +35,7 @@ class SnapshotFetcherTest : public ::testing::Test {
     world.on_send([this](const net::PeerMessage& message) {
       asked.push_back(std::get<net::RepairSnapshotFileRequest>(message.body));
     });
-    fetch.begin({kFirst, kSecond}, Index(10));
+    fetch.begin({kFirstPeer, kSecondPeer}, Index(10));
   }
   [[nodiscard]] net::RepairSnapshotFile answer(std::uint64_t recovery, Index index) const {
     return {.from = asked.back().to,
@@ -75,11 +75,11 @@ class SnapshotFetcherTest : public ::testing::Test {
 // Such a member may have continued a history that the recovery abandoned.
 TEST_F(SnapshotFetcherTest, RejectsMemberThatMissedLatestRecovery) {
   ASSERT_EQ(asked.size(), 1U);
-  EXPECT_EQ(asked.back().to, kFirst);
+  EXPECT_EQ(asked.back().to, kFirstPeer);
   fetch.receive(answer(4, Index(20)));
   EXPECT_EQ(taken, 0);
   ASSERT_EQ(asked.size(), 2U);
-  EXPECT_EQ(asked.back().to, kSecond);
+  EXPECT_EQ(asked.back().to, kSecondPeer);
   fetch.receive(answer(5, Index(20)));
   EXPECT_EQ(taken, 1);
 }
@@ -108,7 +108,7 @@ TEST_F(SnapshotFetcherTest, CorruptSnapshotFileIsRequestedFromNextMember) {
   worked(fail(Errc::kCorrupt, "the received snapshot file is not the requested one"));
   EXPECT_EQ(failure, std::nullopt);
   ASSERT_EQ(asked.size(), 2U);
-  EXPECT_EQ(asked.back().to, kSecond);
+  EXPECT_EQ(asked.back().to, kSecondPeer);
 }
 
 // Opening a snapshot file may take longer than the reply timeout.
@@ -116,7 +116,7 @@ TEST_F(SnapshotFetcherTest, AcceptsLateReply) {
   const net::RepairSnapshotFile late = answer(5, Index(20));
   for (std::uint32_t i = 0; i < SnapshotFetcher::kReplyTimeoutTicks; ++i) fetch.tick();
   ASSERT_EQ(asked.size(), 2U);
-  EXPECT_EQ(asked.back().to, kFirst);
+  EXPECT_EQ(asked.back().to, kFirstPeer);
   fetch.receive(late);
   EXPECT_EQ(taken, 1);
 }

@@ -20,6 +20,7 @@
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/membership.h"
 #include "raft/messages.h"
@@ -81,7 +82,7 @@ class SnapshotScenario {
           return answer->response.append().base_offset();
         }
       }
-      cluster.advance(50'000);
+      cluster.advance(50 * kMillisecond);
     }
     return std::nullopt;
   }
@@ -220,7 +221,7 @@ TEST(SnapshotTest, StuckDiskClearsAfterReceiverIsRemoved) {
   ASSERT_TRUE(trial.cluster.wait([&] { return change(left, raft::MemberRole::kNone); }));
   ASSERT_TRUE(trial.append(0, 100));
   testing::ManualWorld& world = trial.cluster.node(trial.leader).world;
-  world.slow(Pool::kBackground, std::int64_t{1} << 40U);
+  world.slow(Pool::kBackground, Duration(std::int64_t{1} << 40U));
   world.hold_flushes(true);
   ASSERT_TRUE(trial.cluster.start(trial.away));
   const auto appended = trial.cluster.node(trial.leader)
@@ -230,34 +231,34 @@ TEST(SnapshotTest, StuckDiskClearsAfterReceiverIsRemoved) {
       return each.starts_with("group 1") && each.contains(text);
     });
   };
-  trial.cluster.advance(3'000'000);
+  trial.cluster.advance(3 * kSecond);
   ASSERT_TRUE(reported("the disk has not responded"));
   ASSERT_TRUE(change(trial.away, raft::MemberRole::kNone));
   world.hold_flushes(false);
-  trial.cluster.advance(1'000'000);
+  trial.cluster.advance(kSecond);
   ASSERT_TRUE(appended->has_value() && replica.leads_alone());
   EXPECT_FALSE(reported("the disk is responding again"));
-  world.slow(Pool::kBackground, 0);
-  trial.cluster.advance(1'000'000);
+  world.slow(Pool::kBackground, Duration::zero());
+  trial.cluster.advance(kSecond);
   EXPECT_TRUE(reported("the disk is responding again"));
 }
 
 // At 50 KB/s the transfer takes seconds, but does not delay appends in a group of three.
 TEST(SnapshotTest, TransferRespectsRateLimit) {
-  std::map<std::uint64_t, std::int64_t> took;
+  std::map<std::uint64_t, Duration> took;
   for (const std::uint64_t pace : {0U, 50'000U}) {
     SnapshotScenario trial(pace);
     ASSERT_NO_FATAL_FAILURE(trial.prepare());
     ASSERT_TRUE(trial.cluster.start(trial.away));
-    const std::int64_t before = trial.cluster.now();
+    const MonotonicTime before = trial.cluster.now();
     ASSERT_TRUE(trial.cluster.wait([&] { return trial.append(0, 100).has_value(); }));
-    EXPECT_LT(trial.cluster.now() - before, 500'000);
+    EXPECT_LT(trial.cluster.now() - before, 500 * kMillisecond);
     ASSERT_TRUE(trial.cluster.wait([&] { return trial.sent() > 0; }));
     took[pace] = trial.cluster.now() - before;
     ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
   }
-  EXPECT_LT(took[0], 1'000'000);
-  EXPECT_GT(took[50'000], 2'000'000);
+  EXPECT_LT(took[0], kSecond);
+  EXPECT_GT(took[50'000], 2 * kSecond);
 }
 
 struct SnapshotBytes {
@@ -283,8 +284,8 @@ struct SnapshotBytes {
 // Meanwhile the leader writes newer snapshot files.
 TEST(SnapshotTest, DiskStallsDoNotRestartTransfer) {
   SnapshotBytes smooth;
-  for (const std::int64_t stall : {0, 5'000'000, 12'000'000}) {
-    SCOPED_TRACE(stall);
+  for (const Duration stall : {Duration::zero(), 5 * kSecond, 12 * kSecond}) {
+    SCOPED_TRACE(to_micros(stall));
     SnapshotScenario trial;
     for (std::size_t i = 0; i < 3; ++i) trial.cluster.cell(i).snapshot_chunk_bytes = 2000;
     trial.more_shards = 500;
@@ -293,17 +294,18 @@ TEST(SnapshotTest, DiskStallsDoNotRestartTransfer) {
     testing::ManualWorld& world = trial.cluster.node(trial.away).world;
     SnapshotBytes sent;
     trial.cluster.on_deliver([&](const net::PeerMessage& message) {
-      if (sent.count(message)) world.slow(Pool::kBackground, sent.chunks % 5 == 0 ? stall : 0);
+      if (sent.count(message))
+        world.slow(Pool::kBackground, sent.chunks % 5 == 0 ? stall : Duration::zero());
       return true;
     });
     while (trial.sent() == 0) {
-      ASSERT_LT(trial.cluster.now(), 300'000'000);
+      ASSERT_LT(trial.cluster.now(), MonotonicTime(300 * kSecond));
       const auto newest = trial.append(0, 9000);
       ASSERT_TRUE(newest);
       ASSERT_NO_FATAL_FAILURE(trial.trim(0, *newest - 5));
-      trial.cluster.advance(500'000);
+      trial.cluster.advance(500 * kMillisecond);
     }
-    world.slow(Pool::kBackground, 0);
+    world.slow(Pool::kBackground, Duration::zero());
     ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
     if (stall == 0) smooth = sent;
     EXPECT_LT(sent.log, 2 * smooth.log);
@@ -428,7 +430,7 @@ void wait_to_install(SnapshotScenario& trial) {
     return true;
   });
   ASSERT_TRUE(trial.cluster.wait([&] { return world.flushes_waiting() > 0; }));
-  trial.cluster.advance(1'000'000);
+  trial.cluster.advance(kSecond);
   trial.cluster.on_deliver([](net::PeerMessage&) { return true; });
 }
 

@@ -14,6 +14,7 @@
 #include "net/peer/peer_message.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/messages.h"
 #include "raft/output.h"
@@ -38,7 +39,7 @@ using ::testing::Contains;
 using testing::create_request;
 using ::testing::HasSubstr;
 using testing::kData;
-using testing::kElectionUs;
+using testing::kElection;
 using testing::make_batch;
 using testing::Pending;
 using testing::read_request;
@@ -51,7 +52,7 @@ TEST_F(ClusterTest, LeaderWithStuckDiskTransfersLeadership) {
   const std::size_t old = *cluster.leader(kData);
   cluster.node(old).world.hold_flushes(true);
   const Pending lost = cluster.node(old).send(append_request(stream, 0), make_batch(1, {}));
-  cluster.advance(3 * kElectionUs);
+  cluster.advance(3 * kElection);
   ASSERT_NE(cluster.leader(kData), old);
   ASSERT_TRUE(append(2));
   EXPECT_FALSE(lost->has_value());
@@ -64,7 +65,7 @@ TEST_F(ClusterTest, LeaderWithStuckDiskTransfersLeadership) {
   EXPECT_TRUE(cluster.node(next).host().router().on_group(kData, [&](DataGroup& group) {
     EXPECT_TRUE(group.replica().transfer_leadership(stuck).has_value());
   }));
-  cluster.advance(20 * kElectionUs);
+  cluster.advance(20 * kElection);
   EXPECT_EQ(cluster.leader(kData), next);
   EXPECT_EQ(cluster.status_of(old, kData).role, raft::Role::kFollower);
   ASSERT_TRUE(append(2));
@@ -88,7 +89,7 @@ TEST_F(ClusterTest, DiskStuckInOneGroupEndsLeadershipOfOthers) {
   init.mutable_init_producer();
   const auto answer = cluster.call(*cluster.leader(kMetaGroup), init);
   EXPECT_TRUE(!answer || answer->response.has_init_producer() || answer->response.has_failure());
-  cluster.advance(6 * kElectionUs);
+  cluster.advance(6 * kElection);
   ASSERT_TRUE(cluster.leader(kData).has_value());
   EXPECT_NE(cluster.leader(kData), old);
   cluster.node(old).world.hold_flushes(false);
@@ -106,10 +107,10 @@ TEST_F(ClusterTest, LeaderWithStuckDiskStepsDownIfTransferFails) {
   cluster.node(old).world.hold_flushes(true);
   const Term term = cluster.status_of(old, kData).term;
   const Pending lost = cluster.node(old).send(append_request(stream, 0), make_batch(1, {}));
-  cluster.advance(3 * kElectionUs);
+  cluster.advance(3 * kElection);
   EXPECT_EQ(cluster.leader(kData), old);
   // Two attempts, then a timeout of up to two elections.
-  cluster.advance(4 * kElectionUs);
+  cluster.advance(4 * kElection);
   ASSERT_NE(cluster.leader(kData), old);
   EXPECT_GT(cluster.status_of(*cluster.leader(kData), kData).term, term);
   ASSERT_TRUE(append(2));
@@ -137,7 +138,7 @@ TEST_P(UnreadableLog, ANewLeaderStepsDown) {
   const std::size_t old = *cluster.leader(kData);
   cluster.cut_off(old);
   const Pending lost = cluster.node(old).send(append_request(stream, 0), make_batch(1, {}));
-  cluster.advance(1'000);
+  cluster.advance(kMillisecond);
   // What was in memory is gone, and of these two only the longer log can win.
   for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
   cluster.heal();
@@ -146,7 +147,7 @@ TEST_P(UnreadableLog, ANewLeaderStepsDown) {
   ASSERT_TRUE(
       cluster.wait([&] { return cluster.status_of(old, kData).role == raft::Role::kLeader; }));
   ASSERT_TRUE(cluster.start((old + 2) % 3));
-  cluster.advance(12 * kElectionUs);
+  cluster.advance(12 * kElection);
   ASSERT_TRUE(cluster.leader(kData).has_value());
   EXPECT_NE(cluster.leader(kData), old);
   ASSERT_TRUE(append(1));
@@ -160,16 +161,16 @@ TEST_F(ClusterTest, LeaderWithoutMetadataTransfersLeadership) {
   ASSERT_TRUE(settle());
   const std::size_t old = *cluster.leader(kData);
   const auto replicas = cluster.node(old).host().replicas();
-  cluster.node(old).world.slow(Pool::kBackground, std::int64_t{1} << 40U);
+  cluster.node(old).world.slow(Pool::kBackground, Duration(std::int64_t{1} << 40U));
   (*std::ranges::find(replicas, kMetaGroup, &Replica::group))
       ->halt_unreadable(Error(Errc::kCorrupt, "a bad frame was read"));
-  cluster.advance(4 * kElectionUs);
+  cluster.advance(4 * kElection);
   EXPECT_EQ(cluster.leader(kData), old);
-  cluster.advance(8 * kElectionUs);
+  cluster.advance(8 * kElection);
   ASSERT_TRUE(cluster.leader(kData).has_value());
   ASSERT_NE(cluster.leader(kData), old);
   ASSERT_TRUE(append(1));
-  cluster.node(old).world.slow(Pool::kBackground, 0);
+  cluster.node(old).world.slow(Pool::kBackground, Duration::zero());
   ASSERT_TRUE(elect());
   expect_same_bytes();
 }
@@ -197,7 +198,7 @@ TEST_F(FiveNodes, LeaderWithUnreadableLogStepsDownWhenNeeded) {
   ASSERT_TRUE(cluster.start(3) && cluster.start(4));
   cluster.kill((old + 1) % 3);
   const Pending lost = cluster.node(old).send(append_request(stream, 0), make_batch(1, {}));
-  cluster.advance(20 * kElectionUs);
+  cluster.advance(20 * kElection);
   ASSERT_TRUE(cluster.leader(kData).has_value());
   EXPECT_NE(cluster.leader(kData), old);
   ASSERT_TRUE(append(1));
@@ -215,7 +216,7 @@ TEST_F(ClusterTest, ALeaderWhoseFullDiskGetsStuckStepsDown) {
   disk.set_capacity(disk.used_bytes());
   const auto refused = [&] {
     const Pending answer = cluster.node(old).send(append_request(stream, 0), make_batch(1, {}));
-    cluster.advance(100'000);
+    cluster.advance(100 * kMillisecond);
     return answer->has_value() && (*answer)->response.has_failure() &&
            static_cast<Errc>((*answer)->response.failure().code()) == Errc::kNoSpace;
   };
@@ -238,10 +239,10 @@ TEST_F(ClusterTest, AReplicaWhoseDiskIsStuckDoesNotCampaign) {
   const std::size_t follower = (*cluster.leader(kData) + 1) % 3;
   cluster.node(follower).world.hold_flushes(true);
   ASSERT_TRUE(append(1));
-  cluster.advance(3 * kElectionUs);
+  cluster.advance(3 * kElection);
   cluster.cut_off(follower);
   for (int i = 0; i < 100; ++i) {
-    cluster.advance(kElectionUs / 5);
+    cluster.advance(kElection / 5);
     ASSERT_EQ(cluster.status_of(follower, kData).role, raft::Role::kFollower);
   }
   cluster.heal();
@@ -255,12 +256,12 @@ TEST_F(ClusterTest, ALargeSegmentOnASlowDiskKeepsItsLeader) {
   ASSERT_TRUE(settle());
   const std::size_t leader = *cluster.leader(kData);
   const Term term = cluster.status_of(leader, kData).term;
-  cluster.node(leader).world.slow(Pool::kPrepare, 300'000);
+  cluster.node(leader).world.slow(Pool::kPrepare, 300 * kMillisecond);
   const Pending large = cluster.node(leader).send(
       append_request(stream, 0), make_batch(8, {}, std::string(std::size_t{900} << 10U, 'x')));
-  cluster.advance(2 * kElectionUs);
+  cluster.advance(2 * kElection);
   EXPECT_FALSE(large->has_value());
-  cluster.advance(8 * kElectionUs);
+  cluster.advance(8 * kElection);
   ASSERT_TRUE(large->has_value() && (*large)->response.has_append());
   EXPECT_EQ(cluster.status_of(leader, kData).term, term);
 }
@@ -273,9 +274,9 @@ TEST_F(ClusterTest, ASlowDiskKeepsItsLeader) {
   for (int i = 0; i < 50; ++i) {
     cluster.node(leader).world.hold_flushes(true);
     const Pending slow = cluster.node(leader).send(append_request(stream, 0), make_batch(1, {}));
-    cluster.advance(300'000);
+    cluster.advance(300 * kMillisecond);
     cluster.node(leader).world.hold_flushes(false);
-    cluster.advance(1'000);
+    cluster.advance(kMillisecond);
     ASSERT_TRUE(slow->has_value() && (*slow)->response.has_append());
   }
   EXPECT_EQ(cluster.leader(kData), leader);
@@ -290,11 +291,11 @@ TEST_F(ClusterTest, WhenAllDisksAreStuckTheLeaderStays) {
   const Term term = cluster.status_of(leader, kData).term;
   for (std::size_t i = 0; i < 3; ++i) cluster.node(i).world.hold_flushes(true);
   const Pending slow = cluster.node(leader).send(append_request(stream, 0), make_batch(1, {}));
-  cluster.advance(20 * kElectionUs);
+  cluster.advance(20 * kElection);
   EXPECT_EQ(cluster.leader(kData), leader);
   EXPECT_TRUE(cluster.leader(kMetaGroup).has_value());
   for (std::size_t i = 0; i < 3; ++i) cluster.node(i).world.hold_flushes(false);
-  cluster.advance(100'000);
+  cluster.advance(100 * kMillisecond);
   EXPECT_TRUE(slow->has_value() && (*slow)->response.has_append());
   EXPECT_EQ(cluster.status_of(leader, kData).term, term);
 }
@@ -307,17 +308,17 @@ TEST_F(ClusterTest, DiskStuckInSyncMarkerEndsLeadership) {
   const Index before = leading_replica().core().last().index;
   const Pending sent = cluster.node(old).send(append_request(stream, 0), make_batch(1, {}));
   for (int i = 0; i < 1000 && leading_replica().core().durable() == before; ++i) {
-    cluster.advance(100);
+    cluster.advance(Duration(100));
   }
   ASSERT_EQ(leading_replica().core().durable(), before.next());
   cluster.node(old).world.hold_flushes(true);
   // The sync marker alone has no effect. The next write does, here in the metadata group.
-  cluster.advance(kElectionUs);
+  cluster.advance(kElection);
   ASSERT_EQ(cluster.leader(kData), old);
   wire::Request init;
   init.mutable_init_producer();
   (void)cluster.call(*cluster.leader(kMetaGroup), init);
-  cluster.advance(20 * kElectionUs);
+  cluster.advance(20 * kElection);
   ASSERT_TRUE(cluster.leader(kData).has_value());
   EXPECT_NE(cluster.leader(kData), old);
   cluster.node(old).world.hold_flushes(false);
@@ -344,10 +345,10 @@ TEST_F(ClusterTest, MetadataLeaderWithUnreadableLogStepsDown) {
         ->transfer_leadership(cluster.cell(old).self);
     return false;
   }));
-  cluster.advance(kElectionUs);
+  cluster.advance(kElection);
   cluster.node(old).world.hold_reads(true);
   ASSERT_TRUE(cluster.start(late));
-  cluster.advance(12 * kElectionUs);
+  cluster.advance(12 * kElection);
   ASSERT_TRUE(cluster.leader(kMetaGroup).has_value());
   EXPECT_NE(cluster.leader(kMetaGroup), old);
   EXPECT_EQ(cluster.status_of(late, kMetaGroup).applied,
@@ -363,12 +364,12 @@ TEST_F(ClusterTest, LeaderWithoutMetadataVotesForSuccessor) {
   const std::size_t next = (old + 1) % 3;
   cluster.kill((old + 2) % 3);
   const auto replicas = cluster.node(old).host().replicas();
-  cluster.node(old).world.slow(Pool::kBackground, std::int64_t{1} << 40U);
+  cluster.node(old).world.slow(Pool::kBackground, Duration(std::int64_t{1} << 40U));
   (*std::ranges::find(replicas, kMetaGroup, &Replica::group))
       ->halt_unreadable(Error(Errc::kCorrupt, "a bad frame was read"));
-  cluster.advance(16 * kElectionUs);
+  cluster.advance(16 * kElection);
   EXPECT_EQ(cluster.leader(kData), next);
-  cluster.node(old).world.slow(Pool::kBackground, 0);
+  cluster.node(old).world.slow(Pool::kBackground, Duration::zero());
 }
 
 }  // namespace

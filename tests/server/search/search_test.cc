@@ -27,6 +27,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/search/collectors.h"
@@ -186,12 +187,12 @@ class Odd {
     const auto name = [this](std::uint64_t one_in) {
       return std::string(random_.chance(1, one_in) ? asked_name() : "");
     };
-    return {.interval = random_.chance(1, 3) ? 7'000'000 : 0,
+    return {.interval = random_.chance(1, 3) ? 7 * kSecond : Duration::zero(),
             .level = random_.chance(1, 3),
             .field = name(2),
             .second_field = name(5),
             .of = name(4),
-            .origin = static_cast<TimeUs>(random_.below(3) * 1'000'001)};
+            .origin = wall_time(static_cast<std::int64_t>(random_.below(3) * 1'000'001))};
   }
 
   Random& random() { return random_; }
@@ -468,7 +469,7 @@ class SearchedLog : public ::testing::Test {
     entry.header.group = world.options.incarnation;
     entry.header.index = log.last().index.next();
     entry.header.term = Term(1);
-    entry.header.append_time = log.last_append_time() + 10;
+    entry.header.append_time = log.last_append_time() + Duration(10);
     entry.header.previous_chain = log.last_chain();
     log.append({&entry, 1});
     ASSERT_TRUE(world.flush());
@@ -517,8 +518,10 @@ class SearchedLog : public ::testing::Test {
     if (random.chance(1, 8)) question.wish.level_mask = level_bit(Level::kInfo);
     if (random.chance(1, 3)) question.wish.from = Offset(random.below(end.value()));
     if (random.chance(1, 3)) question.wish.below = Offset(random.below(end.value()));
-    if (random.chance(1, 8)) question.wish.since = static_cast<TimeUs>(random.below(1000));
-    if (random.chance(1, 8)) question.wish.until = static_cast<TimeUs>(random.below(2000));
+    if (random.chance(1, 8))
+      question.wish.since = wall_time(static_cast<std::int64_t>(random.below(1000)));
+    if (random.chance(1, 8))
+      question.wish.until = wall_time(static_cast<std::int64_t>(random.below(2000)));
     if (random.chance(1, 4)) question.bytes_max = 1 + random.below(2000);
     return question;
   }
@@ -641,7 +644,8 @@ TEST_F(SearchedLog, FlippedSearchIndexByteDoesNotChangeResults) {
     // Reopen for each query, or the log would not use the search index again.
     for (const char* const query : {"-word3", "level:error host=web1 _time:<@1700000007.2"}) {
       ASSERT_TRUE(world.open());
-      expect_truth(query, {.interval = 300'000, .field = "nothing", .second_field = "host"});
+      expect_truth(query,
+                   {.interval = 300 * kMillisecond, .field = "nothing", .second_field = "host"});
     }
     disk.flip(path, byte, 0x04);
   }
@@ -673,9 +677,9 @@ TEST_F(SearchedLog, TypicalQueriesReadFewBatches) {
     EXPECT_EQ(expect_truth("nowhere"), 0U);
     EXPECT_EQ(expect_truth("_time:>=@1700000010.5 _time:<@1700000010.6"), 1U);
     // The search reads what it returns; the count reads nothing.
-    EXPECT_EQ(
-        expect_truth("level:error -nowhere", {.interval = 700'000, .field = "host", .of = "ms"}),
-        kBatches);
+    EXPECT_EQ(expect_truth("level:error -nowhere",
+                           {.interval = 700 * kMillisecond, .field = "host", .of = "ms"}),
+              kBatches);
     EXPECT_EQ(expect_truth("level:error _label.ms:*", {.field = "_label.host"}), kBatches);
     // Too many values for a column.
     EXPECT_EQ(expect_truth("ms>=2000", {.field = "trace"}), 2U * 19);
@@ -849,7 +853,7 @@ class SearchAtALimit : public SearchedLog,
          std::vector<CountBy>{{.field = name},
                               {.field = "absent"},
                               {.level = true, .field = "v", .second_field = name},
-                              {.interval = 7'000, .field = "", .of = name}}) {
+                              {.interval = 7 * kMillisecond, .field = "", .of = name}}) {
       for (const char* const text : {"", "level:error _time:>=@1700000000.005"}) {
         questions.push_back({.query = *query::Query::parse(text), .wish = {.by = by}});
       }

@@ -20,6 +20,7 @@
 #include "net/wire/login.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/group/meta/meta_group.h"
@@ -190,7 +191,7 @@ class Access : public testing::NodeTest {
   void change(Payload command) {
     std::optional<std::expected<Router::UsersPtr, Refusal>> changed;
     node->host().router().on_meta([&](MetaGroup& meta) {
-      meta.change_users(std::move(command), node->world.now.monotonic_us + 1'000'000,
+      meta.change_users(std::move(command), node->world.now.monotonic + kSecond,
                         [&](auto outcome) { changed = std::move(outcome); });
     });
     node->world.run();
@@ -302,7 +303,7 @@ TEST_F(Access, LimitsUserToThousandProducerIdsPerSecond) {
   EXPECT_NEAR(granted, 1000, 10);
   EXPECT_EQ(code_of(node->call_as(writer, request)), Errc::kOverloaded);
   EXPECT_FALSE(node->call_as(logged_in("ada", "key of ada"), request)->response.has_failure());
-  node->world.advance(1'000'000);
+  node->world.advance(kSecond);
   EXPECT_FALSE(node->call_as(writer, request)->response.has_failure());
 }
 

@@ -14,6 +14,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/proto/moves.pb.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/data/data_group.h"
 #include "server/group/router.h"
@@ -28,7 +29,6 @@ namespace {
 using ::testing::Contains;
 using ::testing::HasSubstr;
 
-constexpr std::int64_t kSecond = 1'000'000;
 constexpr std::size_t kNodes = 4;
 // Enough for one measurement.
 constexpr int kMeasureSeconds = 11;

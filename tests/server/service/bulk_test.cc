@@ -12,6 +12,7 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/message.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/data/change_feed.h"
 #include "server/service/call.h"
@@ -49,11 +50,11 @@ class BulkTest : public testing::NodeTest {
   }
 
   // Watches `app` alone.
-  wire::Request watch(TimeUs since) {
+  wire::Request watch(WallTime since) {
     wire::Request request;
     wire::WatchRequest& body = *request.mutable_watch();
     body.set_group(group_of(app, 0).value());
-    body.set_since_us(since);
+    body.set_since_us(to_micros(since));
     body.add_stream_ranges(app);
     body.add_stream_ranges(app + 1);
     body.set_wait_ms(5000);
@@ -71,12 +72,13 @@ class BulkTest : public testing::NodeTest {
 TEST_F(BulkTest, ReadsUpToLimitAndReportsTimeOfPostponedShards) {
   const std::uint64_t idle = create("idle");
   append(app, 0, 2);
-  const TimeUs time = append(web, 0, 3).value_or(ServiceReply()).response.append().append_time_us();
+  const WallTime time =
+      wall_time(append(web, 0, 3).value_or(ServiceReply()).response.append().append_time_us());
   const wire::BulkReply reply = read({{app, 0}, {web, 0}, {idle, 0}, {app, 9}, {idle + 1, 0}}, 1);
   ASSERT_EQ(reply.results_size(), 5);
   EXPECT_EQ(reply.results(0).read().next_offset(), 2U);
   EXPECT_TRUE(reply.results(1).postponed());
-  EXPECT_EQ(reply.results(1).next_time_us(), time);
+  EXPECT_EQ(wall_time(reply.results(1).next_time_us()), time);
   EXPECT_TRUE(reply.results(2).unchanged());
   // Above the end, and no stream.
   EXPECT_EQ(reply.results(3).outcome_case(), wire::BulkResult::OUTCOME_NOT_SET);
@@ -94,15 +96,16 @@ TEST_F(BulkTest, TooManyShardsAreRefused) {
 }
 
 TEST_F(BulkTest, AWatchWaitsForAChangeOfItsOwnStreams) {
-  const testing::Pending pending = node->send(watch(read({}).closed_time_us()));
+  const testing::Pending pending = node->send(watch(wall_time(read({}).closed_time_us())));
   append(web, 0, 1);
   EXPECT_FALSE(pending->has_value());
-  const TimeUs time = append(app, 1, 1).value_or(ServiceReply()).response.append().append_time_us();
+  const WallTime time =
+      wall_time(append(app, 1, 1).value_or(ServiceReply()).response.append().append_time_us());
   const wire::WatchReply reply = reply_of(*pending);
   ASSERT_EQ(reply.changed_size(), 1);
   EXPECT_EQ(reply.changed(0).stream(), app);
   EXPECT_EQ(reply.changed(0).shard(), 1U);
-  EXPECT_EQ(reply.closed_time_us(), time);
+  EXPECT_EQ(wall_time(reply.closed_time_us()), time);
 
   wire::Request removal;
   removal.mutable_delete_stream()->set_name("app");
@@ -112,16 +115,16 @@ TEST_F(BulkTest, AWatchWaitsForAChangeOfItsOwnStreams) {
 }
 
 TEST_F(BulkTest, AWatchClosesTheTimeOfAnIdleGroup) {
-  const TimeUs since = read({}).closed_time_us();
+  const WallTime since = wall_time(read({}).closed_time_us());
   wire::Request request = watch(since);
-  request.mutable_watch()->set_close_us(since + 1000);
-  EXPECT_GE(reply_of(node->call(request)).closed_time_us(), since + 1000);
+  request.mutable_watch()->set_close_us(to_micros(since + kMillisecond));
+  EXPECT_GE(wall_time(reply_of(node->call(request)).closed_time_us()), since + kMillisecond);
 }
 
 TEST_F(BulkTest, AWatchFromATimeThatIsNotInTheJournalGetsAReset) {
-  const TimeUs since = read({}).closed_time_us();
+  const WallTime since = wall_time(read({}).closed_time_us());
   // No entry has this time, so the reader knows another history.
-  EXPECT_TRUE(reply_of(node->call(watch(since + 1))).reset());
+  EXPECT_TRUE(reply_of(node->call(watch(since + Duration(1)))).reset());
   append(app, 0, 1);
   // Many appends share a flush, which is slow in the memory log.
   for (std::size_t i = 2; i < ChangeFeed::kEntriesMax; ++i) {
@@ -133,7 +136,7 @@ TEST_F(BulkTest, AWatchFromATimeThatIsNotInTheJournalGetsAReset) {
   append(web, 0, 1);
   EXPECT_TRUE(reply_of(node->call(watch(since))).reset());
 
-  const TimeUs before_restart = read({}).closed_time_us();
+  const WallTime before_restart = wall_time(read({}).closed_time_us());
   append(app, 0, 1);
   restart_after_kill();
   EXPECT_TRUE(reply_of(node->call(watch(before_restart))).reset());

@@ -17,6 +17,7 @@
 #include "net/proto/client.pb.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/search/index_filter.h"
 #include "server/service/call.h"
@@ -146,25 +147,28 @@ TEST_F(CountReadTest, CountsInGroups) {
   wish.set_interval_us(1'000'000);
   EXPECT_THAT(
       count(wanted).records,
-      ElementsAre(Pair(RecordGroup{.time = kStart * 1000, .level = Level::kInfo}, 1U),
-                  Pair(RecordGroup{.time = kStart * 1000, .level = Level::kError}, 1U),
-                  Pair(RecordGroup{.time = (kStart + 60'000) * 1000}, 1U),
-                  Pair(RecordGroup{.time = (kStart + 60'000) * 1000, .level = Level::kInfo}, 1U)));
+      ElementsAre(
+          Pair(RecordGroup{.time = WallTime(kStart * kMillisecond), .level = Level::kInfo}, 1U),
+          Pair(RecordGroup{.time = WallTime(kStart * kMillisecond), .level = Level::kError}, 1U),
+          Pair(RecordGroup{.time = WallTime(kStart * kMillisecond) + kMinute}, 1U),
+          Pair(
+              RecordGroup{.time = WallTime(kStart * kMillisecond) + kMinute, .level = Level::kInfo},
+              1U)));
 }
 
 TEST_F(CountReadTest, CountsOnlyRequestedAppendTimes) {
   append_batch({{}, {}});
   const auto answer = node->call(read_request(stream_, 0, 0));
-  const TimeUs appended = answer->response.read().batches(0).append_time_us();
+  const WallTime appended = wall_time(answer->response.read().batches(0).append_time_us());
   auto wanted = request(0, "");
   wire::CountSpec& wish = *wanted.mutable_read()->mutable_count();
-  wish.set_since_us(appended);
-  wish.set_until_us(appended + 1);
+  wish.set_since_us(to_micros(appended));
+  wish.set_until_us(to_micros(appended) + 1);
   EXPECT_THAT(count(wanted).records, ElementsAre(Pair(RecordGroup{}, 2U)));
-  wish.set_until_us(appended);
+  wish.set_until_us(to_micros(appended));
   EXPECT_THAT(count(wanted).records, IsEmpty());
   wish.clear_until_us();
-  wish.set_since_us(appended + 1);
+  wish.set_since_us(to_micros(appended) + 1);
   EXPECT_THAT(count(wanted).records, IsEmpty());
 }
 
@@ -230,9 +234,9 @@ TEST_F(CountReadTest, MatchesClientSideCounts) {
                                             "_time:>=@1700000060 _time:<@1700000120",
                                             "_time:>@1700000060 _time:<=@1700000120"};
   const std::vector<CountBy> ways = {{},
-                                     {.interval = 60'000'000},
+                                     {.interval = kMinute},
                                      {.level = true},
-                                     {.interval = 7'000'000, .level = true},
+                                     {.interval = 7 * kSecond, .level = true},
                                      {.field = "host"}};
   for (int i = 0; i < 400; ++i) {
     const CountBy& by = ways.at(random.below(ways.size()));
@@ -241,7 +245,7 @@ TEST_F(CountReadTest, MatchesClientSideCounts) {
     const std::uint64_t below = from + random.below(end + 1 - from);
     auto wanted = request(from, text);
     wire::CountSpec& wish = *wanted.mutable_read()->mutable_count();
-    wish.set_interval_us(by.interval);
+    wish.set_interval_us(to_micros(by.interval));
     wish.set_level(by.level);
     wish.set_field(by.field);
     wish.set_below_offset(below);

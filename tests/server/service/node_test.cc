@@ -19,6 +19,7 @@
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/group/data/data_group.h"
@@ -162,9 +163,9 @@ TEST_F(NodeTest, AReadWaitsAtTheWatermark) {
   auto request = read_request(stream, 0, 0);
   request.mutable_read()->set_wait_ms(100);
   const Pending late = node->send(request);
-  node->world.advance(99'000);
+  node->world.advance(99 * kMillisecond);
   EXPECT_FALSE(late->has_value());
-  node->world.advance(2'000);
+  node->world.advance(2 * kMillisecond);
   ASSERT_TRUE(late->has_value());
   EXPECT_EQ((*late)->response.read().batches_size(), 0);
   EXPECT_EQ((*late)->response.read().next_offset(), 0U);
@@ -180,11 +181,11 @@ TEST_F(NodeTest, IdleGroupClosesTimeOnlyOnRequest) {
   start();
   const auto stream = create("app");
   auto& disk = *disks.at(group_of(stream, 0));
-  node->world.advance(10'000'000);
+  node->world.advance(10 * kSecond);
   const auto entries = disk.entries.size();
   auto request = read_request(stream, 0, 0);
   request.mutable_read()->set_wait_ms(1000);
-  request.mutable_read()->set_close_us(node->world.now.wall_us + 100'000);
+  request.mutable_read()->set_close_us(to_micros(node->world.now.wall + 100 * kMillisecond));
   const auto closed = node->call(request);
   ASSERT_TRUE(closed && closed->response.has_read());
   EXPECT_GE(closed->response.read().closed_time_us(), request.read().close_us());
@@ -192,12 +193,12 @@ TEST_F(NodeTest, IdleGroupClosesTimeOnlyOnRequest) {
   // A thousand requests in one second write no more entries than the rate limit plus a burst of
   // ten.
   for (int i = 0; i < 1000; ++i) {
-    request.mutable_read()->set_close_us(node->world.now.wall_us + 200'000);
+    request.mutable_read()->set_close_us(to_micros(node->world.now.wall + 200 * kMillisecond));
     node->send(request);
-    node->world.advance(1'000);
+    node->world.advance(kMillisecond);
   }
   EXPECT_LE(disk.entries.size(), entries + 1 + 10 + 20 + 1);
-  request.mutable_read()->set_close_us(node->world.now.wall_us + 600'000);
+  request.mutable_read()->set_close_us(to_micros(node->world.now.wall + 600 * kMillisecond));
   EXPECT_EQ(code_of(node->call(request)), Errc::kSkew);
 }
 
@@ -258,10 +259,10 @@ TEST_F(NodeTest, AppendsWaitForASegmentInOrder) {
   log->free_space_now = storage::SpaceStatus::kPreparing;
   const Pending first = node->send(append_request(stream, 0), make_batch(1, {}));
   const Pending second = node->send(append_request(stream, 0), make_batch(1, {}));
-  node->world.advance(10'000);
+  node->world.advance(10 * kMillisecond);
   EXPECT_FALSE(first->has_value());
   log->free_space_now = storage::SpaceStatus::kReady;
-  node->world.advance(1'000);
+  node->world.advance(kMillisecond);
   ASSERT_TRUE(first->has_value() && second->has_value());
   EXPECT_EQ((*first)->response.append().base_offset(), 0U);
   EXPECT_EQ((*second)->response.append().base_offset(), 1U);
@@ -270,7 +271,7 @@ TEST_F(NodeTest, AppendsWaitForASegmentInOrder) {
   impatient.set_deadline_ms(5);
   const Pending late = node->send(impatient, make_batch(1, {}));
   // The queue is checked for expired appends every 50 ms.
-  node->world.advance(60'000);
+  node->world.advance(60 * kMillisecond);
   EXPECT_EQ(code_of(*late), Errc::kTimeout);
 }
 
@@ -333,7 +334,7 @@ TEST_F(NodeTest, ShardsFollowTheRetentionOfTheirStream) {
 
   on_group([&](DataGroup& data) {
     data.open_shards({{.key = shard, .start = Offset(0), .chain = {}, .retention_ms = 7}},
-                     node->world.now.monotonic_us + 1'000'000, [](const auto& /*opened*/) {});
+                     node->world.now.monotonic + kSecond, [](const auto& /*opened*/) {});
   });
   EXPECT_EQ(retention(), 7) << "the change that the node is to find unfinished";
   restart_after_kill();
@@ -364,7 +365,7 @@ TEST_F(NodeTest, DeletingAStreamUnderLoadHaltsNothing) {
         leader.append({.shard = shard,
                        .batch = std::move(batch),
                        .summary = summary,
-                       .deadline_monotonic_us = node->world.now.monotonic_us + 1'000'000},
+                       .deadline = node->world.now.monotonic + kSecond},
                       [&](const std::expected<AppendOutcome, Refusal>&) { ++answered; });
       });
       ASSERT_TRUE(asked);
@@ -394,19 +395,19 @@ TEST_F(NodeTest, ParkedReadsCompleteInShardOrder) {
   const auto stream = node->call(request)->response.create_stream().stream().id();
   std::vector<std::uint32_t> reported;
   std::vector<std::uint32_t> shards;
-  const std::int64_t deadline = node->world.now.monotonic_us + 1'000'000;
+  const MonotonicTime deadline = node->world.now.monotonic + kSecond;
   const auto asked = node->host().router().on_group(GroupId(1), [&](DataGroup& group) {
     for (std::uint32_t i = 0; i < kShards; ++i) {
       shards.push_back(i);
       const ShardKey shard{.stream = StreamId(stream), .shard = ShardNumber(i)};
-      group.read({.shard = shard, .deadline_monotonic_us = deadline},
+      group.read({.shard = shard, .deadline = deadline},
                  [&reported, i](const auto&) { reported.push_back(i); });
     }
   });
   ASSERT_TRUE(asked);
   node->world.run();
   EXPECT_TRUE(reported.empty());
-  node->world.advance(2'000'000);
+  node->world.advance(2 * kSecond);
   EXPECT_EQ(reported, shards);
 }
 
@@ -432,7 +433,7 @@ TEST_F(NodeTest, ReconcilerCompletesInterruptedStreamCreation) {
   }
   EXPECT_EQ(code_of(node->call(create_request("late"))), Errc::kUnknownOutcome);
   for (auto& [group, log] : logs) log->free_space_now = storage::SpaceStatus::kReady;
-  node->world.advance(3'000'000);
+  node->world.advance(3 * kSecond);
   const auto late = node->host().router().table()->find("late")->id.value();
   EXPECT_TRUE(append(late, 0, 1)->response.has_append());
 }
@@ -443,9 +444,9 @@ TEST_F(NodeTest, RetentionByAgeTrims) {
   request.mutable_create_stream()->set_retention_ms(60'000);
   const auto stream = node->call(request)->response.create_stream().stream().id();
   append(stream, 0, 2);
-  node->world.advance(30'000'000);
+  node->world.advance(30 * kSecond);
   append(stream, 0, 1);
-  node->world.advance(40'000'000);
+  node->world.advance(40 * kSecond);
   EXPECT_EQ(code_of(node->call(read_request(stream, 0, 0))), Errc::kTrimmed);
   EXPECT_EQ(node->call(read_request(stream, 0, 2))->response.read().start_offset(), 2U);
 }

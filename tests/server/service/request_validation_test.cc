@@ -14,6 +14,7 @@
 
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/service/call.h"
 #include "storage/format/record_batch.h"
@@ -89,7 +90,7 @@ TEST_F(RequestValidationTest, ANegativeRetentionIsRefused) {
   // The maximum values delete nothing.
   const auto kept = node->host().router().table()->find("app2")->id.value();
   ASSERT_TRUE(append(kept, 0, 3)->response.has_append());
-  node->world.advance(120'000'000);
+  node->world.advance(2 * kMinute);
   EXPECT_EQ(node->call(testing::read_request(kept, 0, 0))->response.read().batches_size(), 1);
 }
 

@@ -13,6 +13,7 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/login.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
 #include "server/service/call.h"
@@ -127,17 +128,17 @@ TEST_F(UserCluster, TheLastUseOfAKeyIsRecordedOnceAnHourFromAnyNode) {
   const auto ask_often = [this] {
     for (int i = 0; i < 10; ++i) {
       EXPECT_FALSE(ask(follower, logged_in("ada", key)).response.has_failure());
-      cluster.advance(1'000'000);
+      cluster.advance(kSecond);
     }
   };
   ask_often();
-  const TimeUs first = used(follower);
-  EXPECT_GT(first, 0);
-  EXPECT_EQ(first % kKeyUseStepUs, 0);
+  const WallTime first = used(follower);
+  EXPECT_GT(first, WallTime());
+  EXPECT_EQ(first.time_since_epoch() % kKeyUseStep, Duration::zero());
   EXPECT_EQ(reported, 1U);
-  cluster.advance(kKeyUseStepUs);
+  cluster.advance(kKeyUseStep);
   ask_often();
-  EXPECT_EQ(used(leader), first + kKeyUseStepUs);
+  EXPECT_EQ(used(leader), first + kKeyUseStep);
   EXPECT_EQ(reported, 2U);
 }
 

@@ -10,6 +10,7 @@
 
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/waiters.h"
 #include "server/service/call.h"
@@ -61,9 +62,9 @@ TEST_F(Watch, ChangeWakesAllWaiters) {
 TEST_F(Watch, RepliesShortlyBeforeDeadlineWithoutChange) {
   start();
   const auto answer = watch(epoch());
-  node->world.advance(std::int64_t{kPatienceMs} * 900);
+  node->world.advance(kPatienceMs * Duration(900));
   EXPECT_FALSE(*answer);
-  node->world.advance(std::int64_t{kPatienceMs} * 99);
+  node->world.advance(kPatienceMs * Duration(99));
   EXPECT_EQ(epoch_of(answer), epoch());
 }
 
@@ -95,7 +96,7 @@ TEST(EpochWaiters, ClosedConnectionsReleaseSlots) {
   std::size_t refused = 0;
   const auto add = [&] {
     waiters.add({.above = Epoch(1),
-                 .deadline_monotonic_us = 1,
+                 .deadline = monotonic_time(1),
                  .closed = closed,
                  .callback = [&](const Result<void>& waited) { refused += waited ? 0 : 1; }});
   };

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/state/shard/producer_table.h"
@@ -154,7 +155,8 @@ TEST_F(AdmissionTest, AppliedDuplicateReturnsOriginal) {
   ASSERT_TRUE(std::holds_alternative<DuplicateApplied>(verdict));
   const ProducedBatch& batch = std::get<DuplicateApplied>(verdict).original;
   EXPECT_EQ(batch.base_offset, Offset(100));
-  EXPECT_EQ(batch.append_time, static_cast<TimeUs>(original.index.value()) * 1000);
+  EXPECT_EQ(batch.append_time,
+            WallTime(static_cast<std::int64_t>(original.index.value()) * kMillisecond));
   EXPECT_EQ(batch.chain, state.find(kShard)->chain);
 }
 

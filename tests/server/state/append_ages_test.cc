@@ -10,7 +10,7 @@
 
 #include "raft/base/error.h"
 #include "raft/base/random.h"
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 
 namespace lignum::server {
 namespace {
@@ -23,71 +23,71 @@ AppendAges back(const AppendAges& ages) {
 
 TEST(AppendAges, AgeComesFromFirstCoveringNote) {
   AppendAges ages;
-  EXPECT_EQ(ages.appended_by(100), std::nullopt);
-  ages.add({.append_time = 1000, .confirmed_us = 10});
-  ages.add({.append_time = 2000, .confirmed_us = 20});
-  EXPECT_EQ(ages.appended_by(9), std::nullopt);
-  EXPECT_EQ(ages.appended_by(10), 1000);
-  EXPECT_EQ(ages.appended_by(19), 1000);
-  EXPECT_EQ(ages.appended_by(20), 2000);
+  EXPECT_EQ(ages.appended_by(wall_time(100)), std::nullopt);
+  ages.add({.append_time = wall_time(1000), .confirmed = wall_time(10)});
+  ages.add({.append_time = wall_time(2000), .confirmed = wall_time(20)});
+  EXPECT_EQ(ages.appended_by(wall_time(9)), std::nullopt);
+  EXPECT_EQ(ages.appended_by(wall_time(10)), wall_time(1000));
+  EXPECT_EQ(ages.appended_by(wall_time(19)), wall_time(1000));
+  EXPECT_EQ(ages.appended_by(wall_time(20)), wall_time(2000));
   // A leader that has counted less.
-  ages.add({.append_time = 3000, .confirmed_us = 15});
-  EXPECT_EQ(ages.appended_by(19), 1000);
-  EXPECT_EQ(ages.appended_by(20), 3000);
+  ages.add({.append_time = wall_time(3000), .confirmed = wall_time(15)});
+  EXPECT_EQ(ages.appended_by(wall_time(19)), wall_time(1000));
+  EXPECT_EQ(ages.appended_by(wall_time(20)), wall_time(3000));
   EXPECT_EQ(back(ages), ages);
 }
 
 TEST(AppendAges, GapAgesOnlyEarlierRecords) {
   AppendAges ages;
-  ages.close_gap(500);
-  ages.add({.append_time = 1000, .confirmed_us = 10});
-  ages.add_gap({.append_time = 2000, .confirmed_us = 20});
-  ages.add({.append_time = 3000, .confirmed_us = 30});
+  ages.close_gap(Duration(500));
+  ages.add({.append_time = wall_time(1000), .confirmed = wall_time(10)});
+  ages.add_gap({.append_time = wall_time(2000), .confirmed = wall_time(20)});
+  ages.add({.append_time = wall_time(3000), .confirmed = wall_time(30)});
   // A second restart before the first gap was closed.
-  ages.add_gap({.append_time = 4000, .confirmed_us = 40});
+  ages.add_gap({.append_time = wall_time(4000), .confirmed = wall_time(40)});
   EXPECT_EQ(back(ages), ages);
-  ages.close_gap(600);
+  ages.close_gap(Duration(600));
   EXPECT_FALSE(ages.has_gap());
-  EXPECT_EQ(ages.appended_by(-90), 1000);
-  EXPECT_EQ(ages.appended_by(19), 1000);
-  EXPECT_EQ(ages.appended_by(29), 2000);
-  EXPECT_EQ(ages.appended_by(30), 3000);
+  EXPECT_EQ(ages.appended_by(wall_time(-90)), wall_time(1000));
+  EXPECT_EQ(ages.appended_by(wall_time(19)), wall_time(1000));
+  EXPECT_EQ(ages.appended_by(wall_time(29)), wall_time(2000));
+  EXPECT_EQ(ages.appended_by(wall_time(30)), wall_time(3000));
   EXPECT_EQ(back(ages), ages);
 }
 
 // A stream was idle for a long time. Then a record came, and the power failed before its age was
 // noted. It is not as old as the one before it.
 TEST(AppendAges, RecordJustBeforeOutageIsNotAgedByIdleTime) {
-  constexpr std::int64_t kIdle = 1'000'000;
+  constexpr Duration kIdle = kSecond;
   AppendAges ages;
-  ages.close_gap(500);
-  ages.add({.append_time = 1000, .confirmed_us = 10});
+  ages.close_gap(Duration(500));
+  ages.add({.append_time = wall_time(1000), .confirmed = wall_time(10)});
   // The count goes on from the note.
-  ages.add_gap({.append_time = 1000 + kIdle, .confirmed_us = 10});
-  ages.close_gap(500 + kIdle);
-  EXPECT_EQ(ages.appended_by(10 - kIdle), 1000);
-  EXPECT_EQ(ages.appended_by(9), 1000);
-  EXPECT_EQ(ages.appended_by(10), 1000 + kIdle);
+  ages.add_gap({.append_time = wall_time(1000) + kIdle, .confirmed = wall_time(10)});
+  ages.close_gap(Duration(500) + kIdle);
+  EXPECT_EQ(ages.appended_by(wall_time(10) - kIdle), wall_time(1000));
+  EXPECT_EQ(ages.appended_by(wall_time(9)), wall_time(1000));
+  EXPECT_EQ(ages.appended_by(wall_time(10)), wall_time(1000) + kIdle);
 }
 
 TEST(AppendAges, GapWithoutConfirmedClockHasZeroLength) {
   AppendAges ages;
-  ages.add_gap({.append_time = 2000, .confirmed_us = 20});
-  ages.close_gap(1'000'000);
-  EXPECT_EQ(ages.appended_by(19), std::nullopt);
+  ages.add_gap({.append_time = wall_time(2000), .confirmed = wall_time(20)});
+  ages.close_gap(Duration(1'000'000));
+  EXPECT_EQ(ages.appended_by(wall_time(19)), std::nullopt);
 }
 
 TEST(AppendAges, ClockStepWhileRunningIsNotAGap) {
   AppendAges ages;
-  ages.close_gap(500);
-  ages.observe_wall(700);
-  ages.observe_wall(600);
-  ages.add({.append_time = 2000, .confirmed_us = 20});
-  ages.add_gap({.append_time = 2001, .confirmed_us = 20});
-  ages.observe_wall(9'000);
-  ages.close_gap(705);
-  EXPECT_EQ(ages.appended_by(14), std::nullopt);
-  EXPECT_EQ(ages.appended_by(15), 2000);
+  ages.close_gap(Duration(500));
+  ages.observe_wall(Duration(700));
+  ages.observe_wall(Duration(600));
+  ages.add({.append_time = wall_time(2000), .confirmed = wall_time(20)});
+  ages.add_gap({.append_time = wall_time(2001), .confirmed = wall_time(20)});
+  ages.observe_wall(Duration(9'000));
+  ages.close_gap(Duration(705));
+  EXPECT_EQ(ages.appended_by(wall_time(14)), std::nullopt);
+  EXPECT_EQ(ages.appended_by(wall_time(15)), wall_time(2000));
 }
 
 // Thinning never overestimates a record's age, and underestimates it only slightly.
@@ -95,22 +95,22 @@ TEST(AppendAges, ThinningNotesKeepsAgesConservative) {
   Random random(1, "ages");
   AppendAges ages;
   std::vector<AgeNote> all;
-  std::int64_t confirmed = 0;
-  for (TimeUs append_time = 1; append_time <= 20'000; ++append_time) {
-    confirmed += static_cast<std::int64_t>(1 + random.below(60'000'000));
-    all.push_back({.append_time = append_time, .confirmed_us = confirmed});
+  WallTime confirmed;
+  for (std::int64_t i = 1; i <= 20'000; ++i) {
+    confirmed += Duration(static_cast<std::int64_t>(1 + random.below(60'000'000)));
+    all.push_back({.append_time = wall_time(i), .confirmed = confirmed});
     ages.add(all.back());
   }
   const std::string bytes = ages.encode();
   EXPECT_LT(bytes.size(), AppendAges::kNotesMax * 12);
   EXPECT_EQ(back(ages), ages);
   for (const AgeNote& note : all) {
-    const auto before = ages.appended_by(note.confirmed_us - 1);
+    const auto before = ages.appended_by(note.confirmed - Duration(1));
     EXPECT_TRUE(!before || *before < note.append_time);
-    const std::int64_t age = confirmed - note.confirmed_us;
-    const auto soon = ages.appended_by(note.confirmed_us + age / 50 + 120'000'000);
+    const Duration age = confirmed - note.confirmed;
+    const auto soon = ages.appended_by(note.confirmed + age / 50 + 2 * kMinute);
     ASSERT_TRUE(soon.has_value());
-    EXPECT_GE(*soon, note.append_time) << age;
+    EXPECT_GE(*soon, note.append_time) << to_micros(age);
   }
 }
 

@@ -12,6 +12,7 @@
 
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/group_reader.h"
 #include "server/state/shard/consumer_table.h"
@@ -47,7 +48,9 @@ class ConsumerTableTest : public ::testing::Test {
     EXPECT_TRUE(state.apply(testing::command_entry(testing::at(++index), std::move(command))));
     return state.consumers().last_fitted();
   }
-  [[nodiscard]] TimeUs append_time() const { return static_cast<TimeUs>(index) * 1000; }
+  [[nodiscard]] WallTime append_time() const {
+    return WallTime(static_cast<std::int64_t>(index) * kMillisecond);
+  }
   [[nodiscard]] const StoredConsumers* find(const ConsumerKey& key) const {
     return state.consumers().find(key);
   }
@@ -197,8 +200,8 @@ TEST_F(ConsumerTableTest, DroppingShardRemovesItsConsumerGroups) {
 
 TEST_F(ConsumerTableTest, AGroupThatWasActiveMeanwhileIsNotForgotten) {
   apply(encode_commit_offsets(named("g"), some));
-  const TimeUs active = append_time();
-  apply(encode_forget_consumers(named("g"), active - 1));
+  const WallTime active = append_time();
+  apply(encode_forget_consumers(named("g"), active - Duration(1)));
   restart();
   ASSERT_NE(find(named("g")), nullptr);
   apply(encode_forget_consumers(named("g"), active));
@@ -208,7 +211,7 @@ TEST_F(ConsumerTableTest, AGroupThatWasActiveMeanwhileIsNotForgotten) {
 
 TEST_F(ConsumerTableTest, OffsetsOfOneStreamAreForgotten) {
   apply(encode_commit_offsets(named("g"), some));
-  const TimeUs active = append_time();
+  const WallTime active = append_time();
   apply(encode_forget_streams(named("g"), {StreamId(1)}));
   restart();
   ASSERT_NE(find(named("g")), nullptr);

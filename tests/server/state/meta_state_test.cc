@@ -22,6 +22,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/membership.h"
@@ -105,7 +106,7 @@ TEST_F(MetaStateTest, StreamGetsNextIdAndHashRingPlacement) {
   const net::RoutingTable& table = *state.table();
   const net::StreamRoute* stream = table.find("app");
   ASSERT_NE(stream, nullptr);
-  EXPECT_EQ(stream->created, static_cast<TimeUs>(last) * 1000);
+  EXPECT_EQ(stream->created, WallTime(static_cast<std::int64_t>(last) * kMillisecond));
   const net::HashRing ring(state.data_groups());
   for (std::uint32_t shard = 0; shard < 8; ++shard) {
     EXPECT_EQ(stream->shards.at(shard),

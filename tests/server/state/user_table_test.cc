@@ -17,6 +17,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "server/access/access_table.h"
 #include "server/state/meta/meta_state.h"
 #include "storage/node/state_store.h"
@@ -97,10 +98,10 @@ TEST_F(UserTableTest, KeysHaveNumbersThatAreNotUsedAgain) {
 
 TEST_F(UserTableTest, TheLastUseOfAKeyIsKnownToTheHour) {
   add("ada", {kAdministrator});
-  EXPECT_EQ(user("ada").keys[0].used, 0);
-  last = 2 * kKeyUseStepUs / 1000 + 77;
+  EXPECT_EQ(user("ada").keys[0].used, WallTime());
+  last = static_cast<std::uint64_t>(to_millis(2 * kKeyUseStep)) + 77;
   EXPECT_EQ(apply(encode_note_key_use("ada", 1)).code, Errc{});
-  EXPECT_EQ(user("ada").keys[0].used, 2 * kKeyUseStepUs);
+  EXPECT_EQ(user("ada").keys[0].used, WallTime(2 * kKeyUseStep));
   // The key or the user may have been removed in the meantime.
   EXPECT_EQ(apply(encode_note_key_use("ada", 9)).code, Errc{});
   EXPECT_EQ(apply(encode_note_key_use("eve", 1)).code, Errc::kNotFound);

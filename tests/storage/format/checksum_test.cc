@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
@@ -89,14 +90,17 @@ TEST(ByteOrder, CursorsNeverPassTheEnd) {
 TEST(Chain, DependsOnEveryInput) {
   std::vector<std::byte> batch(100, std::byte{7});
   const Hash128 start{.low = 1, .high = 2};
-  const ShardLink link{.base = Offset(5), .count = 3, .append_time = 9};
+  const ShardLink link{.base = Offset(5), .count = 3, .append_time = wall_time(9)};
   const Hash128 value = shard_chain(start, link, batch);
   EXPECT_EQ(shard_chain(start, link, batch), value);
   EXPECT_NE(shard_chain({.low = 1, .high = 3}, link, batch), value);
   EXPECT_NE(shard_chain({.low = 0, .high = 2}, link, batch), value);
-  EXPECT_NE(shard_chain(start, {.base = Offset(6), .count = 3, .append_time = 9}, batch), value);
-  EXPECT_NE(shard_chain(start, {.base = Offset(5), .count = 4, .append_time = 9}, batch), value);
-  EXPECT_NE(shard_chain(start, {.base = Offset(5), .count = 3, .append_time = 8}, batch), value);
+  EXPECT_NE(shard_chain(start, {.base = Offset(6), .count = 3, .append_time = wall_time(9)}, batch),
+            value);
+  EXPECT_NE(shard_chain(start, {.base = Offset(5), .count = 4, .append_time = wall_time(9)}, batch),
+            value);
+  EXPECT_NE(shard_chain(start, {.base = Offset(5), .count = 3, .append_time = wall_time(8)}, batch),
+            value);
   batch[20] = std::byte{0};
   EXPECT_EQ(shard_chain(start, link, batch), value) << "bytes 0..20 are patched on their way";
   batch[21] = std::byte{0};

@@ -17,6 +17,7 @@
 #include "jepsen/sim/env/sim_disk.h"
 #include "raft/base/error.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/io/file.h"
@@ -282,7 +283,7 @@ TEST(CompressedSegmentTest, SegmentRemovedDuringJobLeavesNoFiles) {
       log.extend(*stage);
       const RetainedItem hole{.skip_to = LogPosition{.id = {.term = Term(2), .index = Index(900)},
                                                      .chain = {},
-                                                     .append_time = 1'000'000},
+                                                     .append_time = wall_time(1'000'000)},
                               .entry = {}};
       ASSERT_TRUE(stage->add({&hole, 1}) && stage->finish());
       auto restore = log.take_restore(std::move(stage));

@@ -12,6 +12,7 @@
 #include "jepsen/sim/env/sim_disk.h"
 #include "raft/base/error.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/log/segmented_log.h"
@@ -38,7 +39,7 @@ std::string difference_of_ids(SegmentedLog& log, const LogModel& model) {
 
 // A seek must never land after the first live batch whose append time is at least `time`.
 std::string difference_of_seek(const SegmentedLog& log, const LogModel& model, ShardKey shard,
-                               TimeUs time) {
+                               WallTime time) {
   const auto start = model.starts.find(shard);
   std::optional<Offset> first;
   std::optional<Offset> alive;
@@ -154,8 +155,8 @@ class Life {
     }
     const ShardKey shard =
         shard_key(static_cast<std::uint32_t>(choices_.below(LogFixture::kShards)));
-    const auto last = static_cast<std::uint64_t>(world_->log().last_append_time());
-    const auto time = static_cast<TimeUs>(choices_.below(last + 20));
+    const auto last = static_cast<std::uint64_t>(to_micros(world_->log().last_append_time()));
+    const auto time = wall_time(static_cast<std::int64_t>(choices_.below(last + 20)));
     if (std::string wrong = difference_of_seek(world_->log(), world_->model, shard, time);
         !wrong.empty()) {
       return wrong;

@@ -20,6 +20,7 @@
 
 #include "jepsen/sim/env/sim_disk.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/io/file.h"
@@ -274,7 +275,7 @@ TEST(LogRepair, IgnoresSyncMarkerAndSkipOfAnotherGroup) {
                                            .last = {.term = Term(9), .index = Index(910)},
                                            .chain_before = {},
                                            .chain_after = {},
-                                           .append_time = 1},
+                                           .append_time = wall_time(1)},
                                           std::span(bytes).subspan(skip_at));
     encode_sync_marker(envelope(FrameKind::kSyncMarker, skip_at + after),
                        {.group = group, .last = Index(910), .chain = {}},

@@ -15,6 +15,7 @@
 
 #include "jepsen/sim/env/sim_disk.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/io/file.h"
 #include "storage/node/snapshot_file.h"
@@ -32,7 +33,7 @@ SnapshotFileInfo info_of(std::uint64_t index) {
           .incarnation = GroupIncarnation(99),
           .applied = {.term = Term(3), .index = Index(index)},
           .chain = {.low = index, .high = 7},
-          .append_time = -static_cast<TimeUs>(index)};
+          .append_time = wall_time(-static_cast<std::int64_t>(index))};
 }
 
 Pairs pairs_of(std::uint64_t index) {

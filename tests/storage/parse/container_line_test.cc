@@ -6,13 +6,13 @@
 #include <string>
 #include <string_view>
 
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/parse/container_line.h"
 
 namespace lignum::storage {
 namespace {
 
-constexpr TimeUs kTime = 1'797'674'400'123'456;  // 2026-12-19T10:00:00.123456Z
+constexpr WallTime kTime = wall_time(1'797'674'400'123'456);  // 2026-12-19T10:00:00.123456Z
 
 // Formats a parsed line as "stderr+ text", where + marks a partial line.
 std::string shown(std::string_view line) {

@@ -1,6 +1,7 @@
 // Tests mapping the JSON output of common logging libraries to records.
 
 #include "storage/parse/json_record.h"
+#include "raft/base/time.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -12,7 +13,6 @@
 #include <utility>
 #include <vector>
 
-#include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "storage/parse/field_mapping.h"
 #include "storage/parse/json_members.h"
@@ -27,7 +27,7 @@ using testing::ElementsAre;
 using testing::IsEmpty;
 
 // 2026-12-21T04:00:00Z
-constexpr TimeUs kNow = 1'797'825'600'000'000;
+constexpr WallTime kNow = wall_time(1'797'825'600'000'000);
 
 JsonRecord read(std::string_view object, FieldMappingOptions options = {}) {
   options.now = kNow;
@@ -202,7 +202,7 @@ TEST(LevelParserTest, RecognizesCommonLevelNames) {
 }
 
 TEST(ReadTime, AcceptsCommonLogFormats) {
-  const TimeUs time = 1'766'200'000'000'000;
+  const WallTime time = wall_time(1'766'200'000'000'000);
   for (const std::string_view text : {"2025-12-20T03:06:40Z",
                                       "2025-12-20t03:06:40z",
                                       "2025-12-20 03:06:40 UTC",
@@ -225,7 +225,7 @@ TEST(ReadTime, AcceptsCommonLogFormats) {
                                       "1766200000000000",
                                       "1766200000000000000",
                                       " 1766200000 "}) {
-    EXPECT_EQ(read_time(text, time + 1), time) << text;
+    EXPECT_EQ(read_time(text, time + Duration(1)), time) << text;
   }
   for (const std::string_view text :
        {"", "now", "5m", "2025-12-20", "10:00", "2025-13-20T03:06:40Z", "2025-02-30T03:06:40Z",
@@ -236,10 +236,13 @@ TEST(ReadTime, AcceptsCommonLogFormats) {
 }
 
 TEST(ReadTime, MissingYearMeansMostRecentDate) {
-  const TimeUs new_year = *read_time("2026-01-01T00:30:00Z", 0);
-  EXPECT_EQ(read_time("Dec 31 23:59:59 UTC", new_year), read_time("2025-12-31T23:59:59Z", 0));
-  EXPECT_EQ(read_time("Jan 1 12:00:00 UTC", new_year), read_time("2026-01-01T12:00:00Z", 0));
-  EXPECT_EQ(read_time("Feb 29 12:00:00 UTC", new_year), read_time("2024-02-29T12:00:00Z", 0));
+  const WallTime new_year = *read_time("2026-01-01T00:30:00Z", WallTime());
+  EXPECT_EQ(read_time("Dec 31 23:59:59 UTC", new_year),
+            read_time("2025-12-31T23:59:59Z", WallTime()));
+  EXPECT_EQ(read_time("Jan 1 12:00:00 UTC", new_year),
+            read_time("2026-01-01T12:00:00Z", WallTime()));
+  EXPECT_EQ(read_time("Feb 29 12:00:00 UTC", new_year),
+            read_time("2024-02-29T12:00:00Z", WallTime()));
 }
 
 }  // namespace

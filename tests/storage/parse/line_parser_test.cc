@@ -10,7 +10,7 @@
 #include <tuple>
 #include <vector>
 
-#include "raft/base/types.h"
+#include "raft/base/time.h"
 #include "storage/format/level.h"
 #include "storage/parse/field_mapping.h"
 #include "storage/parse/line_parser.h"
@@ -20,7 +20,7 @@ namespace lignum::storage {
 namespace {
 
 // 2026-12-21T04:00:00Z
-constexpr TimeUs kNow = 1'797'825'600'000'000;
+constexpr WallTime kNow = wall_time(1'797'825'600'000'000);
 
 // The line and its expected level and time. An empty string means none.
 using Row = std::tuple<std::string_view, std::string_view, std::string_view>;

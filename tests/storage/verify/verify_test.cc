@@ -2,6 +2,7 @@
 // never writes.
 
 #include "storage/verify/verify.h"
+#include "raft/base/time.h"
 #include "raft/entry.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
@@ -266,7 +267,7 @@ TEST(VerifyTest, ChecksRecordBatchChecksum) {
                   .kind = EntryKind::kBatch,
                   .shard = shard_key(0),
                   .record_count = 1,
-                  .append_time = 7,
+                  .append_time = wall_time(7),
                   .previous_chain = log.last_chain()};
   shape_batch(bytes, entry.header);
   bytes[100] = std::byte{4};
@@ -291,7 +292,7 @@ TEST(VerifyTest, ReplacedEntryBreaksHashChain) {
   ASSERT_TRUE(frame.has_value());
   Entry entry;
   entry.header = std::get<EntryHeader>(frame->body);
-  entry.header.append_time += 1;
+  entry.header.append_time += Duration(1);
   const Bytes payload = Bytes(bytes).subspan(frame->payload_at(), entry.header.payload_bytes);
   entry.payload = Payload(std::vector<std::byte>(payload.begin(), payload.end()));
   encode_entry(frame->envelope, entry, bytes);

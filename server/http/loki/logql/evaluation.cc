@@ -23,6 +23,7 @@
 
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "server/http/loki/logql/metric_expr.h"
 #include "server/http/loki/logql/range_aggregation.h"
 #include "server/http/loki/logql/template.h"
@@ -387,7 +388,7 @@ Result<std::vector<LokiSeries>> evaluate_metric(const MetricExpression& expressi
       if (std::exchange(series.last_point, point) == point) {
         return refuse_series(*sample.labels, "in the result; aggregate them, as in sum(...)");
       }
-      series.points.push_back({.time = steps.time_of(point) / 1000, .value = sample.value});
+      series.points.push_back({.time = to_millis(steps.time_of(point)), .value = sample.value});
     }
   }
   if (matrix.size() > 1 || !evaluator.has_sorted()) {

@@ -19,6 +19,7 @@
 
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/http/loki/logql/filter.h"
 #include "server/http/loki/logql/labels.h"
@@ -91,11 +92,11 @@ Result<void> add_stream_condition(std::string_view comparison, std::string_view 
 }
 
 // [5m] or `offset 5m`, without the syntax around the duration.
-std::optional<TimeUs> take_duration(LogqlLexer& in) {
+std::optional<Duration> take_duration(LogqlLexer& in) {
   constexpr double kCentury = 100 * 31536000.0;
   const auto seconds = duration_literal(in.take_number());
   if (!seconds || std::abs(*seconds) > kCentury) return std::nullopt;
-  return std::llround(*seconds * 1e6);
+  return Duration(std::llround(*seconds * 1e6));
 }
 
 }  // namespace
@@ -110,7 +111,7 @@ Result<void> LogQueryParser::read() {
       TRY(read_line_filter(filter));
     } else if (in_.take("|")) {
       TRY(read_pipe());
-    } else if (found_.range == 0 && in_.take("[")) {
+    } else if (found_.range == Duration::zero() && in_.take("[")) {
       TRY(read_range());
     } else if (open > 0 && in_.take(")")) {
       --open;
@@ -151,7 +152,6 @@ Result<void> LogQueryParser::read_selector() {
 
 // What follows a '['.
 Result<void> LogQueryParser::read_range() {
-  constexpr TimeUs kMillisecond = 1000;
   const auto range = take_duration(in_);
   if (!range || *range < kMillisecond || !in_.take("]")) {
     return in_.refuse("expected a range from 1ms to 100y, such as [5m]");

@@ -17,6 +17,7 @@
 
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "server/http/loki/logql/filter.h"
 #include "server/http/loki/logql/labels.h"
 #include "server/http/loki/logql/lexer.h"
@@ -123,7 +124,7 @@ class Parser {
   Result<LokiQuery> read_log_query() {
     LogRange found;
     TRY(LogQueryParser(in_, found).read());
-    if (found.range == 0 && found.unwrap.empty()) return std::move(found.lines);
+    if (found.range == Duration::zero() && found.unwrap.empty()) return std::move(found.lines);
     return in_.refuse("a range and 'unwrap' belong to a function, as in count_over_time(...)");
   }
 
@@ -312,7 +313,8 @@ class Parser {
   }
 
   Result<void> check_source(std::string_view name, const RangeAggregation& aggregation) {
-    if (aggregation.source.range == 0) return in_.refuse("expected a range, such as [5m]");
+    if (aggregation.source.range == Duration::zero())
+      return in_.refuse("expected a range, such as [5m]");
     const Function function = aggregation.function;
     const bool unwraps = !aggregation.source.unwrap.empty();
     const bool either = function == Function::kRate || function == Function::kAbsent;

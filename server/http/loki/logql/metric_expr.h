@@ -13,6 +13,7 @@
 #include <variant>
 #include <vector>
 
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/http/loki/logql/logql.h"
 
@@ -42,8 +43,8 @@ struct LogRange {
   LokiQuery lines;
   // A point at time t covers the event times in (t - offset - range, t - offset]. The range is 0 if
   // the text has none; the offset may be negative.
-  TimeUs range = 0;
-  TimeUs offset = 0;
+  Duration range{};
+  Duration offset{};
   // The label that the stages convert into LokiRow::number. Empty without `unwrap`.
   std::string unwrap;
   // The labels to which the selector gives one value.

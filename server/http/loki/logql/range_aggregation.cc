@@ -15,6 +15,7 @@
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/http/loki/logql/labels.h"
 #include "server/http/loki/logql/logql.h"
@@ -31,8 +32,6 @@ using Function = RangeAggregation::Function;
 
 // What a node of a std::map or std::set and its allocation take beside the value.
 constexpr std::size_t kNodeBytes = 48;
-
-double in_seconds(TimeUs time) { return static_cast<double>(time) / 1e6; }
 
 bool is_rate(Function function) {
   return function == Function::kRate || function == Function::kBytesRate ||
@@ -119,15 +118,16 @@ RangeSamples::RangeSamples(const RangeAggregation& aggregation, const MetricStep
     : aggregation_(aggregation),
       steps_(steps),
       arena_(arena),
-      divisor_(is_rate(aggregation.function) ? in_seconds(aggregation.source.range) : 1),
+      divisor_(is_rate(aggregation.function) ? to_seconds(aggregation.source.range) : 1),
       keeps_numbers_(aggregation.function >= Function::kQuantile),
       needs_fields_(needs_fields(aggregation)) {}
 
-RangeSamples::Slice RangeSamples::slice_at(TimeUs time) const {
+RangeSamples::Slice RangeSamples::slice_at(WallTime time) const {
   // The first point that is not before `moment`.
-  const auto point_from = [this](TimeUs moment) {
-    const TimeUs distance = moment + aggregation_.source.offset - steps_.start;
-    const TimeUs point = distance <= 0 ? 0 : (distance - 1) / steps_.step + 1;
+  const auto point_from = [this](WallTime moment) {
+    const Duration distance = moment + aggregation_.source.offset - steps_.start;
+    const std::int64_t point =
+        distance <= Duration::zero() ? 0 : (distance - Duration(1)) / steps_.step + 1;
     return std::min(static_cast<std::size_t>(point), steps_.points());
   };
   return {.begin = point_from(time),
@@ -182,7 +182,7 @@ Result<void> RangeSamples::insert(const LokiLabels& labels, const Slice& slice) 
   return {};
 }
 
-Result<void> RangeSamples::add(TimeUs time, const LokiLabels& labels, std::uint64_t lines) {
+Result<void> RangeSamples::add(WallTime time, const LokiLabels& labels, std::uint64_t lines) {
   Slice slice = slice_at(time);
   if (slice.begin == slice.end || lines == 0) return {};
   slice.summary.count = slice.summary.sum = static_cast<double>(lines);
@@ -190,7 +190,7 @@ Result<void> RangeSamples::add(TimeUs time, const LokiLabels& labels, std::uint6
 }
 
 Result<void> RangeSamples::add(const LokiQuery& lines, const ReadRecord& record) {
-  Slice slice = slice_at(record.event_time * 1000);
+  Slice slice = slice_at(WallTime(record.event_time * kMillisecond));
   if (slice.begin == slice.end) return {};
   const bool has_stages = !lines.stages.empty();
   ReadRecord wanted = record;
@@ -237,17 +237,17 @@ double RangeSamples::value_of(std::span<const TimedNumber> window, std::size_t p
   // extended to each edge of the range, or by half a typical gap if that edge is far away.
   const TimedNumber& first = window.front();
   const TimedNumber& last = window.back();
-  const double covered = in_seconds(last.time - first.time);
+  const double covered = to_seconds(last.time - first.time);
   if (covered == 0) return 0;
   double increase = last.value - first.value;
   for (std::size_t i = 1; i < window.size(); ++i) {
     if (window[i].value < window[i - 1].value) increase += window[i - 1].value;
   }
   const double gap = covered / static_cast<double>(window.size() - 1);
-  const auto extension = [gap](TimeUs distance) {
-    return in_seconds(distance) < 1.1 * gap ? in_seconds(distance) : gap / 2;
+  const auto extension = [gap](Duration distance) {
+    return to_seconds(distance) < 1.1 * gap ? to_seconds(distance) : gap / 2;
   };
-  const TimeUs end = steps_.time_of(point) - aggregation_.source.offset;
+  const WallTime end = steps_.time_of(point) - aggregation_.source.offset;
   double before = extension(first.time - (end - aggregation_.source.range));
   // A counter was never below 0.
   if (increase > 0 && first.value >= 0) before = std::min(before, covered * first.value / increase);

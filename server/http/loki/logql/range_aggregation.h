@@ -13,6 +13,7 @@
 #include "net/client/client.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/http/loki/logql/labels.h"
 #include "server/http/loki/logql/metric_expr.h"
@@ -22,15 +23,15 @@ namespace lignum::server::http {
 // The times at which a metric query is evaluated: start, start + step, and so on up to and
 // including end. start <= end and step > 0.
 struct MetricSteps {
-  TimeUs start = 0;
-  TimeUs end = 0;
-  TimeUs step = 1;
+  WallTime start{};
+  WallTime end{};
+  Duration step{1};
 
   [[nodiscard]] std::size_t points() const {
     return static_cast<std::size_t>((end - start) / step) + 1;
   }
-  [[nodiscard]] TimeUs time_of(std::size_t point) const {
-    return start + static_cast<TimeUs>(point) * step;
+  [[nodiscard]] WallTime time_of(std::size_t point) const {
+    return start + static_cast<std::int64_t>(point) * step;
   }
 };
 
@@ -103,18 +104,18 @@ class RangeSamples {
   // limit is exceeded.
   [[nodiscard]] Result<void> add(const LokiQuery& lines, const ReadRecord& record);
   // Adds a number of lines with these labels. Only for functions that count lines.
-  [[nodiscard]] Result<void> add(TimeUs time, const LokiLabels& labels, std::uint64_t lines);
+  [[nodiscard]] Result<void> add(WallTime time, const LokiLabels& labels, std::uint64_t lines);
   // A series has no value at a point whose range has none of its lines. Call it once.
   [[nodiscard]] Result<MetricMatrix> finish();
 
  private:
   struct TimedNumber {
-    TimeUs time = 0;
+    WallTime time{};
     // Breaks ties between lines with the same timestamp.
     std::uint64_t arrival = 0;
     double value = 0;
 
-    [[nodiscard]] std::pair<TimeUs, std::uint64_t> order() const { return {time, arrival}; }
+    [[nodiscard]] std::pair<WallTime, std::uint64_t> order() const { return {time, arrival}; }
   };
   struct Slice {
     // Its lines belong to the points [begin, end).
@@ -130,7 +131,7 @@ class RangeSamples {
     std::vector<TimedNumber> numbers;
   };
 
-  [[nodiscard]] Slice slice_at(TimeUs time) const;
+  [[nodiscard]] Slice slice_at(WallTime time) const;
   [[nodiscard]] SeriesLabels labels_of(const LokiLabels& labels) const;
   [[nodiscard]] Result<void> check_error(const LokiLabels& labels) const;
   [[nodiscard]] Result<void> insert(const LokiLabels& labels, const Slice& slice);
