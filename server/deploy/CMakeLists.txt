@@ -2,7 +2,7 @@
 set(made ${CMAKE_CURRENT_BINARY_DIR})
 set(manuals "")
 foreach(page logctl.1 logd.8)
-  # Not as a pipe, whose exit code is that of gzip: without scdoc the build has to stop.
+  # A pipeline would return gzip's exit code and hide a missing scdoc.
   add_custom_command(OUTPUT ${made}/${page}.gz
     COMMAND scdoc < ${PROJECT_SOURCE_DIR}/docs/man/${page}.scd > ${made}/${page}
     COMMAND gzip -9nf ${made}/${page}
@@ -34,7 +34,7 @@ lignum_packaged(${PROJECT_SOURCE_DIR}/LICENSE share/doc/lignum RENAME copyright)
 lignum_packaged(${CMAKE_CURRENT_SOURCE_DIR}/systemd/logd.service lib/systemd/system)
 lignum_packaged(${CMAKE_CURRENT_SOURCE_DIR}/debian/logd.toml /etc/lignum)
 
-# The libraries of Debian 12 and 13 have other names, so a package is for the release it was built on.
+# Library names differ between Debian 12 and 13, so a package targets the release it was built on.
 file(STRINGS /etc/os-release release REGEX "^VERSION_ID=")
 string(REGEX REPLACE "[^0-9.]" "" release "${release}")
 set(CPACK_GENERATOR DEB)

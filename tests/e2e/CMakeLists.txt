@@ -98,7 +98,7 @@ if(TARGET logd AND TARGET logctl)
     add_test(NAME wide_read COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/wide_read_test.py
                                     ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
     set_tests_properties(wide_read PROPERTIES LABELS e2e TIMEOUT 180)
-    # Skipped without SeaweedFS: the script says how to get it.
+    # Skipped without SeaweedFS; see the script for installation instructions.
     add_test(NAME backup_s3 COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/s3_test.py
       ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
     set_tests_properties(backup_s3 PROPERTIES LABELS e2e TIMEOUT 400 SKIP_RETURN_CODE 77)

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# The demo: real logs go into a cluster of three while its servers die, and nothing is lost.
+# Appends real logs to a three-node cluster while killing servers, then verifies that nothing is lost.
 # usage: demo.sh DIRECTORY_OF_BINARIES [--fast]      (./dev demo calls it)
 set -euo pipefail
 
 bin=$(cd "${1:?}" && pwd)
-# Each program writes this many records, twenty times per second.
+# Each producer writes this many records, twenty times per second.
 burst=500
 case ${2:-} in
   "") ;;
@@ -25,13 +25,13 @@ show() {
   "$@" 2>&1 | sed 's/^./   &/'
 }
 
-# ---------------------------------------------------------------- the logs that go in
+# ---------------------------------------------------------------- input logs
 
-# Each prints a log of this machine as JSON lines. It is empty if the machine has no such log.
+# Each function prints a local log as JSON lines, or nothing if the log does not exist.
 
 quoted='function quoted(s) { gsub(/[^ -~]/, " ", s); gsub(/[\\"]/, "\\\\&", s); return "\"" s "\"" }'
 
-# Debian's package log: a level by the action, the rest as fields.
+# Debian's package log: the action determines the level, and the rest becomes fields.
 #   2026-11-23 11:21:54 status half-configured libc-bin:amd64 2.36-9+deb12u14
 packages_log() {
   { cat /var/log/dpkg.log.1 /var/log/dpkg.log 2>/dev/null || true; } | LC_ALL=C awk "$quoted"'
@@ -48,7 +48,7 @@ packages_log() {
     }'
 }
 
-# The log of the build: each target, with a warning if it took long.
+# The build log: one record per target, at level warn if it took more than 20 s.
 builds_log() {
   { cat build/*/.ninja_log 2>/dev/null || true; } | LC_ALL=C awk "$quoted"'
     /^[0-9]/ {
@@ -75,10 +75,10 @@ alternatives_log() {
     { printf "{\"level\":\"info\",\"message\":%s}\n", quoted($0) }'
 }
 
-# ---------------------------------------------------------------- the programs that write them
+# ---------------------------------------------------------------- producers
 
-# Writes a log line by line, again from the start when it ends, until $work_dir/stop exists. Numbers the
-# records, and leaves their count in $work_dir/STREAM.written.
+# Replays a log in a loop until $work_dir/stop exists. Numbers the records and writes their count to
+# $work_dir/STREAM.written.
 write_log() { # stream
   awk -v burst="$burst" -v stop="$work_dir/stop" -v written="$work_dir/$1.written" '
     { lines[NR] = substr($0, 2) }
@@ -94,9 +94,9 @@ write_log() { # stream
     }' "$work_dir/$1.log"
 }
 
-# Starts a program that logs to a stream of its own. It begins with one of the servers, and uses the
-# others when that one is down.
-start_program() { # stream, server
+# Starts a producer with its own stream. It connects to the given server and fails over to the
+# others.
+start_producer() { # stream, server
   mkfifo "$work_dir/$1.pipe"
   write_log "$1" >"$work_dir/$1.pipe" &
   helpers+=($!)
@@ -115,21 +115,21 @@ free_port() {
   echo "$port"
 }
 
-# ---------------------------------------------------------------- what is measured
+# ---------------------------------------------------------------- measurements
 
 now_ms() { date +%s%3N; }
 seconds_since() { awk -v from="$1" -v to="$(now_ms)" 'BEGIN { printf "%.1f", (to - from) / 1000 }'; }
 redundant() { logctl cluster status -o json 2>/dev/null | grep -q '"can_lose":1,'; }
 joined() { logctl cluster status | grep -q "$1 *ok"; } # endpoint
 # True if each stream has a record from after this time.
-all_continue() { # milliseconds since 1970
+all_continue() { # Unix time in milliseconds
   local stream
   for stream in "${streams[@]}"; do
     [ "$(logctl tail -n 1 --format '%T' "$stream" 2>/dev/null)" -gt "$1" ] 2>/dev/null || return 1
   done
 }
 # The longest time without an append in any one stream, starting just before the given time.
-longest_pause() { # milliseconds since 1970
+longest_pause() { # Unix time in milliseconds
   local stream
   for stream in "${streams[@]}"; do
     logctl read "$stream" --since "@$(($1 / 1000 - 1))" --format '%T\n' |
@@ -140,7 +140,7 @@ busiest() {
   logctl cluster status | awk '$3 == "ok" && $5 > most { most = $5; node = $1 } END { print node }'
 }
 
-# Compares a stream with what its program wrote: the numbers 1, 2, 3 ...
+# Compares a stream with what its producer wrote: the numbers 1, 2, 3 ...
 check() { # stream
   local written
   written=$(cat "$work_dir/$1.written")
@@ -150,13 +150,13 @@ check() { # stream
   }
   logctl read "$1" -o json | sed -n 's/.*"line":"\([0-9]*\)".*/\1/p' |
     awk -v stream="$1" -v written="$written" '
-      { if (seen[$1]++) doubled++; else if ($1 < last) reordered++; last = $1 }
+      { if (seen[$1]++) duplicated++; else if ($1 < last) reordered++; last = $1 }
       END {
         for (i = 1; i <= written; i++) lost += !(i in seen)
-        printf "   %-12s %d records acknowledged, %d read back: %d lost, %d doubled, %d out of order\n",
-          stream, written, NR, lost, doubled, reordered
-        exit lost + doubled + reordered > 0 || NR != written
-      }' || die "$1 is not what was acknowledged"
+        printf "   %-12s %d records acknowledged, %d read back: %d lost, %d duplicated, %d out of order\n",
+          stream, written, NR, lost, duplicated, reordered
+        exit lost + duplicated + reordered > 0 || NR != written
+      }' || die "$1: the stored records differ from the acknowledged records"
 }
 
 # ---------------------------------------------------------------- the demo
@@ -167,24 +167,24 @@ for stream in packages builds kernel alternatives; do
   "${stream}_log" >"$work_dir/$stream.log"
   if [ -s "$work_dir/$stream.log" ] && [ ${#streams[@]} -lt 3 ]; then streams+=("$stream"); fi
 done
-[ ${#streams[@]} -gt 0 ] || die "this machine has no log to show"
+[ ${#streams[@]} -gt 0 ] || die "no input logs found on this machine"
 
-# Chosen before the servers start, because the first program needs all addresses.
+# Chosen before the servers start, because the first producer needs all addresses.
 for node in 1 2 3 4; do endpoints[node]=127.0.0.1:$(free_port); done
 
-say "1. One server starts, and a program logs to it"
+say "1. One server starts, and a producer appends to it"
 start_node "$bin" 1
 say "   \$ logd --data data-1 --listen ${endpoints[1]}"
 began=$(now_ms)
-start_program "${streams[0]}" 1
+start_producer "${streams[0]}" 1
 
 say
-say "2. Two more servers join while it logs, and more programs start"
+say "2. Two more servers join under load, and more producers start"
 joined=$(now_ms)
 for node in 2 3; do
   start_node "$bin" "$node" --join "${endpoints[1]}"
   say "   \$ logd --data data-$node --listen ${endpoints[node]} --join ${endpoints[1]}"
-  if [ ${#streams[@]} -ge "$node" ]; then start_program "${streams[node - 1]}" "$node"; fi
+  if [ ${#streams[@]} -ge "$node" ]; then start_producer "${streams[node - 1]}" "$node"; fi
 done
 wait_until redundant || die "the servers did not join"
 say "   After $(seconds_since "$joined") s all three have every record:"
@@ -192,11 +192,11 @@ show logctl cluster status
 
 say
 victim=$(busiest)
-say "3. The leader dies while all programs log through it"
+say "3. The leader is killed while all producers are appending"
 say "   \$ kill -9 ${processes[victim]}        (server $victim)"
 killed=$(now_ms)
 end_node "$victim" KILL
-wait_until all_continue $((killed + 1000)) || die "the appends do not continue"
+wait_until all_continue $((killed + 1000)) || die "appends did not resume"
 say "   The other two elect a leader and no append fails; appends pause for" \
   "$(longest_pause "$killed") ms"
 killed=$(now_ms)
@@ -213,7 +213,7 @@ rm -r "$work_dir/data-$victim"
 killed=$(now_ms)
 start_node "$bin" "$victim" --join "${endpoints[victim % 3 + 1]}"
 say "   \$ logd --data data-$victim --listen ${endpoints[victim]} --join ${endpoints[victim % 3 + 1]}"
-wait_until redundant || die "server $victim did not get its records back"
+wait_until redundant || die "server $victim did not recover its records"
 say "   It has copied every record from the others after $(seconds_since "$killed") s"
 
 say
@@ -226,7 +226,7 @@ end_node 1 TERM
 show logctl node remove 1
 
 say
-say "6. The programs end. Is everything there?"
+say "6. The producers stop, and every record is verified"
 touch "$work_dir/stop"
 for process in "${appends[@]}"; do
   wait "$process" || {
@@ -247,6 +247,6 @@ done
 
 total=$(cat "$work_dir"/*.written | awk '{ n += $1 } END { print n }')
 say
-say "Every acknowledged record is there, once and in order:" \
+say "Every acknowledged record is stored exactly once and in order:" \
   "$total in $((took / 1000)) s," \
   "$((total * 1000 / took)) per second."

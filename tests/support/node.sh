@@ -41,7 +41,7 @@ wait_until() { # command...
 }
 
 # Starts a logd with the data directory $work_dir/data-NUMBER and waits until it serves. Sets its entries
-# in `endpoints` and `processes`. A second start serves on the same port.
+# in `endpoints` and `processes`. A restart reuses the port.
 start_node() { # directory of binaries, number, flags...
   local bin=$1 number=$2
   shift 2
@@ -61,7 +61,7 @@ serving() { # number
   [ -s "$work_dir/port-$1" ] && return 0
   kill -0 "${processes[$1]}" 2>/dev/null || {
     cat "$work_dir/logd-$1.log" >&2
-    die "logd ended"
+    die "logd exited unexpectedly"
   }
   return 1
 }

@@ -4,8 +4,9 @@
 #   docker compose -f server/deploy/compose/compose.yaml up --detach
 #   docker compose -f server/deploy/compose/compose.yaml exec node1 logctl cluster status
 #
-# http://localhost:7402 shows the logs. Only this machine reaches it, and only the containers reach the
-# nodes otherwise. So these nodes require no login (--insecure); do not run a real cluster like that.
+# The web UI is at http://localhost:7402. It is published only on localhost, and the other ports are
+# reachable only from the containers, so authentication is disabled (--insecure). Do not use this
+# configuration in production.
 
 name: lignum
 
@@ -13,7 +14,7 @@ x-node: &node
   image: lignum
   build:
     context: ../../../build/release/package
-    # The release of Debian that the package was made on.
+    # Must match the Debian release on which the package was built.
     dockerfile_inline: |
       FROM debian:12-slim
       COPY lignum_*.deb /tmp/

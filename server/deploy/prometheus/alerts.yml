@@ -5,7 +5,7 @@
 # Some nodes may not be scraped: no alert treats their absence as a fault.
 #
 # severity: "critical" means that appends fail or will soon fail; "warning" can wait until morning.
-# page: what to read next, in the repository.
+# page: the path of the runbook in the repository.
 
 groups:
   - name: lignum
@@ -101,7 +101,7 @@ groups:
             which nodes are missing. Start them.
           page: docs/operating/cluster.md#two-nodes-are-lost
 
-      # A cluster that spreads its leaders after a start or a failure causes one or two.
+      # Leader rebalancing after a start or a failure causes one or two elections.
       - alert: LignumManyElections
         expr: max without (instance, group) (changes(lignum_group_term[15m])) >= 5
         labels: {severity: warning}
@@ -121,7 +121,7 @@ groups:
             on this node names the reason.
           page: docs/operating/disk-failure.md
 
-      # The offset leaves out what was committed between the scrapes of two nodes.
+      # The offset excludes entries committed between the scrapes of two nodes.
       - alert: LignumReplicaBehind
         expr: >-
           count without (group) (
@@ -167,7 +167,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            The disk of {{ $labels.instance }} will be full within a day if it fills at this speed. Shorten the
+            The disk of {{ $labels.instance }} will be full within a day at the current rate. Shorten the
             retention of large streams ("logctl streams set"), or extend the disk.
           page: docs/operating/configuration.md#streams
 
@@ -201,7 +201,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            There has been no complete backup for {{ $value | humanizeDuration }}. "logctl cluster status" says why.
+            There has been no complete backup for {{ $value | humanizeDuration }}. "logctl cluster status" shows the reason.
           page: docs/operating/backup.md#monitoring-backups
 
       # An incomplete backup is repeated after an hour.
@@ -210,7 +210,7 @@ groups:
         for: 90m
         labels: {severity: warning}
         annotations:
-          summary: The newest backup lacks records. "logctl cluster status" says which.
+          summary: The newest backup is incomplete. "logctl cluster status" lists the missing records.
           page: docs/operating/backup.md#monitoring-backups
 
       - alert: LignumBackupFailing
@@ -241,5 +241,5 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: The lag of a consumer group is unknown or partial. "logctl consumers ls" says why.
+          summary: The lag of a consumer group is unknown or partial. "logctl consumers ls" shows the reason.
           page: docs/operating/metrics.md#consumers-are-behind

@@ -1,33 +1,33 @@
 'use strict';
 
 // ---------------------------------------------------------------- limits
-const kRowsMax = 5000;        // of the live tail; older ones are dropped
-const kRowsReadMax = 20000;   // when reading back
-const kCharactersMax = 64e6;  // of all rows together
-const kPage = 500;            // records read at once
+const kRowsMax = 5000;        // rows in the live tail; older rows are dropped
+const kRowsReadMax = 20000;   // rows when paging through history
+const kCharactersMax = 64e6;  // total across all rows
+const kPage = 500;            // records per request
 const kShownMax = 2000;       // characters of a record in the list
 const kLinesMax = 12;         // lines of a record in the list
-const kCountedMax = 64e3;     // characters in which the lines of a record are counted
+const kCountedMax = 64e3;     // characters scanned to count a record's lines
 const kHiddenMs = 60e3;       // a hidden page stops following after this time
 const kStreamsShownMax = 300;
-const kFieldsMax = 300;       // names of fields; further ones are not listed
-const kSampleMax = 1000;      // loaded records in which fields are looked for
-const kValuesMax = 50;        // of a field in the panel
-const kCountingMax = 2;       // requests for values at one time; further ones wait
-const kSeriesMax = 8;         // values in the chart; further ones are "others"
+const kFieldsMax = 300;       // field names listed
+const kSampleMax = 1000;      // loaded records sampled for fields
+const kValuesMax = 50;        // values per field in the panel
+const kCountingMax = 2;       // concurrent count requests; the rest are queued
+const kSeriesMax = 8;         // values in the chart; the rest are grouped as "others"
 const kSuggestionsMax = 30;
 const kDownloadMax = 100000;  // records; the user is told if there are more
 const kRecentMax = 15;        // queries; older ones are dropped
-const kSavedMax = 100;        // queries; further ones are refused
+const kSavedMax = 100;        // queries; saving more fails
 
-// ---------------------------------------------------------------- small things
+// ---------------------------------------------------------------- helpers
 const $ = id => document.getElementById(id);
 const second = 1000;
 const minute = 60 * second;
 const hour = 60 * minute;
 const day = 24 * hour;
 
-// Creates an element. Children are elements or text: a record never brings markup into the page.
+// Creates an element. Children are elements or text, so a record cannot inject markup.
 function make(tag, attributes = {}, ...children) {
   const element = document.createElement(tag);
   for (const [name, value] of Object.entries(attributes)) {
@@ -45,9 +45,9 @@ function makeSvg(tag, attributes = {}) {
 }
 
 function icon(name) {
-  const picture = makeSvg('svg', {class: 'icon', 'aria-hidden': 'true'});
-  picture.append(makeSvg('use', {href: '#i-' + name}));
-  return picture;
+  const svg = makeSvg('svg', {class: 'icon', 'aria-hidden': 'true'});
+  svg.append(makeSvg('use', {href: '#i-' + name}));
+  return svg;
 }
 
 const iconButton = (name, title, onclick, more = {}) => make('button',
@@ -55,7 +55,7 @@ const iconButton = (name, title, onclick, more = {}) => make('button',
 
 // Replaces the children of `box` if the new ones differ. The focus stays on the control with the same
 // `data-key`.
-function refill(box, children) {
+function updateChildren(box, children) {
   const isSame = (child, i) => child.isEqualNode(box.children[i]);
   if (children.length === box.children.length && children.every(isSame)) return;
   const key = box.contains(document.activeElement) && document.activeElement.dataset.key;
@@ -63,7 +63,7 @@ function refill(box, children) {
   if (key) box.querySelector(`[data-key="${CSS.escape(key)}"]`)?.focus({preventScroll: true});
 }
 
-// Makes the buttons in `box` a switch. `use` gets the value of the one that the user chooses.
+// Turns the buttons in `box` into a toggle group. `use` receives the selected value.
 function makeSwitch(box, value, use) {
   const mark = chosen => {
     for (const button of box.children) button.setAttribute('aria-pressed', button.value === chosen);
@@ -77,7 +77,7 @@ function makeSwitch(box, value, use) {
   mark(value);
 }
 
-// A menu opens below its button. `prepare` fills it.
+// Positions a menu below its button. `prepare` populates the menu before it opens.
 function makeMenu(menu, button, prepare = () => {}) {
   menu.addEventListener('beforetoggle', event => {
     if (event.newState !== 'open') return;
@@ -90,13 +90,13 @@ function makeMenu(menu, button, prepare = () => {}) {
   });
 }
 
-const counted = n => n.toLocaleString('en');
-const plural = (n, noun) => `${counted(n)} ${noun}${n === 1 ? '' : 's'}`;
-const two = n => String(n).padStart(2, '0');
+const formatCount = n => n.toLocaleString('en');
+const plural = (n, noun) => `${formatCount(n)} ${noun}${n === 1 ? '' : 's'}`;
+const padTwo = n => String(n).padStart(2, '0');
 const sum = numbers => numbers.reduce((all, one) => all + one, 0);
 
 // 950, 1.2k, 34M
-function short(n) {
+function formatCompact(n) {
   for (const [unit, size] of [['G', 1e9], ['M', 1e6], ['k', 1e3]]) {
     if (n >= size) return (n / size).toFixed(n < 10 * size ? 1 : 0) + unit;
   }
@@ -116,8 +116,8 @@ function duration(ms) {
   return Math.max(0, Math.round(ms)) + ' ms';
 }
 
-// Some browsers forbid to remember anything.
-function remember(name, value) {
+// Reads or writes localStorage, which some browsers block.
+function localSetting(name, value) {
   try {
     if (value !== undefined) localStorage.setItem(name, value);
     return localStorage.getItem(name);
@@ -126,42 +126,42 @@ function remember(name, value) {
   }
 }
 
-// A remembered list, without the items that are not valid.
-function rememberedList(name, isValid = item => typeof item === 'string') {
+// Loads a list from localStorage and drops invalid items.
+function loadList(name, isValid = item => typeof item === 'string') {
   try {
-    return JSON.parse(remember(name)).filter(isValid);
+    return JSON.parse(localSetting(name)).filter(isValid);
   } catch {
     return [];
   }
 }
 
-// A Date whose UTC parts are those to show: of UTC itself, or of the local time.
-let isUtc = remember('utc') === 'true';
+// displayDate() returns a Date whose UTC fields hold the time to display, in UTC or local time.
+let isUtc = localSetting('utc') === 'true';
 const offsetAt = ms => isUtc ? 0 : new Date(ms).getTimezoneOffset() * minute;
-const shownDate = ms => new Date(ms - offsetAt(ms));
-// As +05:30.
+const displayDate = ms => new Date(ms - offsetAt(ms));
+// Formats the UTC offset, for example +05:30.
 function offsetText(ms) {
   const minutes = Math.abs(offsetAt(ms)) / minute;
-  return `${offsetAt(ms) > 0 ? '-' : '+'}${two(Math.floor(minutes / 60))}:${two(minutes % 60)}`;
+  return `${offsetAt(ms) > 0 ? '-' : '+'}${padTwo(Math.floor(minutes / 60))}:${padTwo(minutes % 60)}`;
 }
 
 const months = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec'];
-const dateOf = ms => `${months[shownDate(ms).getUTCMonth()]} ${two(shownDate(ms).getUTCDate())}`;
+const dateOf = ms => `${months[displayDate(ms).getUTCMonth()]} ${padTwo(displayDate(ms).getUTCDate())}`;
 const dayOf = ms => Math.floor((ms - offsetAt(ms)) / day);
 
 function clock(ms, {date = dayOf(ms) !== dayOf(Date.now()), seconds = true, millis = false} = {}) {
-  const time = shownDate(ms);
-  let text = `${two(time.getUTCHours())}:${two(time.getUTCMinutes())}`;
-  if (seconds) text += ':' + two(time.getUTCSeconds());
+  const time = displayDate(ms);
+  let text = `${padTwo(time.getUTCHours())}:${padTwo(time.getUTCMinutes())}`;
+  if (seconds) text += ':' + padTwo(time.getUTCSeconds());
   if (millis) text += '.' + String(time.getUTCMilliseconds()).padStart(3, '0');
   return date ? `${dateOf(ms)} ${text}` : text;
 }
 
-// Colours of terminals are not shown.
-const plain = text => text.replace(/\x1b\[[0-9;?]*[ -/]*[@-~]/g, '');
+// Strips ANSI escape sequences.
+const stripAnsi = text => text.replace(/\x1b\[[0-9;?]*[ -/]*[@-~]/g, '');
 
 let toastTimer;
-function say(text) {
+function showToast(text) {
   $('toast').textContent = text;
   $('toast').hidden = false;
   clearTimeout(toastTimer);
@@ -172,7 +172,7 @@ async function copy(text) {
   try {
     await navigator.clipboard.writeText(text);
   } catch {
-    // Browsers allow it only over HTTPS and on localhost.
+    // The Clipboard API is available only over HTTPS and on localhost.
     const area = make('textarea');
     area.value = text;
     document.body.append(area);
@@ -180,12 +180,12 @@ async function copy(text) {
     document.execCommand('copy');
     area.remove();
   }
-  say('Copied');
+  showToast('Copied');
 }
 
-// ---------------------------------------------------------------- what is shown, and the URL
-// Without `since`, `until` and `at` the page is live; `span` is then the time that the chart shows.
-// `at` is STREAM/SHARD/OFFSET: a record that is shown with those around it.
+// ---------------------------------------------------------------- view state and URL
+// Without `since`, `until` and `at` the page is live; `span` is then the chart's time range.
+// `at` is STREAM/SHARD/OFFSET: a record that is shown with its context.
 // `by` is the field that the chart is grouped by. `order` applies only between `since` and `until`.
 const state = {};
 const kSpan = 15 * minute;
@@ -229,29 +229,29 @@ function go(change) {
 
 const live = {since: null, until: null, at: null};
 
-// ---------------------------------------------------------------- the login
-// {name, header}: the user, and the value of the header Authorization. It is kept until the tab is
-// closed. Pages of other sites cannot use it, as they could use one that the browser keeps. New tabs
-// get it from those that are open.
+// ---------------------------------------------------------------- login
+// {name, header}: the user name and the Authorization header. The login is kept until the tab
+// closes. Unlike credentials cached by the browser, it cannot be used by cross-site requests. New
+// tabs obtain it from open tabs.
 let login = null;
 try {
   login = JSON.parse(sessionStorage.getItem('login'));
 } catch {
-  // Some browsers forbid to remember anything.
+  // The browser may block sessionStorage.
 }
 const tabs = new BroadcastChannel('login');
 tabs.onmessage = ({data}) => {
   if (data === 'ask') {
     if (login) tabs.postMessage(login);
   } else if (data === 'forget') {
-    keepLogin(null);
+    storeLogin(null);
     location.reload();
   } else if ($('login').open && !$('login-name').value) {
     useLogin(data);
   }
 };
 
-function keepLogin(found) {
+function storeLogin(found) {
   login = found;
   try {
     if (login) sessionStorage.setItem('login', JSON.stringify(login));
@@ -262,7 +262,7 @@ function keepLogin(found) {
 }
 
 function useLogin(found) {
-  keepLogin(found);
+  storeLogin(found);
   $('login').close();
   showUser();
   show();
@@ -277,17 +277,17 @@ function showUser() {
 
 function askForLogin(why) {
   if ($('login').open) return;
-  // Without a login it would only say that one is needed.
+  // Omit the error if it only says that a login is required.
   $('login-error').textContent = login || !/^(log in|authentication required)/.test(why) ? why : '';
-  keepLogin(null);
+  storeLogin(null);
   showUser();
   $('login').showModal();
   tabs.postMessage('ask');
 }
 
-// The page is of no use without it.
+// The page requires a login, so the dialog cannot be dismissed.
 $('login').addEventListener('cancel', event => event.preventDefault());
-// lignum://NAME:KEY@ADDRESSES/KEY-OF-THE-CLUSTER
+// Accepts a connection string: lignum://NAME:KEY@ADDRESSES/CLUSTER-KEY
 $('login-form').addEventListener('paste', event => {
   const line = event.clipboardData.getData('text').trim().match(/^lignum:\/\/([^:]+):([^@/]+)/);
   if (!line) return;
@@ -302,55 +302,55 @@ $('login-form').addEventListener('submit', async event => {
   try {
     const headers = {Authorization: found.header};
     const response = await fetch('/v1/cluster', {headers, credentials: 'omit'});
-    if (!response.ok) throw await refusalOf(response);
+    if (!response.ok) throw await httpErrorOf(response);
     $('login-form').reset();
     useLogin(found);
   } catch (error) {
-    $('login-error').textContent = troubleOf(error);
+    $('login-error').textContent = errorMessageOf(error);
   }
 });
 $('logout').onclick = () => {
   tabs.postMessage('forget');
-  keepLogin(null);
+  storeLogin(null);
   location.reload();
 };
 
-// ---------------------------------------------------------------- the server
-class Refusal extends Error {
+// ---------------------------------------------------------------- HTTP client
+class HttpError extends Error {
   constructor(status, message) {
     super(message);
     this.status = status;
   }
 }
 
-async function refusalOf(response) {
+async function httpErrorOf(response) {
   const text = await response.text();
   try {
-    return new Refusal(response.status, JSON.parse(text).error);
+    return new HttpError(response.status, JSON.parse(text).error);
   } catch {
-    const what = `the server answers ${response.status} ${text.slice(0, 300)}`;
-    return new Refusal(response.status, what);
+    const what = `the server returned ${response.status} ${text.slice(0, 300)}`;
+    return new HttpError(response.status, what);
   }
 }
 
 async function get(path, signal, headers = {}) {
   if (login) headers.Authorization = login.header;
-  // The browser shall neither add a login of its own nor ask for one.
+  // Prevent the browser from sending cached credentials or prompting for them.
   const response = await fetch(path, {signal, headers, credentials: 'omit'});
   if (response.ok) return response;
-  const refusal = await refusalOf(response);
-  if (refusal.status === 401) askForLogin(refusal.message);
-  throw refusal;
+  const httpError = await httpErrorOf(response);
+  if (httpError.status === 401) askForLogin(httpError.message);
+  throw httpError;
 }
 
-const troubleOf = error => error.status ? error.message : 'no connection to this node';
+const errorMessageOf = error => error.status ? error.message : 'cannot connect to this node';
 
-// The server's clock may differ from this one. What is relative to now uses the server's.
-let clockDifference = 0;
-const now = () => Date.now() + clockDifference;
-function learnClock(response) {
+// Relative times use the server's clock, which may differ from the browser's.
+let clockSkew = 0;
+const now = () => Date.now() + clockSkew;
+function updateClockSkew(response) {
   const difference = Date.parse(response.headers.get('Date')) + 500 - Date.now();
-  clockDifference = Math.abs(difference) > 2 * second ? difference : 0;
+  clockSkew = Math.abs(difference) > 2 * second ? difference : 0;
 }
 
 function pathOf(names, what, parameters) {
@@ -370,7 +370,7 @@ function parse(line) {
 const rowsOf = lines =>
   lines.filter(Boolean).map(line => ({record: parse(line), size: line.length}));
 
-// Reads records and passes their rows to `take` as they arrive. Returns the cursor after them.
+// Reads records and passes their rows to `take` as they arrive. Returns the cursor to resume from.
 async function readRecords(names, parameters, signal, take) {
   const response = await get(pathOf(names, 'records', parameters), signal);
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
@@ -382,7 +382,7 @@ async function readRecords(names, parameters, signal, take) {
     rest = done ? '' : lines.pop();
     const isGap = line => line.startsWith('{"gap":');
     for (const {gap} of lines.filter(isGap).map(parse)) {
-      say(`Offsets ${gap.from} to ${gap.to - 1} of ${gap.stream}/${gap.shard} ` +
+      showToast(`Offsets ${gap.from} to ${gap.to - 1} of ${gap.stream}/${gap.shard} ` +
           (gap.reason === 'trimmed' ? 'were deleted' : 'cannot be read'));
     }
     const found = rowsOf(lines.filter(line => !isGap(line)));
@@ -393,13 +393,14 @@ async function readRecords(names, parameters, signal, take) {
 }
 
 // ---------------------------------------------------------------- records in memory
-// A row is {n, size, record} or {n, size, note, tone, time}. `n` rises by one from row to row, and
-// can be negative; `size` is in characters. Rows in view have an `element`, wrapped ones a `height`.
+// A row is {n, size, record} or {n, size, note, tone, time}. `n` is a consecutive number that can
+// be negative; `size` is in characters. Visible rows have an `element`, and wrapped rows a
+// `height`.
 let rows = [];
 let waiting = [];      // rows that arrived and are not in `rows` yet
 let unseen = 0;        // rows that arrived since the user paused
 let following = true;  // keeps the newest record in view
-let isStale = false;   // the rows belong to what was shown before
+let isStale = false;   // the rows belong to the previous view
 let staleTimer;
 
 const positionOf = record => `${record.stream}/${record.shard}/${record.offset}`;
@@ -415,8 +416,8 @@ function clearRows() {
   draw();
 }
 
-// Called before something else is shown. The old rows stay for a moment, so that nothing flickers.
-function expectRows() {
+// Called before the view changes. The old rows remain for up to 400 ms to avoid flicker.
+function invalidateRows() {
   isStale = true;
   waiting = [];
   clearTimeout(staleTimer);
@@ -424,7 +425,7 @@ function expectRows() {
 }
 
 // Drops the oldest rows beyond the limits. Returns true if there were any.
-function shorten(rows, max) {
+function trimRows(rows, max) {
   let keep = 0;
   for (let size = 0; keep < Math.min(max, rows.length) && size < kCharactersMax; ++keep) {
     size += rows[rows.length - 1 - keep].size;
@@ -442,46 +443,46 @@ function appendRows(added, max) {
     row.n = ++n;
     rows.push(row);
   }
-  if (shorten(rows, max)) reach.top = '';  // What was dropped can be read again.
+  if (trimRows(rows, max)) reach.top = '';  // What was dropped can be read again.
   draw();
 }
 
-// `added` begins with the newest one.
+// `added` is ordered newest first.
 function prependRows(added) {
   if (isStale) clearRows();
   let n = rows.length ? rows[0].n : 0;
   for (const row of added) row.n = --n;
   rows = added.reverse().concat(rows);
-  keepPlace(added);
+  preserveScroll(added);
   draw();
 }
 
-// New rows of the live tail. They wait for the next frame, or until the user looks at them.
+// Queues rows from the live tail until the next frame, or until the user resumes.
 function receive(added) {
   waiting = waiting.concat(added);
   if (!following) unseen += added.length;
-  shorten(waiting, kRowsMax);  // The page may be hidden, or paused for long.
+  trimRows(waiting, kRowsMax);  // The page may be hidden, or paused for long.
   draw();
 }
 
-// Says something between the records.
+// Inserts a notice between the records.
 function note(text, tone = '') {
   const last = waiting.at(-1) || rows.at(-1);
   if (last?.note !== text) receive([{note: text, tone, time: now(), size: text.length}]);
 }
 
-// ---------------------------------------------------------------- the parts of a record
+// ---------------------------------------------------------------- record parsing
 const kBinary = '(binary) ';
 // The file position that the agent records for its own use.
 const kPosition = 'file_position';
-// Members of a JSON message that say what the record says itself.
-const kOwnMembers = /^(msg|message|level|time|ts|timestamp|@timestamp)$/;
+// Members of a JSON message that duplicate the record's built-in attributes.
+const kBuiltinMembers = /^(msg|message|level|time|ts|timestamp|@timestamp)$/;
 
 const textOf = value => typeof value === 'string' ? value : value === null ? '' : kBinary + value?.base64;
 
 function jsonOf(text) {
   if (!text.startsWith('{')) return null;
-  // A long number, such as an id, must keep all its digits.
+  // Preserve all digits of large numbers such as IDs.
   const exact = (key, value, context) =>
     Math.abs(value) > Number.MAX_SAFE_INTEGER && context?.source && typeof value === 'number' ?
       JSON.rawJSON(context.source) : value;
@@ -492,7 +493,7 @@ function jsonOf(text) {
   }
 }
 
-// The members of JSON as fields: {"user":{"id":7}} is user.id=7.
+// Flattens JSON into fields: {"user":{"id":7}} becomes user.id=7.
 function membersOf(value, name = '') {
   if (JSON.isRawJSON?.(value)) return [[name, value.rawJSON]];
   if (value === null || typeof value !== 'object') return [[name, String(value)]];
@@ -506,16 +507,16 @@ function pairsOf(message) {
   if (message.startsWith('{') || !message.includes('=')) return [];
   const token = /"(?:[^"\\]|\\.)*"|([\w.\/@$\x80-\uffff-]+)=(?!=)(?:"((?:[^"\\]|\\.?)*)"?|([^ \t\r\n]*))|[^ \t\r\n]+/gs;
   const unescaped = text => text.replace(/\\(["\\\/bfnrt]|u[\da-fA-F]{4})/g, one => JSON.parse(`"${one}"`));
-  return [...plain(message).matchAll(token)].filter(([, name]) => name)
+  return [...stripAnsi(message).matchAll(token)].filter(([, name]) => name)
     .map(([, name, inQuotes, bare]) => [name, bare ?? unescaped(inQuotes)]);
 }
 
 // Returns {message, fields, inMessage}. `fields` maps each name, as a query writes it, to its values.
 // If the message is JSON with a member msg, `message` is this member. Otherwise `inMessage` names the
 // fields that can be read in `message`.
-const knownParts = new WeakMap();
+const partsCache = new WeakMap();
 function partsOf(record) {
-  if (knownParts.has(record)) return knownParts.get(record);
+  if (partsCache.has(record)) return partsCache.get(record);
   const parts = {message: textOf(record.msg), fields: new Map(), inMessage: new Set()};
   const add = ([name, value]) => parts.fields.get(name)?.push(value) || parts.fields.set(name, [value]);
   if (record.key !== null && record.key !== undefined) add(['key', textOf(record.key)]);
@@ -529,12 +530,12 @@ function partsOf(record) {
   const inner = [json.msg, json.message].find(text => typeof text === 'string');
   const pairs = pairsOf(parts.message).filter(([name]) => !Object.hasOwn(record.fields || {}, name));
   const members = [...membersOf(json), ...pairs];
-  for (const member of members.filter(([name]) => !kOwnMembers.test(name))) {
+  for (const member of members.filter(([name]) => !kBuiltinMembers.test(name))) {
     add(member);
     if (!inner) parts.inMessage.add(member[0]);
   }
   if (inner) parts.message = inner;
-  knownParts.set(record, parts);
+  partsCache.set(record, parts);
   return parts;
 }
 
@@ -542,11 +543,11 @@ const valuesOf = (record, name) =>
   name === 'level' ? [record.level].filter(Boolean) : partsOf(record).fields.get(name) || [];
 
 // At most `max` characters of the message.
-const messageOf = (record, max = Infinity) => plain(partsOf(record).message.slice(0, max));
+const messageOf = (record, max = Infinity) => stripAnsi(partsOf(record).message.slice(0, max));
 
 const loadedRecords = () => isStale ? [] : rows.filter(row => row.record).map(row => row.record);
 
-// ---------------------------------------------------------------- the list
+// ---------------------------------------------------------------- record list
 // Only the rows in view, and some above and below, have elements.
 const list = $('list');
 const rowsBox = $('rows');
@@ -560,7 +561,7 @@ let viewHeight = 0;
 let viewWidth = 0;
 let isDrawing = false;
 let drawnAt = 0;
-let lastTop = 0;           // where the list was scrolled to
+let lastTop = 0;           // the last scroll position
 let selected = null;       // a row
 
 function draw() {
@@ -568,7 +569,7 @@ function draw() {
   isDrawing = true;
 }
 
-// Until it is drawn, the height of a wrapped row is a guess.
+// The height of a wrapped row is an estimate until the row is rendered.
 function heightOf(row) {
   if (!wraps) return kRowHeight;
   if (row.height) return row.height;
@@ -580,8 +581,8 @@ function heightOf(row) {
 const heightsOf = rows => sum(rows.map(heightOf));
 const topOf = row => kEdge + heightsOf(rows.slice(0, row.n - rows[0].n));
 
-// Rows that come above the view do not move it.
-function keepPlace(added) {
+// Preserves the scroll position when rows are prepended.
+function preserveScroll(added) {
   if (following) return;
   const height = heightsOf(added);
   $('sheet').style.height = $('sheet').offsetHeight + height + 'px';
@@ -591,7 +592,7 @@ function keepPlace(added) {
 
 function drawNow(time) {
   if (following && waiting.length) {
-    // New records are drawn 20 times a second, which is fast enough to read.
+    // Render new records at most 20 times per second.
     if (time - drawnAt < 50) return requestAnimationFrame(drawNow);
     const added = waiting;
     waiting = [];
@@ -618,7 +619,7 @@ function drawNow(time) {
   $('list-box').style.setProperty('--time-width', hasDates ? '19ch' : '12ch');
   rowsBox.style.transform = `translateY(${top}px)`;
 
-  // Corrects the guesses.
+  // Replace the estimated heights with measured ones.
   let moved = 0;
   if (wraps) {
     const heights = wanted.map(row => row.element.offsetHeight);
@@ -634,11 +635,11 @@ function drawNow(time) {
   if (following) list.scrollTop = total + 2 * kEdge;
   else if (moved) list.scrollTop += moved;
   lastTop = list.scrollTop;
-  markWords(wanted);
-  showTexts();
+  highlightTerms(wanted);
+  showListStatus();
 }
 
-// Gives each row an element. Elements of rows that left the view are used again.
+// Assigns an element to each row, reusing those of rows that are no longer visible.
 function place(wanted) {
   const stay = new Set(wanted);
   const free = [...rowsBox.children].filter(element => !stay.has(element.row));
@@ -666,12 +667,12 @@ function newRowElement() {
   return element;
 }
 
-// The colours of the levels.
+// Maps each level to its color group.
 const groups = {error: 'error', critical: 'error', alert: 'error', fatal: 'error', warn: 'warn',
                 notice: 'info', info: 'info', debug: 'debug', trace: 'debug'};
 const groupOf = level => groups[level] || 'none';
 
-// Each stream has a colour.
+// Derives a stable hue from a stream name.
 function hueOf(name) {
   let hash = 7;
   for (const c of name || '') hash = (hash * 31 + c.charCodeAt(0)) % 3600;
@@ -698,7 +699,7 @@ function fill(element, row) {
   element.stream.textContent = record.stream;
   element.stream.style.setProperty('--hue', hueOf(record.stream));
   element.cells.replaceChildren(...shownColumns.map(column =>
-    cellOf(column, plain(valuesOf(record, column.name).join(', ').slice(0, 200)))));
+    cellOf(column, stripAnsi(valuesOf(record, column.name).join(', ').slice(0, 200)))));
 
   const lines = messageOf(record, kCountedMax).trimEnd().split('\n');
   const shown = lines.splice(0, wraps ? kLinesMax : 1).join('\n');
@@ -709,8 +710,8 @@ function fill(element, row) {
   element.fields.textContent = fieldsText(record);
 }
 
-// The fields of a record in the list. Those with a word of the filter come first, and are shown from
-// there on: a stack trace is long.
+// Formats a record's fields for the list. Fields that match a search term come first. Long values,
+// such as stack traces, are trimmed to the text around the match.
 function fieldsText(record) {
   const kLong = 100;
   const found = [];
@@ -718,7 +719,7 @@ function fieldsText(record) {
   const {fields, inMessage} = partsOf(record);
   for (const [name, values] of fields) {
     if (inMessage.has(name) || columns.includes(name)) continue;
-    const text = plain(values.join(', '));
+    const text = stripAnsi(values.join(', '));
     const at = name === kPosition ? -1 : spansOf(text)[0]?.[0] ?? -1;
     if (at < 0 && !followsMessage(name)) continue;
     const begin = at + 30 > kLong ? at - 30 : 0;
@@ -751,7 +752,8 @@ const kUnspaced = String.raw`[\u0e00-\u0eff\u1000-\u109f\u1100-\u11ff\u1780-\u17
 const kInWord = String.raw`(?:[_\p{Nd}]|(?!${kUnspaced})[\p{L}\p{Nl}])`;
 const kBoundary = String.raw`(?!\p{M})(?:(?!${kInWord})|(?<!${kInWord}\p{M}*))`;
 
-// Returns {isFolded, pattern}; the pattern is for normalized text. Null if nothing is left to find.
+// Returns {isFolded, pattern}, where the pattern matches normalized text, or null for an empty
+// term.
 function wordOf(text, hasWildcards) {
   const isFolded = !/[\p{Lu}\p{Lt}]/u.test(text);
   const parts = (hasWildcards ? text.split('*') : [text])
@@ -772,10 +774,10 @@ function spansOf(text) {
   }).sort((a, b) => a[0] - b[0]);
 }
 
-// Words of the filter are highlighted by the browser, without more elements.
+// Search terms are marked with the CSS Custom Highlight API, which needs no extra elements.
 let words = null;
 function findWords(query) {
-  // Quoted phrases and words. Not those after a '-'. Text such as id=7 may be a word, too.
+  // Match quoted phrases and words, except negated ones. Text such as id=7 also counts as a word.
   const phrase = /(?<=^|[\s(]|msg:|message:)"((?:[^"\\]|\\.)+)"(?=$|[\s)])/g;
   const word = /(?<=^|[\s(])([^\s"'`()~!-][^\s"'`()]*)(?=$|[\s)])/g;
   const bare = [...query.replace(/"[^"]*"/g, '""').matchAll(word)]
@@ -787,7 +789,7 @@ function findWords(query) {
   if (!words) CSS.highlights?.delete('found');
 }
 
-function markWords(wanted) {
+function highlightTerms(wanted) {
   if (!words) return;
   const ranges = [];
   const boxes = wanted.flatMap(({element}) =>
@@ -846,14 +848,14 @@ function resume() {
   draw();
 }
 
-// The texts above, below and instead of the rows.
-function showTexts() {
+// Updates the status messages above and below the list, and the empty state.
+function showListStatus() {
   const {top, bottom} = reach;
-  const above = {busy: 'Looking for older records …', end: 'There are no older records'};
+  const above = {busy: 'Loading older records …', end: 'There are no older records'};
   const below = {
     busy: 'Reading …',
-    end: state.at ? 'There are no newer records' : 'The selected time ends here',
-    full: 'Select a shorter time to see the rest',
+    end: state.at ? 'There are no newer records' : 'End of the selected time range',
+    full: 'Narrow the time range to see more records',
   };
   $('above').textContent = rows.length && above[top] || '';
   $('below').textContent = rows.length && !isLive() && below[bottom] || '';
@@ -869,13 +871,13 @@ function showTexts() {
   let text = 'There are no records. New ones appear here.';
   if (denied) text = denied;
   else if (isBusy) text = 'Searching …';
-  else if (!isLive()) text = 'There are no such records in this time.';
+  else if (!isLive()) text = 'No matching records in this time range.';
   else if (state.query) text = 'No record matches the filter yet. New ones appear here.';
   $('nothing-text').textContent = text;
   if (isEmpty && !isBusy && state.query) askForHint();
 }
 
-// Why nothing is found: a field that no record has, for example.
+// Asks the server why the query has no results, for example because of an unknown field.
 async function askForHint() {
   const {signal} = current;
   if (hintedFor === signal) return;
@@ -885,22 +887,22 @@ async function askForHint() {
     const {hint} = await response.json();
     if (!signal.aborted) $('nothing-hint').textContent = hint ? `Hint: ${hint}` : '';
   } catch {
-    // It is only a hint.
+    // Hints are best effort.
   }
 }
 
 // ---------------------------------------------------------------- reading
 let source = null;                    // ends the live tail; `isOpen` while records may come
-let denied = '';                      // why the user may not see what is chosen
-let lastId = '';                      // where a new one continues
+let denied = '';                      // the permission error, if any
+let lastId = '';                      // the event ID from which a new tail resumes
 let retryTimer;
 let retryMs = second;
-let current = new AbortController();  // of all requests for what is shown
+let current = new AbortController();  // cancels all requests of the current view
 let hintedFor = null;                 // the signal of `current` when a hint was asked for
-// How far the rows reach: '' (there may be more), 'busy', 'end' or 'full'.
+// The paging state of each end of the list: '' (more may exist), 'busy', 'end' or 'full'.
 const reach = {top: '', bottom: '', cursor: null, since: null};
 
-// Shows what `state` says.
+// Loads and renders the view that `state` describes.
 function show() {
   current.abort();
   current = new AbortController();
@@ -913,9 +915,9 @@ function show() {
   showError('');
   $('nothing-hint').textContent = '';
   findWords(state.query);
-  expectRows();
-  expectCounts();
-  expectValues();
+  invalidateRows();
+  invalidateCounts();
+  invalidateValues();
   if (state.at) {
     showAround();
   } else if (state.since) {
@@ -927,8 +929,8 @@ function show() {
   showControls();
 }
 
-// Server-sent events (docs/http.md). An EventSource could show no login, and does not say why it was
-// refused.
+// Parses server-sent events (docs/http.md). EventSource cannot send an Authorization header and
+// does not expose error responses.
 async function* eventsOf(response) {
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';
@@ -964,7 +966,7 @@ async function follow(after = '') {
     for await (const event of eventsOf(response)) {
       if (tail !== source) return;
       if (event.id) lastId = event.id;
-      if (event.data.length) takeEvent(event);
+      if (event.data.length) handleEvent(event);
     }
     if (tail === source) setConnected(false);
   } catch (error) {
@@ -979,7 +981,7 @@ async function follow(after = '') {
   if (tail !== source) return;
   tail.isOpen = false;
   draw();
-  followLater();
+  scheduleReconnect();
 }
 
 function deny(why) {
@@ -990,39 +992,39 @@ function deny(why) {
   showLive();
 }
 
-function takeEvent({event, data}) {
+function handleEvent({event, data}) {
   if (event === 'message') {
     const arrivals = rowsOf(data);
     for (const {record} of arrivals) countLive(record);
     return receive(arrivals);
   }
-  const told = parse(data[0]);
+  const payload = parse(data[0]);
   if (event === 'gap') {
-    const {stream, shard, from, to, reason} = told;
+    const {stream, shard, from, to, reason} = payload;
     note(`Records of ${stream}/${shard} were deleted before they could be shown: ` +
          `offsets ${from} to ${to}${reason ? `, ${reason}` : ''}`, 'bad');
   } else if (event === 'waiting') {
-    if (told.reason) note(`Waiting: ${told.reason}`, 'bad');
-    else note('New records arrive again');
+    if (payload.reason) note(`Waiting: ${payload.reason}`, 'bad');
+    else note('Live tail resumed');
   } else if (event === 'error') {
-    note(told.error || data[0], 'bad');
+    note(payload.error || data[0], 'bad');
   }
 }
 
-// The tail begins with new records. The older ones are read backwards, so that the newest appear at
-// once even if few match.
+// The tail delivers only new records. Older records are read in reverse, so the newest appear
+// immediately even if few match.
 function startLive() {
   readCounts();
   readOlder();
 }
 
-function followLater() {
+function scheduleReconnect() {
   clearTimeout(retryTimer);
   retryTimer = setTimeout(() => lastId ? follow(lastId) : show(), retryMs);
   retryMs = Math.min(15 * second, retryMs * 2);
 }
 
-// Runs `read`, which returns how far the rows reach then.
+// Runs `read`, which returns the new paging state of `side`.
 async function reading(side, read) {
   const {signal} = current;
   reach[side] = 'busy';
@@ -1031,21 +1033,21 @@ async function reading(side, read) {
   try {
     result = await read(signal);
     denied = '';
-    if (!signal.aborted) noteRecent();
+    if (!signal.aborted) recordRecentQuery();
   } catch (error) {
     if (signal.aborted) return;
     if (error.status === 400) showError(error.message);
     else if (error.status === 403) deny(error.message);
-    else if (error.status !== 404 && error.status !== 401) say(troubleOf(error));
+    else if (error.status !== 404 && error.status !== 401) showToast(errorMessageOf(error));
   }
   if (signal.aborted) return;
   reach[side] = result;
   if (isStale) clearRows();
-  surveyFields();
+  sampleFields();
   draw();
 }
 
-// The microsecond after a time of the server, as parameter of a request.
+// Returns a server timestamp plus one microsecond, formatted as a request parameter.
 function justAfter(time) {
   const seconds = BigInt(Date.parse(time.slice(0, 19) + 'Z')) / 1000n;
   const micros = seconds * 1000000n + BigInt(time.slice(20, 26)) + 1n;
@@ -1059,8 +1061,8 @@ async function readOlder() {
   const parameters = {query: state.query, reverse: 'true', limit: kPage};
   if (oldest) {
     Object.assign(parameters, {until: oldest.time, by: 'append'});
-    // Records that were appended together have the same time. If the last page ended between them, it
-    // is read again from its first record with this time.
+    // Records in one batch share an append time. The last page may have ended inside a batch, so
+    // read again from the first record with this time.
     if (oldest.time !== reach.since) {
       parameters.until = justAfter(oldest.time);
       parameters.limit += present().filter(({record}) => record.time === oldest.time).length;
@@ -1096,9 +1098,9 @@ async function readNewer() {
     let found = 0;
     const cursor = await readRecords(state.streams, parameters, signal, read => {
       found += read.length;
-      // A cursor knows nothing of `since`.
-      const fitting = read.filter(({record}) => !state.since || timeOf(record) >= state.since);
-      if (fitting.length && !signal.aborted) appendRows(fitting, kRowsReadMax);
+      // A cursor does not encode `since`.
+      const matching = read.filter(({record}) => !state.since || timeOf(record) >= state.since);
+      if (matching.length && !signal.aborted) appendRows(matching, kRowsReadMax);
     });
     if (signal.aborted) return '';
     reach.cursor = cursor;
@@ -1106,8 +1108,8 @@ async function readNewer() {
   });
 }
 
-// The next records by event time. This order has no cursor, so a page begins with the millisecond in
-// which the one before it ended.
+// Reads the next page in event-time order. This order has no cursor, so each page starts at the
+// millisecond in which the previous page ended.
 async function readLater() {
   const present = isStale ? [] : rows.filter(row => row.record).map(row => row.record);
   const since = present.length ? timeOf(present.at(-1)) : state.since;
@@ -1125,7 +1127,7 @@ async function readLater() {
   });
 }
 
-// A record with those before and after it, in the order of the appends.
+// Shows a record with its context, in append order.
 async function showAround() {
   const {signal} = current;
   const [, stream, shard, offset] = state.at.match(/^(.+)\/(\d+)\/(\d+)$/) || [];
@@ -1137,13 +1139,13 @@ async function showAround() {
     return record?.offset === Number(offset) ? '' : 'end';
   });
   if (signal.aborted) return;
-  if (reach.bottom) return say('This record does not exist any more');
+  if (reach.bottom) return showToast('This record no longer exists');
   if (!record) return;
   reach.since = record.time;
   chart.center = timeOf(record);
   readCounts();
   let row;
-  // Many records may have been appended together with it, and so have the same time.
+  // A large batch shares one append time, so the record may be on a later page.
   while (!row && !reach.bottom && !signal.aborted) {
     await readNewer();
     row = rows.find(row => row.record && positionOf(row.record) === state.at);
@@ -1154,7 +1156,7 @@ async function showAround() {
   if (!signal.aborted) list.scrollTop = topOf(row) - viewHeight / 3;
 }
 
-// A hidden page closes its connection: browsers allow only six for each server.
+// A hidden page closes its connection, because browsers allow only six per host.
 let hiddenTimer;
 document.addEventListener('visibilitychange', () => {
   clearTimeout(hiddenTimer);
@@ -1171,8 +1173,8 @@ document.addEventListener('visibilitychange', () => {
   pollStreams();
 });
 
-// ---------------------------------------------------------------- the chart
-// The groups of levels from the bottom of a bar to its top: name in the legend, and query.
+// ---------------------------------------------------------------- chart
+// The level groups in stacking order, bottom first: [legend label, query].
 const kGroups = {
   error: ['errors', 'level:>=error'],
   warn: ['warnings', 'level:warn'],
@@ -1216,7 +1218,7 @@ function barStart(time, step) {
   return before - barOffsetAt(before) < shown ? after : barStart(before, step);
 }
 
-// A change of the clock makes a bar shorter or longer.
+// A daylight saving transition makes a bar shorter or longer.
 function barEnd(start, step) {
   const ends = [0.5, 1, 1.5, 2].map(bars => barStart(start + bars * step, step));
   return ends.find(end => end > start) ?? start + step;
@@ -1226,18 +1228,18 @@ const chart = {
   from: 0,
   to: 0,
   step: second,
-  hasRange: false,      // `from` and `to` belong to what `state` says
+  hasRange: false,      // `from` and `to` match the current `state`
   bars: new Map(),      // start -> bar
-  values: null,         // that have a colour of their own; null until the server has named them
+  values: null,         // values with their own series; null until the server responds
   hasOthers: false,
   liveSince: Infinity,  // later records are counted as they arrive, not by the server
   center: null,         // time of the record that `state.at` names
-  isBusy: false,        // the old bars stay, but pale, until the new ones are counted
+  isBusy: false,        // the old bars are dimmed until the new counts arrive
   isComplete: true,
   request: null,
   add(time, key, count) {
     if (this.values && typeof key === 'string' && !this.values.includes(key)) {
-      // A new value may be among the others already, so its own count would be too small.
+      // A new value may already be included in "others", so its own count would be too low.
       if (this.hasOthers || this.values.length >= kSeriesMax) key = kOthers;
       else this.values.push(key);
     }
@@ -1275,8 +1277,8 @@ function countLive(record) {
   ++arrived;
 }
 
-// Called before something else is shown.
-function expectCounts() {
+// Called before the view changes.
+function invalidateCounts() {
   chart.request?.abort();
   Object.assign(chart, {isBusy: true, hasRange: false, center: null});
   $('chart-note').textContent = '';
@@ -1284,7 +1286,7 @@ function expectCounts() {
 }
 
 // Adds the server's counts to those of the records that have arrived meanwhile.
-function takeCounts({rows: counts}) {
+function mergeCounts({rows: counts}) {
   const entriesOf = ({levels, values, others, none}) => levels ?
       Object.entries(levels).map(([level, count]) => [groupOf(level), count]) :
       [...Object.entries(values), [kOthers, others], [null, none]].filter(([, count]) => count);
@@ -1299,7 +1301,7 @@ function takeCounts({rows: counts}) {
   }
 }
 
-const errorText = most => `Approximate: each value may have up to ${plural(most, 'more record')}`;
+const approximationText = most => `Approximate: each value may have up to ${plural(most, 'more record')}`;
 
 async function readCounts() {
   chart.request?.abort();
@@ -1312,31 +1314,31 @@ async function readCounts() {
   const parameters = {query: state.query, step: chart.step / second + 's', tz: zoneName(),
                       since: isoTime(chart.from), until: isoTime(Math.min(chart.to, liveSince))};
   if (state.by !== 'level') Object.assign(parameters, {by: state.by, limit: kSeriesMax});
-  const asked = get(pathOf(state.streams, 'counts', parameters), request.signal);
+  const pendingResponse = get(pathOf(state.streams, 'counts', parameters), request.signal);
   showFields();
-  const patience = setTimeout(() => $('chart-note').textContent = 'Counting …', second);
+  const progressTimer = setTimeout(() => $('chart-note').textContent = 'Counting …', second);
   let counts = {rows: [], complete: false};
   let text = '';
   try {
-    counts = await (await asked).json();
+    counts = await (await pendingResponse).json();
     if (!counts.complete) text = 'There are too many records to count them all';
-    if (counts.error_max) text = errorText(counts.error_max);
+    if (counts.error_max) text = approximationText(counts.error_max);
   } catch (error) {
     if (error.status === 400 && error.message.startsWith('tz:') && !isZoneUnknown) {
       isZoneUnknown = true;
       if (!request.signal.aborted) readCounts();
     } else if (error.status === 400) showError(error.message);
-    else if (![401, 403, 404].includes(error.status)) text = `Not counted: ${troubleOf(error)}`;
+    else if (![401, 403, 404].includes(error.status)) text = `Not counted: ${errorMessageOf(error)}`;
   }
-  clearTimeout(patience);
+  clearTimeout(progressTimer);
   if (request.signal.aborted) return;
-  takeCounts(counts);
+  mergeCounts(counts);
   $('chart-note').textContent = text;
   Object.assign(chart, {isBusy: false, isComplete: counts.complete});
   drawChart();
 }
 
-// The records in the list stay.
+// Regroups the chart without reloading the list.
 function groupBy(name) {
   state.by = name;
   history.pushState(null, '', addressOf(state));
@@ -1347,36 +1349,36 @@ $('by').onchange = () => groupBy($('by').value);
 
 function showGroupings() {
   const names = [...new Set([...fieldNames().filter(canGroupBy), state.by])];
-  refill($('by'), names.map(name => make('option', {value: name}, name)));
+  updateChildren($('by'), names.map(name => make('option', {value: name}, name)));
   $('by').value = state.by;
 }
 
-// The parts of the bars from the bottom to the top: [{key, count, label, colour, term}].
+// Returns the series in stacking order, bottom first: [{key, count, label, color, term}].
 function seriesOf(totals) {
   let series = Object.entries(kGroups).map(([key, [label, term]]) =>
-    ({key, label, term, colour: `var(--bar-${key})`}));
+    ({key, label, term, color: `var(--bar-${key})`}));
   if (chart.values) {
     const isEverywhere = chart.isComplete && !totals.has(null);
-    const one = (key, colour) => ({key, colour, label: labelOf(key),
+    const one = (key, color) => ({key, color, label: labelOf(key),
                                    term: termsOf(state.by, key, {isStrict: !isEverywhere})?.only});
     series = [...chart.values.map((value, i) => one(value, `var(--series-${i})`)),
-              {key: kOthers, label: 'others', colour: 'var(--bar-others)'},
+              {key: kOthers, label: 'others', color: 'var(--bar-others)'},
               {...one(null, 'var(--bar-none)'), label: `no ${state.by}`}];
   }
   return series.filter(({key}) => totals.has(key)).map(one => ({...one, count: totals.get(one.key)}));
 }
 
-const legendParts = ({colour, label, count}) => [
-  make('span', {class: 'swatch', style: `background: ${colour}`}), make('span', {class: 'cut'}, label),
-  make('span', {class: 'count'}, (chart.isComplete ? '' : '≥ ') + counted(count))];
+const legendParts = ({color, label, count}) => [
+  make('span', {class: 'swatch', style: `background: ${color}`}), make('span', {class: 'cut'}, label),
+  make('span', {class: 'count'}, (chart.isComplete ? '' : '≥ ') + formatCount(count))];
 
-// The buttons stay while only their numbers change, or a click could be lost.
+// The buttons are reused if only their counts change; replacing them could drop a click.
 function showLegend(series) {
-  const id = JSON.stringify(series.map(({label, term, colour}) => [label, term, colour]));
+  const id = JSON.stringify(series.map(({label, term, color}) => [label, term, color]));
   if ($('legend').shownId !== id) {
     $('legend').shownId = id;
     $('legend').replaceChildren(...series.map(one => make('button', one.term ?
-      {title: `Only these: ${one.term}`, onclick: () => addTerm(one.term)} : {disabled: ''},
+      {title: `Filter for: ${one.term}`, onclick: () => addTerm(one.term)} : {disabled: ''},
       ...legendParts(one))));
   }
   for (const [i, one] of series.entries()) {
@@ -1405,14 +1407,14 @@ function drawChart() {
     let y = height;
     for (const [i, {key}] of series.entries()) {
       if (!bar.has(key)) continue;
-      // A few errors stay visible beside many other records.
+      // A minimum height keeps rare errors visible.
       const h = Math.max(key === 'error' ? 2 : 1, bar.get(key) / most * (height - 6));
       outlines[i] += `M${left.toFixed(1)} ${y.toFixed(1)}h${w}v-${h.toFixed(1)}h-${w}z`;
       y -= h;
     }
   }
-  refill($('bars'), series.map(({colour}, i) =>
-    makeSvg('path', {d: outlines[i], style: `fill: ${colour}`})));
+  updateChildren($('bars'), series.map(({color}, i) =>
+    makeSvg('path', {d: outlines[i], style: `fill: ${color}`})));
   showLegend(series);
   const all = plural(sum(series.map(({count}) => count)), 'record');
   $('bars').setAttribute('aria-label', `Records over time: ${chart.isComplete ? '' : 'at least '}${all}`);
@@ -1437,7 +1439,7 @@ function drawAxis(scale, width) {
   $('axis').replaceChildren(...labels);
 }
 
-// Dragging selects a time. A click selects one bar.
+// Dragging selects a time range. A click selects one bar.
 const drag = {start: null};
 
 function dragged(event) {
@@ -1490,29 +1492,29 @@ $('chart').addEventListener('pointerup', event => {
 });
 new ResizeObserver(drawChart).observe($('chart'));
 
-// ---------------------------------------------------------------- the cluster
+// ---------------------------------------------------------------- cluster
 // The tone and the text of a node's state.
 function stateOf(node) {
   if (!node.answers) return ['bad', 'not responding'];
   if (node.disk_full) return ['bad', 'disk full'];
   if (node.percent_rebuilt !== undefined) return ['warn', `rebuilding ${node.percent_rebuilt} %`];
   if (node.draining) return ['warn', 'draining'];
-  return ['good', `${counted(node.behind)} behind`];
+  return ['good', `${formatCount(node.behind)} behind`];
 }
 
-function verdict({nodes, groups, can_lose: spare}) {
+function clusterHealth({nodes, groups, can_lose: spare}) {
   const all = plural(nodes.length, 'node');
-  const silent = nodes.filter(node => !node.answers).length;
-  const orphans = groups.filter(group => !group.leader && !group.starting).length;
+  const unreachable = nodes.filter(node => !node.answers).length;
+  const leaderless = groups.filter(group => !group.leader && !group.starting).length;
   const wrongClock = nodes.find(node => Math.abs(node.clock_ahead_ms) >= 1000);
   const full = nodes.find(node => node.disk_full);
   const renewal = nodes.find(node => node.certificate?.error);
   const rebuilding = nodes.some(node => node.percent_rebuilt !== undefined);
   const loses = spare > 0 ? `can lose ${spare}` : 'can lose none';
-  if (spare < 0) return ['bad', `${silent} of ${all} silent: appends are refused`];
-  if (orphans) return ['bad', `${plural(orphans, 'group')} without a leader`];
+  if (spare < 0) return ['bad', `${unreachable} of ${all} unreachable: appends are refused`];
+  if (leaderless) return ['bad', `${plural(leaderless, 'group')} without a leader`];
   if (full) return ['bad', `the disk of node ${full.node} is full`];
-  if (silent) return ['warn', `${silent} of ${all} silent · ${loses}`];
+  if (unreachable) return ['warn', `${unreachable} of ${all} unreachable · ${loses}`];
   if (wrongClock) {
     const off = duration(Math.round(Math.abs(wrongClock.clock_ahead_ms) / second) * second);
     return ['warn', `the clock of node ${wrongClock.node} is off by ${off}`];
@@ -1544,7 +1546,7 @@ function nodeLine(node) {
 }
 
 function showCluster(cluster) {
-  showHealth(verdict(cluster));
+  showHealth(clusterHealth(cluster));
   $('version').textContent = cluster.version;
   $('health-dots').replaceChildren(...cluster.nodes.slice(0, 9).map(node => dot(stateOf(node)[0])));
   $('nodes').replaceChildren(...cluster.nodes.map(nodeLine));
@@ -1554,8 +1556,8 @@ function showCluster(cluster) {
 
 makeMenu($('nodes-box'), $('health'));
 
-// Calls `poll` again and again while the page is visible, never twice at the same time.
-function repeatedly(ms, poll) {
+// Calls `poll` periodically while the page is visible. Calls never overlap.
+function makePoller(ms, poll) {
   let timer;
   let isBusy = false;
   return async function again() {
@@ -1571,25 +1573,25 @@ function repeatedly(ms, poll) {
   };
 }
 
-const pollCluster = repeatedly(4 * second, async () => {
+const pollCluster = makePoller(4 * second, async () => {
   try {
     const response = await get('/v1/cluster');
-    learnClock(response);
+    updateClockSkew(response);
     showCluster(await response.json());
   } catch (error) {
-    showHealth(['bad', error.status === 401 ? 'not logged in' : troubleOf(error)]);
+    showHealth(['bad', error.status === 401 ? 'not logged in' : errorMessageOf(error)]);
     $('health-dots').replaceChildren(dot('bad'));
     $('nodes').classList.add('old');
   }
 });
 
-// ---------------------------------------------------------------- the streams
+// ---------------------------------------------------------------- streams
 const kHistory = 30;              // points of a sparkline
 let streams = null;               // null until the server has sent them
 const rates = new Map();          // name -> {appended, at, rate, history}
 const streamButtons = new Map();  // name -> button
 
-function learnRate({name, appended}) {
+function updateRate({name, appended}) {
   const at = performance.now();
   if (appended === undefined) return void rates.set(name, {history: [], rate: 0});
   const last = rates.get(name);
@@ -1600,7 +1602,7 @@ function learnRate({name, appended}) {
   rates.set(name, {appended, at, history, rate: sum(recent) / (recent.length || 1)});
 }
 
-const pollStreams = repeatedly(3 * second, async () => {
+const pollStreams = makePoller(3 * second, async () => {
   let list;
   try {
     list = await (await get('/v1/streams?counters=true')).json();
@@ -1610,14 +1612,14 @@ const pollStreams = repeatedly(3 * second, async () => {
   const isMissing = streams && !chosenStreams().length;
   streams = list.streams;
   streams.sort((a, b) => a.name < b.name ? -1 : 1);
-  streams.forEach(learnRate);
+  streams.forEach(updateRate);
   // The stream that the page waits for was created.
   if (isMissing && chosenStreams().length && isLive() && !rows.length && !waiting.length) show();
   showStreams();
-  showFirstSteps();
+  showGettingStarted();
 });
 
-// A test for names and patterns with commas between them.
+// Returns a predicate for a comma-separated list of stream names and patterns.
 function matcherOf(names) {
   const patterns = names.replace(/[.+^${}()|[\]\\]/g, '\\$&')
     .replace(/\*/g, '.*').replace(/\?/g, '.');
@@ -1633,11 +1635,11 @@ function newStreamButton(name) {
   const choose = event => chooseStreams(name, event.ctrlKey || event.metaKey || event.shiftKey);
   const button = make('button', {'data-stream': name, onclick: choose},
     make('span', {class: 'name'}, name));
-  const picture = makeSvg('svg', {class: 'spark', 'aria-hidden': 'true'});
+  const svg = makeSvg('svg', {class: 'spark', 'aria-hidden': 'true'});
   button.line = makeSvg('polyline');
   button.rate = make('span', {class: 'rate'});
-  picture.append(button.line);
-  button.append(picture, button.rate);
+  svg.append(button.line);
+  button.append(svg, button.rate);
   streamButtons.set(name, button);
   return button;
 }
@@ -1646,16 +1648,16 @@ function rateText({appended, last_append: last}, {rate, history}) {
   if (appended === 0) return 'empty';
   const idle = now() - Date.parse(last);
   if (idle > minute) return `${duration(idle)} ago`;
-  return history.length ? short(rate) + '/s' : '';
+  return history.length ? formatCompact(rate) + '/s' : '';
 }
 
 function streamButton(stream) {
   const button = streamButtons.get(stream.name) || newStreamButton(stream.name);
   const known = rates.get(stream.name);
   const {history} = known;
-  const size = stream.appended === undefined ? 'Its size is not known at present' :
+  const size = stream.appended === undefined ? 'Size unavailable' :
     `${plural(stream.appended, 'record')} since it was created, ${bytes(stream.bytes)}`;
-  button.title = `${size}\nCtrl or Cmd adds it to the others`;
+  button.title = `${size}\nCtrl-click or Cmd-click to add it to the selection`;
   button.rate.textContent = rateText(stream, known);
   const most = Math.max(1, ...history);
   const points = history.map((rate, i) =>
@@ -1665,7 +1667,7 @@ function streamButton(stream) {
 }
 
 function showStreams() {
-  // While the user types, only what fits is listed.
+  // While the user types, list only the matching streams.
   const typed = document.activeElement === $('names') ? $('names').value : '';
   const find = typed.split(',').at(-1).trim();
   const fits = /[*?]/.test(find) ? matcherOf(find) : ({name}) => name.includes(find);
@@ -1677,16 +1679,16 @@ function showStreams() {
   }
   const rate = sum([...rates.values()].map(known => known.rate));
   allButton.setAttribute('aria-pressed', state.streams === '*');
-  allButton.lastChild.textContent = rate ? short(rate) + '/s' : '';
+  allButton.lastChild.textContent = rate ? formatCompact(rate) + '/s' : '';
   if (!find) buttons.unshift(allButton);
-  // The buttons stay in place if they can, and with them the focus.
+  // Reuse the buttons if possible, to preserve the focus.
   const {children} = $('streams');
   const isSame = (button, i) => button === children[i];
   if (children.length !== buttons.length || !buttons.every(isSame)) {
     $('streams').replaceChildren(...buttons);
   }
   $('streams-more').textContent = found.length > kStreamsShownMax ?
-      `${counted(found.length - kStreamsShownMax)} more: type a part of the name` : '';
+      `${formatCount(found.length - kStreamsShownMax)} more: type to filter by name` : '';
   const longest = Math.max(6, ...chosenStreams().map(({name}) => name.length));
   $('list-box').style.setProperty('--stream-width', Math.min(24, longest) + 'ch');
 }
@@ -1701,7 +1703,7 @@ function chooseStreams(name, isAdded = false) {
   go({streams: names.join(',') || '*', at: null});
 }
 
-// What the user typed. A part of a name is enough.
+// Resolves the user's input to stream names or patterns. A substring of a name is accepted.
 function namesOf(typed) {
   const names = typed.split(',').map(name => name.trim()).filter(Boolean).join(',');
   const found = (streams || []).filter(({name}) => name.includes(names));
@@ -1736,30 +1738,30 @@ $('main').addEventListener('pointerdown', () => narrow.matches && showSide(false
 narrow.addEventListener('change', () => showSide(!narrow.matches));
 
 // ---------------------------------------------------------------- fields and their values
-// What the loaded records of these streams have shown. Names stay when the filter changes.
-// name -> {counts, width, isConstant, isUnique, isSure, isOdd}
+// The fields seen in the loaded records of the selected streams. Names persist across filter
+// changes. Maps name -> {counts, width, isConstant, isUnique, isConfirmedUnique, isUngroupable}.
 const fields = new Map();
-const survey = {streams: null, size: 0, records: 0, newest: null, suggested: null};
-// What the server has counted. name -> {query, request, result, error, isOld, at, ms}
-const tallies = new Map();
-const opened = new Set(rememberedList('opened'));
-const closed = new Set(rememberedList('closed'));
+const fieldSample = {streams: null, size: 0, records: 0, newest: null, suggested: null};
+// Value counts from the server: name -> {query, request, result, error, isOld, at, ms}.
+const facets = new Map();
+const opened = new Set(loadList('opened'));
+const closed = new Set(loadList('closed'));
 const expanded = new Set();  // fields that show more than the first values
-const insisted = new Set();  // fields that look unique, and that the user wants counted
+const forceCounted = new Set();  // fields that look unique, but that the user chose to count
 
-// These names have another meaning in a query.
+// These names are reserved in queries.
 const canFilterBy = name => !/^(|level|_time|_exists_|msg|message)$|[\0-\x1f\ufffd]/.test(name);
 // The parameter `by` is a list, and may have a duration.
 const canCountBy = name => name === 'level' ||
     canFilterBy(name) && !/,|^ | $|^([\d.]+([nuµm]?s|[mhdwy]))+$/.test(name);
-const canGroupBy = name => canCountBy(name) && !fields.get(name)?.isOdd;
+const canGroupBy = name => canCountBy(name) && !fields.get(name)?.isUngroupable;
 const fieldNames = () => ['level', ...[...fields.keys()].filter(name => name !== 'level').sort()];
-const isOpen = name => opened.has(name) || !closed.has(name) && !!survey.suggested?.includes(name);
-const asksServer = name => canGroupBy(name) && (!fields.get(name)?.isUnique || insisted.has(name));
-const labelOf = value => value === null ? 'none' : plain(value.slice(0, 300)).trim() || 'empty';
+const isOpen = name => opened.has(name) || !closed.has(name) && !!fieldSample.suggested?.includes(name);
+const isCountedOnServer = name => canGroupBy(name) && (!fields.get(name)?.isUnique || forceCounted.has(name));
+const labelOf = value => value === null ? 'none' : stripAnsi(value.slice(0, 300)).trim() || 'empty';
 
-// Whether values, in the order of their records, look like ids: the server would have to read all
-// records to count them. New ids keep coming, even if each one is in several records.
+// Returns true if the values, in record order, look like IDs, which the server can count only with
+// a full scan. An ID field keeps producing new values, even if each occurs in several records.
 function looksUnique(values, isAll) {
   const mostly = (some, test) => some.filter(test).length > some.length / 2;
   if (mostly(values, value => /^[\da-f-]{16,}$/i.test(value))) return true;
@@ -1767,12 +1769,12 @@ function looksUnique(values, isAll) {
   return !isAll && mostly(values.slice(values.length >> 1), value => !older.has(value));
 }
 
-// Looks at the loaded records.
-function surveyFields() {
+// Collects field statistics from a sample of the loaded records.
+function sampleFields() {
   if (isStale) return;
   const loaded = loadedRecords();
   const records = loaded.slice(-kSampleMax);
-  Object.assign(survey, {size: rows.length, newest: rows.at(-1), records: records.length});
+  Object.assign(fieldSample, {size: rows.length, newest: rows.at(-1), records: records.length});
   const isAll = loaded.length < kPage && (reach.top === 'end' || reach.bottom === 'end');
   const found = new Map([['level', records.map(record => valuesOf(record, 'level'))]]);
   for (const record of records) {
@@ -1793,42 +1795,42 @@ function surveyFields() {
     const without = records.length - lists.filter(list => list.length).length;
     if (without) field.counts.set(null, without);
     field.isConstant = records.length > 1 && field.counts.size === 1;
-    // The server counts only the first value of a list, and has another text for binary ones.
-    field.isOdd ||= lists.some(list => list.length > 1 || list[0]?.startsWith(kBinary));
-    field.isUnique = field.isSure || name !== 'level' && looksUnique(values, isAll);
-    field.isSure = field.isUnique && values.length >= 100;
+    // The server counts only the first value of a list, and formats binary values differently.
+    field.isUngroupable ||= lists.some(list => list.length > 1 || list[0]?.startsWith(kBinary));
+    field.isUnique = field.isConfirmedUnique || name !== 'level' && looksUnique(values, isAll);
+    field.isConfirmedUnique = field.isUnique && values.length >= 100;
     fields.set(name, field);
   }
-  if (records.length && !survey.suggested) {
-    // The fields that most records have, and that have few values.
-    const isTelling = ([name, {counts, width}]) => name !== 'level' && asksServer(name) &&
+  if (records.length && !fieldSample.suggested) {
+    // Suggest low-cardinality fields that occur in most records.
+    const isUsefulFacet = ([name, {counts, width}]) => name !== 'level' && isCountedOnServer(name) &&
         counts.size > 1 && counts.size <= kValuesMax && width <= 40 &&
         (counts.get(null) || 0) < records.length / 2;
-    const telling = [...fields].filter(isTelling).sort(([, a], [, b]) => a.counts.size - b.counts.size)
+    const usefulFacets = [...fields].filter(isUsefulFacet).sort(([, a], [, b]) => a.counts.size - b.counts.size)
       .map(([name]) => name).slice(0, 3);
-    survey.suggested = telling.length ? telling : ['level'];
+    fieldSample.suggested = usefulFacets.length ? usefulFacets : ['level'];
   }
   showColumns();
   showGroupings();
   showFields();
 }
 
-// Called before something else is shown. The old values stay for a moment, without their numbers.
-function expectValues() {
-  for (const tally of tallies.values()) {
-    tally.request?.abort();
-    Object.assign(tally, {request: null, error: '', isOld: true});
+// Called before the view changes. The old values remain briefly, without their counts.
+function invalidateValues() {
+  for (const facet of facets.values()) {
+    facet.request?.abort();
+    Object.assign(facet, {request: null, error: '', isOld: true});
   }
-  insisted.clear();
+  forceCounted.clear();
   suggestedValues.clear();
-  Object.assign(survey, {size: -1, records: null});
-  if (survey.streams === state.streams) return;
-  Object.assign(survey, {streams: state.streams, suggested: null});
+  Object.assign(fieldSample, {size: -1, records: null});
+  if (fieldSample.streams === state.streams) return;
+  Object.assign(fieldSample, {streams: state.streams, suggested: null});
   fields.clear();
-  tallies.clear();
+  facets.clear();
 }
 
-// The most frequent values in the time of the chart: {values: [[value, count]], others, errorMax, total}.
+// Top values in the chart's time range: {values: [[value, count]], others, errorMax, total}.
 let counting = 0;
 const waitingToCount = [];
 async function countValues(name, parameters, signal) {
@@ -1850,47 +1852,47 @@ async function countValues(name, parameters, signal) {
   }
 }
 
-async function readTally(name) {
-  if (!tallies.has(name)) tallies.set(name, {isOld: true});
-  const tally = tallies.get(name);
+async function readFacet(name) {
+  if (!facets.has(name)) facets.set(name, {isOld: true});
+  const facet = facets.get(name);
   const request = new AbortController();
   const at = now();
-  Object.assign(tally, {request, error: ''});
+  Object.assign(facet, {request, error: ''});
   let outcome;
   try {
     outcome = {result: await countValues(name, {query: state.query, limit: kValuesMax}, request.signal)};
   } catch (error) {
-    outcome = {result: null, error: troubleOf(error)};
+    outcome = {result: null, error: errorMessageOf(error)};
   }
   if (request.signal.aborted) return;
-  Object.assign(tally, outcome, {request: null, isOld: false, at, ms: now() - at});
+  Object.assign(facet, outcome, {request: null, isOld: false, at, ms: now() - at});
   showFields();
 }
 
-// Asks for the values of these fields, and for no others. While the page follows new records they
-// are counted again: seldom, and more seldom if it took long.
-function wantTallies(names) {
-  for (const [name, tally] of tallies) {
+// Requests value counts for these fields and cancels all other requests. In live mode, counts are
+// refreshed after 15 s or 30 times the duration of the last request, whichever is longer.
+function refreshFacets(names) {
+  for (const [name, facet] of facets) {
     if (names.includes(name)) continue;
-    tally.request?.abort();
-    tally.request = null;
+    facet.request?.abort();
+    facet.request = null;
   }
   if (!chart.hasRange || !$('filter-error').hidden || denied) return;
-  const isMoving = isLive() && following && source?.isOpen && !isPointedAt();
+  const isMoving = isLive() && following && source?.isOpen && !isPanelHovered();
   for (const name of names) {
-    const {request, isOld = true, at, ms} = tallies.get(name) || {};
-    const isDue = isMoving && !insisted.has(name) && now() - at > Math.max(15 * second, 30 * ms);
-    if (!request && (isOld || isDue)) readTally(name);
+    const {request, isOld = true, at, ms} = facets.get(name) || {};
+    const isDue = isMoving && !forceCounted.has(name) && now() - at > Math.max(15 * second, 30 * ms);
+    if (!request && (isOld || isDue)) readFacet(name);
   }
 }
 
-// Values must not move away under the pointer.
+// Values are not reordered while the pointer is over the panel.
 const canHover = matchMedia('(hover: hover)');
-const isPointedAt = () => canHover.matches && $('fields').matches(':hover');
+const isPanelHovered = () => canHover.matches && $('fields').matches(':hover');
 
 function valueLine(name, [value, count], total, isStrict) {
   const terms = termsOf(name, value, {isStrict});
-  const inForce = terms && [terms.only, termsOf(name, value, {isStrict: !isStrict}).only]
+  const activeTerm = terms && [terms.only, termsOf(name, value, {isStrict: !isStrict}).only]
     .find(term => hasTerm(state.query, term));
   const use = action => () => {
     if (narrow.matches) showSide(false);
@@ -1899,16 +1901,16 @@ function valueLine(name, [value, count], total, isStrict) {
   const key = JSON.stringify([name, value]);
   const percent = 100 * count / total;
   const share = percent < 1 ? '<1' : percent > 99 && count < total ? '>99' : Math.round(percent);
-  const only = make('button', {'data-action': 'only', 'data-key': key, 'aria-pressed': !!inForce},
+  const only = make('button', {'data-action': 'only', 'data-key': key, 'aria-pressed': !!activeTerm},
     make('span', {class: value?.trim() ? 'cut' : 'cut soft'}, labelOf(value)),
-    make('span', {class: 'count'}, counted(count)), make('span', {class: 'count share'}, share + '%'));
+    make('span', {class: 'count'}, formatCount(count)), make('span', {class: 'count share'}, share + '%'));
   const line = make('div', {class: 'value', style: `--part: ${percent.toFixed(1)}%`}, only);
   only.disabled = !terms;
   if (!terms) return line;
-  only.title = inForce ? `Remove ${inForce} from the filter` : `Only these: ${terms.only}`;
+  only.title = activeTerm ? `Remove ${activeTerm} from the filter` : `Filter for: ${terms.only}`;
   only.onclick = use(() =>
-    inForce ? go({query: withoutTerm(state.query, inForce), at: null}) : addTerm(terms.only));
-  line.append(iconButton('not', `Not these: ${terms.not}`, use(() => addTerm(terms.not, inForce))));
+    activeTerm ? go({query: withoutTerm(state.query, activeTerm), at: null}) : addTerm(terms.only));
+  line.append(iconButton('not', `Filter out: ${terms.not}`, use(() => addTerm(terms.not, activeTerm))));
   return line;
 }
 
@@ -1919,18 +1921,18 @@ function fieldBody(name) {
     act();
     showFields();
   }}, text);
-  const tally = asksServer(name) ? tallies.get(name) || {isOld: true} : null;
-  if (tally?.error) {
-    body.append(make('p', {}, `Not counted: ${tally.error}. `,
-                     action('Try again', () => tallies.delete(name))));
+  const facet = isCountedOnServer(name) ? facets.get(name) || {isOld: true} : null;
+  if (facet?.error) {
+    body.append(make('p', {}, `Not counted: ${facet.error}. `,
+                     action('Try again', () => facets.delete(name))));
     return body;
   }
   // The live tail also shows records that are older than the chart.
-  const isLocal = !tally || !tally.isOld && !tally.result.total && survey.records > 0;
+  const isLocal = !facet || !facet.isOld && !facet.result.total && fieldSample.records > 0;
   const {values = [], others = 0, errorMax, total} = isLocal ?
-      {values: mostFrequentFirst(fields.get(name)?.counts || []), total: survey.records} :
-      tally.result || {};
-  const isOld = isLocal ? survey.records === null : tally.isOld;
+      {values: mostFrequentFirst(fields.get(name)?.counts || []), total: fieldSample.records} :
+      facet.result || {};
+  const isOld = isLocal ? fieldSample.records === null : facet.isOld;
   body.setAttribute('aria-busy', isOld);
   const isStrict = isLocal || isOld || values.some(([value]) => value === null);
   const shown = values.slice(0, expanded.has(name) ? kValuesMax : kFirst);
@@ -1941,14 +1943,14 @@ function fieldBody(name) {
     return body;
   }
   const rest = others + sum(values.slice(shown.length).map(([, count]) => count));
-  const more = make('p', {}, make('span', {class: 'count'}, rest ? `${counted(rest)} with other values ` : ''));
+  const more = make('p', {}, make('span', {class: 'count'}, rest ? `${formatCount(rest)} with other values ` : ''));
   if (expanded.has(name)) more.append(action('Fewer', () => expanded.delete(name)));
   else if (values.length > kFirst) more.append(action('More', () => expanded.add(name)));
   if (more.textContent) body.append(more);
-  if (errorMax) body.append(make('p', {}, errorText(errorMax)));
+  if (errorMax) body.append(make('p', {}, approximationText(errorMax)));
   if (isLocal && !isOld) {
     const note = make('p', {}, `Counted in ${plural(total, 'loaded record')} only. `);
-    if (!tally && canGroupBy(name)) note.append(action('Count all', () => insisted.add(name)));
+    if (!facet && canGroupBy(name)) note.append(action('Count all', () => forceCounted.add(name)));
     body.prepend(note);
   }
   return body;
@@ -1958,8 +1960,8 @@ function toggleField(name) {
   const [from, to] = isOpen(name) ? [opened, closed] : [closed, opened];
   from.delete(name);
   to.add(name);
-  remember('opened', JSON.stringify([...opened].slice(-kFieldsMax)));
-  remember('closed', JSON.stringify([...closed].slice(-kFieldsMax)));
+  localSetting('opened', JSON.stringify([...opened].slice(-kFieldsMax)));
+  localSetting('closed', JSON.stringify([...closed].slice(-kFieldsMax)));
   showFields();
 }
 
@@ -1982,27 +1984,27 @@ function fieldSection(name) {
 function showFields() {
   const find = $('fields-find').value.trim().toLowerCase();
   const names = fields.size ? fieldNames().filter(name => name.toLowerCase().includes(find)) : [];
-  const wanted = isSideShown() ? names.filter(name => isOpen(name) && asksServer(name)) : [];
-  wantTallies(wanted);
+  const wanted = isSideShown() ? names.filter(name => isOpen(name) && isCountedOnServer(name)) : [];
+  refreshFacets(wanted);
   if (!isSideShown()) return;
   let none = 'The fields of the records appear here.';
-  if (fields.size) none = 'No loaded record has such a field.';
+  if (fields.size) none = 'No matching fields in the loaded records.';
   const sections = names.length ? names.map(fieldSection) : [make('p', {}, none)];
   if (fields.size >= kFieldsMax) sections.push(make('p', {}, `At most ${kFieldsMax} fields are listed.`));
-  refill($('fields'), sections);
+  updateChildren($('fields'), sections);
   $('fields-find').hidden = fields.size < 8 && !find;
-  const times = wanted.map(name => tallies.get(name))
-    .filter(tally => tally?.result?.total && !tally.isOld);
-  const at = Math.min(...times.map(tally => tally.at));
+  const times = wanted.map(name => facets.get(name))
+    .filter(facet => facet?.result?.total && !facet.isOld);
+  const at = Math.min(...times.map(facet => facet.at));
   $('fields-time').textContent = isLive() && times.length ? `${timeText()}, as of ${clock(at)}` : '';
 }
 $('fields-find').addEventListener('input', showFields);
 
 // ---------------------------------------------------------------- columns
-const kOwnColumns = ['time', 'level', 'stream'];
-let columns = rememberedList('columns');             // names of fields, from left to right
-const omitted = new Set(rememberedList('omitted'));  // of kOwnColumns
-let rest = remember('rest') || 'all';                // which other fields follow the message
+const kBuiltinColumns = ['time', 'level', 'stream'];
+let columns = loadList('columns');             // names of fields, from left to right
+const omitted = new Set(loadList('omitted'));  // of kOwnColumns
+let rest = localSetting('rest') || 'all';                // which other fields follow the message
 let shownColumns = [];                               // [{name, width}]: those that these streams have
 let shownLayout = '';
 
@@ -2014,19 +2016,19 @@ const cellOf = ({name, width}, ...content) =>
 function showColumns() {
   const names = columns.filter(name => fields.has(name));
   const widths = names.map(name => Math.min(40, Math.max(name.length + 1, fields.get(name).width)));
-  // The message keeps a part of the line.
+  // Reserve part of the row for the message.
   const scale = Math.min(1, (viewWidth / 7.6 - 22) * .6 / sum(widths.map(width => width + 2)));
   shownColumns = names.map((name, i) =>
     ({name, width: Math.max(Math.min(8, widths[i]), Math.floor(widths[i] * scale))}));
-  for (const name of kOwnColumns) {
-    const isPointless = name === 'stream' && /^[^,*?]+$/.test(state.streams);
-    $('list-box').classList.toggle('no-' + name, omitted.has(name) || isPointless);
+  for (const name of kBuiltinColumns) {
+    const isRedundant = name === 'stream' && /^[^,*?]+$/.test(state.streams);
+    $('list-box').classList.toggle('no-' + name, omitted.has(name) || isRedundant);
   }
   const layout = JSON.stringify([shownColumns, rest, [...omitted], fieldNames().filter(followsMessage)]);
   if (layout === shownLayout) return;
   shownLayout = layout;
   const label = text => make('span', {class: 'cut'}, text);
-  $('heads').replaceChildren(...kOwnColumns.map(name => make('span', {class: name}, label(name))),
+  $('heads').replaceChildren(...kBuiltinColumns.map(name => make('span', {class: name}, label(name))),
     ...shownColumns.map(column => cellOf(column, label(column.name),
       iconButton('close', `Remove the column ${column.name}`, () => toggleColumn(column.name)))),
     make('span', {}, label('message')));
@@ -2035,14 +2037,14 @@ function showColumns() {
 
 function toggleColumn(name) {
   columns = columns.includes(name) ? columns.filter(other => other !== name) : [...columns, name];
-  remember('columns', JSON.stringify(columns));
+  localSetting('columns', JSON.stringify(columns));
   showColumns();
   showFields();
 }
 
-function toggleOwnColumn(name) {
+function toggleBuiltinColumn(name) {
   if (!omitted.delete(name)) omitted.add(name);
-  remember('omitted', JSON.stringify([...omitted]));
+  localSetting('omitted', JSON.stringify([...omitted]));
   showColumns();
 }
 
@@ -2050,25 +2052,25 @@ makeMenu($('view'), $('view-button'), () => {
   const line = (name, isOn, toggle) => make('label', {},
     make('input', {type: 'checkbox', value: name, onchange: () => toggle(name), ...isOn && {checked: ''}}),
     make('span', {class: 'cut'}, name));
-  const own = kOwnColumns.filter(name => name !== 'stream' || /[,*?]/.test(state.streams));
+  const own = kBuiltinColumns.filter(name => name !== 'stream' || /[,*?]/.test(state.streams));
   const names = new Set([...shownColumns.map(({name}) => name), ...fieldNames().slice(1)]);
-  $('columns').replaceChildren(...own.map(name => line(name, !omitted.has(name), toggleOwnColumn)),
+  $('columns').replaceChildren(...own.map(name => line(name, !omitted.has(name), toggleBuiltinColumn)),
     ...[...names].map(name => line(name, columns.includes(name), toggleColumn)));
 });
 makeSwitch($('rest'), rest, value => {
   rest = value;
-  remember('rest', rest);
+  localSetting('rest', rest);
   showColumns();
 });
 
 // ---------------------------------------------------------------- download
 let extent = 'list';
 
-// As 2026-12-01T11:00:00.000+01:00.
-function writtenTime(record) {
+// Formats the event time, for example 2026-12-01T11:00:00.000+01:00.
+function exportedTime(record) {
   const ms = timeOf(record);
-  if (Number.isNaN(shownDate(ms).getTime())) return String(record.event_time);
-  return shownDate(ms).toISOString().replace('Z', isUtc ? 'Z' : offsetText(ms));
+  if (Number.isNaN(displayDate(ms).getTime())) return String(record.event_time);
+  return displayDate(ms).toISOString().replace('Z', isUtc ? 'Z' : offsetText(ms));
 }
 
 // The columns, and the fields that follow the message.
@@ -2083,12 +2085,12 @@ function textLine(record) {
   const pair = (name, value) => `${name}=${/^[^\s"\0-\x1f]+$/.test(value) ? value : JSON.stringify(value)}`;
   const pairs = exportedNames(record).filter(name => !inMessage.has(name))
     .flatMap(name => fields.get(name).map(value => pair(name, value)));
-  const parts = [writtenTime(record), record.level, record.stream, messageOf(record).trimEnd(), ...pairs];
+  const parts = [exportedTime(record), record.level, record.stream, messageOf(record).trimEnd(), ...pairs];
   return parts.filter(Boolean).join(' ') + '\n';
 }
 
 function csvCell(text) {
-  // A spreadsheet would run it as a formula.
+  // Prevent spreadsheets from evaluating the cell as a formula.
   if (/^[\t\r]|^\s*[=+\-@]/.test(text) && !/^-\d+(\.\d+)?$/.test(text)) text = "'" + text;
   return /[",;\t\r\n]|^ | $/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 }
@@ -2097,12 +2099,12 @@ function csvCell(text) {
 function csvLines(records, notes) {
   const all = new Set([...shownColumns.map(({name}) => name), ...records.flatMap(exportedNames)]);
   const names = [...all].slice(0, kFieldsMax);
-  if (names.length < all.size) notes.push(`The file has the first ${kFieldsMax} fields. NDJSON has all.`);
+  if (names.length < all.size) notes.push(`The file has the first ${kFieldsMax} fields. Use NDJSON for all fields.`);
   const line = cells => cells.map(csvCell).join(',') + '\r\n';
-  const cellsOf = record => [writtenTime(record), record.level || '', record.stream, messageOf(record),
+  const cellsOf = record => [exportedTime(record), record.level || '', record.stream, messageOf(record),
                              ...names.map(name => partsOf(record).fields.get(name)?.join(', ') ?? '')];
   // Without a byte order mark, Excel does not read UTF-8.
-  return ['\ufeff', line([...kOwnColumns, 'message', ...names]), ...records.map(cellsOf).map(line)];
+  return ['\ufeff', line([...kBuiltinColumns, 'message', ...names]), ...records.map(cellsOf).map(line)];
 }
 
 const formats = {
@@ -2111,7 +2113,7 @@ const formats = {
   csv: ['text/csv', csvLines],
 };
 
-// The records in the time of the chart, as far as the limits allow: {records, isCut}.
+// Reads the records in the chart's time range, up to the download limits: {records, isTruncated}.
 async function recordsInTime(signal) {
   const parameters = {query: state.query, since: isoTime(chart.from), until: isoTime(chart.to),
                       limit: kDownloadMax + 1, order: isByEventTime() && state.order};
@@ -2130,7 +2132,7 @@ async function recordsInTime(signal) {
   } catch (error) {
     if (!full.signal.aborted) throw error;
   }
-  return {records, isCut: full.signal.aborted};
+  return {records, isTruncated: full.signal.aborted};
 }
 
 let isDownloading = false;
@@ -2139,19 +2141,19 @@ async function download(format) {
   isDownloading = true;
   showDownload();
   try {
-    const {records, isCut} = extent === 'list' ? {records: loadedRecords()} : await recordsInTime(signal);
+    const {records, isTruncated} = extent === 'list' ? {records: loadedRecords()} : await recordsInTime(signal);
     const all = plural(records.length, 'record');
-    const notes = [isCut ? `The file has only the first ${all}. Select a shorter time.` : `Downloaded ${all}.`];
+    const notes = [isTruncated ? `The file has only the first ${all}. Narrow the time range.` : `Downloaded ${all}.`];
     const [type, linesOf] = formats[format];
     const href = URL.createObjectURL(new Blob(linesOf(records, notes), {type}));
-    say(notes.join(' '));
+    showToast(notes.join(' '));
     const name = state.streams.replace(/[^\w.-]+/g, '-').replace(/^[-.]+|-+$/g, '') || 'lignum';
-    const time = shownDate(now()).toISOString().slice(0, 19).replaceAll(':', '');
+    const time = displayDate(now()).toISOString().slice(0, 19).replaceAll(':', '');
     make('a', {href, download: `${name}-${time}.${format}`}).click();
     setTimeout(() => URL.revokeObjectURL(href), minute);
     $('download').hidePopover();
   } catch (error) {
-    say(`Not downloaded: ${signal.aborted ? 'something else is shown now' : troubleOf(error)}`);
+    showToast(`Not downloaded: ${signal.aborted ? 'the view changed' : errorMessageOf(error)}`);
   }
   isDownloading = false;
   showDownload();
@@ -2162,7 +2164,7 @@ function showDownload() {
   const hasMore = !(state.since || reach.top === 'end') || !(isLive() || reach.bottom === 'end');
   $('download-text').textContent = extent === 'list' ?
       `${plural(loaded, 'record')} in the list.${hasMore && loaded ? ' More are loaded when you scroll.' : ''}` :
-      `${timeText()}: all records that match, up to ${counted(kDownloadMax)}.`;
+      `${timeText()}: all records that match, up to ${formatCount(kDownloadMax)}.`;
   const isPossible = $('filter-error').hidden && (extent === 'list' ? loaded : chart.hasRange);
   for (const button of $('formats').children) button.disabled = isDownloading || !isPossible;
 }
@@ -2174,7 +2176,7 @@ makeSwitch($('extent'), extent, value => {
   showDownload();
 });
 
-// ---------------------------------------------------------------- one record
+// ---------------------------------------------------------------- record details
 function select(row) {
   const before = selected;
   selected = row;
@@ -2196,20 +2198,20 @@ function detailLine(name, value, terms) {
   const cell = make('dd', {}, make('span', {}, value));
   if (terms) {
     const {only, not} = terms;
-    cell.append(iconButton('only', `Only these: ${only}`, () => addTerm(only, not)),
-                iconButton('not', `Not these: ${not}`, () => addTerm(not, only)));
+    cell.append(iconButton('only', `Filter for: ${only}`, () => addTerm(only, not)),
+                iconButton('not', `Filter out: ${not}`, () => addTerm(not, only)));
   }
   return make('div', {'data-field': name}, make('dt', {}, name), cell);
 }
 
 const fieldLine = ([name, value]) =>
-  detailLine(name, plain(value), canFilterBy(name) ? termsOf(name, value) : null);
+  detailLine(name, stripAnsi(value), canFilterBy(name) ? termsOf(name, value) : null);
 
 function showDetail(record) {
   const {stream, shard, offset, level} = record;
   const time = timeOf(record);
   const late = Date.parse(record.time) - time;
-  const message = plain(textOf(record.msg));
+  const message = stripAnsi(textOf(record.msg));
   const json = jsonOf(message);
   const lines = [
     detailLine('time', clock(time, {date: true, millis: true}) +
@@ -2224,14 +2226,14 @@ function showDetail(record) {
   const pairs = [...partsOf(record).fields].slice(0, kFieldsMax)
     .flatMap(([name, values]) => values.slice(0, kValuesMax).map(value => [name, value]));
   pairs.sort(([a], [b]) => (a === kPosition) - (b === kPosition));
-  $('detail-title').textContent = `${stream}/${shard}, offset ${counted(offset)}`;
+  $('detail-title').textContent = `${stream}/${shard}, offset ${formatCount(offset)}`;
   const text = json ? JSON.stringify(json, null, 2) : message;
   $('detail-body').replaceChildren(
     make('pre', {id: 'detail-message', tabindex: 0}, text),
     make('dl', {}, ...lines, ...pairs.map(fieldLine)));
   const omittedValues = sum([...partsOf(record).fields.values()].map(({length}) => length)) - pairs.length;
   if (omittedValues) {
-    $('detail-body').append(make('p', {}, `Not shown: ${plural(omittedValues, 'more value')}. The JSON has all.`));
+    $('detail-body').append(make('p', {}, `Not shown: ${plural(omittedValues, 'more value')}. Use Copy JSON to get all values.`));
   }
   $('detail-body').scrollTop = 0;
   $('around').hidden = state.at === positionOf(record);
@@ -2261,7 +2263,7 @@ list.addEventListener('click', event => {
   reveal(row);
 });
 
-// Scrolls as little as possible. The detail may have made the list smaller.
+// Scrolls the row into view. Opening the detail panel may have shrunk the list.
 function reveal(row) {
   const top = topOf(row);
   const hiddenBelow = top + heightOf(row) + kRowHeight - list.scrollTop - list.clientHeight;
@@ -2289,18 +2291,18 @@ const inQuotes = text => '"' + text.replace(/[\\"]/g, '\\$&') + '"';
 const quoted = text => isBare(text) ? text : inQuotes(text);
 const quotedName = name => /^[A-Za-z_@$]([\w@$./-]*[\w@$])?$/.test(name) ? name : inQuotes(name);
 
-// The terms {only, not} for the records in which a field has this value, and for all others. The value
-// null means records without the field. Returns null if a query cannot say it.
-// host=a also finds this text in records without a field host. With `isStrict` it does not.
+// Returns the query terms {only, not} that include and exclude records with this field value, or
+// null if the query language cannot express them. A null value selects records without the field.
+// Unless `isStrict` is set, host=a also matches that text in records that have no host field.
 function termsOf(name, value, {isStrict = false} = {}) {
   if (value === null) return {only: `-${quotedName(name)}:*`, not: `${quotedName(name)}:*`};
   if (name === 'level') return {only: `level:${value}`, not: `-level:${value}`};
   if (value.length > 1000 || value.startsWith(kBinary) || value.includes('\ufffd')) return null;
-  // After '=' a star is a wildcard, even in quotes. And the filter has only one line.
+  // After '=', an asterisk is a wildcard even in quotes, and the filter input is a single line.
   if (/[*\0-\x1f]/.test(value)) {
     const literal = value.replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
       .replace(/[\0-\x1f]/g, c => '\\x' + c.charCodeAt(0).toString(16).padStart(2, '0'));
-    // In quotes, a backslash needs another one only before a quote or a backslash.
+    // In quotes, a backslash needs escaping only before a quote or another backslash.
     const pattern = `"(?-im)^${literal.replace(/\\(?=[\\"])|"/g, '\\$&')}$"`;
     return {only: `${quotedName(name)}=~${pattern}`, not: `${quotedName(name)}!~${pattern}`};
   }
@@ -2308,11 +2310,12 @@ function termsOf(name, value, {isStrict = false} = {}) {
   return {only: `${key}=${quoted(value)}`, not: `${key}!=${quoted(value)}`};
 }
 
-// The query with '_' for each character in quotes, and for the quotes. The last one may be open.
+// Replaces each character of a quoted string, including its quotes, with '_'. The last string may
+// be unterminated.
 const masked = query => query.replace(/"(\\.|[^"])*"?|(?<=^|[\s(:=~!{,-])(['`])(\\.|(?!\2).)*\2?/g,
                                       text => '_'.repeat(text.length));
 
-// The parts of a query between the spaces that are outside of quotes and parentheses.
+// Splits a query at spaces outside quotes and parentheses.
 function splitQuery(query) {
   const parts = [''];
   let depth = 0;
@@ -2328,20 +2331,20 @@ function splitQuery(query) {
 const hasOr = query => splitQuery(query).some(part => /^(OR|or|\|\|)("|$)/.test(part));
 const isAnd = part => /^(AND|and|&&)$/.test(part);
 
-// Where the term stands in the parts of a query, if it holds for all records that the query finds.
-const placeOfTerm = (parts, term) =>
+// Returns the index of the term in `parts`, or -1 if it is absent, negated or an operand.
+const indexOfTerm = (parts, term) =>
   parts.findIndex((part, i) => part === term && !/^NOT$|[:=~<>]$/.test(parts[i - 1] || ''));
-const hasTerm = (query, term) => !hasOr(query) && placeOfTerm(splitQuery(query), term) >= 0;
+const hasTerm = (query, term) => !hasOr(query) && indexOfTerm(splitQuery(query), term) >= 0;
 
 function withoutTerm(query, term) {
   if (!hasTerm(query, term)) return query;
   const parts = splitQuery(query);
-  parts.splice(placeOfTerm(parts, term), 1);
+  parts.splice(indexOfTerm(parts, term), 1);
   return parts.filter((part, i) => !isAnd(part) || i && i < parts.length - 1 && !isAnd(parts[i - 1]))
     .join(' ');
 }
 
-// Adds a term to the filter, and removes the one that says the opposite.
+// Adds a term to the filter and removes its negation.
 function addTerm(term, opposite) {
   if (hasTerm(state.query, term)) return;
   let query = withoutTerm(state.query, opposite);
@@ -2352,7 +2355,7 @@ function addTerm(term, opposite) {
   go({query: [query, term].filter(Boolean).join(needsAnd ? ' AND ' : ' '), at: null});
 }
 
-// Shows what the server does not understand. The old records stay, but pale.
+// Shows a query error. The old records remain, dimmed.
 function showError(text) {
   if (text) isStale = false;
   list.classList.toggle('refused', text !== '');
@@ -2378,24 +2381,24 @@ $('filter-clear').onclick = $('nothing-button').onclick = () => go({query: '', a
 // ---------------------------------------------------------------- completion
 const examples = {
   'timeout': 'a word, in the message or a field',
-  '"connection refused"': 'words in this order',
+  '"connection refused"': 'an exact phrase',
   'level:>=warn': 'a level and above',
   'host=web1': 'the value of a field',
   'status:>=500': 'numbers',
   'timeout OR refused': 'either',
-  '-healthcheck': 'without a word',
-  '~"time.?out \\d+ ms"': 'a pattern',
+  '-healthcheck': 'exclude a word',
+  '~"time.?out \\d+ ms"': 'a regular expression',
 };
 const kLevels = ['error', 'warn', 'info', 'debug', 'trace', 'notice', 'critical', 'alert', 'fatal'];
-const suggestedValues = new Map();  // name -> values that the server has named
+const suggestedValues = new Map();  // name -> values returned by the server
 let suggestions = [];               // [{label, hint, text, begin, end}]: `text` replaces begin..end
-let active = -1;                    // the one that the arrow keys have chosen
+let active = -1;                    // index of the highlighted suggestion
 
-// The values of a field, the most frequent first. Those of the server come later. They do not depend
-// on the filter, which the user is changing.
+// Returns a field's values, most frequent first. Values from the server arrive asynchronously and
+// ignore the filter, which the user is editing.
 function valuesToSuggest(name) {
   if (name === 'level') return kLevels;
-  if (fields.has(name) && asksServer(name) && chart.hasRange && !suggestedValues.has(name)) {
+  if (fields.has(name) && isCountedOnServer(name) && chart.hasRange && !suggestedValues.has(name)) {
     const {signal} = current;
     suggestedValues.set(name, []);
     countValues(name, {limit: 1000}, signal).then(({values}) => {
@@ -2408,8 +2411,8 @@ function valuesToSuggest(name) {
   return [...new Set([...suggestedValues.get(name) || [], ...loaded])].filter(value => value !== null);
 }
 
-// Those that contain what is typed. Those that begin with it come first.
-function fitting(texts, typed) {
+// Returns the texts that contain the input, with prefix matches first.
+function matching(texts, typed) {
   const place = text => text.toLowerCase().indexOf(typed.toLowerCase());
   const rank = text => text === typed ? 0 : place(text) ? 2 : 1;
   return texts.filter(text => place(text) >= 0).sort((a, b) => rank(a) - rank(b));
@@ -2427,9 +2430,9 @@ function suggestionsFor(query, caret) {
   const operator = mask.slice(begin, caret).match(/[:=!<>~]+/);
   if (!operator) {
     const typed = query.slice(begin, caret);
-    // The name of a term that is complete otherwise is replaced alone.
+    // If the term already has an operator, replace only the field name.
     const nameEnd = caret + mask.slice(caret, end).search(/[:=!<>~]|$/);
-    return fitting(fieldNames(), unquoted(typed)).map(name => ({
+    return matching(fieldNames(), unquoted(typed)).map(name => ({
       label: name, hint: 'field', begin, end: nameEnd,
       text: quotedName(name) + (nameEnd < end ? '' : name === 'level' ? ':' : '=')}));
   }
@@ -2442,12 +2445,12 @@ function suggestionsFor(query, caret) {
     const terms = termsOf(name, value, {isStrict: written !== name});
     return terms?.[operator[0].includes('!') ? 'not' : 'only'];
   };
-  return fitting(valuesToSuggest(name), typed).filter(value => termsOf(name, value)).map(value =>
+  return matching(valuesToSuggest(name), typed).filter(value => termsOf(name, value)).map(value =>
     ({label: labelOf(value), hint: '', begin, end, text: textFor(value) + (end < query.length ? '' : ' ')}));
 }
 
 let isSuggesting = false;
-// `kept` is the text of the suggestion that stays chosen.
+// `kept` is the text of the suggestion that remains selected.
 function suggest(kept) {
   isSuggesting = true;
   suggestions = suggestionsFor($('filter').value, $('filter').selectionStart).slice(0, kSuggestionsMax);
@@ -2474,7 +2477,8 @@ function activate(index) {
   options[active].scrollIntoView({block: 'nearest'});
 }
 
-// After a name come its values. Anything else completes a term, and is used at once if it can be.
+// Accepting a field name suggests its values. Any other suggestion completes a term, and the filter
+// is applied if its parentheses are balanced.
 function accept({text, begin, end}) {
   $('filter').setRangeText(text, begin, end, 'end');
   if (/[:=]$/.test(text)) return suggest();
@@ -2490,19 +2494,19 @@ $('filter').addEventListener('blur', () => {
   stopSuggesting();
   applyFilter();
 });
-// The focus stays in the filter, and the keyboard of a phone stays open.
+// Keep the focus in the filter, so that an on-screen keyboard stays open.
 $('suggestions').addEventListener('mousedown', event => event.preventDefault());
 $('filter').addEventListener('keydown', event => {
   const {key} = event;
   const {length} = suggestions;
   if (event.isComposing) return;
-  const hasBegun = /\S$/.test(masked($('filter').value).slice(0, $('filter').selectionStart));
+  const hasPrefix = /\S$/.test(masked($('filter').value).slice(0, $('filter').selectionStart));
   if (key === 'ArrowDown' && !length) suggest();
   else if (!length) return;
   else if (key === 'ArrowDown') activate((active + 1) % length);
   else if (key === 'ArrowUp') activate((active > 0 ? active : length) - 1);
   else if (key === 'Enter' && active >= 0) accept(suggestions[active]);
-  else if (key === 'Tab' && !event.shiftKey && (active >= 0 || hasBegun)) {
+  else if (key === 'Tab' && !event.shiftKey && (active >= 0 || hasPrefix)) {
     accept(suggestions[Math.max(0, active)]);
   } else if (key === 'Escape') stopSuggesting();
   else if (/^(ArrowLeft|ArrowRight|Home|End)$/.test(key)) return stopSuggesting();
@@ -2512,18 +2516,18 @@ $('filter').addEventListener('keydown', event => {
 });
 
 // ---------------------------------------------------------------- saved and recent queries
-// A query is {address, name}. Each user of a browser has their own. They are read for each use,
-// because another tab may have changed them.
+// A query is {address, name}. Queries are stored per user and reloaded on each use, because another
+// tab may have changed them.
 const queriesKey = kind => login ? `${kind} ${login.name}` : kind;
-const queriesOf = kind => rememberedList(queriesKey(kind), item => /^#/.test(item?.address));
-const keepQueries = (kind, queries) => remember(queriesKey(kind), JSON.stringify(queries));
+const queriesOf = kind => loadList(queriesKey(kind), item => /^#/.test(item?.address));
+const storeQueries = (kind, queries) => localSetting(queriesKey(kind), JSON.stringify(queries));
 
 // Called when the server has accepted the filter.
-function noteRecent() {
+function recordRecentQuery() {
   if (!state.query) return;
   const address = addressOf({streams: state.streams, query: state.query, span: kSpan});
   const others = queriesOf('recent').filter(query => query.address !== address);
-  keepQueries('recent', [{address}, ...others].slice(0, kRecentMax));
+  storeQueries('recent', [{address}, ...others].slice(0, kRecentMax));
 }
 
 function queryLine(kind, {address, name}) {
@@ -2532,13 +2536,13 @@ function queryLine(kind, {address, name}) {
   const streams = given.get('streams') || '*';
   const use = () => {
     $('queries').hidePopover();
-    // A recent query keeps the time and the chart. A saved one brings its own.
+    // A recent query keeps the current time range and grouping. A saved query restores its own.
     if (kind === 'recent') return go({streams, query, at: null});
     history.pushState(null, '', address);
     showAddress();
   };
   const remove = () => {
-    keepQueries(kind, queriesOf(kind).filter(other => other.address !== address || other.name !== name));
+    storeQueries(kind, queriesOf(kind).filter(other => other.address !== address || other.name !== name));
     showQueries();
   };
   const where = streams === '*' ? 'all streams' : streams;
@@ -2560,9 +2564,9 @@ $('save-form').addEventListener('submit', event => {
   event.preventDefault();
   const name = $('save-name').value.trim() || state.query || state.streams;
   const others = queriesOf('saved').filter(query => query.name !== name);
-  if (others.length >= kSavedMax) return say(`${kSavedMax} queries are saved. Remove one first.`);
-  keepQueries('saved', [{name, address: addressOf(state)}, ...others]);
-  if (queriesOf('saved')[0]?.name !== name) say('This browser does not let the page save anything');
+  if (others.length >= kSavedMax) return showToast(`${kSavedMax} queries are saved. Remove one first.`);
+  storeQueries('saved', [{name, address: addressOf(state)}, ...others]);
+  if (queriesOf('saved')[0]?.name !== name) showToast('Cannot save the query: browser storage is unavailable');
   $('save-form').reset();
   showQueries();
 });
@@ -2579,7 +2583,7 @@ for (const [span, text] of spans) {
 }
 
 function showRange() {
-  const written = ms => shownDate(ms).toISOString().slice(0, 19);
+  const written = ms => displayDate(ms).toISOString().slice(0, 19);
   $('since').value = written(chart.from);
   $('until').value = written(chart.to);
 }
@@ -2599,7 +2603,7 @@ function timeText() {
   return `${clock(state.since)} – ${clock(state.until, isOneDay ? {date: false} : {})}`;
 }
 
-// New records cannot be ordered by event time, so that choice fixes the time of the live chart.
+// A live tail cannot be ordered by event time, so selecting that order freezes the time range.
 function useOrder(order) {
   const fixes = order === 'event-time' && (isLive() || state.at);
   go(fixes ? {order, since: chart.from, until: chart.to, at: null} : {order});
@@ -2607,7 +2611,7 @@ function useOrder(order) {
 
 makeSwitch($('zone'), isUtc ? 'utc' : 'local', value => {
   isUtc = value === 'utc';
-  remember('utc', isUtc);
+  localSetting('utc', isUtc);
   layOut();
   if (chart.hasRange) readCounts();
   showRange();
@@ -2616,9 +2620,9 @@ makeSwitch($('zone'), isUtc ? 'utc' : 'local', value => {
 });
 
 // ---------------------------------------------------------------- live
-let isConnected = true;  // the live tail is
-let arrived = 0;         // records of the live tail
-let arrivedBefore = 0;   // a second ago
+let isConnected = true;  // whether the live tail is connected
+let arrived = 0;         // records received by the live tail
+let arrivedBefore = 0;   // the value of `arrived` one second ago
 
 function setConnected(is) {
   if (isConnected === is) return;
@@ -2630,11 +2634,11 @@ function setConnected(is) {
 function showLive() {
   const states = {
     past: ['', 'Back to live', 'Follow new records (l)'],
-    refused: ['', 'Stopped', 'The filter is not understood'],
+    refused: ['', 'Stopped', 'Invalid filter'],
     denied: ['bad', 'No permission', 'The user may not read these streams'],
     lost: ['bad', 'Connecting', ''],
     live: ['good', 'Live', 'Pause (space)'],
-    paused: ['warn', 'Paused', 'Continue (space)'],
+    paused: ['warn', 'Paused', 'Resume (space)'],
   };
   let kind = following ? 'live' : 'paused';
   if (!isLive()) kind = 'past';
@@ -2657,7 +2661,7 @@ $('live').onclick = toggleLive;
 $('pill').onclick = resume;
 
 function showControls() {
-  // After a suggestion the user continues to type.
+  // Preserve trailing whitespace, because the user continues typing after a suggestion.
   if ($('filter').value.trim() !== state.query) $('filter').value = state.query;
   $('when-text').textContent =
       timeText() + (isUtc ? ', UTC' : '') + (isByEventTime() ? ', by event time' : '');
@@ -2672,7 +2676,7 @@ function showControls() {
   showGroupings();
   showFields();
   showStreams();
-  showFirstSteps();
+  showGettingStarted();
 }
 
 $('wrap').onclick = () => {
@@ -2680,12 +2684,12 @@ $('wrap').onclick = () => {
   layOut();
 };
 
-// ---------------------------------------------------------------- first steps
+// ---------------------------------------------------------------- getting started
 let clientAddress = '';  // for logctl
 let way = 'curl';
 // curl asks for the key.
 const user = () => login ? `--user ${login.name} ` : '';
-const ways = {
+const snippets = {
   curl: url => `curl ${user()}-d 'hello world' ${url}
 
 # With a level and fields
@@ -2708,22 +2712,22 @@ urlopen(Request("${url}",
                                               "Authorization": "Bearer " + key` : ''}}))`,
 
   logctl: (url, name) => {
-    const isUsual = !clientAddress || clientAddress === '127.0.0.1:7400';
-    const endpoint = isUsual || login ? '' : `--endpoints ${clientAddress} `;
+    const isDefault = !clientAddress || clientAddress === '127.0.0.1:7400';
+    const endpoint = isDefault || login ? '' : `--endpoints ${clientAddress} `;
     return `echo 'hello world' | logctl ${endpoint}append ${name} --create`;
   },
 };
-for (const name of Object.keys(ways)) {
+for (const name of Object.keys(snippets)) {
   const use = () => {
     way = name;
-    showFirstSteps();
+    showGettingStarted();
   };
   $('ways').append(make('button', {role: 'tab', 'data-way': name, onclick: use}, name));
 }
 $('first-search').onclick = () => go({streams: '*', query: quoted(state.streams)});
 $('way-copy').onclick = () => copy($('way-code').textContent);
 
-function showFirstSteps() {
+function showGettingStarted() {
   const chosen = chosenStreams();
   const isEmpty = streams && isLive() && !state.query && !denied && !rows.some(row => row.record) &&
       !waiting.length && chosen.every(({appended}) => appended === 0);
@@ -2738,33 +2742,33 @@ function showFirstSteps() {
   $('first-text').textContent = 'A stream is created when its first record arrives.' + (login ?
     ` You see the streams that ${login.name} has access to; administrators grant permissions with: ` +
     `logctl users set ${login.name} --read 'app-*'` : '');
-  // It may be the id of a request.
+  // The input may be a request ID rather than a stream name.
   $('first-search').hidden = !streams.length || chosen.length || /[*?,]/.test(state.streams);
   $('first-search').textContent = `Search all records for ${state.streams}`;
   for (const tab of $('ways').children) tab.setAttribute('aria-selected', tab.dataset.way === way);
   const name = isName ? state.streams : 'app';
-  const code = ways[way](`${location.origin}/v1/streams/${name}/records`, name);
-  // The text stays if it can, and with it the user's selection.
+  const code = snippets[way](`${location.origin}/v1/streams/${name}/records`, name);
+  // Leave unchanged text in place, to preserve the user's selection.
   if ($('way-code').textContent !== code) $('way-code').textContent = code;
 }
 
-// ---------------------------------------------------------------- keys and colours
+// ---------------------------------------------------------------- keyboard shortcuts and theme
 const keys = {
   '/': ['filter', () => $('filter').focus()],
   's': ['find a stream', () => {
     showSide(true);
     $('names').focus();
   }],
-  'Space': ['pause, or continue', toggleLive],
+  'Space': ['pause or resume', toggleLive],
   'j': ['next record', () => moveSelection(1)],
   'k': ['previous record', () => moveSelection(-1)],
   'Enter': ['open the record', () => selected && choose(selected)],
   'Esc': ['close', closeDetail],
-  'g': ['to the oldest', () => {
+  'g': ['jump to oldest', () => {
     pause();
     list.scrollTop = 0;
   }],
-  'G': ['to the newest', () => {
+  'G': ['jump to newest', () => {
     if (isLive()) resume();
     else list.scrollTop = list.scrollHeight;
   }],
@@ -2797,25 +2801,25 @@ document.addEventListener('keydown', event => {
   found[1]();
 });
 
-const colours = document.documentElement.dataset;
-if (remember('theme')) colours.theme = remember('theme');
+const colors = document.documentElement.dataset;
+if (localSetting('theme')) colors.theme = localSetting('theme');
 $('theme').onclick = () => {
   const system = matchMedia('(prefers-color-scheme: dark)').matches ? 'dark' : 'light';
-  colours.theme = (colours.theme || system) === 'dark' ? 'light' : 'dark';
-  remember('theme', colours.theme);
+  colors.theme = (colors.theme || system) === 'dark' ? 'light' : 'dark';
+  localSetting('theme', colors.theme);
 };
 
 // ---------------------------------------------------------------- start
 setInterval(() => {
   if (document.hidden) return;
   if (isLive()) drawChart();
-  const hasNewRows = survey.size !== rows.length || survey.newest !== rows.at(-1);
-  if (hasNewRows && !isPointedAt()) surveyFields();
+  const hasNewRows = fieldSample.size !== rows.length || fieldSample.newest !== rows.at(-1);
+  if (hasNewRows && !isPanelHovered()) sampleFields();
   else showFields();
   const rate = arrived - arrivedBefore;
   arrivedBefore = arrived;
   if ($('live').dataset.state === 'live') {
-    $('live-text').textContent = rate ? `Live ${short(rate)}/s` : 'Live';
+    $('live-text').textContent = rate ? `Live ${formatCompact(rate)}/s` : 'Live';
   }
 }, second);
 function showAddress() {

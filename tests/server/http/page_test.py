@@ -226,7 +226,7 @@ def check_odd_values(page):
         page.expect(f"texts({json.dumps(values(name))}).length", len(ODD))
         found = page.run(f"""Promise.all(
           [...document.querySelectorAll({json.dumps(field(name) + ' .value button')})].map(async button => {{
-            const query = button.title.replace(/^\\w+ these: /, '');
+            const query = button.title.replace(/^Filter \\w+: /, '');
             const {{records}} = await (await get(pathOf('odd', 'counts', {{query}}))).json();
             return [query, records, button.dataset.action];
           }}))""")
@@ -355,7 +355,7 @@ def check_too_many_fields_are_marked(page):
     page.show(f"#streams=broad{PAST}")
     page.expect_texts("#fields > p", ["At most 300 fields are listed."])
     page.click("#rows .row")
-    page.expect_texts("#detail-body > p", ["Not shown: 2 more values. The JSON has all."])
+    page.expect_texts("#detail-body > p", ["Not shown: 2 more values. Use Copy JSON to get all values."])
 
 
 def check_live_chart(page):
@@ -461,7 +461,7 @@ def show_for_download(page, view):
 
 
 def check_a_csv_download_of_more_than_300_fields_is_marked(page):
-    for fields, note in (300, ""), (301, " The file has the first 300 fields. NDJSON has all."):
+    for fields, note in (300, ""), (301, " The file has the first 300 fields. Use NDJSON for all fields."):
         append(page.node, f"fields{fields}",
                [{"time": "2026-12-01T10:00:00Z", "msg": "wide"} | {f"f{n}": 1 for n in range(fields)}])
         show_for_download(page, f"#streams=fields{fields}")
@@ -472,10 +472,10 @@ def check_a_csv_download_of_more_than_300_fields_is_marked(page):
         expect_equal((last in lines[0], message), (True, "Downloaded 1 record."))
 
     # A file can be beyond both limits. With 100,000 rows of 300 columns it would take too long.
-    page.run("recordsInTime = (real => async signal => ({...await real(signal), isCut: true}))(recordsInTime)")
+    page.run("recordsInTime = (real => async signal => ({...await real(signal), isTruncated: true}))(recordsInTime)")
     expect_equal(download_with_message(page, "csv")[1],
-                 "The file has only the first 1 record. Select a shorter time. "
-                 "The file has the first 300 fields. NDJSON has all.")
+                 "The file has only the first 1 record. Narrow the time range. "
+                 "The file has the first 300 fields. Use NDJSON for all fields.")
 
 
 def check_a_download_of_more_than_100000_records_is_marked(page):
@@ -488,7 +488,7 @@ def check_a_download_of_more_than_100000_records_is_marked(page):
     page.node.request("/v1/streams/bulk/records?key=one", b"2026-12-01T10:00:00Z m\n")
     # All formats share one read, which takes most of the time.
     page.run("recordsInTime = ((real, read) => signal => read ??= real(signal))(recordsInTime)")
-    cut = "The file has only the first 100,000 records. Select a shorter time."
+    cut = "The file has only the first 100,000 records. Narrow the time range."
     for form, header in ("ndjson", 0), ("txt", 0), ("csv", 1):
         lines, message = download_with_message(page, form)
         expect_equal((len(lines) - header, message), (100_000, cut))
