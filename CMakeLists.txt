@@ -82,6 +82,7 @@ if(LIGNUM_COVERAGE)
 endif()
 # In the fuzz preset, only the libraries are instrumented for coverage.
 set(lignum_library_options "")
+set(lignum_front_end_options "")
 set(lignum_test_options "")
 set(lignum_stress_options "")
 if(LIGNUM_FUZZ)
@@ -95,6 +96,7 @@ else()
   # Test code compiles twice as fast without optimization. Stress tests stay optimized, because
   # they would otherwise run up to ten times as long.
   list(APPEND lignum_test_options -O0)
+  list(APPEND lignum_front_end_options -O0)
 endif()
 
 # Third-party headers take half of the time of an unoptimized compilation. Only development builds
@@ -116,28 +118,35 @@ if(LIGNUM_PCH)
     <expected> <filesystem> <functional> <iostream> <limits> <map> <memory> <mutex> <optional>
     <random> <ranges> <set> <span> <sstream> <string> <string_view> <thread> <tuple>
     <unordered_map> <utility> <variant> <vector>)
-  lignum_precompile(lignum_pch HEADERS ${std_headers} <fmt/format.h> <google/protobuf/message.h>
-    <google/protobuf/generated_message_util.h> <google/protobuf/repeated_ptr_field.h>
+  set(library_headers ${std_headers} <fmt/format.h> <google/protobuf/message.h>
+    <google/protobuf/generated_message_util.h> <google/protobuf/repeated_ptr_field.h>)
+  lignum_precompile(lignum_pch HEADERS ${library_headers}
     LIBRARIES Threads::Threads OPTIONS ${lignum_library_options})
+  lignum_precompile(lignum_front_end_pch HEADERS ${library_headers}
+    LIBRARIES Threads::Threads OPTIONS ${lignum_library_options} ${lignum_front_end_options})
 endif()
 
-# One static library per layer; sources are listed, so that the link graph is the include graph.
-# APART: sources whose file-local names collide with those of others; see LIGNUM_UNITY.
+# A static library. Sources are listed explicitly, so that the link graph is the include graph.
+# Unity builds compile several sources as one, so file-local names must be unique within a library.
+# FRONT_END: command lines, HTTP and process setup, which the simulator does not run. Development
+# builds compile them without optimization, in less than half the time.
 function(lignum_library name)
-  cmake_parse_arguments(ARG "" "" "SOURCES;APART;PUBLIC;PRIVATE" ${ARGN})
-  add_library(${name} STATIC ${ARG_SOURCES} ${ARG_APART})
+  cmake_parse_arguments(ARG "FRONT_END" "" "SOURCES;PUBLIC;PRIVATE" ${ARGN})
+  add_library(${name} STATIC ${ARG_SOURCES})
   target_link_libraries(${name} PUBLIC lignum_flags ${ARG_PUBLIC} PRIVATE ${ARG_PRIVATE})
+  set_target_properties(${name} PROPERTIES UNITY_BUILD ${LIGNUM_UNITY} UNITY_BUILD_BATCH_SIZE 24)
   target_compile_options(${name} PRIVATE ${lignum_library_options})
-  # Unity builds parse shared headers once. Every file still includes what it uses, which
-  # clang-tidy verifies.
-  set_target_properties(${name} PROPERTIES UNITY_BUILD ${LIGNUM_UNITY} UNITY_BUILD_BATCH_SIZE 12)
-  set_source_files_properties(${ARG_APART} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+  set(pch lignum_pch)
+  if(ARG_FRONT_END)
+    target_compile_options(${name} PRIVATE ${lignum_front_end_options})
+    set(pch lignum_front_end_pch)
+  endif()
   if(LIGNUM_PCH)
-    target_precompile_headers(${name} REUSE_FROM lignum_pch)
+    target_precompile_headers(${name} REUSE_FROM ${pch})
   endif()
 endfunction()
 
-# `unit_tests`, `threads_tests`...: what ctest needs to run the tests of one label.
+# Adds a test to the targets `unit_tests`, `threads_tests`..., which build the tests of one label.
 function(lignum_labelled name)
   foreach(label ${ARGN})
     if(NOT TARGET ${label}_tests)
@@ -147,14 +156,16 @@ function(lignum_labelled name)
   endforeach()
 endfunction()
 
+# A GoogleTest executable, compiled as one unit in unity builds.
+# SEPARATE: sources that are compiled on their own, because their file-local names collide.
 function(lignum_test name)
-  cmake_parse_arguments(ARG "" "" "SOURCES;APART;LIBRARIES;LABELS" ${ARGN})
+  cmake_parse_arguments(ARG "" "" "SOURCES;SEPARATE;LIBRARIES;LABELS" ${ARGN})
   if(unit IN_LIST ARG_LABELS AND lignum_core_directory)
     list(APPEND ARG_LABELS core)
   endif()
-  add_executable(${name} ${ARG_SOURCES} ${ARG_APART})
+  add_executable(${name} ${ARG_SOURCES} ${ARG_SEPARATE})
   set_target_properties(${name} PROPERTIES UNITY_BUILD ${LIGNUM_UNITY} UNITY_BUILD_BATCH_SIZE 0)
-  set_source_files_properties(${ARG_APART} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+  set_source_files_properties(${ARG_SEPARATE} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
   target_link_libraries(${name} PRIVATE lignum_flags ${ARG_LIBRARIES} lignum_test_main)
   set(kind test)
   if(stress IN_LIST ARG_LABELS)

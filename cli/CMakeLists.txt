@@ -1,14 +1,14 @@
 add_subdirectory(bench)
 
 # Suggestions for mistyped commands and flags, which jepsen also uses.
-lignum_library(lignum_words
+lignum_library(lignum_words FRONT_END
   SOURCES config/suggestions.cc
   PUBLIC lignum_base PRIVATE lignum_text CLI11::CLI11 fmt::fmt)
 
 # logctl: everything but main is a library, so that tests link it.
 # The sources that include CLI11 come first, so that few unity batches parse it.
 file(GLOB logctl_commands CONFIGURE_DEPENDS commands/*.cc)
-lignum_library(lignum_cli
+lignum_library(lignum_cli FRONT_END
   SOURCES
     ${logctl_commands}
     command_line.cc

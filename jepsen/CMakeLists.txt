@@ -28,7 +28,7 @@ lignum_library(lignum_simulator
     sim/env/sim_node.cc sim/env/sim_env.cc sim/env/sim_server.cc sim/checker/state_checks.cc
     sim/checker/tail_order_checker.cc sim/workload/auth_workload.cc sim/workload/client_workload.cc
     sim/workload/trim_workload.cc sim/workload/workload.cc sim/env/world.cc
-  APART sim/workload/backup_workload.cc sim/workload/move_workload.cc
+    sim/workload/backup_workload.cc sim/workload/move_workload.cc
     sim/workload/resuming_reader.cc sim/workload/client_workload_reads.cc
   PUBLIC lignum_sim lignum_check lignum_restore lignum_service lignum_wire lignum_peer
     lignum_client lignum_routing lignum_formats fmt::fmt)
@@ -43,7 +43,7 @@ lignum_library(lignum_live
   SOURCES live/metadata_faults.cc live/corruption.cc live/fault.cc live/fault_plan.cc
     live/live_nemesis.cc live/live_run.cc live/devices.cc live/pipe_workload.cc live/reader.cc
     live/recorder.cc live/sandbox.cc live/live_cluster.cc live/workload.cc
-  APART live/live_command.cc
+    live/live_command.cc
   PUBLIC lignum_processes lignum_check lignum_client lignum_routing
   PRIVATE lignum_live_report lignum_simulator lignum_text CLI11::CLI11 fmt::fmt)
 

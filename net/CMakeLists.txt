@@ -19,6 +19,7 @@ function(lignum_schema_library name)
   target_include_directories(${name} SYSTEM PUBLIC
     $<BUILD_INTERFACE:${PROJECT_BINARY_DIR}/generated> $<INSTALL_INTERFACE:include/lignum>)
   target_compile_options(${name} PRIVATE -w)
+  set_target_properties(${name} PROPERTIES UNITY_BUILD ${LIGNUM_UNITY})
   if(LIGNUM_SANITIZE)
     target_compile_options(${name} PRIVATE -fsanitize=${LIGNUM_SANITIZE})
   endif()
@@ -58,7 +59,6 @@ lignum_library(lignum_peer
   SOURCES
     peer/peer_fields.cc
     peer/raft_codec.cc
-  APART
     peer/snapshot_codec.cc
   PUBLIC lignum_wire lignum_raft
   PRIVATE lignum_peer_schema lignum_formats)
@@ -70,7 +70,6 @@ lignum_library(lignum_rpc
     rpc/rpc_server.cc
     rpc/turn_scheduler.cc
     tls/tls_server.cc
-  APART
     rpc/listener.cc
   PUBLIC lignum_wire Boost::headers Threads::Threads
   PRIVATE fmt::fmt OpenSSL::SSL OpenSSL::Crypto)
@@ -123,7 +122,6 @@ lignum_library(lignum_ingest
     client/ingest/item_reader.cc
     client/ingest/record_parser.cc
     client/ingest/record_builder.cc
-  APART
     client/ingest/record_json.cc
   PUBLIC lignum_client lignum_parse Boost::json
   PRIVATE lignum_text fmt::fmt)

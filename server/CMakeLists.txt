@@ -136,7 +136,6 @@ lignum_library(lignum_http_formats
     http/otlp/otlp_records.cc
     http/push_batch.cc
     http/proto_reader.cc
-  APART
     http/loki/logql/logql.cc
     http/loki/logql/evaluation.cc
     http/loki/logql/filter.cc
@@ -166,7 +165,7 @@ lignum_library(lignum_peers
   PRIVATE lignum_client lignum_tail lignum_text fmt::fmt)
 
 # Streams over HTTP: a client of the cluster within the node.
-lignum_library(lignum_http
+lignum_library(lignum_http FRONT_END
   SOURCES
     http/api/append_records.cc
     http/api/append_run.cc
@@ -188,7 +187,6 @@ lignum_library(lignum_http
     http/transport.cc
     http/user_client.cc
     http/worker_pool.cc
-  APART
     http/http_server.cc
     http/connection.cc
     http/loki/labels_api.cc
@@ -212,13 +210,13 @@ add_custom_command(OUTPUT ${page}
 set_source_files_properties(http/ui/page.cc PROPERTIES
   COMPILE_DEFINITIONS "LIGNUM_PAGE=\"${page}\"" OBJECT_DEPENDS ${page})
 
-lignum_library(lignum_options
+lignum_library(lignum_options FRONT_END
   SOURCES
     settings/options.cc
   PUBLIC lignum_text fmt::fmt
   PRIVATE lignum_backup_runner lignum_formats)
 
-lignum_library(lignum_process
+lignum_library(lignum_process FRONT_END
   SOURCES
     process/access_log.cc
     settings/command_line.cc
@@ -236,7 +234,7 @@ lignum_library(lignum_restore
   PUBLIC lignum_backup lignum_group)
 
 # The logd process: startup and shutdown.
-lignum_library(lignum_app
+lignum_library(lignum_app FRONT_END
   SOURCES
     app/app.cc
     backup/backup_schedule.cc
@@ -253,4 +251,5 @@ lignum_library(lignum_app
 
 add_executable(logd main.cc)
 target_link_libraries(logd PRIVATE lignum_app)
+target_compile_options(logd PRIVATE ${lignum_front_end_options})
 install(TARGETS logd RUNTIME DESTINATION bin)

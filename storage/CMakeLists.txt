@@ -29,7 +29,6 @@ lignum_library(lignum_files
     io/posix_file.cc
     node/replica_list.cc
     io/write_mode.cc
-  APART
     node/identity_file.cc
     node/snapshot_file.cc
   PUBLIC lignum_formats
@@ -63,7 +62,6 @@ lignum_library(lignum_log
     log/idle_jobs.cc
     log/log_search.cc
     log/compressed_file.cc
-  APART
     log/segment_index.cc
     log/manifest.cc
     log/frame_codec.cc
@@ -76,7 +74,6 @@ lignum_library(lignum_verify
     verify/verify.cc
     verify/verify_group.cc
     verify/verify_report.cc
-  APART
     verify/verify_segment.cc
   PUBLIC lignum_files lignum_log
   PRIVATE fmt::fmt)
@@ -87,7 +84,6 @@ lignum_library(lignum_text
     text/spelling.cc
     text/units.cc
     text/time_zone.cc
-  APART
     text/time_parser.cc
   PUBLIC lignum_base
   PRIVATE lignum_formats fmt::fmt ${CCTZ_LIBRARY})
@@ -98,7 +94,6 @@ lignum_library(lignum_parse
     parse/container_line.cc
     parse/json_members.cc
     parse/level_parser.cc
-  APART
     parse/field_mapping.cc
     parse/json_record.cc
     parse/line_parser.cc
@@ -120,7 +115,6 @@ lignum_library(lignum_query
     query/lexer.cc
     query/unicode.cc
     query/tokenizer.cc
-  APART
     query/matching.cc
   PUBLIC lignum_base
   PRIVATE lignum_formats lignum_parse Boost::json fmt::fmt PkgConfig::RE2 PkgConfig::UTF8PROC)
@@ -130,7 +124,6 @@ lignum_library(lignum_object
   SOURCES
     object/directory_store.cc
     object/store_url.cc
-  APART
     object/s3_store.cc
   PUBLIC lignum_base
   PRIVATE lignum_files lignum_formats lignum_text Boost::headers fmt::fmt OpenSSL::Crypto PkgConfig::CURL)

@@ -71,7 +71,7 @@ bool Observer::pause() {
   return true;
 }
 
-std::vector<FaultSpan> Observer::stalls() const {
+std::vector<FaultInterval> Observer::stalls() const {
   const MutexLock lock(mutex_);
   return stalls_;
 }

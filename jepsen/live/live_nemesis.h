@@ -40,7 +40,7 @@ class Observer {
   [[nodiscard]] std::vector<LeaderSpan> leaders() const EXCLUDES(mutex_);
   // Periods of at least one second in which no process on this machine ran, as in a paused virtual
   // machine. Latency during them is not the cluster's fault.
-  [[nodiscard]] std::vector<FaultSpan> stalls() const EXCLUDES(mutex_);
+  [[nodiscard]] std::vector<FaultInterval> stalls() const EXCLUDES(mutex_);
 
  private:
   void observe();
@@ -58,7 +58,7 @@ class Observer {
   // The current leader of each group.
   std::map<GroupId, Leader> now_ GUARDED_BY(mutex_);
   std::vector<LeaderSpan> past_ GUARDED_BY(mutex_);
-  std::vector<FaultSpan> stalls_ GUARDED_BY(mutex_);
+  std::vector<FaultInterval> stalls_ GUARDED_BY(mutex_);
   StopSignal stop_;
   std::thread thread_;
 };
@@ -78,7 +78,7 @@ class LiveNemesis {
 
   // Returns after `seconds`, when all faults have ended and all nodes run.
   void inject(const std::vector<PlannedFault>& plan, double seconds);
-  [[nodiscard]] const std::vector<FaultSpan>& faults() const { return faults_; }
+  [[nodiscard]] const std::vector<FaultInterval>& faults() const { return faults_; }
 
  private:
   void run_track(const std::vector<PlannedFault>& track, double begun);
@@ -91,7 +91,7 @@ class LiveNemesis {
   CorruptionInjector corruption_;
   const std::uint64_t seed_;
   Mutex mutex_;
-  std::vector<FaultSpan> faults_;
+  std::vector<FaultInterval> faults_;
 };
 
 }  // namespace lignum::jepsen::live

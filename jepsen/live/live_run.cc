@@ -233,7 +233,7 @@ class Run {
     timeline_.healed_at = recorder_.seconds();
     bool recovered = probe_shards(work, recorder_, kRecovery);
     const auto stalls = observer.stalls();
-    for (const FaultSpan& each : stalls) {
+    for (const FaultInterval& each : stalls) {
       print_result(fmt::format("note: this machine stood still from {:.1f} s to {:.1f} s",
                                each.from, each.to));
     }

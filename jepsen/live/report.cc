@@ -126,14 +126,14 @@ double longest(const std::vector<Pause>& pauses) {
 
 // A fault, and the length of the longest pause that overlaps it, in seconds. 0 without a pause.
 struct FaultEffect {
-  const FaultSpan* fault = nullptr;
+  const FaultInterval* fault = nullptr;
   double pause = 0;
 };
 
 // The worst faults first.
 std::vector<FaultEffect> effects(const Timeline& timeline) {
   std::vector<FaultEffect> result;
-  for (const FaultSpan& fault : timeline.faults) {
+  for (const FaultInterval& fault : timeline.faults) {
     FaultEffect effect{.fault = &fault};
     for (const Pause& pause : timeline.pauses) {
       const bool overlaps = pause.from <= fault.to && fault.from <= pause.to;
@@ -220,7 +220,7 @@ std::string violations(const Timeline& timeline) {
 }
 
 std::string fault_row(const FaultEffect& effect, double longest_pause) {
-  const FaultSpan& fault = *effect.fault;
+  const FaultInterval& fault = *effect.fault;
   constexpr double kBarWidth = 300;
   const std::string pause = effect.pause > 0 ? fmt::format("<i style=\"width:{:.0f}px\"></i>{}",
                                                            effect.pause / longest_pause * kBarWidth,

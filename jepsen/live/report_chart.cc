@@ -37,13 +37,13 @@ constexpr double kLeaderHeight = 12;
 double text_width(std::string_view text) { return 7.5 * static_cast<double>(text.size()); }
 
 // Faults that do not overlap, in the order of time.
-using FaultRow = std::vector<const FaultSpan*>;
+using FaultRow = std::vector<const FaultInterval*>;
 
 struct FaultTrack {
   std::string_view name;
   std::vector<FaultRow> rows;
 
-  void add(const FaultSpan& fault) {
+  void add(const FaultInterval& fault) {
     auto row = std::ranges::find_if(
         rows, [&](const FaultRow& faults) { return faults.back()->to <= fault.from; });
     if (row == rows.end() && rows.size() < kFaultRowsMax) row = rows.insert(row, FaultRow());
@@ -53,12 +53,12 @@ struct FaultTrack {
 
 // In the order in which the kinds first happened.
 std::vector<FaultTrack> fault_tracks(const Timeline& timeline) {
-  std::vector<const FaultSpan*> faults;
+  std::vector<const FaultInterval*> faults;
   faults.reserve(timeline.faults.size());
-  for (const FaultSpan& fault : timeline.faults) faults.push_back(&fault);
-  std::ranges::sort(faults, {}, [](const FaultSpan* fault) { return fault->from; });
+  for (const FaultInterval& fault : timeline.faults) faults.push_back(&fault);
+  std::ranges::sort(faults, {}, [](const FaultInterval* fault) { return fault->from; });
   std::vector<FaultTrack> tracks;
-  for (const FaultSpan* fault : faults) {
+  for (const FaultInterval* fault : faults) {
     auto track = std::ranges::find(tracks, fault->name, &FaultTrack::name);
     if (track == tracks.end()) track = tracks.insert(track, {.name = fault->name, .rows = {}});
     track->add(*fault);
@@ -82,7 +82,7 @@ Label fault_label(std::string_view target, double width, double space) {
   return {.text = target.substr(target.rfind(' ') + 1), .left = 5};
 }
 
-void draw_fault(const FaultSpan& fault, double next, Canvas& canvas) {
+void draw_fault(const FaultInterval& fault, double next, Canvas& canvas) {
   constexpr double kThin = 10;
   const double left = canvas.x(fault.from);
   const double width = std::max(canvas.x(fault.to) - left, 2.0);

@@ -10,7 +10,7 @@
 namespace lignum::jepsen {
 
 // "kill", "node 2"
-struct FaultSpan {
+struct FaultInterval {
   std::string name;
   std::string target;
   double from = 0;
@@ -53,7 +53,7 @@ struct Timeline {
   double healed_at = 0;
   double recovered_at = 0;
   std::vector<Second> seconds;
-  std::vector<FaultSpan> faults;
+  std::vector<FaultInterval> faults;
   std::vector<LeaderSpan> leaders;
   std::vector<Pause> pauses;
   std::vector<std::string> violations;

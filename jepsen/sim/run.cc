@@ -179,7 +179,7 @@ class Run final : public NodeObserver {
     clocks_->apply_permanent_skew();
     start_first_nodes();
     workload_->begin();
-    if (!steps(kSetupMax, [this] { return workload_->running(); })) {
+    if (!steps(MonotonicTime(kSetupMax), [this] { return workload_->running(); })) {
       return late("the streams could not be created");
     }
     phase(2, "fire");

@@ -345,6 +345,15 @@ void draw_operator(std::uint64_t seed, RunPlan& plan) {
   if (plan.faults.quorum > Duration::zero()) plan.recovery_time_max += 15 * kSecond;
 }
 
+// Several heartbeats fit into an election timeout.
+void draw_heartbeat(Random& random, raft::Options& options) {
+  if (options.election_ticks >= 9) {
+    options.heartbeat_ticks = static_cast<raft::Ticks>(1 + random.below(3));
+  } else if (options.election_ticks >= 5) {
+    options.heartbeat_ticks = static_cast<raft::Ticks>(1 + random.below(2));
+  }
+}
+
 }  // namespace
 
 RunPlan draw_plan(std::uint64_t seed) {
@@ -412,12 +421,7 @@ RunPlan draw_plan(std::uint64_t seed) {
   plan.faults.snapshot_files = plan.held_down == 0;
   plan.fault_duration = draw_between(random, 10, 40) * kSecond;
   draw_clock_skew(seed, plan);
-  // Several heartbeats fit into an election timeout.
-  if (plan.node.raft.election_ticks >= 9) {
-    plan.node.raft.heartbeat_ticks = static_cast<raft::Ticks>(1 + random.below(3));
-  } else if (plan.node.raft.election_ticks >= 5) {
-    plan.node.raft.heartbeat_ticks = static_cast<raft::Ticks>(1 + random.below(2));
-  }
+  draw_heartbeat(random, plan.node.raft);
   draw_placement(seed, plan);
   draw_operator(seed, plan);
   return plan;

@@ -451,7 +451,7 @@ void ClientCore::stop(const Error& error) {
   }
   // The connections know which requests were sent.
   for (const auto& connection : connections_) connection->abandon(error);
-  drain(0);
+  drain(MonotonicTime());
   while (!pending_.empty()) {
     const auto& [token, pending] = *pending_.begin();
     end(token, {.error = error,

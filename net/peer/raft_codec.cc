@@ -103,7 +103,7 @@ class Encoder {
   std::vector<Payload>& payload_;
 };
 
-void put(const NodeGossip& gossip, peer::NodeGossip& out) {
+void put_gossip(const NodeGossip& gossip, peer::NodeGossip& out) {
   CHECK(gossip.addresses.size() <= NodeGossip::kAddressesMax);
   out.set_wall_us(to_micros(gossip.clock.wall));
   out.set_monotonic_us(to_micros(gossip.clock.monotonic));
@@ -272,7 +272,7 @@ EncodedPeerMessage encode_peer_message(const PeerMessage& message) {
     header.set_recovery(sent->recovery);
     std::visit(Encoder(message.incarnation, header, encoded.payload), sent->body);
   } else if (const auto* const gossip = std::get_if<NodeGossip>(&message.body)) {
-    put(*gossip, *header.mutable_node_gossip());
+    put_gossip(*gossip, *header.mutable_node_gossip());
   } else {
     encode_snapshot(message, header, encoded.payload);
   }

@@ -24,9 +24,10 @@ namespace lignum::net {
 
 namespace {
 
-class Encoder {
+class SnapshotEncoder {
  public:
-  Encoder(GroupIncarnation incarnation, peer::PeerHeader& out, std::vector<Payload>& payload)
+  SnapshotEncoder(GroupIncarnation incarnation, peer::PeerHeader& out,
+                  std::vector<Payload>& payload)
       : incarnation_(incarnation), out_(out), payload_(payload) {}
 
   // Encoded by raft_codec.cc.
@@ -382,7 +383,7 @@ bool holds_snapshot(const peer::PeerHeader& header) {
 
 void encode_snapshot(const PeerMessage& message, peer::PeerHeader& header,
                      std::vector<Payload>& payload) {
-  std::visit(Encoder(message.incarnation, header, payload), message.body);
+  std::visit(SnapshotEncoder(message.incarnation, header, payload), message.body);
 }
 
 Result<void> decode_snapshot(const peer::PeerHeader& header, const Payload& payload,

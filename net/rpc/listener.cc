@@ -207,7 +207,7 @@ using boost::system::error_code;
 
 namespace {
 
-constexpr auto kAwait = asio::as_tuple(asio::use_awaitable);
+constexpr auto kAwaitTuple = asio::as_tuple(asio::use_awaitable);
 // How long accepting pauses when the process runs out of file descriptors.
 constexpr std::chrono::milliseconds kAcceptPause{100};
 // Advice for the operator of a node that cannot listen.
@@ -307,7 +307,7 @@ class Listener::Impl : public std::enable_shared_from_this<Listener::Impl> {
     while (!self->stopped_.load()) {
       const std::shared_ptr<ListenerReactor> reactor =
           self->reactors_[next++ % self->reactors_.size()];
-      auto [error, socket] = co_await self->acceptor_.async_accept(reactor->context(), kAwait);
+      auto [error, socket] = co_await self->acceptor_.async_accept(reactor->context(), kAwaitTuple);
       if (self->stopped_.load()) break;
       if (!error) {
         self->admit(std::move(socket), reactor);
@@ -316,7 +316,7 @@ class Listener::Impl : public std::enable_shared_from_this<Listener::Impl> {
         self->report(fmt::format("cannot accept connections, retrying every {} ms: {}",
                                  kAcceptPause.count(), error.message()));
         self->pause_.expires_after(kAcceptPause);
-        co_await self->pause_.async_wait(kAwait);
+        co_await self->pause_.async_wait(kAwaitTuple);
       }
     }
   }

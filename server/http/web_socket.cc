@@ -40,9 +40,9 @@ namespace beast = boost::beast;
 using boost::system::error_code;
 using Upgrade = beast::http::request<beast::http::empty_body>;
 
-constexpr std::chrono::seconds kSilenceMax{60};
+constexpr std::chrono::seconds kSocketIdleMax{60};
 // A stopping server is noticed after this.
-constexpr std::chrono::milliseconds kPollInterval{100};
+constexpr std::chrono::milliseconds kSocketPollInterval{100};
 // The maximum size of an incoming message. All incoming messages are discarded.
 constexpr std::size_t kReceivedBytesMax = std::size_t{64} << 10;
 constexpr std::size_t kReasonBytesMax = 100;
@@ -153,8 +153,8 @@ class WebSocket::Impl {
  public:
   explicit Impl(Exchange& exchange) : exchange_(exchange), stream_(io_, exchange.hand_over()) {
     beast::websocket::stream_base::timeout limits{};
-    limits.handshake_timeout = kSilenceMax;
-    limits.idle_timeout = kSilenceMax;
+    limits.handshake_timeout = kSocketIdleMax;
+    limits.idle_timeout = kSocketIdleMax;
     limits.keep_alive_pings = true;
     stream_.set_option(limits);
     stream_.read_message_max(kReceivedBytesMax);
@@ -199,7 +199,7 @@ class WebSocket::Impl {
     });
     while (!ended) {
       io_.restart();
-      io_.run_one_for(kPollInterval);
+      io_.run_one_for(kSocketPollInterval);
       if (!ended && exchange_.is_stopping()) beast::get_lowest_layer(stream_).close();
     }
   }

@@ -116,8 +116,8 @@ void Exchange::confirm() {
   auto checked = check_requirement(router(), broker().node.access, link_->caller,
                                    {.permission = Permission::kLogin});
   confirm_refusal(
-      router(), link_->caller, checked ? Error(Errc::kNotFound, {}) : std::move(checked).error(), 0,
-      [] { return Result<void>(); },
+      router(), link_->caller, checked ? Error(Errc::kNotFound, {}) : std::move(checked).error(),
+      MonotonicTime(), [] { return Result<void>(); },
       back<Result<void>>([this](const std::optional<Result<void>>& confirmed) {
         current_ = confirmed && (*confirmed || confirmed->error().code() != Errc::kUnavailable);
         table_ = router().table();

@@ -91,7 +91,8 @@ void serve(Job<SaslAuthenticate>& job) {
     return end_login(job, caller,
                      fail(Errc::kUnauthenticated, "the login requires a user name and key"));
   }
-  authorize(job.router(), job.broker().node.access, caller, {.permission = Permission::kLogin}, 0,
+  authorize(job.router(), job.broker().node.access, caller, {.permission = Permission::kLogin},
+            MonotonicTime(),
             job.back<Result<void>>([&job, caller](const std::optional<Result<void>>& checked) {
               end_login(job, caller, checked.value_or(fail(Errc::kUnavailable, {})));
             }));

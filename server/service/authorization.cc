@@ -90,6 +90,14 @@ Result<void> check_permission(const AccessTable& users, const AccessPolicy& poli
                           user->name, missing, user->name, missing));
 }
 
+// A writer may create a stream only with the default settings.
+Requirement create_requirement(const wire::CreateStreamRequest& create) {
+  const bool plain = !create.has_shards() && !create.has_retention_ms() &&
+                     !create.has_retention_bytes() && create.config().empty();
+  return Requirement{.permission = plain ? Permission::kWrite : Permission::kManage,
+                     .name = create.name()};
+}
+
 }  // namespace
 
 bool trusts_users(const Router& router, const AccessPolicy& policy) {
@@ -99,7 +107,7 @@ bool trusts_users(const Router& router, const AccessPolicy& policy) {
 }
 
 void refresh_users(const Router& router) {
-  constexpr Duration kRefreshWithin = 10 * kSecond;
+  static constexpr Duration kRefreshWithin = 10 * kSecond;
   router.on_meta([&router](MetaGroup& meta) {
     const MonotonicTime requested = router.now().monotonic;
     meta.when_current(requested + kRefreshWithin,
@@ -185,13 +193,8 @@ Result<Requirement> requirement_of(const wire::Request& request, const net::Rout
       return stream_requirement(Permission::kRead, request.read().stream(), table);
     case Body::kAppend:
       return stream_requirement(Permission::kWrite, request.append().stream(), table);
-    case Body::kCreateStream: {
-      const wire::CreateStreamRequest& create = request.create_stream();
-      const bool plain = !create.has_shards() && !create.has_retention_ms() &&
-                         !create.has_retention_bytes() && create.config().empty();
-      return Requirement{.permission = plain ? Permission::kWrite : Permission::kManage,
-                         .name = create.name()};
-    }
+    case Body::kCreateStream:
+      return create_requirement(request.create_stream());
     case Body::kChangeStream:
       return Requirement{.permission = Permission::kManage, .name = request.change_stream().name()};
     case Body::kDeleteStream:

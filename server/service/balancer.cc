@@ -154,7 +154,7 @@ void Balancer::note(const ClusterLoad& load, MetaGroup& meta) {
   meta.allocator().set_disks(disks_of(load, meta.moves().balance_on() && load.missing.empty()));
   if (load.missing.empty()) average(load);
   state_.last = load;
-  state_.next_move = 0;
+  state_.next_move = {};
 }
 
 void Balancer::average(const ClusterLoad& load) {

@@ -331,7 +331,7 @@ ServiceReply for_shard(const Router& router, ShardKey shard, const net::Section&
                        ServiceReply outcome) {
   // The new group may not have opened it yet.
   const bool opens =
-      section.number > 0 && section.listed == 0 && code_of(outcome) == Errc::kUnavailable;
+      section.number > 0 && section.listed == WallTime() && code_of(outcome) == Errc::kUnavailable;
   const bool redirects = code_of(outcome) == Errc::kNotLeader || opens;
   if (section.number == 0 && !redirects) return outcome;
   const auto table = router.table();

@@ -232,8 +232,7 @@ const std::vector<Setting>& settings_table() {
       {"search_index", yes_or_no(&Options::search_indexes),
        "build search indexes to speed up searches and counts (disable: --search-index=false)"},
       {"compress_segments", yes_or_no(&Options::compress_segments),
-       "compress sealed segments (--compress-segments=false keeps data readable by older "
-       "versions)"},
+       "compress sealed segments (disable: --compress-segments=false)"},
       {"port_file", text(&Options::port_file),
        "write the bound port to this file once the node is ready"},
       {"cluster.replace_after", value(&Options::replace_after, parse_replace_after, exact_period),

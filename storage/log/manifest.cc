@@ -33,7 +33,7 @@ namespace {
 // One copy: magic u32, CRC u32 (of the rest), version u32, body length u32, body, zeros up to a
 // whole block. The second copy follows the first.
 constexpr std::size_t kCopyHeaderBytes = 16;
-constexpr std::size_t kCrcFrom = 8;
+constexpr std::size_t kManifestCrcFrom = 8;
 constexpr std::size_t kBodyFixedBytes = 40;
 constexpr std::size_t kLogPositionBytes = 40;
 constexpr std::size_t kRecordBytes = 48 + 2 * kLogPositionBytes;
@@ -118,8 +118,9 @@ AlignedBuffer encode(const Manifest& manifest) {
     put.u64(record.footer_at);
     put.u64(record.footer_bytes);
   }
-  store_le<std::uint32_t>(out, 4,
-                          crc32c(Bytes(out).subspan(kCrcFrom, kCopyHeaderBytes - kCrcFrom + body)));
+  store_le<std::uint32_t>(
+      out, 4,
+      crc32c(Bytes(out).subspan(kManifestCrcFrom, kCopyHeaderBytes - kManifestCrcFrom + body)));
   std::copy_n(out.begin(), size, out.begin() + static_cast<std::ptrdiff_t>(size));
   return buffer;
 }
@@ -137,7 +138,7 @@ std::optional<DecodedCopy> decode(Bytes in) {
   const std::size_t body = load_le<std::uint32_t>(in, 12);
   if (body < kBodyFixedBytes || body > in.size() - kCopyHeaderBytes) return std::nullopt;
   if (load_le<std::uint32_t>(in, 4) !=
-      crc32c(in.subspan(kCrcFrom, kCopyHeaderBytes - kCrcFrom + body))) {
+      crc32c(in.subspan(kManifestCrcFrom, kCopyHeaderBytes - kManifestCrcFrom + body))) {
     return std::nullopt;
   }
   Get get(in.subspan(kCopyHeaderBytes, body));

@@ -27,10 +27,10 @@ namespace {
 // Footer: magic u32, CRC u32 (of what follows), group incarnation u64, segment u64, entries u32,
 // term runs u32, shards u32, shard entries u32; then the arrays.
 constexpr std::size_t kFixedBytes = 40;
-constexpr std::size_t kGroupAt = 8;
-constexpr std::size_t kSegmentAt = 16;
+constexpr std::size_t kIndexGroupAt = 8;
+constexpr std::size_t kIndexSegmentAt = 16;
 constexpr std::size_t kCountsAt = 24;
-constexpr std::size_t kCrcFrom = 8;
+constexpr std::size_t kIndexCrcFrom = 8;
 constexpr std::size_t kIndexEntryBytes = 16;
 constexpr std::size_t kTermRunBytes = 16;
 constexpr std::size_t kShardBytes = 16;
@@ -160,16 +160,16 @@ std::vector<std::byte> SegmentIndex::encode(GroupIncarnation group, SegmentId se
       out.put<std::int64_t>(to_micros(batch.append_time));
     }
   }
-  store_le<std::uint32_t>(out.all(), 4, crc32c(Bytes(out.all()).subspan(kCrcFrom)));
+  store_le<std::uint32_t>(out.all(), 4, crc32c(Bytes(out.all()).subspan(kIndexCrcFrom)));
   return out.take();
 }
 
 Result<SegmentIndex> SegmentIndex::decode(Bytes bytes, GroupIncarnation group, SegmentId segment) {
   const auto refuse = [] { return fail(Errc::kCorrupt, "the segment footer is corrupt"); };
   if (bytes.size() < kFixedBytes || load_le<std::uint32_t>(bytes) != kFooterMagic ||
-      load_le<std::uint32_t>(bytes, 4) != crc32c(bytes.subspan(kCrcFrom)) ||
-      load_le<std::uint64_t>(bytes, kGroupAt) != group.value() ||
-      load_le<std::uint64_t>(bytes, kSegmentAt) != segment.value()) {
+      load_le<std::uint32_t>(bytes, 4) != crc32c(bytes.subspan(kIndexCrcFrom)) ||
+      load_le<std::uint64_t>(bytes, kIndexGroupAt) != group.value() ||
+      load_le<std::uint64_t>(bytes, kIndexSegmentAt) != segment.value()) {
     return refuse();
   }
   // The checksum matches, but bounds are validated anyway.

@@ -22,15 +22,15 @@ namespace lignum::storage {
 namespace {
 
 // "LGID" in the file.
-constexpr std::uint32_t kMagic = 0x4449474C;
+constexpr std::uint32_t kIdentityMagic = 0x4449474C;
 constexpr std::size_t kClusterAt = 8;
 constexpr std::size_t kMemberCountAt = 40;
 constexpr std::size_t kMembersAt = 48;
 constexpr std::size_t kMemberBytes = 16;
-constexpr std::size_t kCrcAt = kBlockBytes - sizeof(std::uint32_t);
+constexpr std::size_t kIdentityCrcAt = kBlockBytes - sizeof(std::uint32_t);
 
 void encode(const NodeIdentity& identity, std::span<std::byte> block) {
-  store_le<std::uint32_t>(block, 0, kMagic);
+  store_le<std::uint32_t>(block, 0, kIdentityMagic);
   const std::uint32_t needed =
       identity.members.empty() ? kDataFormatVersion : kDataFormatVersionMembers;
   store_le<std::uint32_t>(block, 4, std::max(needed, identity.format_version));
@@ -46,12 +46,12 @@ void encode(const NodeIdentity& identity, std::span<std::byte> block) {
     store_le<std::uint64_t>(block, at + 8, member.incarnation.value());
     at += kMemberBytes;
   }
-  store_le<std::uint32_t>(block, kCrcAt, crc32c(block.first(kCrcAt)));
+  store_le<std::uint32_t>(block, kIdentityCrcAt, crc32c(block.first(kIdentityCrcAt)));
 }
 
-std::optional<NodeIdentity> decode(Bytes block) {
-  if (block.size() != kBlockBytes || load_le<std::uint32_t>(block, 0) != kMagic ||
-      load_le<std::uint32_t>(block, kCrcAt) != crc32c(block.first(kCrcAt))) {
+std::optional<NodeIdentity> decode_identity_block(Bytes block) {
+  if (block.size() != kBlockBytes || load_le<std::uint32_t>(block, 0) != kIdentityMagic ||
+      load_le<std::uint32_t>(block, kIdentityCrcAt) != crc32c(block.first(kIdentityCrcAt))) {
     return std::nullopt;
   }
   NodeIdentity identity{.cluster = {},
@@ -121,8 +121,8 @@ Result<std::optional<IdentityRead>> read_identity(Directory& directory) {
   TRY_ASSIGN(file, directory.open(kIdentityFileName, OpenMode::kRead));
   TRY_ASSIGN(size, file->size());
   TRY_ASSIGN(refused, read_readable_blocks(*file, 0, buffer.span()));
-  const auto first = decode(buffer.bytes().first(kBlockBytes));
-  const auto second = decode(buffer.bytes().subspan(kBlockBytes, kBlockBytes));
+  const auto first = decode_identity_block(buffer.bytes().first(kBlockBytes));
+  const auto second = decode_identity_block(buffer.bytes().subspan(kBlockBytes, kBlockBytes));
   // The disk may be able to read the block later, so the identity is not lost yet.
   if (!first && !second && !refused.empty()) return std::unexpected(refused.front().error);
   if (!first && !second) {

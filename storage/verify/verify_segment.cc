@@ -196,7 +196,8 @@ void FrameCheck::use_frame(const Frame& frame, std::uint64_t content, ByteUse us
   }
 }
 
-constexpr const char* kGroupHalts = "the group is halted at the next start; nothing is changed";
+constexpr const char* kSegmentHaltsGroup =
+    "the group is halted at the next start; nothing is changed";
 constexpr const char* kReadsFail =
     "reads of these records fail and report this position, and the first such read halts the "
     "group; other records are served";
@@ -221,7 +222,7 @@ void check_header(ByteAccounting& accounting, const VerifiedGroup& group,
                     "{:x}: was a file copied here?",
                     header->segment.value(), header->group.value(), header->incarnation.value(),
                     header->node.value()),
-        kGroupHalts);
+        kSegmentHaltsGroup);
   }
   accounting.use_until(kFramesStart, right ? ByteUse::kHeader : ByteUse::kCorrupt);
 }
@@ -232,7 +233,7 @@ bool check_length(ByteAccounting& accounting, const SegmentRecord& record, Bytes
   if (file.size() < wanted) {
     accounting.corruption(file.size(), 0,
                           fmt::format("unexpected end of file; expected {} bytes", wanted),
-                          kGroupHalts);
+                          kSegmentHaltsGroup);
   }
   if (file.size() >= kFramesStart) return true;
   accounting.use_until(file.size(), ByteUse::kCorrupt);
@@ -256,7 +257,7 @@ void check_footer(ByteAccounting& accounting, const VerifiedGroup& group,
       error = "the footer does not match the entries in the segment";
     }
   }
-  if (!error.empty()) accounting.corruption(begin, end - begin, error, kGroupHalts);
+  if (!error.empty()) accounting.corruption(begin, end - begin, error, kSegmentHaltsGroup);
   accounting.use_until(end, error.empty() ? ByteUse::kFooter : ByteUse::kCorrupt);
 }
 
@@ -357,7 +358,7 @@ LogPosition verify_active_segment(ByteAccounting& accounting, const VerifiedGrou
   const FrameCheck::Segment segment{
       .record = record, .incarnation = group.incarnation, .file = file};
   FrameCheck walk(accounting, segment);
-  walk.run(scan.end, file.size(), kGroupHalts);
+  walk.run(scan.end, file.size(), kSegmentHaltsGroup);
   if (scan.torn()) {
     accounting.find(
         {.kind = FindingKind::kTorn,
@@ -370,7 +371,7 @@ LogPosition verify_active_segment(ByteAccounting& accounting, const VerifiedGrou
     accounting.use_until(scan.content_end, ByteUse::kTorn);
   } else if (!scan.corruption.empty()) {
     walk.run(scan.content_end, file.size(),
-             fmt::format("not a torn write, because {}: {}", scan.corruption, kGroupHalts));
+             fmt::format("not a torn write, because {}: {}", scan.corruption, kSegmentHaltsGroup));
   }
   accounting.zeros_until(file.size(), ByteUse::kZeroTail, file, kNeverRead);
   return walk.position();

@@ -1,12 +1,12 @@
 lignum_test(disk_reserve_tests SOURCES io/disk_reserve_test.cc LIBRARIES lignum_sim LABELS unit)
 lignum_test(formats_tests
   SOURCES format/checksum_test.cc format/compression_test.cc format/level_test.cc
-  APART format/record_batch_test.cc
+  SEPARATE format/record_batch_test.cc
   LIBRARIES lignum_formats LABELS unit)
 lignum_test(files_tests
   SOURCES node/hard_state_test.cc node/snapshot_file_transfer_test.cc io/posix_file_test.cc
     node/replica_list_test.cc node/snapshot_file_test.cc
-  APART node/identity_test.cc
+  SEPARATE node/identity_test.cc
   LIBRARIES lignum_files lignum_sim Threads::Threads
   LABELS "unit;threads;stress")
 lignum_test(state_store_tests
@@ -17,7 +17,7 @@ lignum_test(log_tests
     log/log_rebuild_test.cc log/log_files_test.cc log/log_read_corruption_test.cc
     log/log_repair_test.cc log/log_restore_test.cc log/segment_preallocator_test.cc
     log/segmented_log_test.cc
-  APART log/log_corruption_test.cc
+  SEPARATE log/log_corruption_test.cc
   LIBRARIES lignum_log lignum_sim
   LABELS "unit;stress")
 lignum_test(compressed_segment_tests
@@ -31,5 +31,5 @@ lignum_test(query_tests SOURCES query/match_guard_test.cc query/query_test.cc
   LIBRARIES lignum_query lignum_formats LABELS unit)
 lignum_test(parse_tests
   SOURCES parse/container_line_test.cc parse/json_record_test.cc
-  APART parse/line_parser_test.cc
+  SEPARATE parse/line_parser_test.cc
   LIBRARIES lignum_parse LABELS unit)

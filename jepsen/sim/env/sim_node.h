@@ -255,4 +255,9 @@ class SimNode final : public StreamHandler {
 [[nodiscard]] std::string node_address(HostNumber node);
 [[nodiscard]] std::optional<HostNumber> node_of_address(const std::string& address);
 
+// Whether the node has started and is not paused.
+[[nodiscard]] inline bool is_responsive(const SimNode& node) {
+  return node.state() == SimNode::State::kServing && !node.paused();
+}
+
 }  // namespace lignum::jepsen

@@ -141,7 +141,7 @@ class SimNemesis {
   // Returns true if all corruption at rest has been repaired. Otherwise `where` says what is still
   // corrupt.
   [[nodiscard]] bool healed(std::string& where) const {
-    return plan_.corruption == 0 || corruption_.healed(where);
+    return plan_.corruption == Duration::zero() || corruption_.healed(where);
   }
 
  private:

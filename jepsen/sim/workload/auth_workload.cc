@@ -35,17 +35,13 @@ namespace {
 
 using server::Permission;
 
-constexpr const char* kName = "tenant";
+constexpr const char* kTenantName = "tenant";
 constexpr std::array kRights = {Permission::kRead, Permission::kWrite, Permission::kManage};
-constexpr Duration kPauseMost = 100 * kMillisecond;
-constexpr std::uint32_t kDeadlineMs = 3000;
+constexpr Duration kAuthPauseMax = 100 * kMillisecond;
+constexpr std::uint32_t kAuthTimeoutMs = 3000;
 constexpr Duration kChangeWithin = 2 * kSecond;
 // On average one in this many actions changes the rules.
 constexpr std::uint64_t kChangesOneIn = 12;
-
-bool serves(const SimNode& node) {
-  return node.state() == SimNode::State::kServing && !node.paused();
-}
 
 }  // namespace
 
@@ -69,10 +65,10 @@ void AuthWorkload::act() {
       if (random_.chance(1, 2)) rules.push_back({.permission = permission, .names = stream_});
     }
     change(rules);
-  } else if (SimNode& node = *nodes_[random_.below(nodes_.size())]; serves(node)) {
+  } else if (SimNode& node = *nodes_[random_.below(nodes_.size())]; is_responsive(node)) {
     send_request(node);
   }
-  world_.queue.after(draw_between(random_, Duration::zero(), kPauseMost), [this] { act(); });
+  world_.queue.after(draw_between(random_, Duration::zero(), kAuthPauseMax), [this] { act(); });
 }
 
 AuthWorkload::PendingRequest AuthWorkload::draw_request() {
@@ -102,7 +98,7 @@ AuthWorkload::PendingRequest AuthWorkload::draw_request() {
         pending.request.mutable_read()->set_from_offset(random_.below(2000));
       pending.request.mutable_read()->set_wait_ms(static_cast<std::uint32_t>(random_.below(2000)));
   }
-  pending.request.set_deadline_ms(kDeadlineMs);
+  pending.request.set_deadline_ms(kAuthTimeoutMs);
   return pending;
 }
 
@@ -111,8 +107,8 @@ void AuthWorkload::send_request(SimNode& node) {
   pending->users = node.host()->router().users();
   pending->change = change_;
   const server::Caller caller{.encrypted = true,
-                              .login = std::make_shared<const net::Login>(
-                                  net::Login{.user = kName, .key = net::hash_key(kName)})};
+                              .login = std::make_shared<const net::Login>(net::Login{
+                                  .user = kTenantName, .key = net::hash_key(kTenantName)})};
   server::dispatch(node.services(), {.request = pending->request, .payload = {}, .caller = caller},
                    [this, &node, pending](const server::ServiceReply& service_reply) {
                      verify(node, *pending, service_reply);
@@ -120,7 +116,7 @@ void AuthWorkload::send_request(SimNode& node) {
 }
 
 bool AuthWorkload::allows(const server::AccessTable& users, Permission permission) const {
-  const auto user = users.find(kName);
+  const auto user = users.find(kTenantName);
   return user != users.end() && user->second.may(permission, stream_);
 }
 
@@ -140,7 +136,7 @@ void AuthWorkload::verify(SimNode& node, const PendingRequest& pending,
                     static_cast<int>(pending.request.body_case()), node.number()));
   }
   if (!refused || pending.change != change_ || !rules_) return;
-  const server::User known{.name = kName, .rules = *rules_, .keys = {}};
+  const server::User known{.name = kTenantName, .rules = *rules_, .keys = {}};
   if (!known.may(pending.permission, stream_)) return;
   world_.violate(
       Verdict::kSafety,
@@ -153,7 +149,7 @@ Payload AuthWorkload::next_command(const std::vector<server::Rule>& rules) const
   // An administrator has to come first.
   server::AccessTable known;
   for (SimNode* node : nodes_) {
-    if (!serves(*node)) continue;
+    if (!is_responsive(*node)) continue;
     const auto users = node->host()->router().users();
     known.insert(users->begin(), users->end());
   }
@@ -162,14 +158,14 @@ Payload AuthWorkload::next_command(const std::vector<server::Rule>& rules) const
         {.name = "admin", .rules = {{.permission = Permission::kAdmin, .names = {}}}, .keys = {}},
         net::hash_key("admin"));
   }
-  const server::User user{.name = kName, .rules = rules, .keys = {}};
-  return known.contains(kName) ? server::encode_set_user(user)
-                               : server::encode_add_user(user, net::hash_key(kName));
+  const server::User user{.name = kTenantName, .rules = rules, .keys = {}};
+  return known.contains(kTenantName) ? server::encode_set_user(user)
+                                     : server::encode_add_user(user, net::hash_key(kTenantName));
 }
 
 void AuthWorkload::change(const std::vector<server::Rule>& rules) {
   const auto leader = std::ranges::find_if(nodes_, [](SimNode* node) {
-    return serves(*node) && node->host()->replicas().front()->admitting();
+    return is_responsive(*node) && node->host()->replicas().front()->admitting();
   });
   if (leader == nodes_.end()) return;
   rules_.reset();
@@ -178,7 +174,7 @@ void AuthWorkload::change(const std::vector<server::Rule>& rules) {
   const auto changed =
       [this, number, rules](const std::expected<server::Router::UsersPtr, server::Refusal>& users) {
         // The reply to an earlier attempt says nothing about what came after it.
-        if (!users || number != change_ || !(*users)->contains(kName)) return;
+        if (!users || number != change_ || !(*users)->contains(kTenantName)) return;
         ++world_.faults["rights changed"];
         ++change_;
         rules_ = rules;
@@ -198,9 +194,9 @@ void AuthWorkload::settle() {
 
 bool AuthWorkload::known_everywhere() const {
   return std::ranges::all_of(nodes_, [this](SimNode* node) {
-    if (!serves(*node)) return false;
+    if (!is_responsive(*node)) return false;
     const auto users = node->host()->router().users();
-    const auto user = users->find(kName);
+    const auto user = users->find(kTenantName);
     return user != users->end() && user->second.rules == *rules_;
   });
 }

@@ -46,14 +46,10 @@ namespace lignum::jepsen {
 namespace {
 
 constexpr std::uint32_t kDeadlineMs = 2000;
-constexpr Duration kPatience = 30 * kSecond;
+constexpr Duration kBackupTimeout = 30 * kSecond;
 constexpr Duration kPause = 50 * kMillisecond;
 // Small, so that a backup has many.
 constexpr std::size_t kSmallBundle = std::size_t{8} << 10;
-
-bool serves(const SimNode& node) {
-  return node.state() == SimNode::State::kServing && !node.paused();
-}
 
 // Simulated nodes have no token, so this stands in for their keys.
 const net::ClusterKeys& signing_keys() {
@@ -93,13 +89,13 @@ net::CallResult BackupWorkload::ask_node(SimNode& node, const wire::Request& req
 }
 
 net::CallResult BackupWorkload::send_request(const wire::Request& request) {
-  const MonotonicTime deadline = world_.now() + kPatience;
+  const MonotonicTime deadline = world_.now() + kBackupTimeout;
   wire::Request asked = request;
   asked.set_deadline_ms(kDeadlineMs);
   net::CallResult result{.error = Error(Errc::kTimeout, "no node"), .response = {}, .payload = {}};
   while (world_.now() < deadline && !world_.violation()) {
     SimNode& node = *nodes_[random_.below(nodes_.size())];
-    if (serves(node)) {
+    if (is_responsive(node)) {
       result = ask_node(node, asked);
       if (!result.error || !result.error->may_retry()) return result;
     }

@@ -33,7 +33,7 @@ namespace lignum::jepsen {
 
 namespace {
 
-constexpr Duration kReadDeadline = 5 * kSecond;
+constexpr Duration kReadTimeout = 5 * kSecond;
 
 }  // namespace
 
@@ -258,7 +258,7 @@ void ClientWorkload::append_invalid() {
   call.request.mutable_append()->set_shard(target.shard.value());
   call.payload = Payload(invalid_batch(random_));
   call.shard = target.key();
-  call.deadline = world_.now() + kReadDeadline;
+  call.deadline = world_.now() + kReadTimeout;
   call.done = [this](const net::CallResult& result) {
     if (result.error || !result.response.has_append()) return;
     world_.violate(Verdict::kSafety, "an invalid batch was accepted");
@@ -284,7 +284,7 @@ void ClientWorkload::trim_to(ShardTarget target, Offset before) {
   call.request.mutable_trim()->set_shard(target.shard.value());
   call.request.mutable_trim()->set_before_offset(before.value());
   call.shard = target.key();
-  call.deadline = world_.now() + kReadDeadline;
+  call.deadline = world_.now() + kReadTimeout;
   call.done = [this, target,
                requested = Trimmed{.client = client_number_,
                                    .from = Offset(),

@@ -39,15 +39,11 @@ namespace {
 
 constexpr Duration kGreetEvery = 500 * kMillisecond;
 constexpr Duration kAskEvery = kSecond;
-constexpr Duration kPatience = 5 * kSecond;
+constexpr Duration kPlacementTimeout = 5 * kSecond;
 // The last node that joins at the beginning starts by then.
 constexpr Duration kJoinWithin = 10 * kSecond;
 constexpr std::size_t kGroupsMax = 6;
 constexpr HostNumber kZones = 3;
-
-bool serves(const SimNode& node) {
-  return node.state() == SimNode::State::kServing && !node.paused();
-}
 
 bool on_node(const std::vector<ReplicaId>& replicas, NodeId node) {
   return std::ranges::find(replicas, node, &ReplicaId::node) != replicas.end();
@@ -105,14 +101,14 @@ void PlacementWorkload::start_later(SimNode& node, Duration wait) {
 void PlacementWorkload::greet() {
   const bool zones = world_.seed() % 2 == 0;
   for (SimNode* from : nodes_) {
-    if (!serves(*from)) continue;
+    if (!is_responsive(*from)) continue;
     const net::NodeRoute hello{.replica = from->self(),
                                .address = node_address(from->number()),
                                .start = from->lives(),
                                .command_version = net::kCommandVersion,
                                .zone = zones ? std::to_string(from->number() % kZones) : ""};
     for (SimNode* to : nodes_) {
-      if (!serves(*to)) continue;
+      if (!is_responsive(*to)) continue;
       if (to != from && network_.link(from->number(), to->number()).blocked(world_.now())) continue;
       to->host()->router().on_meta([hello](server::MetaGroup& meta) { meta.note_node(hello); });
     }
@@ -124,7 +120,7 @@ void PlacementWorkload::greet() {
 
 void PlacementWorkload::check_voters() {
   for (SimNode* node : nodes_) {
-    if (!serves(*node)) continue;
+    if (!is_responsive(*node)) continue;
     for (const server::Replica* replica : node->host()->replicas()) {
       const raft::Core& core = replica->core();
       Voters& known = voters_[replica->group()];
@@ -141,7 +137,7 @@ void PlacementWorkload::check_voters() {
 
 void PlacementWorkload::check_deleted() {
   for (SimNode* node : nodes_) {
-    if (!serves(*node)) continue;
+    if (!is_responsive(*node)) continue;
     const auto hosted_groups = node->host()->router().hosted_groups();
     std::erase_if(replicas_, [&](const auto& known) {
       const auto& [group, replica] = known;
@@ -165,7 +161,7 @@ bool PlacementWorkload::is_member(GroupId group, const ReplicaId& replica) const
   std::size_t asked = 0;
   std::size_t voters = 0;
   for (SimNode* node : nodes_) {
-    if (!serves(*node)) continue;
+    if (!is_responsive(*node)) continue;
     for (const server::Replica* each : node->host()->replicas()) {
       const raft::Membership& members = each->core().membership();
       if (each->group() != group || !members.is_voter(each->core().self())) continue;
@@ -181,7 +177,7 @@ bool PlacementWorkload::is_member(GroupId group, const ReplicaId& replica) const
 
 SimNode* PlacementWorkload::leader(const SimNode& from) const {
   for (SimNode* node : nodes_) {
-    if (!serves(*node) || !node->host()->replicas().front()->admitting()) continue;
+    if (!is_responsive(*node) || !node->host()->replicas().front()->admitting()) continue;
     const bool cut = network_.link(from.number(), node->number()).blocked(world_.now()) ||
                      network_.link(node->number(), from.number()).blocked(world_.now());
     if (node == &from || !cut) return node;
@@ -199,7 +195,7 @@ void PlacementWorkload::join(SimNode& node) {
   const server::AddNodeRequest request{.incarnation = node.self().incarnation,
                                        .address = node_address(node.number()),
                                        .command_version = net::kCommandVersion,
-                                       .deadline = asked->clocks().monotonic + kPatience};
+                                       .deadline = asked->clocks().monotonic + kPlacementTimeout};
   asked->host()->router().on_meta([this, &node, request](server::MetaGroup& meta) {
     meta.add_node(request, [this, &node, incarnation = request.incarnation](
                                const std::expected<server::JoinOutcome, server::Refusal>& joined) {
@@ -215,7 +211,7 @@ void PlacementWorkload::join(SimNode& node) {
 void PlacementWorkload::add_group(SimNode& leader) const {
   if (leader.host()->router().table()->groups().size() >= kGroupsMax) return;
   leader.host()->router().on_meta(
-      [this, deadline = leader.clocks().monotonic + kPatience](server::MetaGroup& meta) {
+      [this, deadline = leader.clocks().monotonic + kPlacementTimeout](server::MetaGroup& meta) {
         meta.add_groups(1, deadline,
                         [this](const std::expected<std::uint32_t, server::Refusal>& groups) {
                           if (groups) ++world_.faults["group added"];
@@ -234,7 +230,7 @@ bool PlacementWorkload::greeted(const SimNode& node) const {
 void PlacementWorkload::wipe(SimNode& node, Duration wait) {
   // The log of a node that is down may have members that no other one knows.
   const bool known = std::ranges::all_of(
-      nodes_, [](const SimNode* each) { return serves(*each) || !each->has_data(); });
+      nodes_, [](const SimNode* each) { return is_responsive(*each) || !each->has_data(); });
   if (!known || !greeted(node) || !losses_.may_lose(node)) return;
   // A leader may be about to promote this node, because it was recently healthy. With another voter
   // missing, that would be one loss too many.
@@ -248,7 +244,7 @@ void PlacementWorkload::change(SimNode& node, Random& random) {
   const std::uint64_t way = random.below(6);
   const Duration replace_after = node.plan().replace_after;
   const Duration wait = draw_between(random, Duration::zero(), 3 * replace_after);
-  if (!serves(node)) return;
+  if (!is_responsive(node)) return;
   // A new group needs two of its three initial voters to start. A run therefore has either new
   // groups or lost disks, because the group could not survive two simultaneous disk losses.
   const bool loses_disks = world_.seed() % 4 < 2;
@@ -268,7 +264,7 @@ void PlacementWorkload::change(SimNode& node, Random& random) {
     return;
   const server::DrainNodeRequest request{.node = node.self().node,
                                          .draining = way == 3,
-                                         .deadline = asked->clocks().monotonic + kPatience};
+                                         .deadline = asked->clocks().monotonic + kPlacementTimeout};
   asked->host()->router().on_meta([this, request](server::MetaGroup& meta) {
     meta.drain_node(
         request,

@@ -30,10 +30,10 @@ namespace lignum::jepsen {
 
 namespace {
 
-constexpr Duration kDeadline = 5 * kSecond;
+constexpr Duration kTrimTimeout = 5 * kSecond;
 // Shorter than the time that a run waits for pending operations.
 constexpr Duration kSettleMax = 40 * kSecond;
-constexpr std::uint32_t kReadBytes = std::uint32_t{1} << 20;
+constexpr std::uint32_t kTrimReadBytes = std::uint32_t{1} << 20;
 constexpr std::uint64_t kRecreatedBytesMax = 200;
 constexpr std::size_t kRetainedBytes = 2000;
 // Upper bound on the log bytes of a single-record batch.
@@ -128,7 +128,7 @@ bool TrimWorkload::ended(std::uint64_t step) {
 }
 
 void TrimWorkload::call(net::Call call, Use use) {
-  call.deadline = world_.now() + kDeadline;
+  call.deadline = world_.now() + kTrimTimeout;
   call.done = [this, step = start(), use = std::move(use)](const net::CallResult& result) {
     if (ended(step)) use(result);
   };
@@ -262,7 +262,7 @@ void TrimWorkload::read(ShardNumber shard) {
   request.set_stream(id_->value());
   request.set_shard(shard.value());
   request.set_from_offset(from.value());
-  request.set_bytes_max(kReadBytes);
+  request.set_bytes_max(kTrimReadBytes);
   request.set_linearizable(true);
   call.shard = ShardKey{.stream = *id_, .shard = shard};
   this->call(std::move(call),

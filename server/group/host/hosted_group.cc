@@ -197,10 +197,10 @@ DataGroupHooks HostedGroup::hooks() {
 }
 
 void HostedGroup::when_current(Task task) const {
-  constexpr Duration kPatience = 5 * kSecond;
+  static constexpr Duration kTimeout = 5 * kSecond;
   Env& env = *env_;
   shared_.router.on_meta([&env, task = std::move(task)](MetaGroup& meta) mutable {
-    meta.when_current(env.now().monotonic + kPatience,
+    meta.when_current(env.now().monotonic + kTimeout,
                       [&env, task = std::move(task)](const Result<void>& current) mutable {
                         if (current) env.post(std::move(task));
                       });

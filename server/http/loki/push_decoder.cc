@@ -37,7 +37,7 @@ namespace {
 namespace json = boost::json;
 
 constexpr std::size_t kBodyBytesMax = std::size_t{64} << 20;
-constexpr std::string_view kDefaultStream = "loki";
+constexpr std::string_view kLokiDefaultStream = "loki";
 constexpr std::int64_t kNsPerMs = 1'000'000;
 constexpr std::int64_t kNsPerSecond = 1'000'000'000;
 
@@ -88,7 +88,7 @@ class LokiLines {
       const auto stream = label == labels_.end() ? std::nullopt : stream_name_from(label->value);
       if (stream) return *stream;
     }
-    return std::string(kDefaultStream);
+    return std::string(kLokiDefaultStream);
   }
 
   void add_fields(std::span<const Field> labels, Record& record) {

@@ -64,8 +64,8 @@ std::vector<DetectedField> listed(Fields fields) {
 }  // namespace
 
 std::size_t reply_memory(std::string_view text) {
-  constexpr std::size_t kNodeBytes = 80;
-  return kNodeBytes + text.size() + 2 * escaped_size(text);
+  constexpr std::size_t kMapNodeBytes = 80;
+  return kMapNodeBytes + text.size() + 2 * escaped_size(text);
 }
 
 std::size_t reply_memory(const LokiLine& line) {

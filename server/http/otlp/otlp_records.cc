@@ -20,9 +20,9 @@ namespace lignum::server::http {
 
 namespace {
 
-constexpr std::string_view kDefaultStream = "otel";
-constexpr std::uint64_t kNsPerMs = 1'000'000;
-constexpr std::uint64_t kNsPerSecond = 1'000'000'000;
+constexpr std::string_view kOtlpDefaultStream = "otel";
+constexpr std::uint64_t kNanosPerMilli = 1'000'000;
+constexpr std::uint64_t kNanosPerSecond = 1'000'000'000;
 
 std::optional<Level> level_of_number(std::int64_t severity) {
   const bool known = severity >= static_cast<std::int64_t>(Level::kTrace) &&
@@ -50,7 +50,7 @@ void OtlpRecords::begin_resource(std::vector<Field> attributes) {
   }
   const auto service = std::ranges::find(resource_, "service.name", &Field::name);
   const auto name = service == resource_.end() ? std::nullopt : stream_name_from(service->value);
-  stream_ = name.value_or(std::string(kDefaultStream));
+  stream_ = name.value_or(std::string(kOtlpDefaultStream));
 }
 
 void OtlpRecords::begin_scope(std::string name, std::string version,
@@ -66,9 +66,9 @@ void OtlpRecords::add(OtlpLogRecord log) {
   Record& record = sent.record;
   const std::uint64_t time = log.time != 0 ? log.time : log.observed_time;
   if (time != 0) {
-    record.time = static_cast<TimeMs>(time / kNsPerMs);
+    record.time = static_cast<TimeMs>(time / kNanosPerMilli);
     sent.time_ns = static_cast<std::int64_t>(time);
-    has_fine_times_ = has_fine_times_ || time % kNsPerSecond != 0;
+    has_fine_times_ = has_fine_times_ || time % kNanosPerSecond != 0;
   }
   record.fields = std::move(log.attributes);
 

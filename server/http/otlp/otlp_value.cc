@@ -31,7 +31,7 @@ namespace json = boost::json;
 constexpr std::size_t kDepthMax = 32;
 
 // Field numbers of AnyValue.
-enum Kind : std::uint8_t {
+enum ValueKind : std::uint8_t {
   kNothing = 0,
   kString = 1,
   kBool = 2,
@@ -152,20 +152,21 @@ class WireValueWriter {
 // ---------------------------------------------------------------- JSON
 
 int kind_of(std::string_view member) {
-  constexpr std::array<std::pair<std::string_view, Kind>, 14> kNames = {{{"stringValue", kString},
-                                                                         {"string_value", kString},
-                                                                         {"boolValue", kBool},
-                                                                         {"bool_value", kBool},
-                                                                         {"intValue", kInt},
-                                                                         {"int_value", kInt},
-                                                                         {"doubleValue", kDouble},
-                                                                         {"double_value", kDouble},
-                                                                         {"arrayValue", kArray},
-                                                                         {"array_value", kArray},
-                                                                         {"kvlistValue", kMap},
-                                                                         {"kvlist_value", kMap},
-                                                                         {"bytesValue", kBytes},
-                                                                         {"bytes_value", kBytes}}};
+  constexpr std::array<std::pair<std::string_view, ValueKind>, 14> kNames = {
+      {{"stringValue", kString},
+       {"string_value", kString},
+       {"boolValue", kBool},
+       {"bool_value", kBool},
+       {"intValue", kInt},
+       {"int_value", kInt},
+       {"doubleValue", kDouble},
+       {"double_value", kDouble},
+       {"arrayValue", kArray},
+       {"array_value", kArray},
+       {"kvlistValue", kMap},
+       {"kvlist_value", kMap},
+       {"bytesValue", kBytes},
+       {"bytes_value", kBytes}}};
   const auto* const found = std::ranges::find(kNames, member, &decltype(kNames)::value_type::first);
   return found == kNames.end() ? kNothing : found->second;
 }

@@ -90,7 +90,7 @@ class Sample {
 
   void work(double second) {
     const double away = paused(second);
-    const bool slow = std::ranges::any_of(run_.faults, [&](const FaultSpan& fault) {
+    const bool slow = std::ranges::any_of(run_.faults, [&](const FaultInterval& fault) {
       return fault.name == "slow disk" && fault.from <= second && second < fault.to;
     });
     const double acked = 4200 * between(0.92, 1.05) * (1 - 0.8 * away) * (slow ? 0.6 : 1);

@@ -1,18 +1,18 @@
 lignum_test(http_formats_tests
   SOURCES logql_test.cc loki_push_test.cc loki_replies_test.cc
-  APART logql_metric_test.cc otlp_test.cc
+  SEPARATE logql_metric_test.cc otlp_test.cc
   LIBRARIES lignum_http_formats lignum_query LABELS unit)
 lignum_test(http_service_tests
   SOURCES access_test.cc certificate_test.cc authenticator_test.cc http_service_test.cc
     loki_read_test.cc record_sender_test.cc repeated_push_test.cc
-  APART http_client.cc
+  SEPARATE http_client.cc
   LIBRARIES lignum_app lignum_formats fmt::fmt
   LABELS server threads)
-# It replaces operator new, as the sanitizers do.
+# This test replaces operator new, which conflicts with the sanitizers.
 if(NOT LIGNUM_SANITIZE)
   lignum_test(http_memory_tests
     SOURCES request_memory_test.cc
-    APART http_client.cc
+    SEPARATE http_client.cc
     LIBRARIES lignum_app lignum_formats fmt::fmt LABELS server threads)
 endif()
 
@@ -36,6 +36,6 @@ if(PYTHON3 AND TARGET logd)
     COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/reference_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
   set_tests_properties(http_reference PROPERTIES LABELS "http;e2e;stress" TIMEOUT 600)
 endif()
-# As for server/http/web_socket.cc.
+# The WebSocket of Boost 1.83 uses std::aligned_storage, which C++23 deprecates.
 set_source_files_properties(http_service_test.cc PROPERTIES
   COMPILE_OPTIONS -Wno-deprecated-declarations)

@@ -34,7 +34,6 @@ namespace lignum::server::http {
 
 namespace {
 
-using Kind = VectorAggregation::Kind;
 using Many = BinaryOperation::Many;
 using Operator = BinaryOperation::Operator;
 // Interned in the arena.
@@ -112,23 +111,23 @@ Result<SeriesLabels> replaced(const LabelReplacement& rule, SeriesLabels labels,
 
 // ---------------------------------------------------------------- aggregations
 
-double aggregated(Kind kind, const MetricVector& members) {
+double aggregated(VectorAggregation::Kind kind, const MetricVector& members) {
   NumberSummary all;
   for (const MetricSample& member : members) all.merge(NumberSummary::of(member.value));
-  if (kind == Kind::kCount) return all.count;
-  if (kind == Kind::kMin) return all.least;
-  if (kind == Kind::kMax) return all.most;
-  if (kind == Kind::kAverage) return all.sum / all.count;
-  if (kind == Kind::kVariance) return all.squares / all.count;
-  if (kind == Kind::kDeviation) return std::sqrt(all.squares / all.count);
+  if (kind == VectorAggregation::Kind::kCount) return all.count;
+  if (kind == VectorAggregation::Kind::kMin) return all.least;
+  if (kind == VectorAggregation::Kind::kMax) return all.most;
+  if (kind == VectorAggregation::Kind::kAverage) return all.sum / all.count;
+  if (kind == VectorAggregation::Kind::kVariance) return all.squares / all.count;
+  if (kind == VectorAggregation::Kind::kDeviation) return std::sqrt(all.squares / all.count);
   return all.sum;
 }
 
 // Orders the members of a group and drops those beyond k. NaN comes last in both directions, and
 // the labels decide ties.
 void select_series(const VectorAggregation& aggregation, MetricVector& members) {
-  const bool descending =
-      aggregation.kind == Kind::kTop || aggregation.kind == Kind::kSortDescending;
+  const bool descending = aggregation.kind == VectorAggregation::Kind::kTop ||
+                          aggregation.kind == VectorAggregation::Kind::kSortDescending;
   const auto rank = [descending](const MetricSample& sample) {
     const bool is_nan = std::isnan(sample.value);
     const double value = descending ? -sample.value : sample.value;
@@ -136,7 +135,7 @@ void select_series(const VectorAggregation& aggregation, MetricVector& members) 
                                                          *sample.labels);
   };
   std::ranges::sort(members, {}, rank);
-  if (aggregation.kind < Kind::kSort)
+  if (aggregation.kind < VectorAggregation::Kind::kSort)
     members.resize(std::min(members.size(), aggregation.series_max));
 }
 
@@ -152,7 +151,7 @@ Result<MetricVector> aggregate(const VectorAggregation& aggregation, const Metri
   }
   MetricVector result;
   for (auto& [group, members] : groups) {
-    if (aggregation.kind < Kind::kTop) {
+    if (aggregation.kind < VectorAggregation::Kind::kTop) {
       result.push_back({.labels = group, .value = aggregated(aggregation.kind, members)});
       continue;
     }
@@ -302,7 +301,7 @@ class Evaluator {
   Result<MetricMatrix> evaluate(const VectorAggregation& aggregation,
                                 const MetricExpression& self) {
     TRY_ASSIGN(matrix, run(self.operands.front()));
-    has_sorted_ = has_sorted_ || aggregation.kind >= Kind::kSort;
+    has_sorted_ = has_sorted_ || aggregation.kind >= VectorAggregation::Kind::kSort;
     LabelMapping grouping(arena_, aggregation.by);
     for (MetricVector& vector : matrix) {
       TRY_ASSIGN(groups, aggregate(aggregation, vector, grouping));

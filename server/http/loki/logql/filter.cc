@@ -37,8 +37,6 @@ namespace lignum::server::http {
 
 namespace {
 
-using Kind = LabelFilter::Kind;
-
 re2::StringPiece as_re2(std::string_view text) { return {text.data(), text.size()}; }
 
 // As in Go and on the nodes, a dot also matches bytes that are not UTF-8.
@@ -63,19 +61,19 @@ Pushdown negated(const Pushdown& part) {
 }
 
 // `kind` is kAll or kAny.
-Pushdown joined(Kind kind, std::span<const Pushdown> parts) {
-  if (parts.empty() && kind == Kind::kAny) return never();
+Pushdown joined(LabelFilter::Kind kind, std::span<const Pushdown> parts) {
+  if (parts.empty() && kind == LabelFilter::Kind::kAny) return never();
   const bool exact = std::ranges::all_of(parts, &Pushdown::exact);
   std::vector<std::string_view> conditions;
   for (const Pushdown& part : parts) {
     if (!part.condition.empty()) {
       conditions.emplace_back(part.condition);
-    } else if (kind == Kind::kAny) {
+    } else if (kind == LabelFilter::Kind::kAny) {
       return {.exact = exact};
     }
   }
   const std::string text =
-      fmt::format("{}", fmt::join(conditions, kind == Kind::kAll ? " AND " : " OR "));
+      fmt::format("{}", fmt::join(conditions, kind == LabelFilter::Kind::kAll ? " AND " : " OR "));
   return {.condition = conditions.size() > 1 ? '(' + text + ')' : text, .exact = exact};
 }
 
@@ -142,14 +140,14 @@ constexpr std::array<Spellings, 9> kLevels = {{{"trace", "trace", "trace"},
 
 // These three take a matcher, and ignore the '!' of its comparison.
 bool names(const LabelFilter& filter, std::string_view value) {
-  if (filter.kind == Kind::kText) return value == filter.text;
+  if (filter.kind == LabelFilter::Kind::kText) return value == filter.text;
   return has_match(*filter.pattern, value, query::RegexScope::kWholeText);
 }
 
 // The text of a matcher, or the alternatives of a regular expression such as (?i)(SEVERE|W).
 std::vector<std::string_view> alternatives_of(const LabelFilter& filter) {
   std::string_view text = filter.text;
-  if (filter.kind != Kind::kPattern) return {text};
+  if (filter.kind != LabelFilter::Kind::kPattern) return {text};
   if (text.starts_with("(?i)")) text.remove_prefix(4);
   if (text.starts_with('(') && text.ends_with(')')) text = text.substr(1, text.size() - 2);
   std::vector<std::string_view> alternatives;
@@ -216,7 +214,7 @@ bool names_any_label(const LabelFilter& filter, const LokiLabels& labels) {
 // Selects the records that have the field, with a value that the matcher names.
 Pushdown value_pushdown(const LabelFilter& filter, const std::string& field) {
   if (!is_utf8(filter.text)) return {};
-  const bool is_pattern = filter.kind == Kind::kPattern;
+  const bool is_pattern = filter.kind == LabelFilter::Kind::kPattern;
   // In a query, a '*' in a value stands for any text.
   if (!is_pattern && !filter.text.contains('*')) {
     return exactly(query::quoted(field) + '=' + query::quoted(filter.text));
@@ -237,23 +235,25 @@ Pushdown level_pushdown(const LabelFilter& filter) {
   if (sees_other_level(filter)) {
     const std::string field = fmt::format("{}{}", query::kLabelPrefix, kOtherLevel);
     const Pushdown has_other = matches_regex(field, "(?s).");
-    parts.push_back(joined(Kind::kAll, std::array{has_other, value_pushdown(filter, field)}));
-    none = joined(Kind::kAll, std::array{none, negated(has_other)});
+    parts.push_back(
+        joined(LabelFilter::Kind::kAll, std::array{has_other, value_pushdown(filter, field)}));
+    none = joined(LabelFilter::Kind::kAll, std::array{none, negated(has_other)});
   } else if (names_none && parts.size() == kLevels.size()) {
     return exactly("");
   }
   if (names_none) parts.push_back(none);
-  return joined(Kind::kAny, parts);
+  return joined(LabelFilter::Kind::kAny, parts);
 }
 
 Pushdown matcher_pushdown(const LabelFilter& filter) {
-  if (filter.kind == Kind::kPattern && filter.text == ".*") return exactly("");
+  if (filter.kind == LabelFilter::Kind::kPattern && filter.text == ".*") return exactly("");
   if (is_level_label(filter.label)) return level_pushdown(filter);
   const auto field = field_of_label(filter.label);
   if (!field) return {};
   const Pushdown missing = negated(exactly(query::quoted(*field) + ":*"));
   const Pushdown present = value_pushdown(filter, *field);
-  return names(filter, "") ? joined(Kind::kAny, std::array{present, missing}) : present;
+  return names(filter, "") ? joined(LabelFilter::Kind::kAny, std::array{present, missing})
+                           : present;
 }
 
 // Values that are not numbers pass the filter, so the nodes drop only the numbers that fail it.
@@ -270,7 +270,7 @@ Pushdown number_pushdown(const LabelFilter& filter) {
     if (!filter.comparison.starts_with('<')) drop(filter.comparison == ">" ? "<=" : "<");
     if (!filter.comparison.starts_with('>')) drop(filter.comparison == "<" ? ">=" : ">");
   }
-  return joined(Kind::kAll, parts);
+  return joined(LabelFilter::Kind::kAll, parts);
 }
 
 bool compares(double left, std::string_view comparison, double right) {
@@ -298,8 +298,9 @@ Result<LabelFilter> text_filter(LogqlLexer& in, LabelFilter filter) {
   if (filter.comparison.starts_with('>') || filter.comparison.starts_with('<')) {
     return in.refuse("only numbers can be compared like this, as in status >= 500");
   }
-  filter.kind = filter.comparison.ends_with('~') ? Kind::kPattern : Kind::kText;
-  if (filter.kind == Kind::kText) return filter;
+  filter.kind =
+      filter.comparison.ends_with('~') ? LabelFilter::Kind::kPattern : LabelFilter::Kind::kText;
+  if (filter.kind == LabelFilter::Kind::kText) return filter;
   TRY_ASSIGN(pattern, compile_regex(in, "(?s)" + filter.text));
   filter.pattern = std::move(pattern);
   return filter;
@@ -307,7 +308,7 @@ Result<LabelFilter> text_filter(LogqlLexer& in, LabelFilter filter) {
 
 Result<LabelFilter> number_filter(LogqlLexer& in, LabelFilter filter) {
   const std::string_view written = in.take_number();
-  filter.kind = Kind::kNumber;
+  filter.kind = LabelFilter::Kind::kNumber;
   // 5m is a duration, 5M a size.
   for (const LogqlUnit unit : {LogqlUnit::kNone, LogqlUnit::kSeconds, LogqlUnit::kBytes}) {
     const auto number =
@@ -338,12 +339,12 @@ Result<LabelFilter> read_comparison(LogqlLexer& in) {
     return in.refuse("ip() can only be compared with = or !=");
   }
   TRY_ASSIGN(addresses, read_addresses(in));
-  filter.kind = Kind::kAddress;
+  filter.kind = LabelFilter::Kind::kAddress;
   filter.addresses = addresses;
   return filter;
 }
 
-LabelFilter combined(Kind kind, std::vector<LabelFilter> parts) {
+LabelFilter combined(LabelFilter::Kind kind, std::vector<LabelFilter> parts) {
   if (parts.size() == 1) return std::move(parts.front());
   return {.kind = kind, .parts = std::move(parts)};
 }
@@ -372,10 +373,11 @@ Result<LabelFilter> read_all(LogqlLexer& in, std::size_t depth) {
   } while (in.take_word("and"));
   if (in.take(",") || sees_term(in)) {
     TRY_ASSIGN(rest, read_any(in, depth + 1));
-    if (rest.kind != Kind::kAll) rest = {.kind = Kind::kAll, .parts = {rest}};
+    if (rest.kind != LabelFilter::Kind::kAll)
+      rest = {.kind = LabelFilter::Kind::kAll, .parts = {rest}};
     for (LabelFilter& part : rest.parts) parts.push_back(std::move(part));
   }
-  return combined(Kind::kAll, std::move(parts));
+  return combined(LabelFilter::Kind::kAll, std::move(parts));
 }
 
 Result<LabelFilter> read_any(LogqlLexer& in, std::size_t depth) {
@@ -388,7 +390,7 @@ Result<LabelFilter> read_any(LogqlLexer& in, std::size_t depth) {
     TRY_ASSIGN(part, read_all(in, depth));
     parts.push_back(std::move(part));
   } while (in.take_word("or"));
-  return combined(Kind::kAny, std::move(parts));
+  return combined(LabelFilter::Kind::kAny, std::move(parts));
 }
 
 }  // namespace
@@ -467,7 +469,7 @@ Pushdown LineFilter::pushdown() const {
       parts.push_back({.condition = line_contains(longest).condition});
     }
   }
-  const Pushdown any = joined(Kind::kAny, parts);
+  const Pushdown any = joined(LabelFilter::Kind::kAny, parts);
   return excludes_ ? negated(any) : any;
 }
 
@@ -479,10 +481,11 @@ bool LabelFilter::asks_for(std::string_view name) const {
 
 bool LabelFilter::passes(LokiLabels& labels) const {
   const auto part_passes = [&](const LabelFilter& part) { return part.passes(labels); };
-  if (kind == Kind::kAny) return std::ranges::any_of(parts, part_passes);
+  if (kind == LabelFilter::Kind::kAny) return std::ranges::any_of(parts, part_passes);
   // Every part runs, because one that does not decide may still set __error__.
-  if (kind == Kind::kAll) return std::ranges::count_if(parts, part_passes) == std::ssize(parts);
-  if (kind == Kind::kNumber) return number_passes(*this, labels);
+  if (kind == LabelFilter::Kind::kAll)
+    return std::ranges::count_if(parts, part_passes) == std::ssize(parts);
+  if (kind == LabelFilter::Kind::kNumber) return number_passes(*this, labels);
   if (!addresses) return names_any_label(*this, labels) != excludes();
   const LokiLabel* const found = labels.find(label);
   // Only a filter on __error__ removes a line with an error.
@@ -491,8 +494,8 @@ bool LabelFilter::passes(LokiLabels& labels) const {
 }
 
 Pushdown LabelFilter::pushdown() const {
-  if (kind == Kind::kAddress) return {};
-  if (kind == Kind::kNumber) return number_pushdown(*this);
+  if (kind == LabelFilter::Kind::kAddress) return {};
+  if (kind == LabelFilter::Kind::kNumber) return number_pushdown(*this);
   if (is_matcher()) return excludes() ? negated(matcher_pushdown(*this)) : matcher_pushdown(*this);
   std::vector<Pushdown> pushed;
   pushed.reserve(parts.size());

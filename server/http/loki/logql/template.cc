@@ -41,7 +41,6 @@ namespace lignum::server::http {
 namespace {
 
 using Value = std::variant<std::string, std::int64_t, double, bool>;
-constexpr std::size_t kNone = std::string_view::npos;
 constexpr std::string_view kSpace = " \t\r\n\v\f";
 
 std::unexpected<Error> invalid(std::string why) {
@@ -135,7 +134,7 @@ struct Call {
 // As std::string_view::find(), which takes quadratic time for repetitive texts.
 std::size_t find_text(std::string_view text, std::string_view wanted) {
   const void* const found = ::memmem(text.data(), text.size(), wanted.data(), wanted.size());
-  return found == nullptr ? kNone
+  return found == nullptr ? std::string_view::npos
                           : static_cast<std::size_t>(static_cast<const char*>(found) - text.data());
 }
 
@@ -186,7 +185,7 @@ Result<Value> trim(const Call& call) {
   for (std::size_t at = 0; at < text.size();) {
     const std::string_view character = text.substr(at, first_character_bytes(text.substr(at)));
     if (!query::may_continue(cut.size())) break;
-    if (find_text(cut, character) == kNone) {
+    if (find_text(cut, character) == std::string_view::npos) {
       begin = std::min(begin, at);
       end = at + character.size();
     }
@@ -207,7 +206,8 @@ Result<Value> trim_affix(const Call& call) {
 }
 
 Result<Value> has_text(const Call& call) {
-  if (call.name == "contains") return find_text(call.subject(), call.option()) != kNone;
+  if (call.name == "contains")
+    return find_text(call.subject(), call.option()) != std::string_view::npos;
   return call.name == "hasPrefix" ? call.subject().starts_with(call.option())
                                   : call.subject().ends_with(call.option());
 }
@@ -221,8 +221,9 @@ Result<Value> replace(const Call& call) {
   for (std::int64_t done = 0; done != times; ++done) {
     std::size_t at = find_text(rest, old);
     // An empty text is found before and after each character.
-    if (old.empty() && done > 0) at = rest.empty() ? kNone : first_character_bytes(rest);
-    if (at == kNone) break;
+    if (old.empty() && done > 0)
+      at = rest.empty() ? std::string_view::npos : first_character_bytes(rest);
+    if (at == std::string_view::npos) break;
     out.append(rest.substr(0, at)).append(replacement);
     TRY(call.memory.allow(out.size()));
     rest.remove_prefix(at + old.size());
