@@ -1,6 +1,7 @@
 #pragma once
 
-// Parses the command line into the global options and an action.
+// Parses the command line of logctl into the global options and an action, a function that runs the
+// selected command. run_program() calls the parser and then the action.
 
 #include <string>
 #include <variant>

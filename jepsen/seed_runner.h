@@ -1,6 +1,7 @@
 #pragma once
 
-// Runs many simulation seeds in parallel worker processes.
+// Runs many simulations in parallel worker processes, for `jepsen sim`. Each run simulates a whole
+// cluster under faults and is determined by one random seed.
 //
 // Each worker is a fork of this process and takes every n-th seed. If a CHECK or a signal kills a
 // worker, its seed counts as crashed and a new worker continues with the next seed.
@@ -23,10 +24,12 @@ inline constexpr std::uint64_t kSeedsMax = 10'000'000;
 inline constexpr int kInterrupted = 130;
 
 struct SeedRunnerOptions {
+  // The number of worker processes, at most kJobsMax.
   unsigned jobs = 1;
-  // The mutant to enable in every run. Requires a build with mutants.
+  // The mutant (a deliberate bug, see mutants/mutant.h) to enable in every run. Requires a build
+  // with mutants.
   Mutant mutant = Mutant::kNone;
-  // Returns true to stop after this failure. If null, all seeds run.
+  // Called for each failed seed. Returns true to stop after this failure. If null, all seeds run.
   std::function<bool(const FailedSeed&)> last{};
   // Start no further runs after this many seconds; 0: no limit.
   double seconds_max = 0;
@@ -40,14 +43,15 @@ struct SeedRunnerOptions {
 [[nodiscard]] SeedRunnerReport run_seeds(const std::vector<std::uint64_t>& seeds,
                                          const SeedRunnerOptions& options);
 
-// Returns the expected check in `line.killers` that failed the seed. Empty if the seed failed for
-// another reason, such as an unrelated crash, which does not show that the check works.
+// Returns the element of `line.killers` (the checks that should detect the mutant) that matches the
+// failure message. Empty if the seed failed for another reason, such as an unrelated crash, which
+// does not show that the check works.
 [[nodiscard]] std::string_view detected_by(const MutantLine& line, const FailedSeed& failed);
 
 // For each mutant, runs the seeds in order until one of its expected checks fails or
 // `options.seconds_max` has passed. Then runs the same seeds without a mutant, which must be clean.
-// Prints a table. Returns 0 if every mutant was killed and the control runs are clean; otherwise
-// kInterrupted or a Verdict exit code.
+// Prints a table. Returns 0 if every mutant was killed (detected) and the control runs are clean;
+// otherwise kInterrupted or a Verdict exit code.
 [[nodiscard]] int kill_mutants(const std::vector<std::uint64_t>& seeds,
                                const SeedRunnerOptions& options);
 

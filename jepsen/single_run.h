@@ -1,6 +1,8 @@
 #pragma once
 
-// Runs one seed in a process of its own, and shrinks it if it fails.
+// Runs one simulation of a cluster in a child process, for `jepsen sim --seed`, so that a crash can
+// be reported like any other failure. A failing run can then be shrunk: reduced to the few faults
+// that the failure needs. seed_runner.h uses RunProcess for its workers.
 
 #include <sys/types.h>
 
@@ -30,6 +32,7 @@ class RunProcess {
   // Waits for output and returns the complete lines without their line feeds. Returns nothing after
   // the last line.
   [[nodiscard]] std::optional<std::vector<std::string>> read();
+  // Kills the child with SIGKILL. The owner must still call wait().
   void stop() const;
   // Waits until the child has ended. Returns why it failed: the message of a CHECK, or the signal
   // or exit code. Empty if it ended normally.

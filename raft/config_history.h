@@ -1,10 +1,11 @@
 #pragma once
 
-// Tracks the configurations in the log: the one in effect at the commit index, and every later one.
+// Tracks the membership configurations in a Raft log: the one in effect at the commit index, and
+// every later one.
 //
 // A configuration takes effect as soon as its entry is appended (thesis 4.1), so truncating the log
 // can revert several of them. Only one membership change is in progress at a time, so the history
-// is short. Owned by Core; not thread-safe.
+// is short. Owned by Core (raft/core.h), the Raft state machine of one replica; not thread-safe.
 
 #include <cstddef>
 #include <vector>

@@ -3,13 +3,17 @@
 // The Raft consensus algorithm for one group, as a deterministic state machine in the style of
 // etcd/raft.
 //
-// The group's replica (the "host") owns the Core and calls it only from its reactor thread. A Core
-// never blocks and never copies payloads. It has no clock (time advances in ticks), thread, disk or
+// The group's replica (the "host") owns the Core and calls it only from one thread. A Core never
+// blocks and never copies payloads. It has no clock (time advances in ticks), thread, disk or
 // socket. take_output() returns the work for the host; output.h specifies the order in which the
 // host must perform it. The same inputs produce the same outputs, which the simulator relies on.
 //
 // Source: D. Ongaro, "Consensus: Bridging Theory and Practice" (2014), cited as "thesis".
 // docs/raft.md maps its sections to the functions here and lists every deviation.
+//
+// One addition is quorum-loss recovery (recovery.h), in which an operator forces a new
+// configuration on a group that has lost its majority. Recoveries are numbered, and every message
+// carries the latest number that its sender has seen.
 
 #include <cstddef>
 #include <cstdint>
@@ -33,8 +37,9 @@ namespace lignum::raft {
 // The persistent state that a replica reads from disk at startup.
 struct InitialState {
   ReplicaId self;
+  // Distinguishes this group from an earlier one with the same id.
   GroupIncarnation group;
-  // Its term is at least that of the last entry (invariant B9).
+  // Its term is at least that of the last entry (docs/invariants.md, B9).
   HardState hard_state;
   // The entry before the first one in the log: index 0, or the end of the snapshot.
   LogId base;
@@ -51,6 +56,7 @@ struct InitialState {
   std::vector<ConfigAt> configs;
 };
 
+// The leader's view of one follower. `match` and `next` are Raft's matchIndex and nextIndex.
 struct PeerStatus {
   ReplicaId replica;
   Index match;
@@ -109,12 +115,14 @@ class Core {
   // Leaves a joint configuration that was entered with LeaveJoint::kExplicit. Errors as above.
   Result<LogId> leave_joint_membership();
 
-  // The persist operation of `token` is durable, and so is every earlier one. The host calls this
-  // once for each token, in token order (CHECKed).
+  // Reports that the disk write (Output::persist) identified by `token` is durable, and so is every
+  // earlier one. The host calls this once for each token, in token order (CHECKed).
   void on_persisted(const WriteToken& token);
 
-  // Delivers the entries requested by `fetch`, starting at fetch.first. Ignored if the follower's
-  // session has ended.
+  // The core keeps no entries, so a leader asks the host for those that it must send
+  // (Output::fetch). This delivers the entries requested by `fetch`, starting at fetch.first.
+  // Ignored if the follower's replication session has ended, through a change of leader or
+  // membership.
   void supply(const Fetch& fetch, std::vector<Entry> entries);
   // The log no longer holds fetch.first, so the follower needs a snapshot.
   void on_fetch_failed(const Fetch& fetch);
@@ -179,6 +187,7 @@ class Core {
   [[nodiscard]] LogId base() const;
   [[nodiscard]] LogId last() const;
   [[nodiscard]] Index commit() const;
+  // The last entry that is durable on this replica's disk.
   [[nodiscard]] Index durable() const;
   // Term of an entry in [base, last]; none for other indexes.
   [[nodiscard]] std::optional<Term> term_at(Index index) const;

@@ -1,9 +1,13 @@
 #pragma once
 
-// The internal state of a Core, private to raft/. election.cc, commitment.cc, follower.cc and
-// reconfiguration.cc each implement one part of the protocol on it. Leader-only state and log
-// replication are in leader.h. core.cc implements the public interface, and invariants.cc checks
-// the state.
+// The internal state of Core (raft/core.h), the Raft state machine of one replica. It is private to
+// raft/. election.cc, commitment.cc, follower.cc and reconfiguration.cc each implement one part of
+// the protocol on it. Leader-only state and log replication are in leader.h. core.cc implements the
+// public interface, and invariants.cc checks the state.
+//
+// The host is the code that owns the Core and performs its I/O. A quorum-loss recovery is an
+// operator's forced reconfiguration of a group that has lost its majority (raft/recovery.h);
+// recoveries are numbered.
 
 #include <cstddef>
 #include <cstdint>
@@ -74,7 +78,7 @@ struct Core::State {
 
   // ---- commitment.cc: advancing the commit index, and ReadIndex (thesis 3.6, 6.4).
   Result<LogId> propose(Entry entry);
-  // Leader only.
+  // Leader only. Appends `entry` to the log, without the checks of propose().
   LogId accept(Entry entry);
   void on_append_reply(const ReplicaId& from, const AppendEntriesReply& reply);
   void on_heartbeat_reply(const ReplicaId& from, const HeartbeatReply& reply);
@@ -122,6 +126,7 @@ struct Core::State {
   void send(const ReplicaId& to, MessageBody body);
   // Sends a message once everything accepted so far is durable.
   void send_when_durable(const ReplicaId& to, MessageBody body);
+  // Adds `message` to `send_now`, or drops it if that is full.
   void push(Message message);
   void record_role_change();
   void reset_election_timer();
@@ -140,7 +145,9 @@ struct Core::State {
   Index commit;
   std::variant<Follower, Candidate, Leader> role;
   Random random;
+  // The last id that was given to a follower's replication session (messages.h).
   Session last_session = 0;
+  // The log is unusable, so this replica no longer votes, acknowledges or campaigns.
   bool corrupt = false;
   // The host's disk is stalled (Core::suspend_campaigning).
   bool campaigning_suspended = false;

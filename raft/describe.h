@@ -1,8 +1,9 @@
 #pragma once
 
-// Formats a core, message or persist operation as one line of text, for reading traces and
-// comparing states. Cores that differ only in timers, random state and token numbers produce the
-// same text.
+// Formats a Core (the Raft state machine of one replica), a Raft message or a PersistOp (one batch
+// of disk writes) as one line of text. The simulator and the state space explorer use the text in
+// traces and to compare states. Cores that differ only in timers, random state and the sequence
+// numbers of their writes produce the same text.
 
 #include <string>
 

@@ -1,6 +1,7 @@
 #pragma once
 
-// The persistent Raft state of a replica, other than its log.
+// The persistent Raft state of a replica, other than its log. The Raft core (core.h) produces it,
+// and the replica writes it to disk.
 
 #include <cstdint>
 #include <optional>
@@ -13,8 +14,10 @@ namespace lignum::raft {
 struct HardState {
   Term term;
   std::optional<ReplicaId> vote;
-  // The latest quorum-loss recovery (recovery.h) that this replica has seen; at least that of its
-  // configuration. Messages that predate it are ignored permanently.
+  // A quorum-loss recovery is an operator's forced reconfiguration of a group that has lost its
+  // majority (raft/recovery.h); recoveries are numbered. This is the latest number that this
+  // replica has seen, and at least the number in its configuration. Messages with a lower number
+  // are ignored permanently.
   std::uint64_t recovery = 0;
   friend bool operator==(const HardState&, const HardState&) = default;
 };

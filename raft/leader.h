@@ -1,6 +1,9 @@
 #pragma once
 
-// Leader-only state and the leader's side of log replication.
+// Leader-only state and the leader's side of log replication. It is a part of Core (raft/core.h),
+// the Raft state machine of one replica. The core keeps no entries and performs no I/O: it asks its
+// owner, the host, to read entries for a follower with a Fetch, and the host delivers them through
+// supply().
 
 #include <cstddef>
 #include <cstdint>
@@ -60,20 +63,22 @@ class Leader {
   void on_appended(const Entry& entry);
   void on_committed(Index commit);
   [[nodiscard]] std::size_t uncommitted_bytes() const { return uncommitted_bytes_; }
-  // A single entry may exceed the bound, and so may a configuration, of which at most one is
-  // uncommitted. `configuration` is the index of the newest one.
+  // For invariant checks: true if the uncommitted entries respect the bound. A single entry may
+  // exceed it, and so may a configuration, of which at most one is uncommitted. `configuration` is
+  // the index of the newest one.
   [[nodiscard]] bool within_uncommitted_limit(const Options& options, Index configuration) const;
   // Returns the highest index that is durable on a quorum.
   [[nodiscard]] Index quorum_match_index(const Context& core) const;
 
-  // ---- Replication. Replies and entries of a session that has ended are ignored.
+  // ---- Replication. Each follower has a session, an id that changes when the follower leaves and
+  // rejoins the group. Replies and entries of a session that has ended are ignored.
 
   // True if there may be something new to send to a follower.
   [[nodiscard]] bool sends_due() const { return sends_due_; }
   // Sets sends_due().
   void schedule_sends() { sends_due_ = true; }
   // Sends empty AppendEntries requests immediately, and adds to `fetch` the entries that the host
-  // must read for the others.
+  // must read for the non-empty requests.
   void plan_sends(const Context& core, std::vector<Fetch>& fetch);
   void supply(const Context& core, const Fetch& fetch, std::vector<Entry> entries);
   void on_fetch_failed(const Context& core, const Fetch& fetch);

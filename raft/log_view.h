@@ -1,7 +1,7 @@
 #pragma once
 
-// The core's view of its log: the term of each index, and how much of the log is durable. It holds
-// no payloads and performs no I/O.
+// What Core (raft/core.h), the Raft state machine of one replica, knows about its log: the term of
+// each index, and how much of the log is durable. It holds no payloads and performs no I/O.
 //
 //     base  <=  durable  <=  submitted to a flush  <=  accepted = last
 //

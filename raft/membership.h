@@ -36,7 +36,8 @@ struct Membership {
   std::vector<ReplicaId> learners_next;
   // If set, the leader leaves the joint configuration automatically once it is committed.
   bool auto_leave = false;
-  // Incremented by each quorum-loss recovery (recovery.h).
+  // Incremented by each quorum-loss recovery, in which an operator forces a new configuration on a
+  // group that has lost its majority (recovery.h).
   std::uint64_t recovery = 0;
 
   [[nodiscard]] bool joint() const { return !outgoing.empty(); }
@@ -61,6 +62,8 @@ struct MemberChange {
   MemberRole role = MemberRole::kVoter;
 };
 
+// Whether the leader leaves a joint configuration by itself once it is committed, or only when
+// Core::leave_joint_membership() is called.
 enum class LeaveJoint : std::uint8_t { kAutomatic, kExplicit };
 
 // Returns kInvalidArgument if a list is unsorted or too long, lists overlap, or there is no voter.

@@ -1,6 +1,8 @@
 #pragma once
 
-// The Raft RPCs as plain values. net/raft_codec encodes them.
+// The Raft RPCs as plain values. Core (raft/core.h), the Raft state machine of one replica,
+// produces and consumes them, and net/peer/raft_codec.h encodes them. "Thesis" is Ongaro's
+// dissertation (2014).
 //
 // Every body carries the sender's term. Every reply identifies its request (by candidacy, by
 // session and previous index, or by read sequence), so a delayed or duplicate reply, or one that
@@ -91,9 +93,10 @@ struct Snapshot {
   friend bool operator==(const Snapshot&, const Snapshot&) = default;
 };
 
-// The host transfers the bytes of a snapshot (server/replica/snapshot/snapshot_sender.h,
-// snapshot_receiver.h). When they are complete, verified and staged, but not yet installed, it
-// passes this message to the follower's Core::step. The reply is an AppendEntriesReply.
+// The host (the owner of a Core, which performs its I/O) transfers the bytes of a snapshot
+// (server/replica/snapshot/snapshot_sender.h, snapshot_receiver.h). When they are complete,
+// verified and staged, but not yet installed, it passes this message to the follower's Core::step.
+// The reply is an AppendEntriesReply.
 struct InstallSnapshot {
   Term term;
   Session session = 0;
@@ -124,7 +127,9 @@ using MessageBody =
 struct Message {
   ReplicaId from;
   ReplicaId to;
-  // The sender's HardState::recovery. Messages that predate a quorum-loss recovery are ignored.
+  // A quorum-loss recovery is an operator's forced reconfiguration of a group that has lost its
+  // majority (raft/recovery.h); recoveries are numbered. This is the latest number that the sender
+  // has seen. A receiver that knows a higher number ignores the message.
   std::uint64_t recovery = 0;
   MessageBody body;
 };

@@ -1,6 +1,7 @@
 #pragma once
 
-// Settings of a Raft core. Times are ticks; the host decides how long a tick is.
+// Settings of Core (raft/core.h), the Raft state machine of one replica. Times are in ticks; the
+// host, which owns the Core and calls its tick(), decides how long a tick is.
 
 #include <cstddef>
 #include <cstdint>
@@ -33,7 +34,8 @@ struct Options {
   // (thesis 4.2.3). The two mechanisms work only together.
   bool check_quorum = true;
 
-  // Proposals above this limit are refused with kOverloaded.
+  // The most bytes of uncommitted entries on a leader. Further proposals are refused with
+  // kOverloaded.
   std::size_t uncommitted_bytes_max = std::size_t{12} << 20;
   // Size limit of one AppendEntries request. A single entry may exceed it.
   std::size_t append_bytes_max = std::size_t{1} << 20;

@@ -1,6 +1,7 @@
 #pragma once
 
-// The work that a Core hands to its host, comparable to Ready in etcd/raft.
+// The work that a Core (the Raft state machine of one replica, which performs no I/O) hands to its
+// host (the code that owns it), comparable to Ready in etcd/raft.
 //
 // The host (server/replica/replica.cc) must process it in this order (thesis 3.8 and 10.2.1):
 //   1. `persist`: submit the hard state, then the restore or truncation, then the entries, in one
@@ -40,9 +41,11 @@ struct WriteToken {
   friend bool operator==(const WriteToken&, const WriteToken&) = default;
 };
 
+// A persist operation: the writes that the host must make durable in one flush.
 struct PersistOp {
   std::optional<HardState> hard_state;
-  // Install the staged snapshot, which leaves the log empty.
+  // Install the snapshot that the host has already received and verified, which leaves the log
+  // empty.
   std::optional<Snapshot> restore;
   // Keep entries up to this index and remove the rest, before `append`. Never set together with
   // `restore`.
@@ -57,7 +60,8 @@ struct PersistOp {
 
 // A request to read entries for a follower. The host calls Core::supply with entries starting at
 // `first`: at least one, as many as fit in `bytes_max`, and none above `last`. If `first` has been
-// compacted, it calls Core::on_fetch_failed. Each session has at most one outstanding Fetch.
+// compacted, it calls Core::on_fetch_failed. Each session (one leader's replication to one
+// follower, see messages.h) has at most one outstanding Fetch.
 struct Fetch {
   ReplicaId to;
   Session session = 0;
@@ -100,8 +104,8 @@ struct Output {
   std::vector<SendSnapshot> send_snapshot;
   std::vector<Message> send_now;
   std::vector<ReadState> reads;
-  // Set if the role, term or known leader changed. The host then discards its in-flight admission
-  // state (invariant A2).
+  // Set if the role, term or known leader changed. The host then discards what it remembers about
+  // uncommitted appends for its duplicate and sequence checks (docs/invariants.md, A2).
   std::optional<RoleChange> role_change;
   // Set to the first index at which a leader's log conflicts with locally committed entries. The
   // host halts this replica and raises an alert. The core has already stopped, as after

@@ -14,7 +14,7 @@
 //
 // match() is always below next() and never decreases: a follower keeps what it has acknowledged, so
 // a reply with a lower match is stale. See thesis 3.5 (nextIndex, matchIndex) and 10.2.2. Owned by
-// Core; not thread-safe.
+// Core (raft/core.h), the Raft state machine of one replica; not thread-safe.
 
 #include <cstddef>
 #include <cstdint>
@@ -76,6 +76,7 @@ class Progress {
   // Starts in kProbe. The first probe begins at `next`, which is above 0 (CHECKed).
   Progress(Session session, Index next, Inflights::Limits limits);
 
+  // The id that replies must echo. It changes when the follower leaves and rejoins the group.
   [[nodiscard]] Session session() const { return session_; }
   [[nodiscard]] ProgressState state() const { return state_; }
   [[nodiscard]] Index match() const { return match_; }
@@ -86,7 +87,8 @@ class Progress {
   [[nodiscard]] const Inflights& inflights() const { return inflights_; }
 
   // True if nothing but heartbeats may be sent now: a probe has no reply yet, the window is full, a
-  // snapshot is being sent, or the host has not delivered the entries of a Fetch.
+  // snapshot is being sent, or a Fetch is outstanding. A Fetch asks the host (the owner of the
+  // Core) to read the entries for this follower from the log.
   [[nodiscard]] bool paused() const;
   // True while a Fetch is outstanding. State transitions do not clear this, because the host
   // completes each Fetch exactly once.
@@ -119,8 +121,8 @@ class Progress {
   // ended.
   void on_unreachable();
 
-  // Each of these empties the window. The first two continue after match(), the third begins
-  // another transfer().
+  // State transitions; each empties the window. become_probe() and become_replicate() continue
+  // after match(). become_snapshot() begins a new snapshot transfer.
   void become_probe();
   void become_replicate();
   void become_snapshot();
@@ -131,7 +133,8 @@ class Progress {
   // changes nothing if `transfer` is not the newest or the state is no longer kSnapshot.
   bool on_snapshot_sent(std::uint64_t transfer, std::optional<Index> sent);
 
-  // True if the follower has replied since the last take_recently_active().
+  // A flag for CheckQuorum: it is set when the follower replies, and take_recently_active() returns
+  // and clears it.
   void set_recently_active() { recently_active_ = true; }
   [[nodiscard]] bool recently_active() const { return recently_active_; }
   bool take_recently_active();

@@ -8,8 +8,8 @@
 // arrived. Sequence numbers only increase within a term, so a delayed reply never confirms a later
 // round.
 //
-// Also tracks the requests that a follower has forwarded to its leader. Owned by Core; not
-// thread-safe.
+// Also tracks the requests that a follower has forwarded to its leader. Owned by Core
+// (raft/core.h), the Raft state machine of one replica; not thread-safe.
 
 #include <cstddef>
 #include <cstdint>
@@ -32,6 +32,7 @@ class ReadIndexTracker {
     // The follower that forwarded the request; nullopt for a local request.
     std::optional<ReplicaId> from;
   };
+  // A read that may be served once `index` is applied.
   struct Confirmed {
     Read read;
     Index index;
@@ -40,7 +41,7 @@ class ReadIndexTracker {
   // `first_id` is the id of this replica's first read.
   explicit ReadIndexTracker(std::uint64_t first_id) : next_id_(first_id) {}
 
-  // All reads: collected, in rounds, and requested from the leader.
+  // The number of reads that wait for a round, are in a round, or were forwarded to the leader.
   [[nodiscard]] std::size_t size() const {
     return pending_.size() + reads_in_rounds_ + forwarded_.size();
   }
@@ -49,10 +50,11 @@ class ReadIndexTracker {
   // ---- Leader.
   void add_request(Read read) { pending_.push_back(read); }
   [[nodiscard]] bool has_pending() const { return !pending_.empty(); }
-  // Begins a round for the collected reads, at this commit index.
+  // Begins a round for the reads added since the last round, at this commit index.
   void begin_round(Index commit);
   // Sequence number of the newest round; 0 before the first.
   [[nodiscard]] std::uint64_t sequence() const { return sequence_; }
+  // Records that `replica` has echoed `sequence` in a heartbeat reply.
   void record_ack(const ReplicaId& replica, std::uint64_t sequence);
   // Removes and returns the reads of every round that `membership` has confirmed. `self` always
   // counts as a reply.

@@ -4,10 +4,10 @@
 // of its voters.
 //
 // The survivor with the most up-to-date log (thesis 3.6.1) becomes the seed. It appends a
-// configuration with the survivors as voters and the next recovery number, in a term far above any
-// term they have seen. Once that entry is durable, every replica that sees the number
-// (HardState::recovery) ignores older messages, and replicas outside the new configuration no
-// longer participate.
+// configuration with the survivors as voters and the next recovery number (a count of the group's
+// recoveries, which every message carries), in a term far above any term they have seen. Once that
+// entry is durable, every replica that sees the number (HardState::recovery) ignores older
+// messages, and replicas outside the new configuration no longer participate.
 //
 // The other survivors only persist the number, which prevents them from forming an old quorum with
 // the lost replicas. They do not announce it until they hear from the seed. They then elect the
@@ -38,6 +38,7 @@ inline constexpr std::uint64_t kRecoveryTermStep = 1'000'000;
 // The persistent state of a surviving replica.
 struct Survivor {
   ReplicaId self;
+  // Distinguishes the group from an earlier one with the same id.
   GroupIncarnation group;
   // `recovery` is not below that of `membership`.
   HardState hard_state;
@@ -73,8 +74,8 @@ struct RecoveryPlan {
 // Number of entries above `proven` in this survivor's log, which the seed's log may replace.
 [[nodiscard]] std::uint64_t entries_at_risk(const RecoveryPlan& plan, const Survivor& survivor);
 
-// The entry that the seed appends. The host fills in the same fields as for PersistOp::append
-// (output.h).
+// The entry that the seed appends. The caller fills in the previous hash chain value, the append
+// time, and the payload's size and checksum, as for PersistOp::append (output.h).
 [[nodiscard]] Entry recovery_entry(const RecoveryPlan& plan, GroupIncarnation group);
 // The hard state that `survivor` writes.
 [[nodiscard]] HardState recovered_hard_state(const RecoveryPlan& plan, const Survivor& survivor);

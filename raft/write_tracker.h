@@ -1,6 +1,9 @@
 #pragma once
 
-// Batches a core's writes into persist operations and tracks which of them are durable.
+// Batches the writes of Core (raft/core.h), the Raft state machine of one replica, into persist
+// operations, and tracks which of them are durable. The core performs no I/O: its owner, the host,
+// writes each persist operation in one flush. A token (WriteToken) identifies the operation when
+// the host reports that it is durable.
 //
 // Hard state and log writes form one ordered stream (output.h). An operation accumulates hard
 // state, restore, truncation, entries, and the messages that depend on them. take() hands it to the
@@ -47,8 +50,8 @@ class WriteTracker {
   [[nodiscard]] bool idle() const { return !pending_op_ && outstanding_.empty(); }
   [[nodiscard]] bool has_op() const { return pending_op_.has_value(); }
   // Hands the operation over with its token; none if nothing was collected. `last` is the last
-  // entry of the log after it (CHECKed if the operation changes the log), `truncation` is
-  // LogView::truncation().
+  // entry of the log after it (CHECKed if the operation changes the log), and `truncation` is the
+  // number of log truncations so far.
   [[nodiscard]] std::optional<PersistOp> take(LogId last, std::uint64_t truncation);
 
   // The operation of `token` is durable. It is the oldest outstanding one (CHECKed).
@@ -67,7 +70,7 @@ class WriteTracker {
   [[nodiscard]] std::optional<Index> pending_last_index() const;
 
   HardState durable_hard_state_;
-  // As in the newest operation.
+  // The hard state that was saved last, whether or not it is durable.
   HardState hard_state_;
   std::optional<PersistOp> pending_op_;
   std::uint64_t last_sequence_ = 0;

@@ -1,6 +1,7 @@
 #pragma once
 
-// Expands file patterns and finds rotated files, using cached directory listings.
+// Finds the files that `logctl follow` reads: expands file patterns, and locates log files that
+// were renamed or copied by log rotation. FileSet calls these functions on each scan.
 
 #include <cstdint>
 #include <filesystem>
@@ -42,7 +43,7 @@ namespace lignum::cli {
 // listing. Not thread-safe.
 class DirectoryWatcher {
  public:
-  // An open file. Its path may refer to another file by now.
+  // A file that was found and opened. `path` may refer to another file by now.
   struct Found {
     std::filesystem::path path;
     LogFile file;
@@ -51,11 +52,12 @@ class DirectoryWatcher {
     // the log of another service.
     bool is_certain = false;
   };
+  // The caller's filter: returns true for the files that rotated() should return.
   using IsWanted = std::function<bool(const FileStat& file_stat)>;
 
   // Opens the wanted files that have a rotated name of `path`, except compressed ones.
   [[nodiscard]] std::vector<Found> rotated(const std::string& path, const IsWanted& is_wanted);
-  // Opens the file with this inode in the directory of `path`, whatever its name.
+  // Opens the file that has the inode of `id` in the directory of `path`, whatever its name.
   [[nodiscard]] std::optional<Found> numbered(const std::string& path, const FileId& id);
 
  private:

@@ -1,6 +1,11 @@
 #pragma once
 
-// The set of log files that `logctl follow` reads, including rotation handling.
+// The set of log files that `logctl follow` reads and ships to a stream. The agent's main loop
+// calls look() to scan for files and read() to turn their new lines into records.
+//
+// A position is a byte offset in a file. A trace (FileTrace) is a fingerprint of a file's content,
+// which also identifies copies. A TrackedFile is the state that is stored for a file between runs.
+// Within one run, each file has a number, which its records carry (FollowedRecord::file).
 
 #include <cstddef>
 #include <cstdint>
@@ -41,14 +46,17 @@ namespace lignum::cli {
 class FileSet {
  public:
   struct Options {
-    // As in find_files() and is_excluded().
+    // Glob patterns of the files to read. They may also use {a,b} and **.
     std::vector<std::string> patterns;
+    // Glob patterns of the file names or paths to skip.
     std::vector<std::string> excluded;
     // Skip the existing content of files that predate the last run, or this run if it is the first.
     bool from_end = false;
     // Files that appear later are not read.
     bool once = false;
+    // How a line is parsed into a record.
     ingest::InputOptions input;
+    // Which consecutive lines form one record, as in a stack trace.
     JoinRule rule;
     // The maximum number of open files.
     std::size_t open_max = std::numeric_limits<std::size_t>::max();
@@ -56,14 +64,15 @@ class FileSet {
   // Receives a message for each path that is missing or unreadable.
   using Notify = std::function<void(const std::string&)>;
 
-  // `state` is from the last run. `now_ns` is the wall clock time, as in FileStat.
+  // `state` is what the last run stored. `now_ns` is the wall clock time in nanoseconds since 1970.
   FileSet(Options options, const FollowState& state, std::int64_t now_ns, Notify tell);
 
   // Scans for new and rotated files. Returns true if one was added. The caller must then store its
   // TrackedFile before sending its records, so that they are recognized after a crash.
   [[nodiscard]] bool look(std::int64_t now_ns);
 
-  // Consumes the pending records. Returns false if some remain, which stops further reading.
+  // The caller's function that sends the records that read() has produced so far. It returns false
+  // if some could not be sent yet, which stops further reading.
   using Send = std::function<bool()>;
   struct Progress {
     // There may be more to read.
@@ -82,7 +91,8 @@ class FileSet {
   // acknowledged.
   using PositionOf = std::function<std::optional<std::uint64_t>(std::uint32_t number)>;
   // Closes idle files: those that were renamed or deleted long ago, and others if descriptors are
-  // scarce. They are remembered for a day. Returns their numbers, which are never reused.
+  // scarce. The state of a closed file is kept for a day. Returns the numbers of the closed files;
+  // numbers are never reused.
   std::vector<std::uint32_t> close_quiet(FollowedFile::Clock::time_point now,
                                          const PositionOf& position_of);
   // Returns true if some paths were reported as missing or unreadable.
@@ -180,7 +190,9 @@ class FileSet {
   // Opens a file, or reports the error.
   [[nodiscard]] std::optional<LogFile> open(const std::string& path);
   void tell_lost(const TrackedFile& tracked, std::uint64_t position) const;
+  // Reports a file that is skipped because it is not plain text.
   void tell_if_foreign(const FollowedFile& file);
+  // Reports a file that contains text that is not UTF-8.
   void tell_if_other_text(const FollowedFile& file);
   void tell_unread(const std::string& text);
   void tell_once(const std::string& text);

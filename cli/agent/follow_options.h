@@ -1,6 +1,7 @@
 #pragma once
 
-// The validated options of `logctl follow`.
+// The validated options of `logctl follow`, the agent that ships log files and the systemd journal
+// to a stream. The command line parser fills them in, and run_follow() uses them.
 
 #include <optional>
 #include <string>
@@ -15,30 +16,41 @@ namespace lignum::cli {
 struct JournalOptions {
   // Includes subdirectories. Empty: the system journal.
   std::string directory;
-  // Names or patterns with *, ? and [...]. Empty: all.
+  // The systemd units to read, as names or patterns with *, ? and [...]. Empty: all units.
   std::vector<std::string> units;
-  // How messages are parsed. These fields override journal fields of the same name.
+  // How messages are parsed. A field that results from parsing overrides a journal field of the
+  // same name.
   ingest::InputOptions input;
-  // Applies to lines that a program wrote to its standard output or error.
+  // Which consecutive entries form one record. It applies only to lines that a program wrote to its
+  // standard output or error.
   JoinRule rule;
-  // Also the fields that journald and logging libraries add to every entry.
+  // Also stores the fields that journald and logging libraries add to every entry.
   bool all_fields = false;
 };
 
 struct FollowOptions {
+  // The stream to append to.
   std::string stream;
-  // Absolute, as in find_files().
+  // Absolute glob patterns of the files to read. They may also use {a,b} and **.
   std::vector<std::string> patterns;
-  // As in is_excluded().
+  // Glob patterns of the files to skip. A pattern with a slash matches the full path; any other
+  // matches the file name.
   std::vector<std::string> excluded;
+  // Set if the journal is read too.
   std::optional<JournalOptions> journal;
+  // How a line of a file is parsed into a record.
   ingest::InputOptions input;
+  // Which consecutive lines of a file form one record, as in a stack trace.
   JoinRule rule;
+  // The batch codec: none, gzip, snappy, lz4 or zstd.
   std::string compression = "none";
-  // Empty: default_state_path().
+  // The file that stores the read positions between runs. Empty: default_state_path().
   std::string state_file;
+  // Creates the stream if it does not exist.
   bool create = false;
+  // Skips what the files contain when they are followed for the first time.
   bool from_end = false;
+  // Exits at the end of the input instead of waiting for more.
   bool once = false;
 };
 

@@ -1,6 +1,8 @@
 #pragma once
 
-// The state that `logctl follow` persists between runs, and the file that stores it.
+// The state that `logctl follow`, the log shipping agent, persists between runs, and the JSON file
+// that stores it. The state says how much of each input file is already in "the log", the stream
+// that the agent appends to, so that a restart neither skips nor repeats lines.
 
 #include <cstdint>
 #include <optional>
@@ -16,18 +18,20 @@ namespace lignum::cli {
 
 // The persistent state of one log file.
 struct TrackedFile {
-  // A random name that identifies the file in its records. A truncated file gets a new name.
+  // A random name for the file. Each record carries it in a position field, so that the agent can
+  // find the file's records in the log. A truncated file gets a new name.
   std::string name;
-  // Where it was found first. The file may have been renamed since.
+  // The path at which the file was first found. The file may have been renamed since.
   std::string path;
   FileId id;
   // The fingerprint of all content that was seen, whether or not it was read.
   FileTrace trace;
   // The hash of the content that was read.
   FilePrefix prefix;
-  // Everything before it is in the log.
+  // A byte offset in the file. All content before it is in the log.
   std::uint64_t position = 0;
-  // When the file was found, the last time at which it was there, and the time of its last write.
+  // Nanoseconds since 1970: when the file was found, when it was last seen, and when it was last
+  // written.
   std::int64_t found_ns = 0;
   std::int64_t seen_ns = 0;
   std::int64_t written_ns = 0;
@@ -37,15 +41,16 @@ struct TrackedFile {
 
 // The persistent state of one journal file.
 struct TrackedJournal {
-  // As TrackedFile::name. Begins with the first digits of `id`.
+  // Identifies the file in its records, like TrackedFile::name. It begins with the first digits of
+  // `id`.
   std::string name;
-  // JournalHeader::id.
+  // The random ID in the journal file's header, which survives a rename.
   std::string id;
   // Everything before the entry with this number is in the log.
   std::uint64_t position = 0;
-  // The last time at which the file was there.
+  // When the file was last seen, in nanoseconds since 1970.
   std::int64_t seen_ns = 0;
-  // As TrackedFile::start.
+  // The entries before this number were skipped (--from-end).
   std::uint64_t start = 1;
 };
 
@@ -55,13 +60,15 @@ struct ShardOffset {
   std::uint64_t offset = 0;
 };
 
-// An acknowledged record. As long as the log has it, the log also has all records that the stored
-// positions cover.
+// An anchor identifies a record that the cluster acknowledged to the agent. As long as the log has
+// this record, it also has all records that the stored positions cover. A missing anchor shows that
+// the log has lost records, as after a restore from a backup.
 struct Anchor {
-  // NodeStat::cluster_id, and the id of the stream.
+  // The IDs of the cluster and of the stream that stored the record.
   std::string cluster;
   std::uint64_t stream = 0;
   ShardOffset location;
+  // The time at which the leader accepted the record.
   WallTime append_time{};
 };
 
@@ -80,8 +87,9 @@ struct FollowState {
   std::optional<Anchor> anchor{};
 };
 
+// Serializes the state in the format of the state file.
 [[nodiscard]] std::string state_text(const FollowState& state);
-// kCorrupt says what is wrong.
+// Parses the output of state_text(). Returns kCorrupt, with the reason, if the text is invalid.
 [[nodiscard]] Result<FollowState> parse_state(std::string_view text);
 
 // The state file, which one process at a time holds locked.

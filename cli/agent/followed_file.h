@@ -1,6 +1,8 @@
 #pragma once
 
-// Reads one growing file for `logctl follow`, and splits it into lines and records.
+// Reads one growing log file for `logctl follow`, the log shipping agent, and splits it into lines
+// and records. FileSet owns one FollowedFile per open file. A position is a byte offset in the
+// file, and "the log" is the stream that the agent appends to.
 
 #include <array>
 #include <chrono>
@@ -53,13 +55,15 @@ class LineCutter {
   // `position`: where add() begins in the file.
   LineCutter(std::uint64_t position, Options options) : options_(options), begin_(position) {}
 
+  // Adds the next bytes of the file.
   void add(std::string_view bytes);
+  // Returns the next complete line, or nothing if more bytes are needed.
   [[nodiscard]] std::optional<Line> next();
   // Returns the last line even if it has no newline.
   [[nodiscard]] std::optional<Line> rest();
   // Where the bytes for the next add() begin in the file.
   [[nodiscard]] std::uint64_t end() const { return begin_ + (buffer_.size() - used_); }
-  // True if a part of a line is held.
+  // Returns true if some added bytes have not been returned in a line yet.
   [[nodiscard]] bool holds() const { return used_ < buffer_.size(); }
 
  private:
@@ -82,17 +86,23 @@ class LineCutter {
 
 // The field that holds the path of a record's source file.
 inline constexpr std::string_view kFileField = "file";
-// "NAME:POSITION/HASH": TrackedFile::name, where the next record begins in the file, and
-// tail_hash() of what is before it, if known. With ":OUTPUT:END", the lines of this output
-// (RecordLines) are in records up to END, too.
+// Where reading resumes after a record. The agent stores it in each record, in the field
+// kPositionField, so that it can recover its positions from the log after a crash.
+//
+// The text is "NAME:POSITION[/HASH][:OUTPUT:END]". NAME is the random name that the agent gave the
+// file (TrackedFile::name), POSITION is where the next record begins, and HASH is the tail_hash()
+// of the bytes before POSITION, if known. A container's log file interleaves two outputs, stdout
+// (1) and stderr (2); OUTPUT:END says that the lines of that output are already in records up to
+// END.
 struct FilePosition {
   std::uint64_t position = 0;
   std::optional<std::uint32_t> tail;
-  // By the number of the output. 0: not beyond `position`.
+  // END for each output number. 0: no line of that output after `position` is in a record.
   std::array<std::uint64_t, RecordLines::kOutputs> ends{};
   friend bool operator==(const FilePosition&, const FilePosition&) = default;
 };
-// Name and position; empty if the text is not a value of kPositionField.
+// Parses a value of kPositionField into the file's name and position. Returns nothing if the text
+// is invalid.
 [[nodiscard]] std::optional<std::pair<std::string_view, FilePosition>> parse_file_position(
     std::string_view text);
 
@@ -115,25 +125,27 @@ class FollowedFile {
   // A last line without a newline becomes a record after this time. Programs write the rest of a
   // line late if they buffer their output.
   static constexpr std::chrono::minutes kLineEndsAfter{1};
-  // A line counts as new if the reader had caught up within this time before it. Nothing is read
-  // during an outage.
+  // A line counts as just written if the reader had reached the end of the file at most this long
+  // before reading the line. Lines that accumulate during a cluster outage therefore do not.
   static constexpr std::chrono::seconds kNewFor{5};
 
-  // Reading starts at `tracked.position`. `input` excludes the fields that describe the file.
+  // `number` identifies the file within this run, and `tracked` is its stored state. Reading starts
+  // at `tracked.position`. `input` says how lines are parsed, and excludes the fields that describe
+  // the file. `rule` says which lines form one record.
   FollowedFile(std::uint32_t number, TrackedFile tracked, LogFile file, ingest::InputOptions input,
                const JoinRule& rule);
   FollowedFile(const FollowedFile&) = delete;
   FollowedFile& operator=(const FollowedFile&) = delete;
 
   [[nodiscard]] std::uint32_t number() const { return number_; }
-  // The position is where reading began.
+  // Returns the file's state. Its `position` is where reading began, and does not advance.
   [[nodiscard]] const TrackedFile& tracked() const { return tracked_; }
 
   // Returns true if a previously empty file has content, or was written since it was last seen.
   // Call before read(). The file may have had other content in between, so the owner searches for
   // copies of it.
   [[nodiscard]] bool begins();
-  // Only text is read.
+  // Returns the detected type of the file. Only text files are read.
   [[nodiscard]] FileContent content() const { return content_; }
   // Some records have text that is not UTF-8.
   [[nodiscard]] bool has_other_text() const { return has_other_text_; }
@@ -147,14 +159,15 @@ class FollowedFile {
   // checks whether the content was replaced.
   [[nodiscard]] Progress read(std::span<char> buffer, Clock::time_point now,
                               std::deque<FollowedRecord>& records);
-  // Completes the record that is waiting for more lines. With `last_line`, also a line without a
-  // newline.
+  // end_record() completes the record that is waiting for more lines. With `last_line`, it also
+  // completes a final line that has no newline.
   struct Ending {
     bool last_line = false;
   };
   void end_record(Ending ending, std::deque<FollowedRecord>& records);
 
-  // Advances the start to `sent` if that is further. Must precede the first read().
+  // Advances the start to `sent`, the position that an earlier run reached, if that is further.
+  // Must precede the first read().
   void skip_to(const FilePosition& sent);
   // Continues in a copy of the file that was made before it was truncated.
   void continue_in(LogFile copy);
@@ -168,7 +181,7 @@ class FollowedFile {
     return first_read_at_ ? now - *first_read_at_ : Clock::duration::zero();
   }
 
-  // True if the file was truncated, and `other` has a copy of what it had before.
+  // Returns true if this file was truncated and `other` is a copy of its earlier content.
   [[nodiscard]] bool is_saved_in(const LogFile& other) const;
   [[nodiscard]] const LogFile& file() const { return file_; }
   // Releases the file. Only the destructor may be called afterwards.
@@ -186,7 +199,8 @@ class FollowedFile {
  private:
   // True if the file still has the content that was seen. Remembers what there is now.
   [[nodiscard]] bool is_intact(const FileStat& file_stat, std::size_t got, Clock::time_point now);
-  // False if the content that was read was replaced by other content with the same trace.
+  // Returns false if the content that was read has been replaced by other content with the same
+  // first and last KiB, which a FileTrace cannot detect.
   [[nodiscard]] bool holds_prefix(const FileStat& file_stat, Clock::time_point now);
   [[nodiscard]] std::size_t read_next(std::span<char> buffer) const;
   void add_bytes(std::string_view bytes, Clock::time_point now,

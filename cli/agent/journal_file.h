@@ -1,6 +1,7 @@
 #pragma once
 
-// Reads the header and the entries of one systemd journal file.
+// Reads the header and the entries of one systemd journal file. JournalSet uses it for
+// `logctl follow --journal`.
 
 #include <cstddef>
 #include <cstdint>
@@ -32,7 +33,7 @@ struct JournalEntry {
   std::vector<Field> fields;
 
   [[nodiscard]] bool has(std::string_view name) const;
-  // Empty if there is no such field.
+  // Returns the value of the named field, or an empty string if there is no such field.
   [[nodiscard]] std::string_view value(std::string_view name) const;
 };
 
@@ -43,10 +44,11 @@ struct JournalHeader {
   // The ID of the sequence that numbers the entries, formatted like `id`. Several files may share
   // it.
   std::string numbering;
-  // 0: the file is empty.
+  // The sequence number of the last entry, or 0 if the file is empty.
   std::uint64_t last_number = 0;
+  // The time of the first entry.
   WallTime first_time{};
-  // Nothing more is written to it.
+  // True if journald has rotated the file and will not write to it again.
   bool is_archived = false;
 };
 // kIo if the file cannot be opened, kCorrupt if it is not a journal.
@@ -61,15 +63,16 @@ class JournalReader {
   // Longer field values are truncated. journald accepts them only from privileged programs.
   static constexpr std::size_t kValueBytesMax = std::size_t{32} << 20;
 
-  // Begins at the first entry that has at least this number. kNotFound if the file is no longer
-  // at `path`. Otherwise kIo says why libsystemd cannot read it.
+  // Opens the file that `header` was read from, at the first entry whose sequence number is at
+  // least `number`. Returns kNotFound if that file is no longer at `path`, and kIo if libsystemd
+  // cannot read it.
   [[nodiscard]] static Result<JournalReader> open(const std::string& path,
                                                   const JournalHeader& header,
                                                   std::uint64_t number);
 
   // Returns the receive time of the next entry, or nothing at the current end of the file.
   [[nodiscard]] std::optional<WallTime> next_time();
-  // The entry that next_time() has found.
+  // Consumes and returns the entry that next_time() has found.
   [[nodiscard]] JournalEntry take();
 
  private:

@@ -1,6 +1,7 @@
 #pragma once
 
-// Converts systemd journal entries to records.
+// Converts systemd journal entries to the records that `logctl follow` appends. JournalSet first
+// joins the entries of multiline messages, and then calls journal_records() for each result.
 
 #include <cstdint>
 #include <deque>
@@ -36,11 +37,12 @@ class JournalJoiner {
   struct Joined {
     // The first entry, with the joined message of all entries.
     JournalEntry entry;
-    // The number after that of the last entry.
+    // The sequence number of the last joined entry, plus one.
     std::uint64_t end = 0;
   };
+  // Returns the next complete message, or nothing if there is none yet.
   [[nodiscard]] std::optional<Joined> next();
-  // The number of the first entry that add() may still continue.
+  // Returns the sequence number of the first entry of the incomplete message, if there is one.
   [[nodiscard]] std::optional<std::uint64_t> held_from() const {
     return entries_.empty() ? std::nullopt : std::optional(entries_.front().number);
   }
@@ -62,9 +64,10 @@ class JournalJoiner {
 // reports, as with `journalctl --unit`. Empty if there is none.
 [[nodiscard]] std::string_view unit_of(const JournalEntry& entry);
 
-// Returns one record, or several parts if the entry exceeds the size limit. `position` becomes the
-// last field of each. If an entry has no message or too many fields, the value lists its fields and
-// the field parse_error gives the reason.
+// Returns one record for the entry or, if the entry exceeds the record size limit, several records
+// into which `parts` splits it. `position`, the field that tells the agent where to resume, becomes
+// the last field of each record. If an entry has no message or too many fields, the record's value
+// lists the entry's fields and the field parse_error gives the reason.
 [[nodiscard]] std::vector<Record> journal_records(const JournalEntry& entry,
                                                   const JournalOptions& options,
                                                   const Field& position,

@@ -1,6 +1,8 @@
 #pragma once
 
-// Reads the systemd journal for `logctl follow`.
+// Reads the systemd journal for `logctl follow`, the log shipping agent. The agent's main loop
+// calls look() to scan for journal files and read() to turn their new entries into records. A
+// TrackedJournal is the state that is stored for one journal file between runs.
 
 #include <cstddef>
 #include <cstdint>
@@ -25,9 +27,9 @@
 
 namespace lignum::cli {
 
-// Checks that there is a journal to read. Returns kNotFound or kPermissionDenied with the next
-// step. Requires `options.journal`. An explicit directory may be empty if the agent waits for
-// files.
+// Checks that there is a journal to read; `options.journal` must be set. Returns kNotFound or
+// kPermissionDenied with advice for the user. A directory given with --journal-directory may be
+// empty if the agent waits for files to appear.
 [[nodiscard]] Result<void> check_journal(const FollowOptions& options);
 
 // The systemd journal: a directory of files that journald renames and deletes as they age.
@@ -61,16 +63,18 @@ class JournalSet {
   // Skips what an earlier run has sent. The positions are keyed by TrackedJournal::name. Must
   // precede read().
   void skip_sent(const std::unordered_map<std::string, FilePosition>& sent);
-  // Like skip_sent(), for when the state of that run is lost. Identifies files by the prefix of
-  // their names.
+  // Like skip_sent(), but for when the state file of the earlier run is lost. It matches the keys
+  // to files by their prefix, because a TrackedJournal::name begins with digits of the file's ID.
   void recall(const std::unordered_map<std::string, FilePosition>& sent);
 
-  // When the file with this TrackedJournal::name was last written, as in FileStat. 0 if it is gone.
+  // Returns when the file with this TrackedJournal::name was last written, in nanoseconds since
+  // 1970, or 0 if the file is gone.
   [[nodiscard]] std::int64_t written_ns(const std::string& name) const;
 
-  // Returns the acknowledged position of a file, or nothing if none of its records was
-  // acknowledged.
+  // The caller's function that returns the acknowledged position of the file with this number
+  // (FollowedRecord::file), or nothing if none of the file's records was acknowledged.
   using PositionOf = std::function<std::optional<std::uint64_t>(std::uint32_t number)>;
+  // Returns the state to store for the next run.
   [[nodiscard]] std::vector<TrackedJournal> tracked_files(const PositionOf& position_of) const;
 
  private:
@@ -78,7 +82,7 @@ class JournalSet {
     explicit Journal(const JoinRule& rule) : joiner(rule) {}
 
     std::uint32_t number = 0;  // FollowedRecord::file
-    // Its position is where reading began.
+    // The stored state. `tracked.position` is where reading began.
     TrackedJournal tracked;
     std::string path;
     JournalHeader header;

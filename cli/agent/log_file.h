@@ -1,7 +1,7 @@
 #pragma once
 
-// Read access to log files, and the identities and content fingerprints that track them across
-// rotations.
+// Read access to the log files that `logctl follow` ships, and the identities and content
+// fingerprints with which it recognizes a file after a rename, a copy or a truncation.
 
 #include <xxhash.h>
 
@@ -29,6 +29,7 @@ struct FileId {
 // Returns true if both may be the same file. An unknown birth time matches any other.
 [[nodiscard]] bool may_be_same(const FileId& one, const FileId& other);
 
+// The type of a file, as detected from its first bytes. kJournal is a binary systemd journal.
 enum class FileContent : std::uint8_t { kText, kUtf16, kJournal, kCompressed };
 
 struct FileStat {
@@ -56,9 +57,11 @@ inline constexpr std::int64_t kClockLagNs = 20'000'000;
 // lines, and from new content after a truncation. A copy has the same trace.
 struct FileTrace {
   static constexpr std::size_t kPartBytes = 1024;
+  // The number of bytes of the file that the trace covers.
   std::uint64_t end = 0;
-  // Empty if unknown.
+  // The hash of the first KiB. Empty if unknown.
   std::optional<std::uint64_t> head;
+  // The hash of the last KiB before `end`.
   std::uint32_t tail = 0;
   friend bool operator==(const FileTrace&, const FileTrace&) = default;
 };
@@ -83,7 +86,7 @@ class PrefixHash {
   PrefixHash();
   // Adds the next bytes of the file. Bytes after kBytesMax are ignored.
   void add(std::span<const char> bytes);
-  // Adds what is missing up to `end`.
+  // Reads and adds the bytes of `file` before `end` that have not been added yet.
   void add_from(const LogFile& file, std::uint64_t end);
   [[nodiscard]] FilePrefix value() const;
 
@@ -95,7 +98,7 @@ class PrefixHash {
 // An open log file. It stays readable after it was renamed or deleted. Used by one thread.
 class LogFile {
  public:
-  // kIo says why it cannot be opened.
+  // Opens the file for reading. Returns kIo, with the reason, on failure.
   [[nodiscard]] static Result<LogFile> open(const std::string& path);
   LogFile(LogFile&& other) noexcept : descriptor_(std::exchange(other.descriptor_, -1)) {}
   LogFile& operator=(LogFile&& other) noexcept {
@@ -113,14 +116,14 @@ class LogFile {
   // Returns the trace of all content, or only up to `position` if the file ends with preallocated
   // space.
   [[nodiscard]] FileTrace present_trace(std::uint64_t position) const;
-  // FileTrace::tail at `end`. Empty if the file is shorter.
+  // Returns the hash of the last KiB before `end`, or nothing if the file is shorter than `end`.
   [[nodiscard]] std::optional<std::uint32_t> tail_before(std::uint64_t end) const;
   // Returns true if the current content has this trace. An empty trace matches every file.
   [[nodiscard]] bool holds(const FileTrace& trace) const;
   // True if the file has this prefix.
   [[nodiscard]] bool holds(const FilePrefix& prefix) const;
-  // True if the file begins with everything that is in `other`. Compares the first and the last 64
-  // KiB of that.
+  // Returns true if this file begins with the entire content of `other`. Only the first and the
+  // last 64 KiB of that content are compared.
   [[nodiscard]] bool begins_with(const LogFile& other) const;
   // Detects the type of content from the first bytes.
   [[nodiscard]] FileContent content() const;

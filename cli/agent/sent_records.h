@@ -1,7 +1,12 @@
 #pragma once
 
-// Reads the log to determine which records of an earlier agent run are stored, after a crash, the
-// loss of the state file, or a restore.
+// Recovery for `logctl follow`, the log shipping agent: determines which records of an earlier run
+// are in the log (the destination stream) after a crash, the loss of the state file, or a restore.
+// Each record carries the random name that the agent gave its source file (TrackedFile::name) and a
+// position in that file, so reading the stream shows how far each file was shipped.
+//
+// The state file also holds an anchor: the location of an acknowledged record. If the log no longer
+// has that record, the cluster has lost data and the agent must send it again.
 
 #include <cstddef>
 #include <cstdint>
@@ -23,33 +28,37 @@ namespace lignum::cli {
 // Determines which records of a killed run reached the log. Reads the shards from `locations` to
 // their ends, and returns the last position for each TrackedFile::name found.
 //
-// It first appends to each shard at an impossible offset. The leader refuses that append only after
-// everything it accepted earlier is readable (invariant A3), so only a request that reaches the
-// leader later can be missed. `client` must not have stop_at_failure.
+// To wait for appends that are still in flight, it first sends each shard a conditional append with
+// an impossible offset. The leader refuses that append only after everything it accepted earlier is
+// readable (invariant A3), so only a request that reaches the leader later can be missed. `client`
+// must not have ClientOptions::stop_at_failure, because these appends fail.
 //
-// A position that the stream does not have is skipped, because the stream was recreated and holds
+// A location that the stream does not have is skipped, because the stream was recreated and holds
 // nothing from that run.
 [[nodiscard]] Result<std::unordered_map<std::string, FilePosition>> find_sent_records(
     Client& client, std::string_view stream, const std::vector<ShardOffset>& locations);
 
-// An agent whose own state is lost.
+// Describes an agent whose state file is lost, so that its records can be recognized in the log.
 struct LostAgent {
   std::string stream;
   // The value of the field "host" in its records.
   std::string host;
   // The paths of its files.
   std::set<std::string> paths;
+  // True if the agent also reads the systemd journal.
   bool has_journal = false;
 };
+// The state that find_last_positions() has reconstructed.
 struct LastPositions {
   std::vector<TrackedFile> files;
-  // As find_sent_records() returns them.
+  // The last position found in the log for each TrackedFile::name.
   std::unordered_map<std::string, FilePosition> sent;
 };
+// The maximum number of records that a backward search reads.
+inline constexpr std::size_t kSearchedMax = 2'000'000;
 // Recovers an agent's positions from the log alone. Reads from the newest record backwards until it
 // has found one for each path. With a journal, or if a path is not in the log, it searches the
-// newest kSearchedMax records. `client` must not have stop_at_failure.
-inline constexpr std::size_t kSearchedMax = 2'000'000;
+// newest kSearchedMax records. `client` must not have ClientOptions::stop_at_failure.
 [[nodiscard]] Result<LastPositions> find_last_positions(Client& client, LostAgent agent);
 
 // The result of check_anchor().
@@ -58,32 +67,35 @@ enum class AnchorStatus : std::uint8_t {
   kLost,         // in a restore, a recovery from a lost quorum, or a rollback of all nodes
   kOtherStream,  // the stream was deleted and created again, or belongs to an unrelated cluster
 };
-// Checks whether the log still has the record. `cluster` is the ID of the cluster that `client` is
-// connected to. For a user that may not read the stream, kLost also means that a restore may have
-// lost the record.
+// Checks whether the log still has the anchor's record. `cluster` is the ID of the cluster that
+// `client` is connected to. For a user that may not read the stream, kLost also means that a
+// restore may have lost the record.
 [[nodiscard]] Result<AnchorStatus> check_anchor(Client& client, const StreamDescription& stream,
                                                 const std::string& cluster, const Anchor& anchor);
 
 // The records of an agent that remain in a log that has lost its anchor.
 struct SurvivingRecords {
-  // As find_sent_records() returns them.
+  // The last position found in the log for each TrackedFile::name.
   std::unordered_map<std::string, FilePosition> sent{};
-  // The newest record from before the loss, of any producer. Without a cluster.
+  // The newest record from before the loss, of any producer. Its `cluster` is not set.
   std::optional<Anchor> newest{};
-  // Records appended before this time were trimmed or not searched. The epoch: there are none.
+  // Records appended before this time were trimmed or not searched. Zero if there are none.
   WallTime horizon{};
 
-  // Where reading must continue in a file that was sent from `start` up to `position`, and was last
-  // written or first found at `active_ns`.
+  // What the state file says about one file: it was sent from `start` up to `position`, and was
+  // last written or first found at `active_ns` (nanoseconds since 1970).
   struct Progress {
     std::uint64_t start = 0;
     std::uint64_t position = 0;
     std::int64_t active_ns = 0;
   };
+  // Returns where reading must continue in the named file: after its last surviving record. If none
+  // was found, returns `file.start`, or `file.position` if the file was idle since before
+  // `horizon`.
   [[nodiscard]] std::uint64_t resume_at(const std::string& name, const Progress& file) const;
 };
-// Reads backwards from the time of `lost` until it has found the last record of each of `names`
-// (TrackedFile::name), at most kSearchedMax records.
+// Reads backwards from the append time of the `lost` anchor until it has found the last record of
+// each of `names` (TrackedFile::name), or has read kSearchedMax records.
 [[nodiscard]] Result<SurvivingRecords> find_survivors(Client& client,
                                                       const StreamDescription& stream,
                                                       const Anchor& lost,

@@ -1,7 +1,8 @@
 #pragma once
 
 // Reporting for `logctl append`: counts the outcomes of records, explains which are missing, and
-// reports outages and malformed input.
+// reports outages and malformed input. An item is one unit of the input, usually a line. The
+// outcome of its append is acknowledged, failed (definitely not in the log) or unknown.
 
 #include <chrono>
 #include <cstddef>
@@ -33,7 +34,8 @@ struct SentItem {
   std::size_t item = 0;
 };
 
-// Thread-safe: one thread sends, and outcomes arrive on the client's thread.
+// Tracks the outcome of every item that is sent. Thread-safe: one thread sends, and outcomes arrive
+// on the client's thread.
 class AppendStats {
  public:
   // Number of items without an acknowledgement that are remembered. Further ones are only counted.
@@ -41,7 +43,7 @@ class AppendStats {
 
   struct Counts {
     std::uint64_t acknowledged = 0;
-    // Ordered by number.
+    // The items with a failed and with an unknown outcome, each ordered by SentItem::number.
     std::vector<SentItem> failed;
     std::vector<SentItem> unknown;
     // Further items without an acknowledgement, which are not listed.
@@ -57,6 +59,7 @@ class AppendStats {
     std::uint64_t newest_unsure = 0;
   };
 
+  // A cheap summary of the counts. `without_outcome` is the number of records still in flight.
   struct Progress {
     std::uint64_t acknowledged = 0;
     std::uint64_t without_outcome = 0;
@@ -70,6 +73,7 @@ class AppendStats {
   // Numbers an item that is about to be sent. Returns a tag that identifies it until it is
   // withdrawn or finished.
   [[nodiscard]] std::uint64_t start(std::size_t file, std::size_t item) EXCLUDES(mutex_);
+  // Returns the item for a tag from start().
   [[nodiscard]] SentItem item(std::uint64_t tag) EXCLUDES(mutex_);
   // Removes the item that was started last: the client did not accept it, so it will have no
   // outcome.
@@ -94,6 +98,7 @@ class AppendStats {
   std::vector<std::uint64_t> free_tags_ GUARDED_BY(mutex_);
 };
 
+// A description of a set of items for an error message.
 struct ItemList {
   std::string text;
   // True if only the first ranges are named and the others counted.
@@ -118,18 +123,20 @@ struct InputError {
   Error error;
 };
 
+// Builds the message for an append that ended early: what is in the log, and how to continue.
 struct AppendReport {
   const AppendOptions& options;
   // Number of shards of the stream.
   std::size_t shards = 1;
-  // Where reading stopped after a failed record.
+  // The first item that was not read, because reading stopped after a failed record.
   struct Unread {
     std::size_t file = 0;
     std::size_t item = 0;
   };
   std::optional<Unread> unread = std::nullopt;
 
-  // Describes the position and the error, and how to resume. `left` lists the remaining files.
+  // Describes the position and the error, and how to resume. `appended` is the number of records
+  // appended so far, and `left` lists the remaining files.
   [[nodiscard]] std::string explain(const InputError& input_error, std::uint64_t appended,
                                     std::span<const std::string> left) const;
   // Names the missing items and the reason, and says how to continue.
@@ -180,10 +187,12 @@ class OutageMonitor {
 // Counts malformed input that append stored anyway, and remembers the first item of each kind.
 class InputNotes {
  public:
+  // Counts the problems, if any, that occurred when the item at `position` became a record.
   void note(const ingest::RecordBuilder::Taken& taken, const InputPosition& position);
+  // Counts the NUL bytes that the reader skipped in `file`.
   void note(const ingest::ItemReader::SkippedInput& left_out, const InputPosition& file);
 
-  // One line for each kind that occurred.
+  // Returns one message for each kind of problem that occurred.
   [[nodiscard]] std::vector<std::string> lines() const;
 
  private:
@@ -198,6 +207,8 @@ class InputNotes {
     // "3 lines <what>; first: line 7 of standard input: <why>".
     [[nodiscard]] std::string text(std::string_view what) const;
   };
+  // Items that could not be parsed, had an unknown level or time, had a numeric level on an unknown
+  // scale, were not UTF-8, and were split into several records, in this order.
   Kind unparsed_;
   Kind odd_;
   Kind unscaled_;

@@ -1,7 +1,8 @@
 #pragma once
 
-// The disk side of the baseline (`logctl bench limit`), which measures what the hardware achieves
-// without a log. Writes bytes to files with group commit.
+// The disk side of the baseline (`logctl bench limit`), a minimal server that measures what the
+// hardware achieves without the work of a replicated log. BaselineServer uses this class to write
+// bytes to files with group commit.
 //
 //     write(file, bytes) ---> queue of that file ---> a worker takes all of it: one write, one
 //                                                     fdatasync ---> completed, wake()
@@ -66,7 +67,9 @@ class BaselineDisk {
   BaselineDisk(const BaselineDisk&) = delete;
   BaselineDisk& operator=(const BaselineDisk&) = delete;
 
-  // Queues a write. May be called from any thread. The caller must limit the outstanding bytes.
+  // Queues a write to the file with index `file`. `ticket` is an ID that the caller chooses;
+  // take_completed() returns it once the bytes are synced. May be called from any thread. The
+  // caller must limit the outstanding bytes.
   void write(std::size_t file, Payload bytes, std::uint64_t ticket);
   // Returns the tickets that were completed since the last call, in order for each file. After a
   // failed write or sync always returns its error.

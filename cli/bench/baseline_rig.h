@@ -1,6 +1,8 @@
 #pragma once
 
-// Sets up and runs the baseline benchmark (`logctl bench limit`).
+// Sets up and runs the baseline benchmark (`logctl bench limit`). The baseline is a minimal server
+// that only checks, writes and syncs each batch; it shows how fast a node could be on this
+// hardware.
 
 // Owns everything that the baseline needs: a directory with files and a server for each replica,
 // and a client. Not thread-safe.
@@ -22,11 +24,14 @@ namespace lignum::cli {
 
 class BaselineRig {
  public:
+  // kRecycled overwrites pre-written files cyclically; kFresh appends to growing files.
   enum class Files : std::uint8_t { kRecycled, kFresh };
   struct Options {
     // The files are created in a subdirectory of this directory.
     std::string directory;
+    // The number of files per replica. Each file stands for the log of one Raft group.
     std::size_t files = 1;
+    // The number of servers. An append is acknowledged when a majority has synced it.
     std::size_t replicas = 1;
     Files kind = Files::kRecycled;
   };

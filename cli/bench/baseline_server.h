@@ -1,6 +1,7 @@
 #pragma once
 
-// The baseline server, and the socket classes that it shares with its client.
+// The baseline server, a minimal stand-in for a node that `logctl bench` measures for comparison,
+// and the socket classes that it shares with its client. BaselineRig starts the servers.
 
 #include <atomic>
 #include <cstddef>
@@ -56,6 +57,7 @@ class BaselineSocket {
   // True if flush() could not send everything: poll until the socket is writable.
   [[nodiscard]] bool wants_write() const { return !queued_.empty(); }
 
+  // Queues a message for the next flush().
   void send(const google::protobuf::MessageLite& header, Payload payload);
   // Writes as much as the kernel accepts.
   [[nodiscard]] Result<void> flush();
@@ -95,6 +97,7 @@ struct BaselineListener {
 class BaselineServer {
  public:
   struct Options {
+    // The number of files to write. The stream ID in an append request selects the file.
     std::size_t files = 1;
     BaselineMode mode = BaselineMode::kDirect;
     // Ports of the followers.
@@ -125,12 +128,15 @@ class BaselineServer {
   BaselineServer(BaselineListener listener, std::vector<BaselineSocket> followers);
   void run();
   Result<void> serve_until_stopped();
+  // Polls the sockets once and handles the ready ones.
   Result<void> turn();
   Result<void> accept_one();
   Result<void> serve(std::size_t connection);
   Result<void> admit(std::size_t connection, const net::ReceivedMessage& message);
+  // Reads the acknowledgements of a follower.
   Result<void> hear(BaselineSocket& follower);
   Result<void> flush_all();
+  // Counts one more durable copy of an append, and replies once a majority has it.
   void confirm(std::uint64_t ticket);
 
   BaselineListener listener_;

@@ -1,7 +1,8 @@
 #pragma once
 
-// Generates load on a real cluster: creates streams, appends and reads, and verifies acknowledged
-// records.
+// Generates the load of `logctl bench append` and `bench read` on a real cluster: creates streams,
+// appends and reads, and verifies acknowledged records. A group is a Raft group that stores shards;
+// the benchmark spreads its streams over several groups to use them in parallel.
 
 #include <atomic>
 #include <compare>
@@ -32,12 +33,14 @@ class AckVerifier {
 
   explicit AckVerifier(std::size_t shards) : shards_(shards) {}
 
+  // Notes that the record with the serial `number` in its value was acknowledged at `offset`.
   void acknowledged(std::size_t shard, std::uint64_t offset, std::uint64_t number);
   // Called for each record that was read back.
   void found(std::size_t shard, std::uint64_t offset, std::optional<std::uint64_t> number);
 
   struct Result {
     std::uint64_t acknowledged = 0;
+    // Records that were read back at their acknowledged offsets.
     std::uint64_t kept = 0;
     // Records that are missing, or have another record at their offset.
     std::uint64_t broken = 0;
@@ -69,13 +72,14 @@ class AckVerifier {
 
 class BenchStreams {
  public:
-  // The ring chooses the group of a new stream. This many streams are tried for each group.
+  // The cluster chooses the group of a new stream by consistent hashing, so pinned() creates
+  // streams until enough groups are covered. It tries at most this many streams per group.
   static constexpr std::size_t kTriesPerGroup = 64;
 
   // Uses the stream with this name. Creates it with one shard if it does not exist. It is kept.
   [[nodiscard]] static Result<BenchStreams> named(Client& client, const std::string& name);
-  // Creates PREFIX-0, PREFIX-1 ... in `groups` different groups. kInvalidArgument if the node has
-  // fewer data groups.
+  // Creates PREFIX-0, PREFIX-1 ... in `groups` different groups. Returns kInvalidArgument if the
+  // cluster has fewer groups that store shards.
   [[nodiscard]] static Result<BenchStreams> pinned(Client& client, std::string_view prefix,
                                                    std::size_t groups);
 
@@ -149,8 +153,8 @@ class AppendLoad final : public AppendListener {
   std::optional<Error> failure_ GUARDED_BY(mutex_);
 };
 
-// Reads one stream from its first record to its current watermark. Counts the bytes of the values.
-// kCancelled if interrupted.
+// Reads one stream from its first record to its current committed end, and counts the bytes of the
+// values. Returns kCancelled if interrupted.
 [[nodiscard]] Result<RunResult> run_read_load(Client& client, const std::string& stream,
                                               const std::atomic<bool>& interrupted);
 

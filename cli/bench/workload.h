@@ -1,6 +1,7 @@
 #pragma once
 
-// Types shared by all benchmarks: the workload, record values and results.
+// Types shared by the benchmarks of `logctl bench`: the description of a workload, the values of
+// the generated records, and the measured results.
 
 #include <array>
 #include <chrono>
@@ -30,8 +31,8 @@ class Histogram {
 
   [[nodiscard]] std::uint64_t count() const { return count_; }
   [[nodiscard]] std::int64_t max() const { return max_; }
-  // Returns the smallest value such that `fraction` (0..1) of all values are not larger. Rounded up
-  // to the end of its part, but not above max(). 0 if there are no values.
+  // Returns the smallest value such that `fraction` (0..1) of all values are not larger, rounded up
+  // to the end of its bucket but not above max(). Returns 0 if there are no values.
   [[nodiscard]] std::int64_t quantile(double fraction) const;
 
   // About 73 minutes in nanoseconds.
@@ -61,11 +62,13 @@ struct Workload {
   std::size_t record_bytes = 100;
   // Number of records in flight, over all groups.
   std::size_t in_flight = 64;
+  // The number of Raft groups that the appends are spread over, with one stream in each.
   std::size_t groups = 1;
   std::chrono::milliseconds duration{3000};
   // The unmeasured time before the measurement starts.
   std::chrono::milliseconds warmup{300};
-  // Records per second, started on a schedule. Empty: closed loop.
+  // Records per second, started on a schedule. Empty: a closed loop, in which each acknowledgement
+  // starts the next record.
   std::optional<double> rate;
   Codec compression = Codec::kNone;
 };
@@ -73,11 +76,15 @@ struct Workload {
 inline constexpr std::size_t kInFlightMax = 65536;
 inline constexpr std::size_t kBenchRecordBytesMax = std::size_t{1} << 20;
 
-// The client library's rules for batches (ClientOptions, docs/client.md).
+// The batching rules of the client library (ClientOptions, docs/client.md), which the benchmark's
+// own minimal client imitates. A batch is closed at kBenchBatchBytes. A partial batch is sent only
+// while fewer than kBenchEagerBatches are in flight. At most kBenchWindow batches per shard are in
+// flight.
 inline constexpr std::size_t kBenchBatchBytes = std::size_t{256} << 10;
 inline constexpr std::size_t kBenchEagerBatches = 2;
 inline constexpr std::size_t kBenchWindow = 5;
 
+// The measurements of one run.
 struct RunResult {
   // Records that were acknowledged within the measured time.
   std::uint64_t records = 0;
@@ -105,7 +112,7 @@ struct Medians {
   std::size_t runs = 0;
   double records_per_second = 0;
   double megabytes_per_second = 0;
-  // Microseconds.
+  // Latency percentiles and the maximum, in microseconds.
   double p50 = 0, p90 = 0, p99 = 0, p999 = 0, max = 0;
   // CPU seconds of the server for a million records.
   std::optional<double> cpu_per_million;
@@ -116,7 +123,8 @@ struct Medians {
 [[nodiscard]] double median_of(std::vector<double> values);
 [[nodiscard]] Medians medians_of(const std::vector<RunResult>& runs);
 
-// A buffer with the value of one record. Not thread-safe.
+// A buffer for the value of a generated record. The value contains a serial number, by which the
+// record is recognized when it is read back. Not thread-safe.
 class BenchValue {
  public:
   static constexpr std::size_t kBytesMin = 8;
@@ -132,7 +140,8 @@ class BenchValue {
   std::vector<std::byte> bytes_;
 };
 
-// Ignores acknowledgements before `begin` (the warm-up), and from `end` on.
+// Counts the acknowledged records of one run and their latencies. Only acknowledgements from
+// begin(), the end of the warm-up, until end() are counted.
 class RunStats {
  public:
   RunStats(const Workload& workload, BenchClock::time_point start)

@@ -1,6 +1,9 @@
 #pragma once
 
-// `logctl bench`: runs the measurements of cli/bench and prints them.
+// `logctl bench`: parses the flags, runs the measurements of cli/bench and prints them.
+// `bench append` and `bench read` measure a running cluster. `bench limit` measures the baseline, a
+// minimal server that only writes and syncs each batch, which shows what the hardware allows;
+// `bench append` prints the baseline for comparison.
 
 #include <atomic>
 #include <chrono>
@@ -28,15 +31,18 @@ namespace lignum::cli {
 
 inline constexpr std::size_t kRepeatMax = 1000;
 
-// The workloads of a benchmark: every combination of sizes, windows and groups is measured.
+// The workloads of a benchmark. Every combination of `record_bytes`, `in_flight` (the number of
+// outstanding appends) and `groups` is measured.
 struct BenchMatrix {
   std::vector<std::size_t> record_bytes = {100};
   std::vector<std::size_t> in_flight = {64};
-  // For `bench limit`: files.
+  // The number of Raft groups to append to; for `bench limit`, the number of files.
   std::vector<std::size_t> groups = {1};
   std::chrono::milliseconds duration{3000};
   std::chrono::milliseconds warmup{300};
+  // The number of runs per workload. The median is printed.
   std::size_t repeat = 5;
+  // Appends per second. Empty: each acknowledgement starts the next append.
   std::optional<double> rate;
   Codec compression = Codec::kNone;
   ListFormat format = ListFormat::kTable;
@@ -49,14 +55,20 @@ struct BenchAppendOptions {
   std::optional<std::string> stream;
   // The directory for the baseline's files.
   std::optional<std::string> direct_dir;
+  // Also measures the baseline.
   bool baseline = true;
+  // Reads back every acknowledged record.
   bool verify = false;
 };
 
+// The options of `bench limit`.
 struct BenchBaselineOptions {
   BenchMatrix matrix;
+  // The directory for the baseline's files.
   std::string directory;
+  // The number of copies. An append is acknowledged when a majority has synced it.
   std::size_t replicas = 1;
+  // Writes to growing files instead of pre-written ones.
   bool fresh = false;
 };
 
@@ -101,8 +113,8 @@ struct BenchArguments {
   [[nodiscard]] Result<BenchReadOptions> read_options() const;
 };
 
-// kInvalidArgument if a workload cannot be measured: a record is too small or too large, a window
-// is empty or above kInFlightMax, there are too many groups, or the rate is not positive.
+// Returns kInvalidArgument if a workload cannot be measured: a record is too small or too large,
+// `in_flight` is 0 or above kInFlightMax, there are too many groups, or the rate is not positive.
 [[nodiscard]] Result<void> check_matrix(const BenchMatrix& matrix);
 
 // Returns the default directory for the baseline: the parent of the node's data directory if that
@@ -113,7 +125,7 @@ struct BenchArguments {
                                                 const std::string& endpoint,
                                                 const BenchAppendOptions& options,
                                                 const std::atomic<bool>& interrupted);
-// Does not need a node.
+// Runs `bench limit`, which does not need a node.
 [[nodiscard]] Result<ExitCode> run_bench_baseline(Terminal& terminal,
                                                   const BenchBaselineOptions& options,
                                                   const std::atomic<bool>& interrupted);
@@ -134,6 +146,7 @@ struct BenchCell {
 // Returns one line of JSON.
 [[nodiscard]] std::string bench_json(const BenchCell& cell);
 
+// The results of `bench read`.
 struct ReadReport {
   std::string stream;
   std::size_t runs = 0;

@@ -1,6 +1,7 @@
 #pragma once
 
-// Detects the changes that `logctl cluster watch` reports.
+// Detects the changes that `logctl cluster watch` prints. The command polls the cluster for its
+// nodes, the leaders of its Raft groups and its streams, and passes each report to ClusterChanges.
 
 // One change in a cluster.
 
@@ -22,7 +23,8 @@ struct ClusterChange {
   std::string_view kind;
   // A human-readable description.
   std::string text;
-  // What has changed. For leader_moved the group and its new leader.
+  // The node, Raft group or stream that has changed. For leader_moved, `group` is the group and
+  // `node` is its new leader.
   std::optional<NodeId> node = std::nullopt;
   std::optional<GroupId> group = std::nullopt;
   std::optional<std::string> stream = std::nullopt;

@@ -1,6 +1,8 @@
 #pragma once
 
-// `logctl verify --cluster`: compares the replicas of every shard.
+// `logctl verify --cluster`: checks that all replicas of every shard hold the same records. It does
+// not read the records. Each replica keeps a hash chain, a running hash over all records of the
+// shard, and the command compares these hashes.
 
 #include <atomic>
 #include <chrono>
@@ -21,13 +23,14 @@ namespace lignum::cli {
 
 // The state of one replica of a shard at a point in time.
 struct ShardHead {
+  // The first retained offset, and the offset that the next record will get.
   Offset start;
   Offset next;
   // The value of the hash chain over all records below `next`.
   std::string chain;
 };
 
-// Finds out whether the replicas of one shard have the same records. Pure.
+// Determines whether the replicas of one shard have the same records. Performs no I/O.
 //
 // Equal chain values at one offset mean equal records below it. While appends go on, two nodes
 // rarely report the same offset at the same time. So the heads are remembered, and a new one is
@@ -46,7 +49,7 @@ class ShardComparison {
   struct Difference {
     // Some records below this offset differ.
     Offset below;
-    // The nodes in groups: those in one group have the same records. At least two groups.
+    // The nodes, partitioned into at least two sets. The nodes of one set have the same records.
     std::vector<std::vector<NodeId>> groups;
 
     [[nodiscard]] std::size_t nodes() const;
@@ -67,10 +70,11 @@ struct ShardVerdict {
   // Records that all nodes have in common. None if they differ or could not be compared.
   std::optional<std::uint64_t> records;
   std::optional<ShardComparison::Difference> difference;
-  // If neither is known: the newest report of each node.
+  // If `records` and `difference` are both empty: the newest report of each node, as text.
   std::string reports;
 };
 
+// The result of check_replicas().
 struct ReplicaCheck {
   // By stream and shard. A stream that was deleted meanwhile is missing.
   std::vector<ShardVerdict> shards;
@@ -79,7 +83,7 @@ struct ReplicaCheck {
 };
 
 struct ReplicaCheckOptions {
-  // Each client must reach only its own node. Not empty.
+  // One client per node, which must connect only to that node. Must not be empty.
   std::map<NodeId, Client*> nodes;
   std::vector<StreamDescription> streams;
   // How long to wait until the replicas can be compared.

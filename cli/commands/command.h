@@ -29,18 +29,21 @@ namespace lignum::cli {
 // The process resources available to an action. Tests replace `connect` to supply a fake client.
 struct Runtime {
   Terminal& terminal;
-  // `global.access` is empty until load_access() has succeeded.
+  // The options that all commands share. `global.access`, the endpoints and credentials, is empty
+  // until load_access() has succeeded.
   GlobalOptions global;
-  // The path of the file that stores the contexts.
+  // The path of logctl's configuration file, which stores named clusters (contexts).
   std::optional<std::string> config_file;
   // Becomes true on SIGINT or SIGTERM.
   const std::atomic<bool>& interrupted;
-  // An action sets this to ignore the first signal, so that it can drain its input pipe.
+  // An action that reads a pipe sets this flag. The first signal is then ignored, so that the
+  // action can store all input until the writer, which also receives Ctrl-C, closes the pipe.
   std::atomic<bool>& outlasts_writer;
   std::function<Result<std::shared_ptr<Client>>(ClientOptions)> connect = &Client::connect;
 };
 
-// A command whose arguments have been validated.
+// A command whose arguments have been validated. Calling it runs the command, and returns the exit
+// code or an error.
 using Action = std::function<Outcome(Runtime&)>;
 
 // One or more top-level commands. An object parses a single command line.

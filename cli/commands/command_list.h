@@ -1,6 +1,7 @@
 #pragma once
 
-// The list of commands. A new command is one file in this directory and one line here.
+// The list of logctl's top-level commands, from which the command line parser is built. A new
+// command is one file in this directory and one line here.
 
 #include <memory>
 

@@ -1,6 +1,11 @@
 #pragma once
 
-// The flags and options of `logctl read` and `tail`. `count` and `consumers seek` share them.
+// The flags and options of `logctl read` and `tail`, which print the records of streams. `count`
+// and `consumers seek` share the flags.
+//
+// A record has an event time, which its producer assigns, and an append time, at which the leader
+// accepted it. A cursor is a line of text that stores a reader's position, so that a later run can
+// resume. A gap is a range of requested records that no longer exist.
 
 #include <cstdint>
 #include <optional>
@@ -23,10 +28,13 @@ namespace lignum::cli {
 // Options of `read` and `tail`.
 struct ReadOptions {
   std::vector<std::string> streams;
+  // Where reading begins.
   TailStart start;
+  // Waits for new records at the end.
   bool follow = false;
+  // Print only records appended before this time. A limit on event time is part of `query`.
   std::optional<WallTime> until;
-  // Exclusive; read STREAM/SHARD only.
+  // Stop before this offset. Allowed only when a single shard (STREAM/SHARD) is read.
   std::optional<std::uint64_t> to_offset;
   // Print at most this many records.
   std::optional<std::uint64_t> count_max;
@@ -36,17 +44,21 @@ struct ReadOptions {
   std::string query;
   // Print only records with an event time at or after this. Ignored when resuming from a cursor.
   std::optional<WallTime> event_since;
+  // A regular expression whose matches are highlighted instead of those of the query.
   std::optional<std::string> highlight;
   // Also print the records around a match.
   ContextSize context;
-  // From the newest record to the oldest. Not with follow or a cursor.
+  // Print from the newest record to the oldest. Cannot be combined with `follow` or a cursor.
   bool reverse = false;
-  // In the order of event times, not of appends. Not with follow, a cursor, context or to_offset;
-  // the start is not kLast.
+  // Order records by event time instead of append time. Cannot be combined with `follow`, a cursor,
+  // `context`, `to_offset`, or a `start` of kind kLast.
   bool by_event_time = false;
   PrintOptions print;
+  // Start after the cursor in this file, and keep the file up to date.
   std::optional<std::string> cursor_file;
+  // Print the cursor at the end.
   bool show_cursor = false;
+  // Continue after records that are missing or unreadable, instead of failing.
   bool skip_gaps = false;
 };
 
@@ -59,6 +71,7 @@ struct FilterFlags {
   std::vector<std::string> matches;
   std::vector<std::string> grep;     // a record must match one of them
   std::vector<std::string> exclude;  // and none of these
+  // The lowest level to show, or a range such as "info..error".
   std::optional<std::string> priority;
 
   // Adds the flags to a command.
@@ -86,12 +99,16 @@ struct ReadArguments {
   std::string by = "event";
   // "append-time" or "event-time".
   std::string order = "append-time";
+  // --from and --to: an offset or a time. --from also accepts "start" and "end".
   std::optional<std::string> from;
   std::optional<std::string> to;
   FilterFlags filters;
   std::string output = "short";
+  // The value of --format, such as "%o %s".
   std::optional<std::string> record_template;
+  // The fields to show ("host,user.*") or to hide ("-host").
   std::optional<std::string> fields;
+  // The numbers of records to show after, before and around each match, as with grep -A, -B and -C.
   std::optional<std::string> after;
   std::optional<std::string> before;
   std::optional<std::string> around;
@@ -106,7 +123,7 @@ struct ReadArguments {
 
 [[nodiscard]] Outcome run_read(Session& session, const ReadOptions& options);
 
-// "-- 5 records of app/0 are gone (0 to 4): trimmed --"
+// Describes a gap: "-- 5 records of app/0 are gone (0 to 4): trimmed --".
 [[nodiscard]] std::string gap_text(const Gap& gap);
 
 // Appends a suggested next step to the error message.

@@ -9,7 +9,8 @@
 
 namespace lignum::cli {
 
-// "read app-*, web; write app". "-" if there are no rules.
+// Returns the rights and the stream patterns that they apply to, such as "read app-*, web; write
+// app", or "-" if there are no rules.
 [[nodiscard]] std::string print_rules(const std::vector<AccessRule>& rules);
 
 }  // namespace lignum::cli

@@ -1,6 +1,9 @@
 #pragma once
 
-// Resolves the endpoints and credentials of a cluster from flags, the environment and contexts.
+// Decides which cluster logctl connects to, and with which credentials, from flags, environment
+// variables and contexts. A context is a named cluster in logctl's configuration file. The
+// credentials are either a login, which is a user's connection string (lignum://user:key@...), or
+// the token, the cluster's shared secret, which grants full access.
 
 #include <optional>
 #include <string>
@@ -25,11 +28,13 @@ struct AccessFlags {
   bool insecure = false;                              // --insecure or LOGCTL_INSECURE
 };
 
+// The chosen endpoints and credentials.
 struct ClusterAccess {
   std::vector<std::string> endpoints;
-  // At most one of `login` and `token` is set. The login has no endpoints.
+  // At most one of `login` and `token` is set. `login->endpoints` is empty; use `endpoints`.
   std::optional<ConnectionString> login;
   std::string token;
+  // Allows unencrypted connections to remote nodes without a login.
   bool insecure = false;
   // The source of the login or token, or why there is none: "the login of context 'prod'".
   std::string source;

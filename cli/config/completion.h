@@ -1,6 +1,7 @@
 #pragma once
 
-// Shell completion: the scripts, and the candidates for the last argument of a command line.
+// Shell completion for logctl: the scripts that `logctl completion` prints, and the candidates for
+// the last argument of a command line.
 
 #include <cstdint>
 #include <string>
@@ -18,8 +19,10 @@ namespace lignum::cli {
 // Returns the matching command names, flag names, and values of enumerated flags.
 [[nodiscard]] std::vector<std::string> completions_at_end(
     const CLI::App& app, const std::vector<std::string>& arguments);
-// The kind of object that the last argument names.
+// The kind of object that the last argument names: a stream, a user, a context (a named cluster in
+// the configuration file) or a consumer group.
 enum class NameKind : std::uint8_t { kNone, kStream, kUser, kContext, kConsumers };
+// Returns the kind of name that the last argument must be. The caller looks up the candidates.
 [[nodiscard]] NameKind name_at_end(const CLI::App& app, const std::vector<std::string>& arguments);
 
 // Returns the script for bash, zsh or fish; kInvalidArgument for another shell. The script calls

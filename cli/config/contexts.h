@@ -1,6 +1,7 @@
 #pragma once
 
-// The configuration file of logctl, which stores named clusters (contexts).
+// The configuration file of logctl, which stores named clusters (contexts), like a kubeconfig file.
+// `logctl context` edits it, and other commands read it to find their cluster.
 
 #include <functional>
 #include <map>
@@ -26,12 +27,14 @@ namespace lignum::cli {
 //     endpoints = ["10.0.1.1:7400", "10.0.1.2:7400"]
 
 struct Context {
-  // Not empty.
+  // The nodes, as host:port. Never empty.
   std::vector<std::string> endpoints;
-  // Has no endpoints of its own; see `endpoints`.
+  // The user name, the user's secret key and the cluster's public key. `login->endpoints` is empty,
+  // because the addresses are in `endpoints`.
   std::optional<ConnectionString> login;
 };
 
+// The content of the file. `current` names the context that is used by default.
 struct Contexts {
   std::optional<std::string> current;
   std::map<std::string, Context, std::less<>> by_name;
@@ -42,7 +45,8 @@ struct Contexts {
 [[nodiscard]] Result<Contexts> parse_contexts(std::string_view text);
 [[nodiscard]] std::string print_contexts(const Contexts& contexts);
 
-// Without a path or a file there are no contexts. Errors name the file.
+// Reads the file. Returns no contexts if `path` is empty or the file does not exist. Errors name
+// the file.
 [[nodiscard]] Result<Contexts> load_contexts(const std::optional<std::string>& path);
 // Creates the directory if necessary. A file that contains keys is readable only by its owner.
 [[nodiscard]] Result<void> store_contexts(const std::optional<std::string>& path,
@@ -50,8 +54,8 @@ struct Contexts {
 // kNotFound if there is no context of that name.
 [[nodiscard]] Result<Context> find_context(const Contexts& contexts, const std::string& name);
 
-// The variables that determine the path of the configuration file. LOGCTL_CONFIG is the path
-// itself.
+// The environment variables that determine the path of the configuration file. LOGCTL_CONFIG is the
+// path itself.
 struct ConfigHome {
   std::optional<std::string> logctl_config;
   std::optional<std::string> xdg_config_home;

@@ -1,6 +1,6 @@
 #pragma once
 
-// The flags that every command accepts, and their conversion to options.
+// The flags that every logctl command accepts, and their conversion to options.
 
 #include <chrono>
 #include <optional>
@@ -17,22 +17,32 @@ class App;
 
 namespace lignum::cli {
 
+// The validated global flags.
 struct GlobalOptions {
+  // The flags and environment variables that select the cluster and the credentials.
   AccessFlags access_flags;
-  // Resolved from `access_flags` and the configuration file.
+  // The endpoints and credentials, resolved from `access_flags` and the configuration file.
   ClusterAccess access;
+  // A request fails if no reply arrives within this time.
   std::chrono::milliseconds timeout{10000};
   ColorChoice color = ColorChoice::kAuto;
+  // Suppresses status messages on standard error.
   bool quiet = false;
   // The time zone of printed times.
   Zone zone = Zone::kLocal;
 };
 
+// The global flags as they were typed.
 struct GlobalFlags {
+  // The nodes, as "HOST:PORT,...".
   std::optional<std::string> endpoints;
+  // The name of a cluster in the configuration file.
   std::optional<std::string> context;
+  // A file with the token: the cluster's shared secret, which grants full access.
   std::optional<std::string> token_file;
+  // A file with a user's connection string.
   std::optional<std::string> login_file;
+  // Allows unencrypted connections to remote nodes without a login.
   bool insecure = false;
   std::optional<std::string> timeout;
   std::string color = "auto";

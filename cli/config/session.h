@@ -1,6 +1,7 @@
 #pragma once
 
-// The connected client and the process state that a running command uses.
+// The connected client and the process state that a running logctl command uses. run_with_client()
+// creates the Session and passes it to the command.
 
 #include <atomic>
 #include <chrono>
@@ -21,6 +22,7 @@ struct Session {
   const std::atomic<bool>& interrupted;
 };
 
+// The result of a command: its exit code, or an error for the caller to print.
 using Outcome = Result<ExitCode>;
 
 // The deadline of appends that wait until an outage ends.

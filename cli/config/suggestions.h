@@ -1,6 +1,7 @@
 #pragma once
 
-// Explains usage errors, and suggests similar commands and flags.
+// Explains the usage errors of logctl: when the command line cannot be parsed, these functions find
+// the unknown command or flag and suggest a similar one.
 
 #include <cstddef>
 #include <string>
@@ -29,7 +30,7 @@ struct CommandPosition {
 [[nodiscard]] std::vector<std::string> flag_names(const CLI::App& app);
 
 // Returns kInvalidArgument with a message that names the first unknown command or flag and a
-// similar known one. If all are known, it contains `message`.
+// similar known one. If all commands and flags are known, the error contains `message` instead.
 [[nodiscard]] Error usage_error(const CLI::App& app, const std::vector<std::string>& arguments,
                                 std::string_view message);
 

@@ -1,6 +1,8 @@
 #pragma once
 
-// Reads and atomically replaces the small files of logctl, such as contexts and cursors.
+// Reads and atomically replaces the small files of logctl, such as its configuration file and
+// cursor files. A cursor is a line of text that stores a reader's position, so that a later run can
+// resume there.
 
 #include <cstddef>
 #include <cstdint>
@@ -17,10 +19,11 @@ namespace lignum::cli {
 [[nodiscard]] Result<std::optional<std::string>> read_text_file(
     const std::string& path, std::size_t bytes_max = std::size_t{1} << 20);
 
-// Checks whether replace_text_file() would succeed now; kIo says why not. Creates and removes a
-// file beside it.
+// Checks whether replace_text_file() would succeed now, by creating and removing a temporary file
+// next to `path`. Returns kIo, with the reason, if it would not.
 [[nodiscard]] Result<void> check_replaceable(const std::string& path);
 
+// Who may read a file: all users, or only its owner.
 enum class FileReaders : std::uint8_t { kAll, kOwner };
 
 // Replaces the file atomically: after a crash it has the old text or the new one. The directory

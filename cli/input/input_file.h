@@ -1,6 +1,7 @@
 #pragma once
 
-// The input of `append`: files and standard input, and descriptions of positions in them.
+// The input of `logctl append`: files and standard input, and descriptions of positions in them for
+// error messages. An item is one unit of the input, usually a line.
 
 #include <atomic>
 #include <cstddef>
@@ -38,15 +39,16 @@ class InputFile {
 
   // kIo names the file.
   [[nodiscard]] Result<void> open();
-  // The source function of an ItemReader. Returns kCancelled after Alarm::ring().
+  // Reads at most `bytes` and returns the number read, or 0 at the end. Blocks until input is
+  // available. Returns kCancelled after Alarm::ring().
   [[nodiscard]] Result<std::size_t> read(char* buffer, std::size_t bytes) const;
   [[nodiscard]] bool is_terminal() const;
-  // When this becomes true, a waiting read returns as at the end of the input.
+  // Makes a waiting read() return as at the end of the input once `interrupted` becomes true.
   void stop_when(const std::atomic<bool>& interrupted) { interrupted_ = &interrupted; }
   // While `reports` is true, read() fails with kTimeout after 100 ms without input, and can be
   // called again.
   void report_silence(bool reports) { reports_silence_ = reports; }
-  // Null removes the alarm. `alarm` must outlive its use here.
+  // Sets the alarm that cancels read(); null removes it. `alarm` must outlive its use here.
   void stop_at(const Alarm* alarm) { alarm_ = alarm; }
 
  private:

@@ -1,6 +1,7 @@
 #pragma once
 
-// Decides which lines continue the preceding record, such as those of a stack trace.
+// Decides which lines continue the preceding record, such as those of a stack trace, and joins
+// them. `logctl append` and `logctl follow` use it to store a multiline message as one record.
 
 #include <cstddef>
 #include <cstdint>
@@ -34,12 +35,12 @@ enum class LineRelation : std::uint8_t {
 class StackTrace {
  public:
   struct Options {
-    // Lines that begin with '{' are JSON objects, and nothing belongs to them.
+    // If true, a line that begins with '{' is a JSON object, which no later line continues.
     bool objects = false;
   };
   explicit StackTrace(Options options) : options_(options) {}
 
-  // kPerhaps is never returned twice in a row.
+  // Classifies the next line of the file. kPerhaps is never returned twice in a row.
   [[nodiscard]] LineRelation judge(std::string_view line);
 
  private:
@@ -71,7 +72,7 @@ struct JoinRule {
   };
   Kind kind = Kind::kOff;
   std::shared_ptr<const re2::RE2> record_starts;
-  // Records are JSON objects. kAuto then joins nothing to them.
+  // True if the input consists of JSON objects. kAuto then joins no lines to an object.
   bool objects = false;
   // Strip the prefix or envelope that container runtimes add to a line.
   bool containers = false;
@@ -87,8 +88,9 @@ struct JoinedLines {
   // The range in the input, as byte positions or line numbers.
   std::uint64_t begin = 0;
   std::uint64_t end = 0;
-  // The container prefix and age of the first line.
+  // What a container runtime's prefix said about the first line, if the line had such a prefix.
   std::optional<storage::ContainerPrefix> container = std::nullopt;
+  // What is known about when the first line was written.
   ingest::LineAge age = {};
 };
 
@@ -108,7 +110,7 @@ class LineJoiner {
   void end();
   // Returns the next complete record.
   [[nodiscard]] std::optional<JoinedLines> next();
-  // Returns the start of the record that end() would complete.
+  // Returns the input position of the record that end() would complete, if there is one.
   [[nodiscard]] std::optional<std::uint64_t> held_from() const {
     return has_record_ ? std::optional(record_.begin) : std::nullopt;
   }

@@ -1,6 +1,7 @@
 #pragma once
 
-// Assembles multiline records for `follow` (RecordLines) and `append` (JoinedItems).
+// Assembles multiline records, such as stack traces, from the lines of an input file.
+// `logctl follow` uses RecordLines directly, and `logctl append` uses it through JoinedItems.
 
 #include <array>
 #include <chrono>
@@ -17,7 +18,9 @@
 namespace lignum::cli {
 
 // Joins the lines of one file into records, like LineJoiner, and decodes the log files of container
-// runtimes: it strips the runtime's prefix and reassembles lines that the runtime has split.
+// runtimes: it strips the runtime's prefix and reassembles lines that the runtime has split into
+// parts. The prefix names the output (stdout or stderr), and marks the line as partial (P) or final
+// (F).
 //
 // The lines of stdout and stderr are joined separately, because they interleave:
 //
@@ -51,15 +54,15 @@ class RecordLines {
     JoinedLines lines;
     // All input before this position is in this record or in earlier ones.
     std::uint64_t next = 0;
-    // The output that it was written to. If `next` is before the end of this record, a restart
-    // there must skip the lines of this output up to that end.
+    // The number of the output that the record was written to. If `next` is before the end of this
+    // record, a reader that restarts at `next` must skip() this output up to that end.
     std::size_t output = 0;
   };
 
   explicit RecordLines(const JoinRule& rule);
 
-  // Skips the lines of an output that end at or before `end`. No record is returned until they have
-  // been read.
+  // Skips the lines of an output that end at or before the input position `end`, because an earlier
+  // run has sent them. No record is returned until the input has been read up to `end`.
   void skip(std::size_t output, std::uint64_t end) { outputs_.at(output).skipped_to = end; }
   // Returns true if add() would return this line immediately and unchanged, which lets the caller
   // avoid copying most lines.
@@ -68,8 +71,8 @@ class RecordLines {
   void add(JoinedLines line, Clock::time_point now);
   // Completes the records that have been idle for too long.
   void end_quiet(Clock::time_point now);
-  // Completes the records that add() may still continue. With `parts`, also completes partial
-  // lines.
+  // end() completes the records that add() may still continue. With `parts`, it also completes
+  // split lines whose final part has not arrived.
   struct Ending {
     bool parts = false;
   };
@@ -106,8 +109,8 @@ class RecordLines {
   std::deque<Record> ready_;
 };
 
-// Reads the items of an ItemReader and joins the lines that form one record (see RecordLines). An
-// item that the reader returns in chunks is not joined with others.
+// Reads the items (usually lines) of an ItemReader and joins those that form one record (see
+// RecordLines). An oversized item, which the reader returns in chunks, is not joined with others.
 //
 // An error is returned after the record that precedes it. kTimeout from the reader's source means
 // that it was idle for kSilence, and the read is retried. Not thread-safe.
@@ -118,12 +121,13 @@ class JoinedItems {
   // `items` must outlive this object.
   JoinedItems(ingest::ItemReader& items, const JoinRule& rule) : items_(items), lines_(rule) {}
 
-  // As ItemReader::next().
+  // Returns the next joined item, or nothing at the end of the input.
   [[nodiscard]] Result<std::optional<ingest::Item>> next();
   // The first line number of the item that next() returned, and the first line number that is not
   // yet in an item.
   [[nodiscard]] std::size_t number() const { return number_; }
   [[nodiscard]] std::size_t next_number() const { return next_number_; }
+  // Returns true if the underlying reader can return an item without reading more input.
   [[nodiscard]] bool buffered() const { return items_.buffered(); }
 
  private:

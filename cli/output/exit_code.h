@@ -24,9 +24,10 @@ enum class ExitCode : std::uint8_t {
   kInterrupted = 130,
 };
 
+// Returns the exit code of a command that fails with this error.
 [[nodiscard]] ExitCode exit_code(Errc code);
 
-// The change that a command makes.
+// Describes the change that a command makes, for the error message of explain().
 struct Change {
   // The object and a past participle, such as "stream 'app'" and "created".
   std::string what;

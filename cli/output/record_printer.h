@@ -1,6 +1,8 @@
 #pragma once
 
-// Formats records for output: formats, field selection, context around matches, and colors.
+// Formats the records that `logctl read` and `tail` print: output formats, field selection, context
+// around matches, and colors. A record's event time is assigned by its producer; its append time is
+// when the leader accepted it.
 
 #include <cstddef>
 #include <cstdint>
@@ -55,6 +57,7 @@ class ContextLines {
 
   explicit ContextLines(ContextSize size) : size_(size) {}
 
+  // Formatted records that are ready to be printed.
   struct Chunk {
     std::string text;
     // Records were omitted since the previous chunk.
@@ -78,7 +81,7 @@ class ContextLines {
   bool left_out_ = false;
 };
 
-// Shows the matches of the conditions in reverse video.
+// A function that returns its text with the matches of some query conditions in reverse video.
 using Highlighter = std::function<std::string(std::string_view text)>;
 [[nodiscard]] Highlighter make_highlighter(std::vector<query::Condition> conditions);
 
@@ -112,6 +115,7 @@ enum class OutputFormat : std::uint8_t {
 // kInvalidArgument if an unknown letter follows a '%'.
 [[nodiscard]] Result<void> check_template(std::string_view text);
 
+// Whether control characters are printed unchanged (kNone) or as \xNN (kVisible).
 enum class Escaping : std::uint8_t { kNone, kVisible };
 
 struct PrintOptions {

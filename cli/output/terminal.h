@@ -46,12 +46,13 @@ class Terminal {
   [[nodiscard]] bool data_is_tty() const { return data_is_tty_; }
   [[nodiscard]] bool status_is_tty() const { return status_is_tty_; }
   void set_quiet() { quiet_ = true; }
-  // Treats a closed pipe as an error from now on. Used by commands whose exit code 0 guarantees
-  // more than their output.
+  // Treats a closed pipe as an error from now on. A command calls this if its exit code 0 promises
+  // that its work is complete, so that it must not exit with 0 when the reader leaves early.
   void require_reader() { reader_required_ = true; }
   // `act` is called before the program ends because output cannot be written. May be null.
   void set_exit_hook(std::function<void()> act) { exit_hook_ = std::move(act); }
 
+  // Adds `text` to the buffer for stdout.
   void data(std::string_view text);
   // Writes all buffered data.
   void flush();
@@ -87,7 +88,7 @@ class Terminal {
 class Table {
  public:
   explicit Table(std::vector<std::string> header) { rows_.push_back(std::move(header)); }
-  // May be shorter than the header.
+  // Adds a row, which may have fewer cells than the header.
   void add(std::vector<std::string> row) { rows_.push_back(std::move(row)); }
   [[nodiscard]] std::string text() const;
 

@@ -1,7 +1,9 @@
 #pragma once
 
-// Reconstructs the final log of a shard from the logs of its replicas, and finds the append that
-// wrote each record.
+// The first stage of the history checker (log_check.h). Reconstructs the final log of a shard, its
+// records at the end of a test run, from the logs of its replicas, and finds the append that wrote
+// each record. A history is everything that the clients and replicas of the run observed, and a
+// Value is the unique ID of a record.
 //
 // All later checks use this log, so it is checked first: the replicas agree; every record was
 // appended exactly once, by an append that was not refused; acknowledged records are at their
@@ -26,7 +28,7 @@ struct FinalLog {
 
   // Indexed by offset, from 0. kUnknownValue for trimmed records that no client saw.
   std::vector<Value> values;
-  // By offset: the index in history.appends() of the append that wrote the record.
+  // By offset: the index in history.appends() of the append that wrote the record, or kNoOwner.
   std::vector<std::uint32_t> owners;
 
   [[nodiscard]] std::size_t size() const { return values.size(); }

@@ -1,6 +1,8 @@
 #pragma once
 
-// The history of a run: what its clients and replicas saw. check_history() checks it.
+// The history of a test run: everything that its clients and replicas observed, which is the input
+// of the linearizability checker. A tail is a reader that follows a shard, a trim deletes the
+// oldest records of a shard, and the append time of a record is when the leader accepted it.
 //
 // A harness (the simulator, or a test with real processes) fills a History during the run and adds
 // the final log of every replica at the end. check_history() (log_check.h) then decides whether all
@@ -80,6 +82,7 @@ class Value {
   std::uint64_t bits_;
 };
 
+// How an append ended, as its client saw it.
 enum class Outcome : std::uint8_t {
   kOk,        // acknowledged; `offset` is the offset of the first record
   kFailed,    // certainly not admitted: its records must never be in the log
@@ -87,6 +90,7 @@ enum class Outcome : std::uint8_t {
   kUnknown,   // anything else, also no reply: it may have happened, at most once
 };
 
+// The ordering guarantee that the producer of an append was given.
 enum class Promise : std::uint8_t {
   kNone,
   // For an idempotent producer: the appends of one client take effect in the order of their
@@ -130,17 +134,21 @@ struct Trimmed {
   Moment returned = 0;
 };
 
-// A record has a label, one bit of 32, by which readers filter. Most records have kNoLabel.
+// A label models a property that readers filter by, such as the log level. Each record has one
+// label, which is one of 32 bits; a filter is a mask of them. A record has kNoLabel unless a Label
+// assigns another.
 inline constexpr std::uint32_t kAllLabels = std::numeric_limits<std::uint32_t>::max();
 inline constexpr std::uint32_t kNoLabel = 1;
 
+// Assigns a label to the record `value`.
 struct Label {
   Value value{0, 0};
   std::uint32_t label = kNoLabel;
 };
 
-// The filter of a reader.
+// The filter of a reader. The reader "wants" the records that satisfy all of these conditions.
 struct Wanted {
+  // The mask of the accepted labels.
   std::uint32_t labels = kAllLabels;
   // Append times: at or after `since`, and before `until`.
   WallTime since = WallTime::min();
@@ -189,22 +197,23 @@ struct Search {
   bool exact = true;
 };
 
-// From time `at` on, retention or an explicit trim allowed the shard to begin at `start`.
+// Permission to delete records: from the moment `at` on, retention or an explicit trim allowed the
+// shard to begin at `start`.
 struct Trim {
   Offset start;
   Moment at = kAlways;
 };
 
-// A committed end that a replica reported. Added in the order of reporting, across restarts. After
-// a disk wipe the replica has a new number.
+// The first uncommitted offset, `end`, as a replica reported it. Watermarks are added in the order
+// of reporting, across restarts. After a disk wipe the replica has a new number.
 struct Watermark {
   std::uint32_t replica = 0;
   Offset end;
   Moment at = 0;
 };
 
-// The shard's hash chain over all records before `end`, as a client or replica received or computed
-// it for an acknowledgement, a read, a watermark or a final log.
+// A value of the shard's hash chain, the running hash over all records before `end`, as a client or
+// replica received or computed it for an acknowledgement, a read, a watermark or a final log.
 struct Chain {
   std::uint32_t who = 0;  // client or replica, for the report
   Offset end;
@@ -230,12 +239,12 @@ class ShardHistory {
   struct TailRecords : Tail, Slice {};
   struct LogRecords : LogChunk, Slice {};
 
-  // All of these CHECK the limits above, and that sequence numbers are below Value::kSequenceMax -
-  // 1.
+  // Each add() CHECKs the k...Max limits at the top of this file, and that sequence numbers are
+  // below Value::kSequenceMax - 1.
   void add(const Append& append);
   void add(const Read& read, std::span<const Value> values);
   void add(const Trimmed& trimmed);
-  // Values only with kRecords.
+  // `values` must be empty unless the event is kRecords.
   void add(const Tail& tail, std::span<const Value> values = {});
   void add(const Trim& trim);
   void add(const Watermark& watermark);

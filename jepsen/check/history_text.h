@@ -1,31 +1,46 @@
 #pragma once
 
-// The text format of a history, one operation per line, so that a run can be saved and checked
-// again.
+// The text format of a history: everything that the clients and replicas of a test run observed
+// (history.h). A run is saved in this format so that `jepsen check` can check it again.
+//
+// The first line is "lignum-history 1". Each further line is one operation, with its tokens
+// separated by single spaces. Empty lines and lines that begin with "#" are ignored.
+//
+//   append SHARD RECORD COUNT CALL REPLY OUTCOME OFFSET EXPECTED ORDER
+//       A batch of COUNT records, of which RECORD is the first. OUTCOME is ok, failed, mismatch or
+//       unknown. OFFSET is the offset in the reply, and EXPECTED that of a conditional append; each
+//       may be "-". ORDER is in-order for an idempotent producer, and otherwise none.
+//   read SHARD CLIENT CALL REPLY FROM END RECORDS
+//       END is the log end that a linearizable read reported, and otherwise "-".
+//   trimmed SHARD CLIENT CALL REPLY FROM FIRST_RETAINED
+//       A read that failed because FROM had been deleted.
+//   tail SHARD CLIENT AT start FROM [FILTER]
+//   tail SHARD CLIENT AT records FROM [FILTER] RECORDS
+//   tail SHARD CLIENT AT gap|begin|pass|end FROM TO [FILTER]
+//       An event (TailEvent) of a reader that follows the shard. FILTER is
+//       "only:LABELS,SINCE,UNTIL,CALLED", with the fields of Wanted as decimal numbers.
+//   trim SHARD AT START                 from AT on, records below START may be deleted
+//   watermark SHARD REPLICA AT END      a replica reported that the records below END are committed
+//   chain SHARD OBSERVER END HASH       the hash of all records below END, as 32 hexadecimal digits
+//   label SHARD RECORD LABEL            the bit, as a decimal number, by which filters select it
+//   stamp SHARD OBSERVER FROM COUNT TIME      the append time of COUNT records from offset FROM on
+//   search SHARD CLIENT TIME START END FOUND exact|early
+//       A search in [START, END) for the first record appended at or after TIME. FOUND is its
+//       offset, or "-". "early" means that the result is allowed to be too early.
+//   log SHARD REPLICA START RECORDS     a replica's log at the end of the run, from offset START on
+//
+// SHARD is STREAM/SHARD, as two numbers. CLIENT and REPLICA are numbers, and OBSERVER is either.
+// CALL, REPLY and AT are readings of the run's clock: an integer, "never" or "always". TIME is in
+// microseconds since 1970. A RECORD is CLIENT.SEQUENCE, or "?" if it is unreadable. RECORDS is a
+// list of them, in which "3.7+2" stands for 3.7, 3.8 and 3.9. For example:
 //
 //   lignum-history 1
-//   append 1/0 3.7 2 100 180 ok 41 - in-order    value, records, call, reply, outcome, offset,
-//                                                expected offset, ordering guarantee
-//   read 1/0 9 190 220 38 43 3.5+1 4.0 3.7+1     client, call, reply, from, end, records
-//   trimmed 1/0 9 190 220 3 30                   client, call, reply, from, first retained
-//   tail 1/0 5 230 records 41 3.7+1              client, time, event (start, records, gap, begin,
-//                                                pass, end), from, then the records, or the end
-//                                                of the gap or skipped range
-//   trim 1/0 always 30                           time, start
-//   watermark 1/0 2 240 43                       replica, time, end
-//   chain 1/0 2 43 00112233445566778899aabbccddeeff     observer, end, hash (high half first)
-//   label 1/0 3.7 512                            record, its label
-//   stamp 1/0 9 41 2 1700000                     observer, from, records, append time
-//   search 1/0 9 1700000 30 43 41 exact          client, append time, start, end, found, "exact" or
-//                                                "early"
-//   log 1/0 2 30 5.0+7 3.5+1 4.0 3.7+1           replica, start, records
+//   append 1/0 3.0 2 100 180 ok 0 - in-order
+//   read 1/0 9 190 220 0 2 3.0+1
+//   log 1/0 1 0 3.0+1
 //
-// The second token is stream/shard. A record is client.sequence, and "+N" means that the next N
-// records of that client follow; "?" is an unreadable record. "-" stands for an unknown value,
-// "never" and "always" for kNever and kAlways. For a filtered tail, the token
-// "only:LABELS,SINCE,UNTIL,CALLED" with the fields of Wanted follows the offsets. Shards may be
-// interleaved; the lines of one shard must be in the order that history.h requires. Empty lines and
-// lines that begin with "#" are ignored. Not thread-safe.
+// Lines may be in any order, except that the events of one tail, the watermarks of one replica and
+// the log lines of one replica must each keep their order.
 
 #include <cstddef>
 #include <istream>

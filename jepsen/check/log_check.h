@@ -1,8 +1,9 @@
 #pragma once
 
-// The linearizability checker. Decides whether everything that clients and replicas saw is
-// consistent with one log per shard, in which each operation takes effect atomically between its
-// call and its reply.
+// The linearizability checker, which the simulator and the tests with real processes run at their
+// end. It decides whether a history, everything that clients and replicas saw, is consistent with
+// one log per shard, in which each operation takes effect atomically between its call and its
+// reply.
 //
 // The check is sound, complete and runs in linear time: offsets are dense, so the final log gives
 // the order of the appends and no search is needed (order_sweep.h). violation.h lists the
@@ -33,6 +34,7 @@ struct CheckReport {
   [[nodiscard]] bool clean() const { return violations.empty(); }
 };
 
+// Checks every shard of the history.
 [[nodiscard]] CheckReport check_history(const History& history);
 
 // Checks one shard. Shards are independent of each other.
@@ -42,6 +44,11 @@ struct CheckReport {
 // no read returned a record that was never appended. Durability of acknowledged records cannot be
 // checked, because the group no longer replies. Linear in the number of records read.
 
+// A weaker check for a shard whose Raft group has stopped permanently, for example on corruption:
+// no offset ever held two different records, and no read returned a record that was never appended.
+// Durability of acknowledged records cannot be checked, because the group no longer replies. Linear
+// in the number of records read.
+//
 // Reports violations of kRead (two clients read different records at one offset), kPhantom, and
 // kDuplicate (a record at two offsets).
 [[nodiscard]] CheckReport check_agreement(const ShardKey& key, const ShardHistory& history);

@@ -1,7 +1,9 @@
 #pragma once
 
-// Checks that the operations of a shard fit both the order of its log and the clients' times. This
-// is the core of the linearizability check; it is complete and linear.
+// Checks that the operations of a shard fit both the order of its log and the times at which
+// clients invoked them and received replies. This is the core of the linearizability check
+// (log_check.h); it is complete and runs in linear time. The "end" of a log is its next offset, and
+// a conditional append succeeds only if the end is the offset that it expects.
 //
 // The final log gives the order of the appends; only the moment at which each took effect is
 // unknown. Let t(k) be the moment from which the log ended at k. Then
@@ -32,14 +34,17 @@
 
 namespace lignum::jepsen {
 
-// The bounds on t from reads and tails, by the end of the log. Filled before the sweep.
+// The bounds on t that follow from what readers saw. Both vectors are indexed by the end k. The
+// caller fills them before the sweep.
 struct OrderBounds {
   explicit OrderBounds(std::size_t log_size)
       : not_before_next(log_size + 1, kAlways), not_after(log_size + 1, kNever) {}
 
-  // Latest call of a read that saw the end k. The t of the next end is not before it.
+  // The latest invocation of a read that saw the end k. The log cannot have grown beyond k before
+  // that moment.
   std::vector<Moment> not_before_next;
-  // Earliest reply with records below k, or with the end k. t(k) is not after it.
+  // The earliest reply that contained records below k or reported the end k. t(k) cannot be later
+  // than that moment.
   std::vector<Moment> not_after;
 };
 

@@ -1,7 +1,9 @@
 #pragma once
 
-// The invariants that the history checker enforces, and how their violations are collected and
-// described.
+// The invariants that the history checker (log_check.h) enforces, and how their violations are
+// collected and described. A history is everything that the clients and replicas of a test run
+// observed, and a final log is a replica's log at the end of the run. A tail is a reader that
+// follows a shard, and a hash chain is a running hash over a shard's records.
 
 #include <array>
 #include <cstddef>
@@ -92,7 +94,11 @@ class Violations {
   std::vector<Violation> kept_;
 };
 
-// "3.7": client and sequence; "an unreadable record" and "an unknown record" for the others.
+// The describe() functions name an operation in the sentence of a violation; numbers in brackets
+// are the times of its call and reply.
+//
+// "3.7": the client and sequence number of a record; "an unreadable record" and "an unknown record"
+// for the two placeholders.
 [[nodiscard]] std::string describe(Value value);
 // "the append of 3.7 and 1 more [100, 180]".
 [[nodiscard]] std::string describe(const Append& append);

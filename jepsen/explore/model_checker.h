@@ -1,7 +1,7 @@
 #pragma once
 
-// A bounded model checker: explores every interleaving of events in a small Raft cluster, breadth
-// first.
+// A bounded model checker (`jepsen explore`): explores every interleaving of events in a small
+// cluster of production Raft cores, breadth first.
 //
 // Random simulation finds likely bugs. This search finds all bugs within a small scope, which
 // bounds the numbers of replicas, elections, appends, crashes, and lost and duplicated messages. In
@@ -22,6 +22,8 @@
 
 namespace lignum::jepsen {
 
+// The bounds of the search: the cluster size, and how often each event may occur on one path.
+// `drops` and `duplicates` count lost and duplicated messages.
 struct Scope {
   std::uint32_t replicas = 3;
   std::uint32_t elections = 1;
@@ -33,7 +35,9 @@ struct Scope {
   std::uint64_t states_max = 10'000'000;
 };
 
+// The result of a search.
 struct Exploration {
+  // True if every state within the scope was visited.
   bool complete = false;
   std::uint64_t states = 0;
   std::uint64_t events = 0;
@@ -48,6 +52,7 @@ struct Exploration {
 struct ExplorationProgress {
   std::uint64_t depth = 0;
   std::uint64_t states = 0;
+  // The number of states that are waiting to be expanded.
   std::uint64_t frontier = 0;
 };
 

@@ -1,6 +1,7 @@
 #pragma once
 
-// Disk corruption faults for runs against real processes.
+// The disk corruption faults of `jepsen live`, which injects faults into a cluster of real logd
+// processes.
 
 #include <cstdint>
 #include <optional>
@@ -10,17 +11,17 @@
 
 namespace lignum::jepsen::live {
 
-// Corrupts the disk of one node at a time, and only if the other nodes hold everything that it may
-// have acknowledged. Any lost record is therefore a product bug.
+// Corrupts the disk of one node at a time, and only if the other nodes hold every record that this
+// node may have acknowledged. Any lost record is therefore a product bug.
 //
 // Must be used on the thread that owns the cluster's processes.
 class CorruptionInjector {
  public:
   explicit CorruptionInjector(LiveCluster& live_cluster) : cluster_(live_cluster) {}
 
-  // Kills a node and changes one byte in some of its files. Returns the affected node, which
-  // differs from `wanted` if another node is still corrupt. Returns nullopt, having only killed the
-  // node, if some other node lacks records.
+  // Kills the node with the number `wanted` and changes one byte in some of its files. If another
+  // node is still corrupt, that node is chosen instead. Returns the number of the affected node.
+  // Returns nullopt, having only killed the node, if some other node lacks records.
   [[nodiscard]] std::optional<std::uint32_t> flip_bytes(std::uint32_t wanted, Random& random);
   // Like flip_bytes(), but deletes a file that the node can recover.
   [[nodiscard]] std::optional<std::uint32_t> lose_file(std::uint32_t wanted, Random& random);

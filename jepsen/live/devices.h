@@ -1,6 +1,8 @@
 #pragma once
 
-// The disks and network of a real cluster, and the system tools that inject faults into them.
+// The disks and the network of the real logd processes that `jepsen live` tests, and the system
+// tools that inject faults into them. They exist inside the sandbox: the private Linux namespaces
+// and scratch directory of one run.
 
 #include <cstdint>
 #include <filesystem>
@@ -33,6 +35,7 @@ class Disk {
   void lose_power() EXCLUDES(mutex_);
   // Leaves no free block.
   void fill() EXCLUDES(mutex_);
+  // Frees the space that fill() took.
   void make_space() EXCLUDES(mutex_);
 
  private:
@@ -57,12 +60,14 @@ class Network {
   // Returns the command prefix that runs a program in the node's namespace.
   [[nodiscard]] static std::vector<std::string> inside(std::uint32_t node);
 
-  // Packets from one node to the other are lost, without an error for the sender.
+  // Drops the packets from node `from` to node `to`, without an error for the sender.
   void cut(std::uint32_t from, std::uint32_t to);
+  // Undoes cut().
   void join(std::uint32_t from, std::uint32_t to);
   // Limits the node's outgoing traffic to `bytes` per second. Packets are queued for up to 500 ms
   // and dropped beyond that.
   void slow_down(std::uint32_t node, std::uint32_t bytes);
+  // Undoes slow_down().
   void speed_up(std::uint32_t node);
 };
 

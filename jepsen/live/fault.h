@@ -1,6 +1,7 @@
 #pragma once
 
-// The kinds of faults that `jepsen live` can inject into a real cluster.
+// The kinds of faults that `jepsen live` can inject into a cluster of real logd processes. A fault
+// plan (fault_plan.h) schedules them, and LiveNemesis calls their begin() and end() functions.
 
 #include <cstdint>
 #include <span>
@@ -14,13 +15,14 @@
 
 namespace lignum::jepsen::live {
 
-// The objects that faults act on. Each track has its own random generator.
+// The objects that faults act on. There is one context per track, a sequence of faults that do not
+// overlap (see FaultKind::Track), and each track has its own random generator.
 struct FaultContext {
   LiveCluster& live_cluster;
   CorruptionInjector& corruption;
   Random& random;
   Recorder& recorder;
-  // A stream deletion has an unknown outcome and may still take effect.
+  // True while a stream deletion has an unknown outcome and may still take effect.
   bool deletion_open = false;
 };
 
@@ -37,6 +39,9 @@ struct FaultKind {
     kPair,  // two
     kAll,
   };
+  // What a run must provide for this fault to be possible. The sandbox is the isolated environment
+  // of the run; whether it has network namespaces and loop devices depends on the user's
+  // privileges.
   enum class Needs : std::uint8_t {
     kNothing,
     kNetwork,  // a sandbox with namespaces
@@ -46,22 +51,26 @@ struct FaultKind {
     kRequest,  // only on request: may lose records, which the checker must detect
   };
 
+  // The name in scripts and on the command line, such as "kill".
   std::string_view name;
-  // What happens to the nodes: "killed" for "node 2 is killed".
+  // Words for the progress messages when the fault begins and ends, such as "killed" for "node 2 is
+  // killed".
   std::string_view begins;
   std::string_view ends;
   Track track = Track::kProcess;
   Choice choice = Choice::kOne;
   Needs needs = Needs::kNothing;
-  // Returns the affected nodes; empty if the fault is not allowed at present.
+  // Injects the fault into `nodes`. Returns the affected nodes, which are none if the fault is not
+  // allowed at present.
   Nodes (*begin)(FaultContext& fault_context, const Nodes& nodes) = nullptr;
-  // Also called if begin() returned no nodes.
+  // Heals the fault. It is called even if begin() returned no nodes.
   void (*end)(FaultContext& fault_context, const Nodes& nodes) = nullptr;
 };
 
 [[nodiscard]] std::span<const FaultKind> fault_kinds();
 // Null for an unknown name.
 [[nodiscard]] const FaultKind* find_fault(std::string_view name);
+// Returns true if a run with this sandbox and this number of nodes can inject the fault.
 [[nodiscard]] bool possible(const FaultKind& kind, const Sandbox& sandbox, std::uint32_t nodes);
 
 }  // namespace lignum::jepsen::live

@@ -1,6 +1,12 @@
 #pragma once
 
-// The fault schedule of a live run, either generated from a seed or parsed from a script.
+// The fault schedule of `jepsen live`, which tests a cluster of real logd processes. A plan is
+// either generated from a seed or parsed from a script, and LiveNemesis executes it.
+//
+// A script has one fault per line, as `AT FAULT TARGET for LENGTH`, such as "12.5 kill leader for
+// 4". AT and LENGTH are seconds, FAULT is a name from the table in fault.cc (kill, partition,
+// power-loss ...), and TARGET is as in PlannedFault. Lines may be in any order, and '#' starts a
+// comment.
 
 #include <cstdint>
 #include <string>
@@ -12,12 +18,13 @@
 
 namespace lignum::jepsen::live {
 
-// One fault of a run. As a line of a script: "12.5 kill leader for 4".
+// One fault of a run.
 struct PlannedFault {
   double at = 0;      // seconds since the faults begin
   double length = 0;  // seconds until it ends
   const FaultKind* kind = nullptr;
-  // "leader" (the node that leads the most groups then), "all", or numbers: "2", "1+3".
+  // The nodes to affect: "leader" (the node that leads the most Raft groups at that time), "all",
+  // or node numbers from 1, joined by '+': "2", "1+3".
   std::string target;
 };
 
@@ -28,13 +35,14 @@ struct PlanOptions {
   std::vector<const FaultKind*> kinds;
 };
 
-// Faults of the given kinds, ordered by time; all end before `seconds`. The same options give the
-// same plan.
+// Generates random faults of the given kinds, ordered by time; all end within `options.seconds`.
+// The same options give the same plan.
 [[nodiscard]] std::vector<PlannedFault> draw_plan(const PlanOptions& options);
 
-// Reads a script: one fault a line, and comments after '#'. kInvalidArgument names the line.
+// Parses a script for a cluster of `nodes` nodes. kInvalidArgument names the invalid line.
 [[nodiscard]] Result<std::vector<PlannedFault>> parse_script(std::string_view text,
                                                              std::uint32_t nodes);
+// Formats a fault as a line of a script.
 [[nodiscard]] std::string script_line(const PlannedFault& fault);
 
 }  // namespace lignum::jepsen::live

@@ -1,6 +1,8 @@
 #pragma once
 
-// The shared memory through which the harness controls the fault shim (fault_shim.cc).
+// The shared memory through which the `jepsen live` harness controls the fault shim
+// (fault_shim.cc). The shim is a library that is preloaded into logd and intercepts its clock,
+// write and sync calls.
 
 #include <atomic>
 #include <cstdint>

@@ -1,6 +1,8 @@
 #pragma once
 
-// A cluster of real logd processes under test.
+// The cluster of real logd processes that `jepsen live` injects faults into. It runs in a sandbox,
+// an isolated environment that, given enough privileges, provides each node with its own network
+// namespace and disk.
 
 #include <chrono>
 #include <cstdint>
@@ -23,13 +25,14 @@ using Nodes = std::set<std::uint32_t>;
 
 // The nodes of a run and everything that faults act on: processes, network, disks and clocks.
 //
-// The processes are controlled by one thread. The network, the disks and the shim control pages may
-// be used from other threads.
+// The processes are controlled by one thread. network(), disk() and page() may be used from other
+// threads.
 class LiveCluster {
  public:
   LiveCluster(const Sandbox& sandbox, std::uint32_t nodes);
 
-  // Starts all nodes as one cluster and waits until it can lose one of them.
+  // Starts all nodes as one new cluster, and waits until the cluster can tolerate the loss of a
+  // node.
   void begin();
 
   [[nodiscard]] std::uint32_t size() const { return static_cast<std::uint32_t>(slots_.size()); }
@@ -41,18 +44,21 @@ class LiveCluster {
   [[nodiscard]] Network& network() { return *network_; }
   // Requires a sandbox with disks.
   [[nodiscard]] Disk& disk(std::uint32_t number) { return *slots_.at(number - 1).disk; }
+  // Returns the shared memory that controls the node's fault shim, a preloaded library that shifts
+  // the node's clock and delays or fails its writes and syncs.
   [[nodiscard]] FaultShimControl& page(std::uint32_t number) { return *slots_.at(number - 1).page; }
   [[nodiscard]] std::vector<std::string> endpoints() const;
 
   // Sends SIGKILL to all given nodes at once.
   void kill(const Nodes& nodes);
-  // SIGTERM.
+  // Stops the node with SIGTERM.
   void terminate(std::uint32_t number);
   // From now on it is not an error if the node exits by itself.
   void allow_end(std::uint32_t number) { slots_.at(number - 1).must_run = false; }
   // Starts all stopped nodes concurrently. Those that are not serving after a minute are reported
   // in node_errors().
   void start();
+  // Returns true if the node failed to start. Such a node is not started again.
   [[nodiscard]] bool failed(std::uint32_t number) const { return slots_.at(number - 1).failed; }
   // One message per node that exited unexpectedly, or failed to start or stop.
   [[nodiscard]] const std::vector<std::string>& node_errors() const { return node_errors_; }

@@ -1,6 +1,7 @@
 #pragma once
 
-// The `jepsen live` command.
+// The `jepsen live` command, which injects faults into a cluster of real logd processes and checks
+// what the clients observed.
 
 #include <functional>
 #include <string>
@@ -12,8 +13,9 @@ class App;
 
 namespace lignum::jepsen::live {
 
-// Adds the `live` command to `app`. Call the returned function after parsing; it runs the command
-// and returns the exit code.
+// Adds the `live` command to `app`. `command` is the full command line, which the report shows so
+// that the run can be repeated. Call the returned function after parsing; it runs the command and
+// returns the exit code.
 [[nodiscard]] std::function<int()> add_live_command(CLI::App& app, const std::string& command);
 
 }  // namespace lignum::jepsen::live

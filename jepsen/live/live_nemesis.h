@@ -1,6 +1,7 @@
 #pragma once
 
-// Watches a real cluster and injects the planned faults into it.
+// The nemesis (fault injector) of `jepsen live`, which executes a fault plan against real logd
+// processes, and the observer that tracks which node leads each Raft group meanwhile.
 
 #include <cstdint>
 #include <map>
@@ -37,6 +38,7 @@ class Observer {
 
   // The node, from 1, that leads the most groups.
   [[nodiscard]] std::uint32_t busiest() const EXCLUDES(mutex_);
+  // Returns the periods during which each node led each group, for the report.
   [[nodiscard]] std::vector<LeaderSpan> leaders() const EXCLUDES(mutex_);
   // Periods of at least one second in which no process on this machine ran, as in a paused virtual
   // machine. Latency during them is not the cluster's fault.
@@ -63,9 +65,11 @@ class Observer {
   std::thread thread_;
 };
 
+// Prints one line about what happened `seconds` into the run.
 void print_progress(double seconds, std::string_view what);
 
-// Executes a fault plan, with one thread per track, and prints its progress.
+// Executes a fault plan and prints its progress. Faults are divided into tracks, such as process,
+// network and disk faults. Each track has a thread that injects its faults one after another.
 class LiveNemesis {
  public:
   LiveNemesis(LiveCluster& live_cluster, Recorder& recorder, const Observer& observer,
@@ -78,6 +82,7 @@ class LiveNemesis {
 
   // Returns after `seconds`, when all faults have ended and all nodes run.
   void inject(const std::vector<PlannedFault>& plan, double seconds);
+  // Returns the faults that were injected, with their times, for the report.
   [[nodiscard]] const std::vector<FaultInterval>& faults() const { return faults_; }
 
  private:

@@ -1,6 +1,7 @@
 #pragma once
 
-// A logd process under test, by default on a free loopback port and with a temporary data
+// Starts, kills and restarts one logd (server) process for `jepsen live` and other tests with real
+// processes. By default the node listens on a free loopback port and has a temporary data
 // directory.
 
 #include <chrono>

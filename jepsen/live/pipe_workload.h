@@ -1,6 +1,7 @@
 #pragma once
 
-// The workload that exercises `logctl append` through a pipe.
+// The client of the `jepsen live` workload that appends through a `logctl append` child process. It
+// adds each acknowledged line to the history that the checker verifies after the run.
 
 #include <cstddef>
 #include <cstdint>
@@ -22,7 +23,7 @@ class Pipe {
  public:
   Pipe(const Workload::Options& options, Recorder& recorder);
 
-  // Writes until `stop`, then waits until logctl has ended.
+  // Writes lines until `stop` is signaled, then closes the pipe and waits for logctl to exit.
   void write_until(StopSignal& stop);
 
  private:
@@ -47,7 +48,8 @@ class Pipe {
   std::string rest_;
 };
 
-// The value of a record that a Writer or a Pipe has appended.
+// Extracts the record's unique ID, a client and a sequence number, from the bytes of a record that
+// a Writer or a Pipe has appended.
 [[nodiscard]] Value value_in(Bytes bytes);
 
 }  // namespace lignum::jepsen::live

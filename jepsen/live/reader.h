@@ -1,6 +1,7 @@
 #pragma once
 
-// The reading clients of the live workload.
+// The reading clients of the `jepsen live` workload. They run while faults are injected, and pass
+// what they read to the Recorder, whose history is checked after the run.
 
 #include <cstdint>
 #include <map>
@@ -37,10 +38,12 @@ class Reader {
   std::unique_ptr<Client> client_;
 };
 
-// A client that tails a whole stream, optionally filtered by level, and periodically restarts from
-// its cursor. Not thread-safe.
+// A client that tails a whole stream: it reads all shards, merged by append time, as records
+// arrive. It periodically reopens the tail from its cursor, the text that stores the tail's
+// position. Not thread-safe.
 class Follower {
  public:
+  // `levels` is a bit mask of the log levels to read.
   Follower(const Workload::Options& options, Recorder& recorder, std::uint64_t seed,
            std::uint32_t levels);
   void follow_until(StopSignal& stop);

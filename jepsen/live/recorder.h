@@ -1,6 +1,7 @@
 #pragma once
 
-// Records what the clients of a live run observe.
+// Records what the clients of a `jepsen live` run observe. The result is the history
+// (check/history.h) that the linearizability checker verifies after the run.
 
 #include <chrono>
 #include <cstdint>
@@ -31,25 +32,31 @@ class Recorder {
   // Allocates a client number for a producer, reader or tail.
   [[nodiscard]] std::uint32_t new_client() EXCLUDES(mutex_);
 
-  // Notes how an append ended. `append` has everything but the outcome. The append time may be 0 if
-  // it is not known.
+  // Adds a finished append to the history. The caller fills in `append` except for its outcome,
+  // reply time and offset, which this function sets. The append time in the acknowledgement may be
+  // 0 if it is unknown.
   void end(ShardKey shard, Append append, const Result<AppendAck>& outcome) EXCLUDES(mutex_);
+  // Each add() puts one observation into the shard's history. `values` are the IDs of the records
+  // that were read.
   void add(ShardKey shard, const Read& read, std::span<const Value> values) EXCLUDES(mutex_);
   void add(ShardKey shard, const Tail& tail, std::span<const Value> values = {}) EXCLUDES(mutex_);
   void add(ShardKey shard, const Trimmed& read) EXCLUDES(mutex_);
   void add(ShardKey shard, const Label& label) EXCLUDES(mutex_);
   void add(ShardKey shard, const AppendTimes& reported_times) EXCLUDES(mutex_);
-  // Call before requesting the trim, which may take effect even if the request fails.
+  // Notes that the records below `start` may be deleted from now on. Call it before requesting the
+  // trim, which may take effect even if the request fails.
   void allow_trim(ShardKey shard, Offset start) EXCLUDES(mutex_);
+  // Adds a part of one replica's log as it is at the end of the run.
   void add_log(ShardKey shard, const LogChunk& chunk, std::span<const Value> values)
       EXCLUDES(mutex_);
   // Records a violation that the history checker cannot detect.
   void violate(std::string what) EXCLUDES(mutex_);
 
-  // The end of the acknowledged records of a shard.
+  // Returns the offset after the last acknowledged record of a shard.
   [[nodiscard]] Offset end_of(ShardKey shard) const EXCLUDES(mutex_);
-  // Records below this offset may be trimmed.
+  // Returns the offset below which allow_trim() has permitted records to be deleted.
   [[nodiscard]] Offset start_of(ShardKey shard) const EXCLUDES(mutex_);
+  // Returns the number of acknowledged records.
   [[nodiscard]] std::uint64_t acked() const EXCLUDES(mutex_);
 
   // Valid only after all clients have stopped.

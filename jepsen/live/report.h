@@ -1,6 +1,8 @@
 #pragma once
 
-// Writes the report of a live run as one self-contained HTML file.
+// Writes the report of a live run as one self-contained HTML file. A live run (`jepsen live`)
+// injects faults into a cluster of real server processes; its report shows the verdict, the totals
+// and a chart of the run.
 
 #include <filesystem>
 

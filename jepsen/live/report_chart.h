@@ -1,6 +1,7 @@
 #pragma once
 
-// Draws the report's chart, which shows all events of a run on one time axis.
+// Draws the chart in the HTML report of `jepsen live` (report.h). The chart shows all events of a
+// fault-injection run against real server processes on one time axis.
 
 #include <string>
 
@@ -8,7 +9,8 @@
 
 namespace lignum::jepsen {
 
-// Returns an SVG element. Its parts have the classes of report.cc.
+// Returns the chart as an SVG element. The element refers to CSS classes that the style sheet in
+// report.cc defines.
 [[nodiscard]] std::string draw_timeline(const Timeline& timeline);
 
 }  // namespace lignum::jepsen

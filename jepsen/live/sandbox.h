@@ -1,6 +1,7 @@
 #pragma once
 
-// Isolates a run with real processes, so that the machine is left unchanged whatever happens.
+// Isolates a live run in Linux namespaces, so that the machine is left unchanged whatever happens.
+// A live run (`jepsen live`) injects faults into a cluster of real server processes (logd).
 //
 //   jepsen live ──fork──► the run: init of its own PID namespace
 //     waits, forwards       └─► logd, logctl, ip ...
@@ -17,6 +18,7 @@
 
 namespace lignum::jepsen::live {
 
+// The isolation and the directories that a run was given.
 struct Sandbox {
   enum class Kind : std::uint8_t {
     kRoot,   // own namespaces, and loop devices can be mounted
@@ -24,7 +26,8 @@ struct Sandbox {
     kPlain,  // no namespaces
   };
   Kind kind = Kind::kPlain;
-  // Initially empty, and removed with the sandbox. In memory if the sandbox has namespaces.
+  // The working directory of the run. It starts empty and is removed with the sandbox. It is in
+  // memory if the sandbox has namespaces.
   std::filesystem::path directory;
   // A host directory with enough space for the disks' backing files.
   std::filesystem::path disk_directory;

@@ -1,7 +1,8 @@
 #pragma once
 
-// What happened in a run against a real cluster, for the report. All times are seconds since the
-// start of the run.
+// The events and statistics of a live run, from which report.h writes the HTML report. A live run
+// (`jepsen live`) injects faults into a cluster of real server processes. Times are seconds since
+// the start of the run, unless a name ends in _ms.
 
 #include <cstdint>
 #include <string>
@@ -9,7 +10,7 @@
 
 namespace lignum::jepsen {
 
-// "kill", "node 2"
+// The period in which one fault was active, for example the fault "kill" with the target "node 2".
 struct FaultInterval {
   std::string name;
   std::string target;
@@ -17,6 +18,7 @@ struct FaultInterval {
   double to = 0;
 };
 
+// A period in which `node` led the Raft group `group`.
 struct LeaderSpan {
   std::uint32_t group = 0;
   std::uint32_t node = 0;
@@ -26,36 +28,44 @@ struct LeaderSpan {
 
 // One second of the workload.
 struct Second {
+  // Appends by outcome: acknowledged, definitely failed, or unknown.
   std::uint64_t acked = 0;
   std::uint64_t failed = 0;
   std::uint64_t unknown = 0;
+  // Records that readers received.
   std::uint64_t read = 0;
-  // Time until an acknowledgement.
+  // Latency from the start of an append to its acknowledgement.
   double p50_ms = 0;
   double p99_ms = 0;
   double max_ms = 0;
 };
 
-// No acknowledgement on some shard for longer than 1 s.
+// A period of more than 1 s in which some shard acknowledged no append.
 struct Pause {
   double from = 0;
   double to = 0;
 };
 
 struct Timeline {
+  // The command line that repeats the run.
   std::string command;
   std::uint64_t seed = 0;
   std::uint32_t nodes = 0;
+  // The result of the run in words.
   std::string verdict;
+  // True if the run passed.
   bool clean = false;
   double duration = 0;
-  // 0 if it did not happen.
+  // When all faults had ended, and when every shard then accepted appends again. 0 if the run did
+  // not get that far.
   double healed_at = 0;
   double recovered_at = 0;
+  // One element for each second of the run.
   std::vector<Second> seconds;
   std::vector<FaultInterval> faults;
   std::vector<LeaderSpan> leaders;
   std::vector<Pause> pauses;
+  // One message for each failed check or node error.
   std::vector<std::string> violations;
 };
 

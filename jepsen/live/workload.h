@@ -1,6 +1,8 @@
 #pragma once
 
-// The client workload of a live run.
+// The client workload of a live run. A live run (`jepsen live`) injects faults into a cluster of
+// real server processes while these clients use the cluster. A Recorder collects their operations,
+// which are checked against the logs at the end of the run.
 
 #include <cstdint>
 #include <memory>
@@ -26,16 +28,18 @@ struct AuditedStream {
   }
 };
 
-// Runs clients that append to, read and tail a stream throughout the faults, at a steady rate of a
-// few hundred records per second. Each client has its own thread and reports to the recorder.
+// Runs clients that append to, read and tail (continuously follow) a stream throughout the faults,
+// at a steady rate of a few hundred records per second. Each client has its own thread and reports
+// to the recorder.
 //
 // start(), stop() and the destructor must be called on one thread.
 class Workload {
  public:
   struct Options {
+    // The addresses of the nodes.
     std::vector<std::string> endpoints;
     AuditedStream stream;
-    // The single-shard stream of the pipe workload.
+    // A second stream, with one shard, that is written by piping lines into `logctl append`.
     AuditedStream piped;
     std::uint64_t seed = 0;
   };

@@ -1,6 +1,7 @@
 #pragma once
 
-// Finds a mutant by its name.
+// Finds a mutant (a deliberate bug for mutation testing, see mutant.h) by the name that is given to
+// `jepsen sim --mutant` or in LIGNUM_MUTANT.
 
 #include <algorithm>
 #include <cstddef>
@@ -13,7 +14,7 @@
 
 namespace lignum {
 
-// The list is in the order of the enum.
+// kMutantList must be in the order of the enum Mutant, without kNone.
 static_assert([] {
   for (std::size_t i = 0; i < kMutantList.size(); ++i) {
     if (std::to_underlying(kMutantList[i].mutant) != i + 1) return false;

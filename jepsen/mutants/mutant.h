@@ -14,7 +14,7 @@
 
 namespace lignum {
 
-// In the order of mutant_list.h.
+// One value for each deliberate bug, in the order of mutant_list.h, which describes them.
 enum class Mutant : std::uint8_t {
   kNone,
   kVoteBeforeFlush,
@@ -138,6 +138,7 @@ inline constexpr bool kMutantsBuilt = true;
 // The mutant that is switched on. Initially the one that LIGNUM_MUTANT names, which must exist
 // (CHECKed).
 [[nodiscard]] Mutant& selected_mutant();
+// True if the bug `which` is switched on.
 [[nodiscard]] inline bool mutant(Mutant which) { return selected_mutant() == which; }
 #else
 inline constexpr bool kMutantsBuilt = false;

@@ -1,7 +1,9 @@
 #pragma once
 
-// The checks that kill the mutants of mutant_list.h, identified by fragments of their failure
-// messages.
+// The entry type of mutant_list.h, and the checks that its entries refer to. A mutant is a
+// deliberate bug that can be switched on to test the tests (mutant.h); a check "kills" a mutant if
+// the check fails while the mutant is on. `jepsen sim --mutants` recognizes each check by a
+// fragment of its failure message.
 
 #include <array>
 #include <string_view>
@@ -10,7 +12,7 @@
 
 namespace lignum {
 
-// One entry of the mutant list.
+// The description of one mutant.
 struct MutantLine {
   Mutant mutant = Mutant::kNone;
   std::string_view name;

@@ -1,7 +1,9 @@
 #pragma once
 
-// Describes each mutant of mutant.h. `jepsen sim --mutants` counts a mutant as killed only if one
-// of its listed checks fails.
+// Describes each mutant, that is, each deliberate bug that can be switched on to test the tests
+// (mutant.h): its name, its place in the code, its effect, and the checks that should detect it
+// (`killers`). `jepsen sim --mutants` counts a mutant as killed (detected) only if one of its
+// listed checks fails.
 
 #include <array>
 

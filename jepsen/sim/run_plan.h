@@ -1,6 +1,7 @@
 #pragma once
 
-// The configuration of a simulated run, and how a seed determines it.
+// The configuration of one run of the cluster simulator, and how a random seed determines it. run.h
+// executes a plan, and shrink.h reduces a plan that fails.
 
 #include <cstddef>
 #include <cstdint>
@@ -25,6 +26,7 @@ struct RunPlan {
   FaultPlan faults;
   // The conditions on every link during the fault phase.
   LinkConditions link_conditions;
+  // How often each rare code path of raft/base/buggify.h is forced.
   BuggifyRates buggify_points{};
   ClockSkewPlan clock_skew{};
   // Duration of the faults.
@@ -36,10 +38,11 @@ struct RunPlan {
 
   // Backups are made during the faults.
   bool backups = false;
-  // Mean time between two moves of shards; 0: there are none.
+  // Mean time between two moves of a shard to another Raft group; 0: there are none.
   Duration moves{};
 
-  // After the run, also plays the scenario of rollback.h in a world of its own.
+  // After the run, also runs a separate simulation in which a node's data directory is replaced by
+  // an earlier copy (nemesis/rollback.h).
   bool rolls_back = false;
 
   // Describes the plan in one line.

@@ -1,6 +1,7 @@
 #pragma once
 
-// Reduces a failing run to the few faults that the failure needs.
+// Reduces a failing run of the cluster simulator to the few faults that the failure needs, for
+// `jepsen sim --shrink`. An injection is one occurrence of a fault.
 //
 // Removes faults, link conditions, users and time as long as the run still fails for the same
 // reason (reason_of()); a different reason would be a different bug. Each attempt is a complete
@@ -18,13 +19,15 @@
 namespace lignum::jepsen {
 
 // Replaces each number in `what` by "#" and removes the simulated time in front: "leads term 7" and
-// "leads term 12" are the same reason. `what` is that of a RunReport or a FailedSeed.
+// "leads term 12" are the same reason. `what` is the failure message of a RunReport or a
+// FailedSeed.
 [[nodiscard]] std::string reason_of(std::string_view what);
 
 // The reduced plan, and the report of its run.
 struct ShrinkResult {
   RunPlan plan;
   RunReport report;
+  // The number of runs that shrinking took.
   std::uint64_t runs = 0;
 
   // Describes the plan, with one line per injection.

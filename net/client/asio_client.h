@@ -1,6 +1,7 @@
 #pragma once
 
-// The production implementation of Client, on Boost.Asio.
+// The production implementation of Client (client.h), on Boost.Asio. Applications get it from
+// Client::connect(); nodes also use it directly, to send requests on behalf of their users.
 
 #include <atomic>
 #include <boost/asio/executor_work_guard.hpp>
@@ -36,8 +37,10 @@
 
 namespace lignum::net {
 
-// Runs the I/O-free cores (ClientCore, Producer, TailReader) over real sockets, with one thread and
-// one io_context.
+// Runs three I/O-free state machines, the *cores*, over real sockets, with one thread and one
+// io_context. ClientCore routes and retries requests, Producer batches appends, and each TailReader
+// implements one tail, which is a merged reader of several shards. A *turn* runs a core once and
+// carries out the work that the core asks for.
 //
 // Owned by the application. producer_mutex_ guards the producer core, which is shared by appending
 // threads and the client's thread, and each tail has its own mutex. Neither is held while callbacks
@@ -89,16 +92,17 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
   // A tail, and the next time at which its core must run. Used by the client's thread.
   struct OpenTail {
     std::shared_ptr<TailState> state;
-    // As Request.acts_for.
+    // The user on whose behalf the tail reads. Empty: the client reads as itself.
     std::string user;
     MonotonicTime wakeup = MonotonicTime::max();
-    // As Request.account.
+    // The user name or IP address that the nodes charge for the tail's searches.
     std::string account{};
-    // As Call::cancelled, for all its searches. Set when the user has destroyed the tail.
+    // Set when the user has destroyed the tail, which cancels its searches on the nodes.
     std::shared_ptr<std::atomic<bool>> cancelled = std::make_shared<std::atomic<bool>>(false);
   };
 
   // ---- Called by the user's threads.
+  // Passes one record to the producer.
   [[nodiscard]] Result<void> add(std::string_view stream, const BorrowedRecord& record,
                                  AppendWaiter waiter);
   void wake_if_needed() REQUIRES(producer_mutex_);

@@ -1,6 +1,8 @@
 #pragma once
 
-// A request of the client and its result, as passed between the client's cores.
+// A call is one request of the client to the cluster, including its retries. This file defines
+// calls and their results, which ClientCore executes, the functions that classify a failed call,
+// and the backoff between attempts.
 
 #include <atomic>
 #include <cstdint>
@@ -26,6 +28,7 @@ struct CallResult {
   // still do so.
   bool maybe_processed = false;
   wire::Response response;
+  // The bytes that follow the protobuf response, such as record batches.
   Payload payload;
 };
 
@@ -42,12 +45,14 @@ struct Call {
   // Id and deadline are set when the request is sent.
   wire::Request request;
   Payload payload;
-  // Send to the leader of this shard's group, if it is known. Empty: to any node.
+  // Send to the leader of the Raft group that stores this shard, if it is known. Empty: to any
+  // node.
   std::optional<ShardKey> shard;
   // Send to this host:port, and to no other node. Only with Retry::kNever.
   std::string address;
   MonotonicTime deadline = MonotonicTime::max();
   Retry retry = Retry::kIdempotent;
+  // Receives the result when the call ends.
   CallHandler done;
   // Receives the error of each attempt that is retried. Runs on the same thread as `done`; may be
   // null.

@@ -14,6 +14,11 @@
 // the log and never will be), or unknown (Errc::kUnknownOutcome: the deadline passed before a reply
 // arrived). The library retries until ClientOptions::append_deadline and never duplicates a record.
 //
+// A stream is a named log and a shard is one of its ordered parts, like Kafka's topic and
+// partition. A data group is a Raft group that stores shards; the metadata group stores the cluster
+// metadata. A record's event time is set by its producer, and its append time by the leader that
+// accepts it.
+//
 // The idempotent producer and its window of five batches follow KIP-98. The batch format is Kafka's
 // record batch v2 (docs/log_format.md). See docs/client.md for a guide.
 
@@ -41,6 +46,7 @@
 
 namespace lignum {
 
+// A named attribute of a record. Kafka clients see it as a header.
 struct Field {
   std::string name;
   std::string value;
@@ -68,7 +74,7 @@ struct Record {
 
 [[nodiscard]] std::vector<std::byte> to_bytes(std::string_view text);
 
-// A record whose data the caller owns. The data must be valid until append_view returns.
+// Like Record, but the caller owns the data, which must be valid until append_view returns.
 struct BorrowedRecord {
   std::optional<TimeMs> time;
   std::optional<Bytes> key;
@@ -110,6 +116,7 @@ struct ClientOptions {
   // Allows plaintext connections to other machines when neither `login` nor `token` is set. An
   // attacker on the network can then read, modify and drop records.
   bool insecure = false;
+  // Identifies this client in the server's logs.
   std::string name = "lignum";
   std::chrono::milliseconds connect_timeout{5000};
   // Timeout for requests other than appends and long-polling reads. A tail that does not follow
@@ -130,8 +137,9 @@ struct ClientOptions {
   // goes out immediately and a burst accumulates into large batches.
   std::size_t batch_bytes = 256 << 10;
   Duration linger{};
-  // If a group has halted because of corruption, keep retrying until the deadline in case an
-  // operator repairs it. If false, appends to the group fail immediately with kHalted.
+  // If a Raft group has halted (stopped serving) because of corruption, keep retrying until the
+  // deadline in case an operator repairs it. If false, appends to the group fail immediately with
+  // kHalted.
   bool wait_while_halted = false;
   // Send requests only to `endpoints`, never to other nodes or to leaders named in replies. With a
   // single endpoint, every reply reflects that node's local state.
@@ -149,6 +157,7 @@ struct ClientOptions {
   std::string compression = "none";
 };
 
+// The settings of a new stream. Unset members take the defaults of the cluster.
 struct StreamOptions {
   std::optional<std::uint32_t> shards;
   std::optional<std::chrono::milliseconds> retention;  // negative: forever
@@ -172,15 +181,17 @@ struct StreamDescription {
   struct Shard {
     ShardNumber number;
     GroupId group;
-    // Set only by describe_stream and describe_sections; some also by measure_streams.
+    // The members below are set only by describe_stream and describe_sections, and some also by
+    // measure_streams. The shard retains the offsets [start, next).
     Offset start;
     Offset next;
     std::uint64_t bytes = 0;
     WallTime last_append{};
     std::uint32_t producers = 0;
-    // The hash chain over all records below `next`, in hexadecimal. Two nodes report the same value
+    // A running hash over all records below `next`, in hexadecimal. Two nodes report the same value
     // only if they have the same records.
     std::string chain;
+    // Set if the shard's state could not be read.
     std::optional<Error> unavailable;
     // The queried node has no replica of this shard, and no other node was queried
     // (ClientOptions::only_endpoints).
@@ -205,7 +216,7 @@ struct Gap {
   Errc reason = Errc::kTrimmed;
 };
 
-// The start position of a tail.
+// The start position of a tail, which is a reader of one or more streams (see Tail).
 struct TailStart {
   enum class Kind : std::uint8_t { kEarliest, kLatest, kTime, kLast, kOffset, kCursor };
   Kind kind = Kind::kLatest;
@@ -224,12 +235,13 @@ struct TailOptions {
   // Read only this shard. Requires a single stream.
   std::optional<ShardNumber> shard;
   TailStart start;
-  // If true, wait indefinitely for new records. If false, stop at the watermarks observed at the
-  // start.
+  // If true, wait indefinitely for new records. If false, stop at the end that each shard had when
+  // the tail was opened.
   bool follow = false;
   // Return only records appended before this time.
   std::optional<WallTime> until;
-  // Return only records with these levels. The server skips whole batches.
+  // Return only records with these levels, given as one bit per level. The server skips whole
+  // batches.
   std::uint32_t level_mask = 0xFFFFFFFFU;
   // Return only records for which this is true. Called by one thread at a time; must not block.
   std::function<bool(const ReadRecord&)> filter = {};
@@ -334,8 +346,10 @@ class Client {
   // Fills in start, next, bytes and last_append (or `unavailable`) for every shard of `streams`,
   // which must come from list_streams(). Sends one request per 1,024 shards of a group.
   virtual void measure_streams(std::span<StreamDescription> streams) = 0;
-  // Describes what a single node stores of a stream. Each section of a moved shard is listed as a
-  // separate shard under its stored number (net/routing/sections.h).
+  // Describes what a single node stores of a stream. A section is the contiguous offset range of a
+  // shard that one Raft group stores; moving the shard starts a new section. Each section is listed
+  // as a separate shard, under the internal shard number with which its group stores it
+  // (net/routing/sections.h).
   virtual Result<StreamDescription> describe_sections(std::string_view name) = 0;
   // Deletes the records below `before` and returns the first retained offset. If `before` is beyond
   // the end of the shard, deletes nothing and fails with kOffsetOutOfRange.
@@ -347,10 +361,10 @@ class Client {
   virtual Result<NodeStat> stat() = 0;
   // Returns the nodes of the cluster, in the order in which they joined.
   virtual Result<std::vector<ClusterMember>> members() = 0;
-  // Blocks until nodes or streams have been added, changed or removed since `known`, and returns
-  // the new epoch. If nothing changes, returns the old epoch shortly before
-  // ClientOptions::request_timeout. Epoch(0) returns the current epoch immediately. Leader changes
-  // do not advance the epoch.
+  // Blocks until nodes or streams have been added, changed or removed since the epoch `known`, and
+  // returns the new epoch. The epoch is the version of the routing table. If nothing changes,
+  // returns the old epoch shortly before ClientOptions::request_timeout. Epoch(0) returns the
+  // current epoch immediately. Leader changes do not advance the epoch.
   virtual Result<Epoch> wait_for_change(Epoch known) = 0;
   // Removes a lost node from the cluster. kInvalidArgument if the node still responds. Its replicas
   // remain members of their groups until another node replaces them.
@@ -370,22 +384,26 @@ class Client {
   // still pending at the deadline. Passing the shard's current group cancels a pending move.
   virtual Result<ShardMoved> move_shard(std::string_view stream, ShardNumber shard,
                                         GroupId group) = 0;
-  // Returns the balancer's status. If `on` is set, first enables or disables rebalancing.
+  // Returns the status of the balancer, which moves shards between groups to even out load. If `on`
+  // is set, first enables or disables rebalancing.
   virtual Result<Balance> balance(std::optional<bool> on) = 0;
   // Returns all users in bytewise name order.
   virtual Result<std::vector<User>> list_users() = 0;
-  // Creates a user and returns its first key. kAlreadyExists if the name is taken.
+  // Creates a user and returns its first key, the secret with which the user logs in.
+  // kAlreadyExists if the name is taken.
   virtual Result<NewKey> add_user(const User& user) = 0;
   // Replaces a user's access rules and quotas.
   virtual Result<void> set_user(const User& user) = 0;
   virtual Result<void> remove_user(std::string_view name) = 0;
+  // Creates another key for a user. remove_key() revokes a key by its number.
   virtual Result<NewKey> add_key(std::string_view user) = 0;
   virtual Result<void> remove_key(std::string_view user, std::uint32_t number) = 0;
   // Returns the consumer groups that the user may access, in bytewise name order. The list may be
   // partial. If `name` is not empty, returns only that group, or an error such as kNotFound.
   virtual Result<ConsumerList> list_consumers(std::string_view name) = 0;
   // Resets a consumer group's committed offsets and returns them, creating the group if necessary.
-  // kLast applies to each shard separately. kInvalidArgument if the group has members.
+  // A start of kind kLast applies to each shard separately. kInvalidArgument if the group has
+  // members.
   virtual Result<std::vector<ConsumerOffset>> seek_consumers(const ConsumerSeek& seek,
                                                              const TailStart& to) = 0;
   // Deletes a consumer group with its offsets. kInvalidArgument if it has members.

@@ -27,8 +27,9 @@ namespace lignum::net {
 
 // The logic of the client, without sockets, threads or a clock. It keeps one ConnectionCore for
 // each address, sends each call to the leader of its shard or to any endpoint, retries calls until
-// their deadline, and refreshes the routing cache. If it has never been able to connect to a
-// leader, another node forwards the calls to it (Request.forward_to).
+// their deadline, and refreshes the routing cache. A call is one request together with its retries
+// (call.h). If the client has never been able to connect to a leader, another node forwards the
+// calls to that leader (Request.forward_to).
 //
 // Owned by AsioClient or a simulator; used by one thread. Every call ends exactly once and is then
 // returned by take_ended(). The owner runs the handlers, so a handler may start the next call. If
@@ -50,8 +51,9 @@ class ClientCore {
     // If set, the client acts on behalf of other users (HelloRequest.acts_for_others), and makes
     // its own requests under this name.
     std::string own_name;
-    // As in ClientOptions.
+    // Send requests only to `endpoints`, never to other nodes.
     bool only_endpoints = false;
+    // If set, the host:port of a node to which the endpoints forward every request.
     std::string forward_to{};
     Duration connect_timeout = 5 * kSecond;
     Backoff::Options backoff;
@@ -60,10 +62,12 @@ class ClientCore {
   };
 
   using ConnectionId = std::uint32_t;
+  // A socket operation that the owner must perform: open, send or close.
   struct Effect {
     ConnectionId connection;
     ConnectionCore::Effect what;
   };
+  // A finished call. The owner passes `result` to `done`.
   struct Ended {
     CallHandler done;
     CallResult result;
@@ -89,11 +93,14 @@ class ClientCore {
   // each endpoint.
   void start(std::function<void(std::optional<Error>)> done, MonotonicTime now);
 
+  // Starts a call. Its result is returned by take_ended().
   void call(Call call, MonotonicTime now);
 
   // Ends all calls with `error`. maybe_processed is set for those that had been sent.
   void stop(const Error& error);
 
+  // Socket events. `generation` comes from the effect that opened the socket; events of earlier
+  // sockets of the connection are ignored.
   void on_connected(ConnectionId connection, std::uint64_t generation, MonotonicTime now);
   void on_lost(ConnectionId connection, std::uint64_t generation, const Error& error,
                MonotonicTime now);
@@ -130,7 +137,7 @@ class ClientCore {
   struct Route {
     // Empty if every candidate is backing off.
     std::optional<ConnectionId> connection;
-    // As Request.forward_to.
+    // If set, the host:port to which the connected node must forward the request.
     std::string_view forward_to{};
   };
   struct Starting {

@@ -19,8 +19,8 @@
 
 namespace lignum::net {
 
-// Identifies a socket: the ClientCore's connection that it serves, and its generation in that
-// connection.
+// Identifies a socket: the ClientCore's connection that it serves, and its generation, which
+// distinguishes the successive sockets of that connection.
 struct SocketId {
   std::uint32_t connection = 0;
   std::uint64_t generation = 0;
@@ -30,8 +30,9 @@ struct SocketId {
 // bytes into messages, and coalesces queued messages into one write. It sets TCP_NODELAY because
 // the producer already batches records.
 //
-// A node with the wrong key receives only the handshake, and plaintext is never sent to another
-// machine unless explicitly allowed. Both cases fail with kPermissionDenied.
+// If a node does not belong to the expected cluster (its key is wrong), it receives nothing after
+// the TLS handshake, and plaintext is never sent to another machine unless explicitly allowed. Both
+// cases fail with kPermissionDenied.
 //
 // Created by AsioClient and kept alive by its own pending operations. Used only on the client's
 // thread. It only reports events and contains no policy. No events are delivered after close().

@@ -1,6 +1,7 @@
 #pragma once
 
-// The state machine of one client connection, free of I/O.
+// The state machine of one client connection, free of I/O. The *hello* is the first request on a
+// connection; it authenticates the client and returns the cluster ID and the server's limits.
 
 #include <cstddef>
 #include <cstdint>
@@ -54,8 +55,9 @@ class ConnectionCore {
     std::string address;      // host:port
     std::string client_name;  // for the server's logs
     std::string user;         // empty if unauthenticated
+    // The user's secret key.
     std::string key;
-    bool acts_for_others = false;  // as in HelloRequest
+    bool acts_for_others = false;  // each request names the user for whom it is sent
     Duration connect_timeout = 5 * kSecond;
     Duration ping_after = kSecond;
     Duration ping_timeout = kSecond + kSecond / 2;
@@ -133,11 +135,11 @@ class ConnectionCore {
                   MonotonicTime now);
   // A part of an incomplete message arrived.
   void on_bytes(std::uint64_t generation, MonotonicTime now);
-  // Closes an established connection if admit_cluster no longer accepts its node.
+  // Closes an established connection if Options::admit_cluster no longer accepts its node.
   void check_cluster(MonotonicTime now);
   // Ends all unfinished requests with `error`. maybe_processed is set for those that were sent.
   void abandon(const Error& error);
-  // Handles deadlines, the connect timeout, the end of a pause, and silent nodes.
+  // Handles deadlines, the connect timeout, the end of the backoff, and silent nodes.
   void on_tick(MonotonicTime now);
   // When on_tick() must be called next.
   [[nodiscard]] MonotonicTime next_wakeup() const;

@@ -15,7 +15,6 @@
 namespace lignum {
 
 // The address used when none is configured.
-
 inline constexpr std::string_view kDefaultEndpoint = "127.0.0.1:7400";
 
 // Parses "host:port,[v6]:port". kInvalidArgument identifies the invalid address and the invalid
@@ -27,8 +26,9 @@ inline constexpr std::string_view kDefaultEndpoint = "127.0.0.1:7400";
 //     lignum://ada:lgn_x4...@10.0.0.1:7400,[::1]:7400/ZeuH...
 //              user key      addresses                public key of the cluster
 //
+// Addresses are separated by commas, and so are public keys.
+//
 // A connection string is a secret: errors never quote the key, and callers must not print it.
-
 struct ConnectionString {
   std::string user;
   // "lgn_" and 43 characters.
@@ -36,7 +36,8 @@ struct ConnectionString {
   // host:port. May be empty if the addresses are configured separately.
   std::vector<std::string> endpoints;
   // The accepted cluster public keys, 43 base64url characters each. There is at least one; a second
-  // key allows the cluster token to be rotated.
+  // key allows the cluster token, the shared secret from which the cluster's key is derived, to be
+  // rotated.
   std::vector<std::string> cluster_keys;
   friend bool operator==(const ConnectionString&, const ConnectionString&) = default;
 };
@@ -60,6 +61,7 @@ struct TransportSecurity {
   bool insecure = false;
 };
 
+// Where a client connects and how it authenticates, as derived from ClientOptions.
 struct ClientAccess {
   TransportSecurity protection;
   // Credentials for the hello request. Both are empty for an unauthenticated client.
@@ -69,7 +71,8 @@ struct ClientAccess {
   std::vector<std::string> endpoints;
 };
 
-// kInvalidArgument if the connection string or the token is invalid. The message quotes neither.
+// Parses the connection string or the cluster token in `options`. kInvalidArgument if the
+// connection string or the token is invalid. The message quotes neither.
 [[nodiscard]] Result<ClientAccess> read_access(const ClientOptions& options);
 
 }  // namespace lignum::net

@@ -1,6 +1,6 @@
 #pragma once
 
-// Conversion of protocol messages to the types of net/client/client.h.
+// Converts the protobuf replies of nodes to the public types of the client library (client.h).
 
 #include <optional>
 
@@ -14,7 +14,7 @@ namespace lignum::net {
 // Returns the error for a reply whose type does not match the request.
 [[nodiscard]] Error unexpected_reply();
 [[nodiscard]] StreamDescription description_of(const wire::StreamInfo& stream);
-// Includes the state of each shard.
+// Unlike the overload above, also fills in the state of each shard, such as its offsets.
 [[nodiscard]] StreamDescription description_of(const wire::DescribeStreamReply& reply);
 [[nodiscard]] NodeStat stat_of(const wire::StatReply& reply);
 // Decodes a wire::Counts message. kProtocol if it is malformed.

@@ -1,6 +1,6 @@
 #pragma once
 
-// The client's cache of shard locations and group leaders.
+// The client's cache of which Raft group stores each shard, and which node leads each group.
 
 #include <cstddef>
 #include <cstdint>
@@ -27,8 +27,9 @@ class RoutingCache {
   static constexpr std::size_t kShardsMax = 262144;
 
   // Decides whether the client may use a node with this cluster ID. Accepts the first cluster seen,
-  // and a successor of it (net/wire/cluster_lineage.h), in which case the cache is cleared. Returns
-  // kUnavailable for other clusters, with a message meant to follow the node's address.
+  // and a cluster whose ID marks it as the successor of that one (net/wire/cluster_lineage.h), in
+  // which case the cache is cleared. Returns kUnavailable for other clusters, with a message meant
+  // to follow the node's address.
   [[nodiscard]] Result<void> admit_cluster(const std::string& id);
 
   // Updates the cache from a response. Ignores responses without routing information, and routing
@@ -43,16 +44,18 @@ class RoutingCache {
   // Returns the leader of a group. The metadata leader serves stream creation and deletion.
   [[nodiscard]] std::optional<std::string_view> leader_of(GroupId group) const;
 
-  // Called with the refusal of a request for the shard, which may name its group.
+  // Called when a node refuses a request for the shard. If the failure names the shard's current
+  // group, the cache records that group.
   void correct_group(ShardKey shard, const wire::Failure& failure);
 
   // Called when a node replies that it does not lead the shard's group. `hint` is the leader that
   // it suggested. Returns false if the leader remains unknown because there is no hint or the
   // shard's group is unknown; calls then go to any node.
   bool correct_leader(ShardKey shard, std::optional<std::string> hint);
-  // The same for a group.
+  // Like the overload above, for a request that was addressed to a group.
   bool correct_leader(GroupId group, std::optional<std::string> hint);
 
+  // The version of the newest routing table seen.
   [[nodiscard]] Epoch epoch() const { return epoch_; }
 
  private:

@@ -1,7 +1,8 @@
 #pragma once
 
-// Conversion of the fields of peer messages to and from protobuf. Part of the codec (raft_codec.h);
-// pure functions.
+// Converts the fields that several node-to-node messages share to and from protobuf. The codecs
+// (raft_codec.cc, snapshot_codec.cc) use these pure functions: put() encodes a value, and the
+// functions named *_of() decode one.
 
 #include <cstddef>
 #include <cstdint>
@@ -24,23 +25,24 @@ void put(const storage::LogPosition& position, peer::LogPosition& out);
 void put(const EntryHeader& header, peer::EntryHeader& out);
 void put(const raft::Membership& membership, peer::Membership& out);
 
-// True if an index, term or recovery number is far enough from its maximum that it can never wrap
-// around.
+// True if a counter received from a peer, such as an index or a term, is far enough from its
+// maximum that it can never wrap around.
 [[nodiscard]] constexpr bool bounded(std::uint64_t number) { return number <= UINT64_MAX / 2; }
 
-// True if the sum of two such times cannot overflow.
+// True if a time in microseconds is small enough that adding two such times cannot overflow.
 [[nodiscard]] constexpr bool is_time(std::int64_t us) {
   constexpr std::int64_t kFarthest = std::int64_t{1} << 60U;
   return us >= -kFarthest && us <= kFarthest;
 }
 
-// Returns kProtocol with this text.
+// Returns the error for a malformed message: kProtocol with this text.
 [[nodiscard]] std::unexpected<Error> broken(const char* what);
 
 // Splits the payload of a message into the payloads of its entries.
 class PayloadSplitter {
  public:
   explicit PayloadSplitter(const Payload& payload) : payload_(payload) {}
+  // Returns the next `bytes` bytes, or nothing if fewer remain.
   std::optional<Payload> cut(std::size_t bytes) {
     if (bytes > payload_.size() - at_) return std::nullopt;
     at_ += bytes;
@@ -62,7 +64,9 @@ class PayloadSplitter {
 // The fields of an entry header that are not sent, because they follow from the entry's position in
 // the message.
 struct EntryContext {
+  // The ID that distinguishes the entry's Raft group from an earlier group with the same number.
   GroupIncarnation group;
+  // The term and index of the preceding entry.
   LogId before;
 };
 // Decodes an entry and checks its kind, term, length and checksum. kProtocol or kCorrupt.

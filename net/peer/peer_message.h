@@ -1,7 +1,9 @@
 #pragma once
 
-// The messages that nodes exchange, as plain values. All but NodeGossip are about a group.
-// net/peer/raft_codec.h encodes them.
+// The messages that nodes exchange, as plain values; net/peer/raft_codec.h encodes them. Every
+// message but NodeGossip belongs to one Raft group. Data groups store the shards of streams, and
+// the *metadata leader* leads the group that stores the cluster metadata. A ReplicaId is a node ID
+// and an incarnation, which distinguishes a recreated data directory from its predecessor.
 
 #include <cstddef>
 #include <cstdint>
@@ -18,8 +20,8 @@
 
 namespace lignum::net {
 
-// Reports to the metadata leader that a user's key was used. Sent at most once an hour per key,
-// because the leader then records it for all nodes.
+// Reports to the metadata leader that a user has logged in with its key number `number`. Sent at
+// most once an hour per key, because the leader then records it for all nodes.
 struct KeyUse {
   ReplicaId from;
   ReplicaId to;
@@ -29,9 +31,9 @@ struct KeyUse {
 
 // Lets a replica learn that it was removed from its group, in case it missed that log entry.
 //
-// Its node sends the request once the cluster metadata assigns the replica elsewhere. Only a leader
-// replies, and only if the committed membership excludes the requester. The replica's files can
-// then be deleted.
+// The replica's node sends the request once the cluster metadata assigns the replica elsewhere.
+// Only a leader replies, and only if the committed membership excludes the requester. The replica's
+// files can then be deleted.
 //
 // A reply may arrive after the group has added the replica again. It therefore echoes the nonce of
 // its request, and the replica discards that nonce whenever a leader contacts it.
@@ -62,7 +64,8 @@ struct KnownAddress {
   NodeId node;
   // host:port
   std::string address;
-  // See NodeRoute::start.
+  // Identifies the start of the node at which it had this address. Later starts have higher
+  // numbers.
   std::uint64_t start = 0;
   friend bool operator==(const KnownAddress&, const KnownAddress&) = default;
 };
@@ -84,13 +87,13 @@ struct NodeGossip {
   static constexpr std::size_t kAddressesMax = 10'000;
 
   ReplicaId from;
-  // Without the incarnation.
+  // Only the node ID is set, not the incarnation.
   ReplicaId to;
   ClockReading clock;
   // Hash of all addresses that the sender knows. If the receiver's differs, the two exchange their
   // addresses.
   std::uint64_t addresses_hash = 0;
-  // Only if the receiver may lack some of them.
+  // The addresses that the sender knows. Sent only if the receiver may lack some of them.
   std::vector<KnownAddress> addresses;
 };
 
@@ -101,10 +104,12 @@ struct NodeGossip {
 //
 // Both messages are resent until they take effect, so losing one is harmless.
 
-// A run of consecutive whole batches.
+// A run of consecutive whole batches among a shard's oldest records: a unit that retention can
+// delete.
 struct OldChunk {
   WallTime last{};  // append time of the last batch
   std::uint64_t bytes = 0;
+  // True if the chunk is a single batch, and so cannot be divided further.
   bool one_batch = false;
   friend bool operator==(const OldChunk&, const OldChunk&) = default;
 };
@@ -118,7 +123,7 @@ struct ShardSize {
   friend bool operator==(const ShardSize&, const ShardSize&) = default;
 };
 
-// The records of a shard up to this append time are deleted, or will be.
+// A cut orders the deletion of a shard's records up to the append time `up_to`.
 struct ShardCut {
   ShardNumber shard;
   WallTime up_to{};
@@ -128,7 +133,8 @@ struct ShardCut {
 struct SizeReport {
   struct Shard {
     ShardKey key;
-    // The records up to this time are not counted any more; 0 if there was no cut.
+    // The shard's latest cut: `size` excludes the records up to this append time. 0 if there was no
+    // cut.
     WallTime cut{};
     ShardSize size;
     friend bool operator==(const Shard&, const Shard&) = default;
@@ -158,16 +164,20 @@ struct SizeCuts {
 // Largest number of streams and cuts in one message.
 inline constexpr std::size_t kExcessMax = 16384;
 
+// The envelope of every message: the group that it belongs to, clock information, and the body.
 struct PeerMessage {
   GroupId group;
-  // The incarnation of the sender's group. It identifies messages of another cluster.
+  // The ID that distinguishes the sender's group from other groups with the same number. The
+  // receiver uses it to recognize messages of another cluster.
   GroupIncarnation incarnation;
   // The highest append time that the sender's node has seen in any group (server/replica/clocks.h);
   // 0 if the message does not carry it.
   WallTime max_append_time{};
-  // Only a leader sends it: the confirmed time of the group (server/replica/clocks.h).
+  // The group's confirmed time: its age as measured by monotonic clocks, from which retention
+  // computes the age of records (server/replica/clocks.h). Only a leader sends it.
   std::optional<WallTime> confirmed{};
-  // How far the sender's wall clock is ahead of it, if that is proven.
+  // How far the sender's wall clock is ahead of the confirmed time. Set only if that difference has
+  // been stable for long enough to be trusted.
   std::optional<Duration> wall_ahead{};
   std::variant<raft::Message, SnapshotOffer, SnapshotPull, SnapshotLogChunk, SnapshotFileChunk,
                RepairRequest, RepairReply, RepairSnapshotFileRequest, RepairSnapshotFile,

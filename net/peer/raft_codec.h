@@ -1,7 +1,8 @@
 #pragma once
 
-// Encodes and decodes peer messages (net/proto/peer.proto, docs/wire_protocol.md). Pure; any
-// thread.
+// Encodes and decodes the messages that nodes send to each other: Raft RPCs, snapshot transfers and
+// log repair (net/proto/peer.proto, docs/wire_protocol.md). On the wire, a message is a fixed-size
+// prefix, a protobuf header and the raw payloads. The functions are pure and thread-safe.
 //
 // Encoding does not copy the payloads of entries. Decoding does not either: MessageReader copies a
 // payload only if it is a small part of a large buffer. Received messages are fully checked:
@@ -20,7 +21,7 @@ namespace lignum::net {
 
 // Largest number of entries in one message. A leader stops at raft::Options::append_bytes_max,
 // where every entry counts at least kEntryOverheadBytes, so it always sends fewer (checked in
-// call.cc).
+// server/service/call.cc).
 inline constexpr std::size_t kPeerEntriesMax = 16384;
 
 // Larger than the limits for clients: a message full of small entries has a large header.
@@ -34,8 +35,8 @@ struct EncodedPeerMessage {
   std::vector<Payload> payload;
 };
 
-// The message may contain at most kPeerEntriesMax entries, whose indexes must continue `previous`
-// (CHECKed).
+// The message may contain at most kPeerEntriesMax entries, whose indexes must follow
+// AppendEntries::previous without a gap (CHECKed).
 [[nodiscard]] EncodedPeerMessage encode_peer_message(const PeerMessage& message);
 
 // Decodes a message from MessageReader. kProtocol if encode_peer_message() could not have created

@@ -1,21 +1,23 @@
 #pragma once
 
-// The messages that repair a corrupt log, as plain values (invariants I). The corrupt replica
-// queries the other members of its group in turn. A leader is needed only if the end of the corrupt
-// log is unknown.
+// The messages with which a replica repairs its corrupt Raft log from the logs of other replicas,
+// as plain values (docs/invariants.md, section I). The corrupt replica queries the other members of
+// its group in turn. A leader is needed only if the end of the corrupt log is unknown.
 //
 //     corrupt replica                             any other member
 //       request (after, up to an entry) ----------->
 //                    <---------------------- reply (items, or kNothing)
 //       request (after the last item) ... until the range is complete
 //
-// A member whose own log is corrupt replies with the intact parts. The requester accepts only
-// entries that continue the group's hash chain and lead to the chain value that it knows
-// (storage/log/log_repair.h). One request is in flight at a time; a lost one is retried.
-// net/peer/raft_codec.h encodes the messages.
+// An item is a log entry, or a hole where the log cleaner removed entries. A member whose own log
+// is corrupt replies with the intact parts. The requester accepts only entries that continue the
+// group's hash chain (a running hash over all entries) and lead to the chain value that the
+// requester already knows (storage/log/log_repair.h). One request is in flight at a time; a lost
+// one is retried. net/peer/raft_codec.h encodes the messages.
 //
-// If all members have cleaned the missing entries, the state is fetched instead. An intact member
-// sends its snapshot file in chunks, and the log up to that snapshot is requested as above:
+// If all members have already removed the missing entries, the state is fetched instead. An intact
+// member sends its snapshot file (the group's state at one index) in chunks, and the log up to that
+// snapshot is requested as above:
 //
 //     corrupt replica                             an intact member
 //       snapshot file request (minimum index) ----->
@@ -42,6 +44,7 @@ struct RepairRequest {
   ReplicaId to;
   // Identifies the request in its reply.
   std::uint64_t number = 0;
+  // The position just before the first requested entry.
   storage::LogPosition after;
   // Last entry of the missing range. Empty: up to the end of a leader's log.
   std::optional<Index> last;
@@ -57,8 +60,9 @@ struct RepairReply {
   ReplicaId from;
   ReplicaId to;
   std::uint64_t number = 0;
-  // As raft::Message::recovery. A requester that knows a newer recovery ignores what this member
-  // says about the end of the log.
+  // The number of the latest quorum-loss recovery (a forced reconfiguration, raft/recovery.h) that
+  // the sender has seen. A requester that knows a newer recovery ignores what this member says
+  // about the end of the log.
   std::uint64_t recovery = 0;
   RepairStatus status = RepairStatus::kNothing;
   storage::LogPosition after;
@@ -73,21 +77,24 @@ struct RepairSnapshotFileRequest {
   std::uint64_t number = 0;
   // The snapshot file must include at least this entry.
   Index least;
-  // The snapshot file whose transfer is in progress. Empty: the newest one.
+  // The snapshot file whose transfer is in progress, identified by its last entry. Empty: the
+  // newest one.
   std::optional<LogId> snapshot_file;
   std::uint64_t from_byte = 0;
 };
 
+// The reply to a RepairSnapshotFileRequest: one chunk of the file, starting at `from_byte`.
 struct RepairSnapshotFile {
   ReplicaId from;
   ReplicaId to;
   std::uint64_t number = 0;
-  // As raft::Message::recovery. A requester that knows a newer recovery ignores this message.
+  // The number of the latest quorum-loss recovery that the sender has seen. A requester that knows
+  // a newer recovery ignores this message.
   std::uint64_t recovery = 0;
   // If this differs from the request, the requested snapshot file no longer exists, and this is the
   // beginning of a newer one.
   LogId snapshot_file;
-  // 0: no suitable snapshot file is available.
+  // The size of the whole file. 0: no suitable snapshot file is available.
   std::uint64_t snapshot_file_bytes = 0;
   std::uint64_t from_byte = 0;
   Payload bytes;

@@ -1,7 +1,9 @@
 #pragma once
 
-// Conversion of the messages that transfer parts of logs (snapshot_messages.h, repair_messages.h)
-// to and from protobuf. Part of the codec (raft_codec.h); pure functions.
+// Converts node-to-node messages other than Raft RPCs to and from protobuf: snapshot transfer
+// (snapshot_messages.h), log repair (repair_messages.h), and a few control messages such as leave
+// requests and size reports (peer_message.h). The peer codec (raft_codec.h) calls these pure
+// functions.
 
 #include <vector>
 
@@ -12,12 +14,15 @@
 
 namespace lignum::net {
 
+// True if the body of `header` is any of these messages, so that decode_snapshot() must decode it.
 [[nodiscard]] bool holds_snapshot(const peer::PeerHeader& header);
 // Sets the body of `header` and appends the payloads. The other fields of `header` must be set. The
 // body must be one of the messages above and within its limits (CHECKed).
 void encode_snapshot(const PeerMessage& message, peer::PeerHeader& header,
                      std::vector<Payload>& payload);
-// Sets message.body. Its group and incarnation must be set. Errors as decode_peer_message().
+// Sets message.body. The caller must already have set the fields of `message` that identify the
+// Raft group (group and incarnation). Returns kProtocol for a malformed message, and kCorrupt if a
+// payload fails its checksum.
 [[nodiscard]] Result<void> decode_snapshot(const peer::PeerHeader& header, const Payload& payload,
                                            PeerMessage& message);
 

@@ -1,7 +1,9 @@
 #pragma once
 
-// The messages that transfer a snapshot (a snapshot file plus the retained log) from a leader to a
-// follower, as plain values. The follower pulls the chunks.
+// The messages that transfer a snapshot from a leader to a follower, as plain values. A snapshot
+// has two parts: the snapshot file, which is the group's state at index I, and the retained log up
+// to I, which holds the records. The log is sent as items: each is an entry, or a hole where the
+// log cleaner removed entries. The follower pulls the chunks.
 //
 //     leader                                     follower
 //       offer (snapshot file and log up to I) -->
@@ -12,10 +14,11 @@
 //                                           <---- pull kSnapshotFile (from byte) ... until its end
 //       file chunk (bytes) --------------------->
 //
-// The follower then passes raft::InstallSnapshot to its own core, whose reply goes to the leader.
-// One chunk is in flight at a time: each pull acknowledges the previous chunk, and a lost chunk is
-// requested again. Every message names the session (raft::Session) and the snapshot's last entry,
-// so that late and duplicate messages are recognized. net/peer/raft_codec.h encodes the messages.
+// The follower then passes raft::InstallSnapshot to its own Raft state machine (raft::Core), whose
+// reply goes to the leader. One chunk is in flight at a time: each pull acknowledges the previous
+// chunk, and a lost chunk is requested again. Every message names the leader's replication session
+// with this follower (raft::Session) and the snapshot's last entry, so that late and duplicate
+// messages are recognized. net/peer/raft_codec.h encodes the messages.
 
 #include <cstddef>
 #include <cstdint>
@@ -36,19 +39,23 @@ inline constexpr std::size_t kSnapshotKnownMax = 64;
 // each.
 inline constexpr std::size_t kSnapshotItemsMax = 2 * (kSnapshotChunkBytes / 160 + 2);
 
+// Leader to follower: starts a transfer.
 struct SnapshotOffer {
   ReplicaId from;
   ReplicaId to;
   Term term;
   raft::Session session = 0;
-  // As raft::Message::recovery of the sender. The snapshot itself may be older.
+  // The number of the latest quorum-loss recovery (a forced reconfiguration, raft/recovery.h) that
+  // the sender has seen. The snapshot itself may predate that recovery.
   std::uint64_t recovery = 0;
   // snapshot.id must equal last.id.
   raft::Snapshot snapshot;
+  // The end of the log that is offered.
   storage::LogPosition last;
   std::uint64_t snapshot_file_bytes = 0;
 };
 
+// Follower to leader: requests the next chunk.
 struct SnapshotPull {
   enum class Want : std::uint8_t {
     kNothing,       // keepalive: the follower is still busy with the last chunk

@@ -1,14 +1,16 @@
 #pragma once
 
-// An immutable table of all streams, by name and id, with the group of each shard. It also has the
-// nodes, and the replicas of each group.
+// The immutable table that says where to send a request. It lists all streams (Kafka's topics) by
+// name and id, the Raft group that stores each shard (partition), the replicas of each group, and
+// the nodes.
 //
-// The state machine of the metadata group creates a new table whenever the cluster metadata
-// changes. All threads share it as shared_ptr<const RoutingTable>. `epoch` rises with every change.
+// The state machine of the metadata group, the Raft group that stores the cluster metadata, creates
+// a new table whenever that metadata changes. All threads share it as shared_ptr<const
+// RoutingTable>. `epoch` rises with every change.
 //
-// The streams are divided into kParts parts by id and by name. A new table shares unchanged parts
-// with the old one and copies only those that a change affects. So the cost of creating a stream
-// hardly grows with the number of streams.
+// The streams are spread over kParts small maps (parts), once by id and once by name. A new table
+// shares unchanged parts with the old one and copies only those that a change affects. So the cost
+// of creating a stream hardly grows with the number of streams.
 
 #include <array>
 #include <cstddef>
@@ -32,6 +34,7 @@ namespace lignum::net {
 // Kafka's topic settings by name (server/state/meta/stream_config.h).
 using StreamConfig = std::map<std::string, std::string, std::less<>>;
 
+// One stream: its settings and the placement of its shards.
 struct StreamRoute {
   StreamId id;
   std::string name;
@@ -40,25 +43,29 @@ struct StreamRoute {
   std::int64_t retention_ms = -1;     // -1: forever
   std::int64_t retention_bytes = -1;  // -1: unlimited
   WallTime created{};
+  // Only the shards that have moved to another group, or have a planned move.
   std::map<ShardNumber, MovedShard> moved{};
   // Only the settings that were set explicitly.
   StreamConfig config{};
-  // The user whose --max-shards it counts against. Empty if no user has created it.
+  // The user who created the stream; its shards count against that user's --max-shards limit. Empty
+  // if no user created it.
   std::string creator{};
 
-  // `shard` must exist. One that has never moved has section 0 alone.
+  // Return all sections of `shard` (oldest first), its newest section and its oldest one. A section
+  // is the contiguous offset range of a shard that one group stores; each move starts a new one, so
+  // a shard that has never moved has only section 0. `shard` must exist.
   [[nodiscard]] std::vector<Section> sections(ShardNumber shard) const;
   [[nodiscard]] Section newest(ShardNumber shard) const;
   [[nodiscard]] Section oldest(ShardNumber shard) const;
-  // Null if none is planned. Valid as long as this object.
+  // Returns the planned move of `shard`, or null. Valid as long as this object.
   [[nodiscard]] const PlannedMove* plan(ShardNumber shard) const;
   friend bool operator==(const StreamRoute&, const StreamRoute&) = default;
 };
 
-// The version of the commands in the logs. It increases when older replicas would not understand a
-// command. A node reports its version when it joins and in its hello; 0 means not reported. Raise
-// it together with storage::kDataFormatVersionCommands.
-// 1: placement and the token; 2: users; 3: consumer groups; 4: shard moves; 5: topic settings and
+// The version of the state machine commands in the Raft logs. It increases when older replicas
+// would not understand a command. A node reports its version when it joins and in its connection
+// handshake; 0 means not reported. Raise it together with storage::kDataFormatVersionCommands. 1:
+// placement and the token; 2: users; 3: consumer groups; 4: shard moves; 5: topic settings and
 // creators.
 inline constexpr std::uint32_t kCommandVersion = 5;
 inline constexpr std::uint32_t kMovesCommandVersion = 4;
@@ -68,13 +75,16 @@ struct NodeRoute {
   ReplicaId replica;
   // host:port; empty until the node has announced it.
   std::string address;
-  // Identify its latest known start; see NodeHello in net/proto/client.proto.
+  // The node's latest known start. `start` counts the starts of its data directory. `boot_id` is
+  // random, and distinguishes starts whose numbers repeat because the directory was restored from a
+  // copy.
   std::uint64_t start = 0;
   std::uint64_t boot_id = 0;
+  // The kCommandVersion that the node has reported.
   std::uint32_t command_version = 0;
   // Nodes in one zone may fail together. Empty: the node is its own zone.
   std::string zone{};
-  // Its replicas are moved to other nodes.
+  // True if the node is being emptied: its replicas are moved to other nodes.
   bool draining = false;
   friend bool operator==(const NodeRoute&, const NodeRoute&) = default;
 };
@@ -105,7 +115,7 @@ class RoutingTable {
   // Call this before the table is shared.
   void set_next_stream(StreamId next) { next_stream_ = next; }
   [[nodiscard]] StreamId next_stream() const { return next_stream_; }
-  // Call this before the table is shared, too.
+  // These two setters must also be called before the table is shared.
   void set_nodes(std::vector<NodeRoute> nodes) {
     nodes_ = std::make_shared<const std::vector<NodeRoute>>(std::move(nodes));
   }
@@ -125,7 +135,7 @@ class RoutingTable {
   }
   // Covers all groups, including the metadata group; empty before the cluster is initialized.
   [[nodiscard]] const GroupRoutes& group_routes() const;
-  // Data groups in ascending order.
+  // The groups that store shards (all but the metadata group), in ascending order.
   [[nodiscard]] const std::vector<GroupId>& groups() const { return groups_; }
   // All streams in ascending order of id. Valid as long as the table.
   [[nodiscard]] std::vector<const StreamRoute*> streams() const;
@@ -144,11 +154,12 @@ class RoutingTable {
   [[nodiscard]] const StreamRoute* find(StreamId id) const;
   // Also null if the stream has no such shard.
   [[nodiscard]] const StreamRoute* find(ShardKey shard) const;
+  // Returns the group that takes the shard's appends; empty if there is no such shard.
   [[nodiscard]] std::optional<GroupId> group_of(ShardKey shard) const;
 
  private:
   Epoch epoch_;
-  // The default makes too_old_for() false forevery id.
+  // The default makes too_old_for() false for every id.
   StreamId next_stream_{UINT64_MAX};
   std::vector<GroupId> groups_;
   std::shared_ptr<const std::vector<NodeRoute>> nodes_;

@@ -1,12 +1,16 @@
 #pragma once
 
-// A shard that has moved is a list of sections, each in one group (docs/design/0022-moves.md).
+// The value types with which the routing table describes shards that move between Raft groups
+// (docs/design/0022-moves.md). A section is the contiguous offset range of a shard that one group
+// stores. A move copies no records: it seals the newest section and starts a new one in the target
+// group.
 //
 //     section 0, group 3      section 1, group 9      section 2, group 3
 //     offsets 0 to 499        500 to 1799             from 1800; accepts appends
 //
-// A group stores each section as a separate shard, under its stored number, so logs, retention and
-// backups are unaware of moves. Section 0 has the number of its shard. Plain values.
+// A group stores each section as a separate shard, under a shard number that also encodes the
+// section (the stored number), so logs, retention and backups are unaware of moves. The stored
+// number of section 0 is the shard's own number.
 
 #include <cstddef>
 #include <cstdint>
@@ -22,9 +26,12 @@ namespace lignum::net {
 // Stored number = section * kStoredStep + shard. It is decimal, so that people can read it.
 inline constexpr std::uint32_t kStoredStep = 10'000;
 inline constexpr std::uint32_t kSectionNumberMax = UINT32_MAX / kStoredStep - 1;
-// A shard with this many older sections cannot move, which keeps the cluster metadata small.
+// A shard with this many sections before its newest one cannot move, which keeps the cluster
+// metadata small.
 inline constexpr std::size_t kOlderSectionsMax = 8;
 
+// Returns the key under which a group stores this section of `shard`. shard_of() and section_of()
+// are the inverse.
 [[nodiscard]] inline ShardKey stored_key(ShardKey shard, std::uint32_t section) {
   return {.stream = shard.stream,
           .shard = ShardNumber(section * kStoredStep + shard.shard.value())};
@@ -41,13 +48,15 @@ struct Section {
   GroupId group{};
   // The first offset of the section, even if those records were deleted.
   Offset first{};
-  // Its records were appended after this time, and those of older sections before it.
+  // The records of this section were appended after this time, and those of older sections before
+  // it.
   WallTime after{};
-  // When it was recorded in the cluster metadata; 0 until then.
+  // When the section was recorded in the cluster metadata; 0 until then.
   WallTime listed{};
   friend bool operator==(const Section&, const Section&) = default;
 };
 
+// A move to the group `to` that was decided at time `since` and has not completed yet.
 struct PlannedMove {
   GroupId to;
   WallTime since{};

@@ -1,6 +1,8 @@
 #pragma once
 
-// A TCP connection that moves bytes between a socket and its Session.
+// A TCP connection that moves bytes between a socket and its Session, the object that implements
+// the protocol (net/wire/session.h). A connection stays on one reactor, a thread with an event
+// loop. It shares that thread with other connections by working in short turns (turn_scheduler.h).
 
 #include <atomic>
 #include <boost/asio/awaitable.hpp>
@@ -43,10 +45,13 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
   // Creates the session and begins to read. Must be called before any other method.
   void start();
+  // Tells the session to finish its outstanding work and to accept nothing new.
   void drain();
+  // Closes the socket immediately. Idempotent.
   void close();
   // Checks deadlines and releases the memory of idle connections. If `requires_login`, a session
-  // that is not trusted takes one of `logins`, and is closed after kLoginDeadline.
+  // that is not trusted (its peer has not authenticated) occupies one of the limited slots in
+  // `logins`, and is closed unless it becomes trusted within kLoginDeadline.
   void on_tick(MonotonicTime now, const LoginSlots& logins, bool requires_login);
   [[nodiscard]] bool closed() const { return closed_->load(std::memory_order_relaxed); }
 
@@ -65,7 +70,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
   void resume_reading();
   void on_read(const boost::system::error_code& error, std::size_t bytes);
-  // Calls take_turn(), now or when the account of the session may work again.
+  // Calls take_turn(), now or when the session's user is next given time on the reactor.
   void pump();
   void pump_later();
   // Advances the session and sends its output. If the session has more to do, calls pump_later().

@@ -1,6 +1,8 @@
 #pragma once
 
-// Accepts TCP connections and enforces the connection limits.
+// Accepts TCP connections for a server, enforces the connection limits, and distributes the
+// connections over the reactors (the node's event loop threads). Each connection gets a Session,
+// the object that implements its protocol.
 
 #include <chrono>
 #include <cstddef>
@@ -26,8 +28,9 @@ namespace lignum::net {
 // which calls admit(), and the reactors, which call the other methods. Thread-safe.
 //
 // Connections above a limit are admitted provisionally, so that anonymous clients cannot lock out
-// nodes or users: such a connection may stay if it proves the token or logs in. Until then it holds
-// a login slot.
+// nodes or users: such a connection may stay if it logs in, or proves that it has the cluster token
+// (the shared secret that grants full access). Until then it holds a login slot, one of a fixed
+// number of places for unauthenticated connections.
 class ConnectionLimiter {
  public:
   struct Caps {
@@ -66,7 +69,7 @@ struct ListenerOptions {
   // Reports to the operator why connections cannot be accepted. Called on the first reactor,
   // immediately and then every Listener::kReportEvery while the condition lasts.
   std::function<void(const std::string&)> report = [](const std::string&) {};
-  // For connections that are provisional or have to log in.
+  // The login slots for connections that are provisional or have to log in.
   LoginSlots logins{};
   // True if clients have to log in. Called on any reactor.
   std::function<bool()> requires_login = [] { return false; };
@@ -100,7 +103,8 @@ class Listener {
   // The port; valid after bind().
   [[nodiscard]] std::uint16_t port() const;
 
-  // Stops accepting connections and drains the existing sessions. Returns immediately.
+  // Stops accepting connections and tells the existing sessions to finish their outstanding work.
+  // Returns immediately.
   void drain();
   // Closes all connections and returns at once. The reactors must continue to run until the sockets
   // are closed.

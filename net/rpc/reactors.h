@@ -2,10 +2,11 @@
 
 // The threads that run the node. Each reactor is one thread with one event loop.
 //
-// Owned by App, which creates it first and destroys it after everything that runs on a reactor. A
-// replica or a connection stays on one reactor for its lifetime, so it needs no lock. Reactors
-// communicate by posting values. A reactor runs its tasks sequentially; tasks posted by the same
-// thread run in that order. A task must not block. If a task throws, the process terminates.
+// Owned by App (the top-level object of a node), which creates it first and destroys it after
+// everything that runs on a reactor. A replica or a connection stays on one reactor for its
+// lifetime, so it needs no lock. Reactors communicate by posting values. A reactor runs its tasks
+// sequentially; tasks posted by the same thread run in that order. A task must not block. If a task
+// throws, the process terminates.
 //
 // Only the two context() methods expose Asio, for the files that open sockets.
 

@@ -1,6 +1,8 @@
 #pragma once
 
-// The TCP server for Lignum's native protocol.
+// The TCP server for Lignum's native protocol. Other nodes and Kafka clients can use the same port.
+// Each connection gets a session, the object that implements its protocol, and runs on one reactor
+// (event loop thread).
 
 #include <chrono>
 #include <cstddef>
@@ -26,6 +28,7 @@ namespace lignum::net {
 struct RpcServerOptions {
   std::string host = "127.0.0.1";
   std::uint16_t port = 7400;  // 0: any free port
+  // The limits and deadlines of each native client's connection.
   ServerSession::Options session;
   std::size_t connections_max = 10'000;
   std::size_t connections_per_address_max = 5'000;
@@ -38,18 +41,19 @@ struct RpcServerOptions {
       for_kafka;
   // Enables TLS connections as well. Null: plaintext only.
   std::shared_ptr<const TlsServer> tls;
-  // See ListenerOptions::report.
+  // Receives a message for the operator while connections cannot be accepted.
   std::function<void(const std::string&)> report = [](const std::string&) {};
-  // See ListenerOptions::requires_login.
+  // Returns true if clients have to log in. Called on any reactor.
   std::function<bool()> requires_login = [] { return false; };
 };
 
 // The server of Lignum's protocol on one address: a Listener whose sessions pass requests to a
 // handler.
 //
-// Owned by App. The methods are those of Listener. The number of connections is limited, in total
-// and for each address; ServerSession limits their memory and time. While draining, new requests
-// get kShuttingDown, and connections without outstanding requests are closed.
+// Owned by App, the top-level object of a node. The methods are those of Listener. The number of
+// connections is limited, in total and for each address; ServerSession limits their memory and
+// time. While draining, new requests get kShuttingDown, and connections without outstanding
+// requests are closed.
 class RpcServer {
  public:
   // `reactors` (Reactors::contexts()) must not be empty. Reactors and handler must outlive the
@@ -57,6 +61,9 @@ class RpcServer {
   RpcServer(const RpcServerOptions& options, const std::vector<boost::asio::io_context*>& reactors,
             RequestHandler& handler);
 
+  // bind() reserves the port, and start() begins to accept connections. drain() stops accepting and
+  // lets outstanding requests finish; stop() closes all connections. wait_closed() returns false if
+  // a connection is still open at the deadline.
   Result<void> bind() { return listener_.bind(); }
   Result<void> start() { return listener_.start(); }
   [[nodiscard]] std::uint16_t port() const { return listener_.port(); }

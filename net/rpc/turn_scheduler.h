@@ -1,6 +1,8 @@
 #pragma once
 
-// Shares the CPU time of one reactor fairly among the accounts whose connections it serves.
+// Shares the CPU time of one reactor (event loop thread) fairly among the accounts whose
+// connections it serves. An account is a user's name, or a client's IP address in a cluster without
+// users. A turn is one uninterrupted period in which a Connection handles its input.
 //
 // A small request can cost milliseconds, and one user can have thousands of connections. So each
 // account may work for one quantum, over all its connections, and must then wait until the reactor
@@ -25,10 +27,12 @@ class TurnScheduler {
   using Task = std::move_only_function<void()>;
 
   static constexpr Duration kQuantum = 2 * kMillisecond;
-  // A longer turn was probably preempted by the system, which is not the account's fault.
+  // The most time that an account is charged for. A longer turn was probably preempted by the
+  // system, which is not the account's fault.
   static constexpr Duration kDebtMax = 10 * kQuantum;
 
-  // Identity::kInternalAccount gets as much time as this many users.
+  // The account of the nodes' own clients (Identity::kInternalAccount), which carry the requests of
+  // many users, gets as much time as this many users.
   static constexpr int kInternalWeight = 8;
 
   // `post` runs a task on the reactor, after those that are ready now. It must not run one after
@@ -39,7 +43,8 @@ class TurnScheduler {
   [[nodiscard]] bool may_run(std::string_view account) const;
   // Records the duration of a turn.
   void charge(std::string_view account, Duration duration);
-  // Calls `turn` once the account may work again, after its turns that wait already.
+  // Calls `turn` once the account may work again, after the account's turns that are already
+  // waiting.
   void wait(std::string_view account, Task turn);
 
  private:

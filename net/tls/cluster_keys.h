@@ -1,6 +1,7 @@
 #pragma once
 
-// Derives the cluster's key pairs and certificates from the cluster token.
+// Derives the cluster's key pairs and certificates from the cluster token, the secret that all
+// nodes share and that grants full access. The keys are used for TLS and to sign backups.
 
 #include <openssl/types.h>
 
@@ -31,10 +32,12 @@ class ClusterKeys {
   // Validity of certificates for third-party clients. Browsers reject longer periods.
   static constexpr int kValidDays = 397;
 
-  // `token` is the content of the file `token`. kInvalidArgument if it is malformed.
+  // `token` is the content of the file `token` in a node's data directory: 64 lowercase hexadecimal
+  // digits. kInvalidArgument if it is malformed.
   [[nodiscard]] static Result<std::shared_ptr<const ClusterKeys>> derive(std::string_view token);
 
-  // The nodes' public key as it appears in connection strings: 43 characters of base64url.
+  // The nodes' public key as it appears in connection strings (the text that a client is given to
+  // log in): 43 characters of base64url.
   [[nodiscard]] const std::string& public_key() const { return public_key_; }
 
   // The key and certificate that a node presents. Peers ignore the certificate's names and dates.

@@ -1,14 +1,15 @@
 #pragma once
 
-// One end of an encrypted connection (TLS), without the socket. Input and output: bytes. It never
-// blocks and reads no clock, so tests can cut and change every byte.
+// One end of an encrypted connection (TLS), without the socket. It wraps OpenSSL for TlsSession and
+// for clients, and only consumes and produces bytes. It never blocks and reads no clock, so tests
+// can cut and change every byte.
 //
 //     socket --prepare(), commit()--> [engine] --read()--> plaintext
 //     socket <--output(), sent()----- [engine] <--write()-- plaintext
 //
-// Memory: at most kInputBytes of what the peer sent, and little more than `output_max` of what it
-// has not taken. At these limits input is not wanted and write() takes nothing. An idle connection
-// holds about 20 KiB inside OpenSSL.
+// Memory: the engine buffers at most kInputBytes of received data, and little more than
+// `output_max` bytes of unsent data. At these limits wants_input() is false and write() consumes
+// nothing. An idle connection holds about 20 KiB inside OpenSSL.
 
 #include <openssl/types.h>
 
@@ -32,9 +33,9 @@ inline constexpr std::string_view kNodeServerName = "lignum";
 // Public keys (ClusterKeys::public_key()) that a peer may have.
 using PeerKeys = std::vector<std::string>;
 
-// Settings that all our connections share: no tickets, no early data, no renegotiation, and groups
-// and AEAD cipher suites that the configuration of the machine cannot change. Engines with this
-// context accept certificates only by their key.
+// Returns an OpenSSL context with the settings that all connections share: no tickets, no early
+// data, no renegotiation, and key exchange groups and AEAD cipher suites that the configuration of
+// the machine cannot change. Engines with this context accept certificates only by their key.
 [[nodiscard]] std::shared_ptr<SSL_CTX> make_tls_context();
 // Like make_tls_context(), for connections between Lignum's own programs: TLS 1.3 only, with node
 // keys.
@@ -61,6 +62,7 @@ class TlsEngine {
   [[nodiscard]] bool wants_input() const { return received_end_ - received_ < kInputBytes; }
   // Returns space for at least one byte; only while wants_input().
   [[nodiscard]] std::span<std::byte> prepare();
+  // Reports that the first `bytes` of that space were filled from the socket.
   void commit(std::size_t bytes);
 
   // Continues the handshake with what was received. True when it is complete; call it until then.
@@ -82,6 +84,7 @@ class TlsEngine {
 
   // The encrypted bytes to send next. Valid until the next call of another method.
   [[nodiscard]] Bytes output() const { return Bytes(output_).subspan(output_begin_); }
+  // Reports that the first `bytes` of output() were sent.
   void sent(std::size_t bytes);
   // Moves the output to the caller, who sends it later. `spare` is an empty buffer to use again.
   [[nodiscard]] std::vector<std::byte> take_output(std::vector<std::byte> spare);

@@ -1,6 +1,7 @@
 #pragma once
 
-// The server side of TLS: keys, certificates and the factory for encrypted sessions.
+// The server side of TLS: keys, certificates and the factory for encrypted sessions. A session
+// (net/wire/session.h) is the protocol state of one connection, without the socket.
 
 #include <memory>
 #include <string>
@@ -20,14 +21,16 @@ struct ChainValidity {
   TimeMs not_after = 0;
 };
 
-// `chain` is in PEM format, and TlsServer::set_certificate() has accepted it. Thread-safe.
+// `chain` must be in PEM format and must have been accepted by TlsServer::set_certificate().
+// Thread-safe.
 [[nodiscard]] ChainValidity validity_of(const std::string& chain);
 
 // One port serves both TLS and plaintext; the first byte of a connection distinguishes them.
 //
 // Lignum's own programs request the server name `lignum`. They get TLS 1.3 with the cluster key,
-// and may present a client certificate with that key. Third-party clients get TLS 1.2 or 1.3 with
-// the certificate from set_certificate().
+// which every node derives from the cluster's shared secret (cluster_keys.h), and may present a
+// client certificate with that key. Third-party clients get TLS 1.2 or 1.3 with the certificate
+// from set_certificate().
 //
 // Shared by the servers of a node. Thread-safe; changes apply to new connections.
 class TlsServer {
@@ -43,8 +46,9 @@ class TlsServer {
   // Returns the engine of a new connection.
   [[nodiscard]] std::unique_ptr<TlsEngine> accept() const;
 
-  // Returns a factory that calls `inner` with the outcome of the handshake in ConnectionInfo. This
-  // object must outlive the factory and its sessions.
+  // Returns a factory that adds TLS to the sessions of `inner`. It calls `inner` with a
+  // ConnectionInfo that says whether the connection is encrypted and whether the peer has the
+  // cluster key. This object must outlive the factory and its sessions.
   [[nodiscard]] SessionFactory sessions(SessionFactory inner) const;
 
  private:

@@ -1,6 +1,7 @@
 #pragma once
 
-// A TLS wrapper for any Session, and the client-side TLS configuration.
+// A TLS wrapper for any Session, and the client-side TLS configuration. A session
+// (net/wire/session.h) is the protocol state of one connection, without the socket.
 
 #include <openssl/types.h>
 
@@ -27,7 +28,8 @@ namespace lignum::net {
 // still get their replies.
 class TlsSession final : public Session {
  public:
-  // `has_token`: see ConnectionInfo.
+  // Creates the inner session. `has_token` is true if the peer has proved in the handshake that it
+  // has the cluster token (the shared secret that grants full access).
   using MakeSession = std::move_only_function<std::unique_ptr<Session>(bool has_token)>;
 
   // `on_error`, which may be empty, is called at most once, when the handshake has failed.
@@ -98,7 +100,7 @@ class TlsClient {
   // Accepts nodes of this cluster, and proves to them that this side has the cluster's token.
   explicit TlsClient(const ClusterKeys& keys);
 
-  // Returns the engine of a new connection. `output_max`: see TlsEngine.
+  // Returns the engine of a new connection. `output_max` limits its unsent encrypted bytes.
   [[nodiscard]] std::unique_ptr<TlsEngine> dial(
       std::size_t output_max = TlsEngine::kOutputMax) const;
 

@@ -3,8 +3,10 @@
 // A pool of units (bytes, threads, connections) that is shared fairly among callers who do not
 // trust each other. See docs/design/0031-budgets.md.
 //
-// Work holds a Grant, which returns its units when it is destroyed. Each grant belongs to an
-// account, and one rule decides what an account gets:
+// A Budget is one such pool; the servers of a node use budgets for admission control. A Grant is a
+// reservation of units that one operation holds, and returns them when it is destroyed. Each grant
+// belongs to an account, normally one user's reads or writes, and one rule decides what an account
+// gets:
 //
 //     An account may take units if, afterwards, it holds no more than remains free.
 //
@@ -151,13 +153,14 @@ class Grant {
 struct Budgets {
   // Bytes of requests and replies, including the data that they decompress and collect.
   Budget memory;
-  // Bytes of the requests that the node's own front ends send for users who were charged already.
+  // Bytes of the requests that the node's own front ends, such as HTTP, send on behalf of users who
+  // were already charged in `memory`.
   Budget internal_memory;
   // Running HTTP handlers.
   Budget workers;
-  // Live tails over HTTP.
+  // HTTP requests that follow a stream, like `tail -f`.
   Budget follows;
-  // Running steps of searches.
+  // Running steps of searches. A step is one read of one shard.
   Budget searches;
   // Authenticated connections.
   Budget connections;

@@ -1,6 +1,7 @@
 #pragma once
 
-// Protocol-independent read and send buffers for a connection. Not thread-safe.
+// Protocol-independent read and send buffers for a connection, used by the code that parses and
+// writes its messages. Not thread-safe.
 
 #include <cstddef>
 #include <cstdint>
@@ -41,8 +42,8 @@ class ReadBuffer {
   [[nodiscard]] Bytes unread() const { return {buffer_.get() + begin_, filled()}; }
   // Sets the size of the message at the front. Returns true if it has been received completely.
   [[nodiscard]] bool await(std::size_t bytes);
-  // Returns a part of unread() that may be kept. Below kCopyMax it is a copy, so that it does not
-  // keep the chunk alive.
+  // Returns `bytes` bytes of unread(), starting at `at`, as a Payload that the caller may keep.
+  // Below kCopyMax it is a copy, so that it does not keep the chunk alive.
   [[nodiscard]] Payload cut(std::size_t at, std::size_t bytes);
   // Consumes the message for which await() returned true.
   void pop();
@@ -95,12 +96,15 @@ class SendQueue {
     append(own);
     bytes_ += own.size() - before;
   }
+  // Queues `slice` after the bytes that were written so far.
   void add(Payload slice);
 
-  // As Session::output() and Session::sent().
+  // output() fills `buffers` with views of the bytes to send next, and returns how many views it
+  // filled. sent() removes the first `bytes` from the queue.
   [[nodiscard]] std::size_t output(std::span<Bytes> buffers) const;
   void sent(std::size_t bytes);
 
+  // The number of queued bytes that are not sent yet.
   [[nodiscard]] std::size_t bytes() const { return bytes_; }
   // Total since the connection was opened.
   [[nodiscard]] std::uint64_t bytes_sent() const { return bytes_sent_; }
@@ -132,7 +136,8 @@ class SendQueue {
 struct Progress {
   std::uint64_t position = 0;
   std::optional<MonotonicTime> since;
-  // True if the counter has not advanced for `deadline`.
+  // Records that the counter has the value `now_at`. Returns true if it has not advanced for
+  // `deadline`.
   [[nodiscard]] bool stalled(std::uint64_t now_at, MonotonicTime now, Duration deadline);
 };
 

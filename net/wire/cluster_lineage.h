@@ -1,7 +1,8 @@
 #pragma once
 
-// Cluster lineage: determines whether a restored cluster replaces another one
-// (docs/design/0018-backup.md). Pure functions.
+// Cluster lineage: determines whether a cluster that was restored from a backup replaces another
+// one (docs/design/0018-backup.md). Clients and nodes use these pure functions when they meet an
+// unexpected cluster id.
 //
 // A cluster id is 16 random bytes. A cluster that is restored to replace another one gets an id
 // that encodes this, so clients and nodes only need to compare the two ids:

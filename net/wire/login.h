@@ -1,6 +1,7 @@
 #pragma once
 
-// Client credentials: key hashing, and the timer that closes connections whose key was revoked.
+// Client credentials: key hashing, and the timer that closes connections whose key was revoked. A
+// key is the random secret with which a user logs in, like an API key.
 
 #include <array>
 #include <cstddef>
@@ -32,8 +33,8 @@ struct Login {
 // are refused from the first moment on, and the delay lets those refusals reach the client.
 class RevocationTimer {
  public:
-  // Called on each tick of the connection. Calls `is_revoked` once in kCheckEvery. Returns true if
-  // the connection must be closed.
+  // The connection calls this periodically. It calls `is_revoked` at most once per kCheckEvery.
+  // Returns true if the connection must be closed.
   [[nodiscard]] bool expired(MonotonicTime now, const auto& is_revoked) {
     if (now < check_at_) return false;
     check_at_ = now + kCheckEvery;

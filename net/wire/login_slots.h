@@ -2,9 +2,10 @@
 
 // The limits for connections that have not authenticated yet, on all ports of a node.
 //
-// These connections have no account, so the rule of Budget cannot separate them. They share a fixed
-// number of slots and bytes instead. A new connection is never refused: it evicts the oldest ones.
-// A legitimate client therefore fails only if all slots turn over during its login.
+// These connections belong to no known user, so the per-user limits (budget.h) cannot apply to
+// them. Instead, each occupies one of a fixed number of slots, and their buffers share a fixed
+// number of bytes. A new connection is never refused: it evicts the oldest ones. A legitimate
+// client therefore fails only if all slots turn over during its login.
 
 #include <cstddef>
 #include <cstdint>
@@ -17,7 +18,7 @@ namespace lignum::net {
 
 // The time in which a connection must authenticate.
 inline constexpr Duration kLoginDeadline = 5 * kSecond;
-// The largest message or body that a connection may send before that.
+// The largest message or body that a connection may send before it has authenticated.
 inline constexpr std::size_t kUnauthenticatedBytesMax = std::size_t{16} << 10;
 
 // A handle: copies refer to the same slots. Safe from any thread.
@@ -28,6 +29,7 @@ class LoginSlots {
   struct Options {
     // At least 1.
     std::size_t slots = 1024;
+    // The limit for the buffers of all slots together.
     std::size_t bytes = std::size_t{16} << 20;
   };
 

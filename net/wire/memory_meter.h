@@ -1,7 +1,8 @@
 #pragma once
 
 // Counts the memory that one request decompresses and collects, and charges it to the request's
-// grant. See docs/design/0031-budgets.md.
+// grant. A grant (budget.h) is a reservation of bytes in the node's memory pool, which users share
+// fairly. See docs/design/0031-budgets.md.
 //
 // Code charges before it allocates, or directly after an allocation of bounded size. Amounts are
 // estimates; tests/server/http/request_memory_test.cc compares them with what is really allocated.
@@ -17,11 +18,13 @@
 namespace lignum::net {
 
 // Uses the spare bytes of the grant first, and then grows it in steps, so that the pool's lock is
-// not taken for each record. Never waits. Thread-safe, because a tail's batches arrive on the
-// client's thread; nothing else may change the grant meanwhile.
+// not taken for each record. Never waits. Thread-safe, because a request that follows a stream
+// receives its batches on another thread. No other code may change the grant while the meter uses
+// it.
 //
-// Errors are those of Grant::grow(). The meter remembers the first one: code that cannot return an
-// error skips the allocation, and its caller must then call check() before it uses the result.
+// A charge is refused with kTooLarge if it could never fit, and with kOverloaded if it does not fit
+// now. The meter remembers the first refusal: code that cannot return an error skips the
+// allocation, and its caller must then call check() before it uses the result.
 class MemoryMeter {
  public:
   static constexpr std::size_t kStepBytes = std::size_t{64} << 10;
@@ -29,11 +32,11 @@ class MemoryMeter {
   struct Options {
     // Bytes of the grant that are in use already.
     std::size_t used = 0;
-    // Budget::largest_grant() of the grant's pool.
+    // The most bytes that one grant of the pool can hold (Budget::largest_grant()).
     std::size_t limit = std::numeric_limits<std::size_t>::max();
   };
 
-  // `grant` is ready and outlives the meter.
+  // `grant` must be ready (not waiting for its bytes) and must outlive the meter.
   MemoryMeter(Grant& grant, const Options& options)
       : grant_(&grant), limit_(options.limit), used_(options.used) {}
 
@@ -53,7 +56,8 @@ class MemoryMeter {
   [[nodiscard]] Result<void> check() const EXCLUDES(mutex_);
   // Forgets that refusal, and returns the total that the request needed then. 0 if there was none.
   [[nodiscard]] std::size_t take_refusal() EXCLUDES(mutex_);
-  // Moves the bytes of another ready grant of the same account to this meter's grant.
+  // Moves the bytes of another ready grant of the same account (the user who is charged) to this
+  // meter's grant.
   void absorb(Grant other) EXCLUDES(mutex_);
 
   // The bytes that were added and not removed.
@@ -89,7 +93,8 @@ class MemoryCharge {
   MemoryCharge(const MemoryCharge&) = delete;
   MemoryCharge& operator=(const MemoryCharge&) = delete;
 
-  // Both fail as MemoryMeter::add(), and leave the charge unchanged then.
+  // add() increases the charge by `bytes`, and set() changes it to `bytes`. If the meter refuses,
+  // both return its error and leave the charge unchanged.
   [[nodiscard]] Result<void> add(std::size_t bytes) { return set(bytes_ + bytes); }
   [[nodiscard]] Result<void> set(std::size_t bytes);
   void clear() { static_cast<void>(set(0)); }

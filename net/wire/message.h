@@ -1,6 +1,7 @@
 #pragma once
 
-// The wire message: a fixed prefix, a protobuf header, a raw payload (docs/wire_protocol.md).
+// The framing of Lignum's native protocol, used by clients and nodes. A message is a fixed prefix,
+// a protobuf header and a raw payload (docs/wire_protocol.md).
 //
 //     magic u32 | version u8 | 0 0 0 | header length u32 | payload length u32 | CRC-32C u32
 //     header (protobuf: wire::Request or wire::Response)
@@ -25,8 +26,8 @@ class MessageLite;
 
 namespace lignum::net {
 
-// The version of the wire protocol (docs/wire_protocol.md). The client sends it in its hello, and
-// the server refuses other versions.
+// The version of the wire protocol (docs/wire_protocol.md). The client sends it in its hello (the
+// first message of a connection), and the server refuses other versions.
 
 inline constexpr std::uint32_t kProtocolVersion = 1;
 
@@ -35,7 +36,8 @@ inline constexpr std::uint8_t kMessageVersion = 1;
 inline constexpr std::size_t kPrefixBytes = 20;
 
 // Limits for the shards of a BulkRequest and the ranges of a WatchRequest (net/proto/client.proto).
-// With them, requests and replies fit into a header.
+// These requests address many shards at once; the limits ensure that they and their replies fit
+// into a header.
 inline constexpr std::size_t kBulkShardsMax = 1024;
 inline constexpr std::size_t kWatchRangesMax = 256;
 
@@ -90,13 +92,15 @@ class MessageReader {
   // Returns the next complete message, or nothing if there is none yet. kProtocol, kUnsupported
   // (version), kTooLarge or kCorrupt (CRC); after an error the stream cannot be read any further.
   [[nodiscard]] Result<std::optional<ReceivedMessage>> next();
-  // Returns what the next message announces, if it is complete or needs a buffer of its own. That
-  // buffer is allocated only after next() was called. Errors as next().
+  // Returns the lengths in the prefix of the next message without consuming it, if the message is
+  // complete or is large enough to need a buffer of its own. That buffer is allocated only after
+  // next() was called. Errors as next().
   [[nodiscard]] Result<std::optional<Lengths>> peek() const;
   // True if no part of the next message has been read.
   [[nodiscard]] bool at_boundary() const { return buffer_.empty(); }
 
-  // See ReadBuffer.
+  // These forward to the ReadBuffer. prepare() returns space to read into, and commit() reports
+  // that `n` bytes of it were filled. The others report or free buffer memory.
   [[nodiscard]] std::span<std::byte> prepare() { return buffer_.prepare(); }
   void commit(std::size_t n) { buffer_.commit(n); }
   [[nodiscard]] std::size_t large_message() const { return buffer_.large_message(); }

@@ -1,6 +1,7 @@
 #pragma once
 
-// Protocol detection, which lets clients, nodes and Kafka clients share one port.
+// Protocol detection, which lets clients, nodes and Kafka clients share one port. A session
+// (net/wire/session.h) is the protocol state of one connection, without the socket.
 
 #include <cstddef>
 #include <cstdint>
@@ -25,7 +26,8 @@ class ProtocolDetector final : public Session {
   // if more are needed to decide; with kFirstReadBytes it must decide. Not called again after that.
   using Decide = std::move_only_function<std::unique_ptr<Session>(Bytes first)>;
 
-  // A hello is below 200 bytes, and requests may follow it in the same read.
+  // A hello, the first message of the native protocol, is below 200 bytes, and requests may follow
+  // it in the same read.
   static constexpr std::size_t kFirstReadBytes = 1024;
 
   explicit ProtocolDetector(Decide decide) : decide_(std::move(decide)) {}

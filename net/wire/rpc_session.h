@@ -1,7 +1,11 @@
 #pragma once
 
-// The server's end of a client's connection: it passes requests to a handler and collects the
-// replies, which may come from any thread.
+// The server's end of a native client's connection: RpcSession passes requests to a handler and
+// collects the replies, which may come from any thread.
+//
+// A connection runs on one reactor (event loop thread). Its first message is the hello, which
+// carries the client's name and credentials. Each request holds a grant, a reservation in the
+// node's memory pool (budget.h).
 
 #include <atomic>
 #include <cstddef>
@@ -83,7 +87,8 @@ struct PostedReply {
   std::vector<Payload> payload;
   // The request's grant.
   std::shared_ptr<Grant> memory{};
-  // Not a reply: the memory that the session waits for has arrived.
+  // True if this item is not a reply, and only tells the session that the memory it waits for is
+  // available.
   bool wakes_only = false;
 };
 using ReplyBox = Inbox<PostedReply>;
@@ -115,9 +120,11 @@ struct RequestContext {
   std::uint64_t connection = 0;
   // host:port
   std::string peer;
-  // See ConnectionInfo.
+  // The client runs on this machine.
   bool local = false;
   bool encrypted = false;
+  // The client has proved that it has the cluster token (the shared secret that grants full
+  // access).
   bool has_token = false;
   // The client's name from its hello.
   std::string client;
@@ -152,8 +159,8 @@ class RequestHandler {
   virtual void greet(const RequestContext& /*context*/, Reply reply) {
     reply(wire::Response(), {});
   }
-  // Returns the client's identity. Called on the connection's reactor after the hello and at each
-  // tick.
+  // Returns the client's identity. Called on the connection's reactor after the hello and then
+  // periodically.
   [[nodiscard]] virtual Identity identify(const RequestContext& context) const {
     return {.kind = context.has_token ? Identity::Kind::kToken : Identity::Kind::kAnonymous};
   }
@@ -223,8 +230,7 @@ class RpcSession final : public Session {
   RevocationTimer revocation_;
   const bool provisional_;
   const std::function<bool()> turn_is_over_;
-  // Counted in Shared.
-  // Null unless this session is counted.
+  // Shared::without_login if this session is counted there; otherwise null.
   std::shared_ptr<std::atomic<std::uint32_t>> without_login_;
   std::shared_ptr<ReplyBox> replies_;
   ServerSession session_;

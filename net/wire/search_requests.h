@@ -1,12 +1,14 @@
 #pragma once
 
-// Identifies search requests. Only searches use the search pool and can be cancelled.
+// Tells clients and servers whether a request is a search: a read that filters records with a
+// query, or counts them. Only searches run on the node's search threads and can be cancelled.
 
 #include "net/proto/client.pb.h"
 
 namespace lignum::net {
 
-// Returns the read in a read request or a bulk read; an empty one for other requests.
+// Returns the ReadRequest inside a read or a bulk read (a read of many shards in one request).
+// Returns an empty ReadRequest for other requests.
 [[nodiscard]] inline const wire::ReadRequest& read_in(const wire::Request& request) {
   return request.has_bulk() ? request.bulk().read() : request.read();
 }

@@ -1,21 +1,23 @@
 #pragma once
 
 // The server-side state machine of the client protocol: handshake, limits and deadlines.
-
-// Serves one client connection, without the socket. Input: bytes and time. Output:
-// requests and bytes.
 //
-// Owned by an RpcSession and called on its reactor only. It never blocks, reads no clock and owns
-// no socket, so tests and the simulator run the same class.
+// It serves one client connection, without the socket: it consumes bytes and the time, and produces
+// requests and bytes. The handshake is the client's first request, the hello, and its reply.
+//
+// Owned by an RpcSession and called only on the connection's reactor (event loop thread). It never
+// blocks, reads no clock and owns no socket, so tests and the simulator run the same class.
 //
 // Memory: before the handshake, messages are limited by MessageLimits::before_handshake(), and
-// until a login by kUnauthenticatedBytesMax. Each request holds a grant of the client's account.
-// The session stops reading while it waits for that grant, or while it has too many outstanding
-// requests or unsent bytes. TCP then slows the client down; nothing is dropped. A large reply that
-// gets no memory is replaced by kOverloaded.
+// until a login by kUnauthenticatedBytesMax. Each request holds a grant: a reservation in the
+// node's memory pool that is charged to the client's user (budget.h). The session stops reading
+// while it waits for that grant, or while it has too many outstanding requests or unsent bytes. TCP
+// then slows the client down; nothing is dropped. A large reply that gets no memory is replaced by
+// kOverloaded.
 //
-// An internal connection serves many users, so it does not wait for any of them: a request that
-// exceeds its user's share of the internal pool is refused with kOverloaded.
+// An internal connection, which a node opens to send requests on behalf of users, serves many
+// users, so it does not wait for any of them: a request that exceeds its user's share of the
+// internal pool is refused with kOverloaded.
 //
 // A client that violates the protocol gets a last Response with id 0 and the reason, and is
 // disconnected. A client is also disconnected if its handshake or a message takes too long, or if
@@ -48,7 +50,8 @@ namespace lignum::net {
 
 class ServerSession {
  public:
-  // Replies up to this size need no grant, because they may report a change. They count as buffers.
+  // Replies up to this size need no grant, so they are never replaced by kOverloaded: such a reply
+  // may report a write that has already happened. They count in buffer_bytes().
   static constexpr std::size_t kGatedReplyBytes = std::size_t{16} << 10;
 
   struct Options {
@@ -75,7 +78,8 @@ class ServerSession {
   struct Incoming {
     wire::Request request;
     Payload payload;
-    // Covers the request. Keep it until the request has ended, and pass it to reply().
+    // The memory reserved for the request. Keep it until the request has ended, and pass it to
+    // reply().
     std::shared_ptr<Grant> memory;
   };
 
@@ -87,7 +91,9 @@ class ServerSession {
   // too many connections.
   void set_identity(Identity identity);
   [[nodiscard]] const Identity& identity() const { return account_.identity(); }
-  // See Session.
+  // buffer_bytes() is the connection's memory that no grant of a request or reply covers.
+  // charge_buffers() charges such memory to the client, and returns false if it exceeds the
+  // client's share.
   [[nodiscard]] std::size_t buffer_bytes() const;
   [[nodiscard]] bool charge_buffers(std::size_t bytes) { return account_.charge_buffers(bytes); }
 

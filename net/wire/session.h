@@ -1,12 +1,13 @@
 #pragma once
 
-// The interface for the protocol state of one connection, without the socket. Input: bytes and
-// time. Output: bytes. A session reads no clock and never blocks, so the simulator runs the same
-// sessions as a node.
+// The interface for the protocol state of one connection, without the socket. Each protocol
+// implements it. A session consumes received bytes and the time, and produces bytes to send. A
+// session reads no clock and never blocks, so the simulator runs the same sessions as a node.
 //
 // A SessionFactory creates a session for each connection. The connection owns the session and calls
-// it only on its reactor, in a loop: read if wants_read(), commit(), advance(), write output(). A
-// session that reaches a limit stops reading, and TCP applies backpressure to the peer.
+// it only on its reactor (event loop thread), in a loop: read if wants_read(), commit(), advance(),
+// write output(). A session that reaches a limit stops reading, and TCP applies backpressure to the
+// peer.
 
 #include <atomic>
 #include <cstddef>
@@ -40,6 +41,7 @@ class Session {
   Session(const Session&) = delete;
   Session& operator=(const Session&) = delete;
 
+  // False while the session accepts no input, so that the connection must not read.
   [[nodiscard]] virtual bool wants_read() const = 0;
   // Returns space for at least one byte. commit() says that its first `bytes` were filled.
   [[nodiscard]] virtual std::span<std::byte> prepare() = 0;
@@ -48,8 +50,9 @@ class Session {
   [[nodiscard]] virtual bool holds_buffer() const = 0;
   virtual void release_idle() = 0;
 
-  // Handles received bytes and replies from other threads. Called after commit(), wake and drain().
-  // True if it stopped early to let other connections have their turn: call it again.
+  // Handles received bytes and replies from other threads. Called after commit(), after drain(),
+  // and after the session has called `wake` (see SessionFactory). True if it stopped early to let
+  // other connections have their turn: call it again.
   [[nodiscard]] virtual bool advance() = 0;
 
   // Fills `buffers` from the front with the bytes to send next and returns how many it filled. The
@@ -65,16 +68,19 @@ class Session {
   virtual void drain() = 0;
   // True if nothing is left to do: close the connection when the output has been sent.
   [[nodiscard]] virtual bool finished() const = 0;
-  // True if the peer has proved that it belongs to the cluster, or its key was verified. It then
-  // needs no login slot, and may stay connected above the connection limit.
+  // True if the peer has proved that it belongs to the cluster, or has logged in with a valid key.
+  // It then no longer counts against the limits for unauthenticated connections (login_slots.h),
+  // and may stay connected above the connection limit.
   [[nodiscard]] virtual bool is_trusted() const { return false; }
   // The memory of the connection that no request or reply is charged for.
   [[nodiscard]] virtual std::size_t buffer_bytes() const { return 0; }
-  // Charges the client for `bytes`, which is buffer_bytes() of the outermost session. False if they
-  // do not fit into its share: close the connection.
+  // Charges the client for `bytes`, which is buffer_bytes() of the outermost session (sessions can
+  // be nested, as for TLS). False if the bytes exceed the client's share of the node's memory:
+  // close the connection.
   [[nodiscard]] virtual bool charge_buffers(std::size_t /*bytes*/) { return true; }
-  // The account that is charged for the reactor time used by advance(). Empty if there is no limit.
-  // The view is valid until the next call of a non-const method.
+  // The name of the account, normally the user, that is charged for the reactor time used by
+  // advance(). Empty if there is no limit. The view is valid until the next call of a non-const
+  // method.
   [[nodiscard]] virtual std::string_view account() const { return {}; }
   // True if the peer violated the protocol or missed a deadline.
   [[nodiscard]] virtual bool broken() const = 0;
@@ -93,7 +99,8 @@ struct ConnectionInfo {
   // The peer runs on this machine.
   bool local = false;
   bool encrypted = false;
-  // The peer has proved that it has the cluster token: it is a node or a machine administrator.
+  // The peer has proved that it has the cluster token, the shared secret that grants full access:
+  // it is a node or a machine administrator.
   bool has_token = false;
   // Accepted above a connection limit: closed within two seconds unless Session::is_trusted().
   bool provisional = false;

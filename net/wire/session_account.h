@@ -1,6 +1,9 @@
 #pragma once
 
-// Protocol-independent accounting of what one client connection holds of the node's pools.
+// Protocol-independent accounting of what one client connection holds of the node's pools. A pool
+// (Budget) is a resource, such as memory, that users share fairly, and a grant is a reservation in
+// a pool. The session of a connection, which implements its protocol, uses this class to reserve
+// memory before it reads a request.
 
 #include <cstddef>
 #include <cstdint>
@@ -25,20 +28,22 @@ struct Identity {
     // No login is required.
     kAnonymous,
     kUser,
-    // Has the cluster's token.
+    // The client has the cluster token (the shared secret that grants full access).
     kToken,
     // A node's own client. Each request is charged to the user that it acts for.
     kInternal,
   };
 
   Kind kind = Kind::kAnonymous;
-  // See Account::name.
+  // The name that is charged: the user's name, or the client's IP address in a cluster without
+  // users.
   std::string name{};
 
-  // The reactor account of the nodes' internal clients, which carry the requests of many users.
+  // The reactor_account() of the nodes' internal clients, which carry the requests of many users.
   static constexpr std::string_view kInternalAccount = "(internal)";
 
-  // For Session::account(). Clients that have not logged in share one.
+  // Returns the account that is charged for the client's CPU time on its reactor (event loop
+  // thread). Clients that have yet to log in share one account.
   [[nodiscard]] std::string_view reactor_account() const {
     if (kind == Kind::kInternal) return kInternalAccount;
     return kind == Kind::kUnauthenticated ? "(unauthenticated)" : std::string_view(name);
@@ -60,8 +65,8 @@ class SessionAccount {
   // was destroyed, when reserve() should be called again.
   SessionAccount(const Budgets& budgets, std::function<void()> wake);
 
-  // Charges all later requests to `identity`. kOverloaded, and no change, if that user has its
-  // share of the connections.
+  // Charges all later requests to `identity`. kOverloaded, and no change, if that user already has
+  // its full share of the connections.
   [[nodiscard]] Result<void> set_identity(Identity identity);
   [[nodiscard]] const Identity& identity() const { return identity_; }
   [[nodiscard]] bool is(Identity::Kind kind) const { return identity_.kind == kind; }
@@ -69,8 +74,8 @@ class SessionAccount {
   [[nodiscard]] const Budget& memory() const;
 
   // Reserves `bytes` for the next request. False while that has to wait: stop reading, and repeat
-  // the call after `wake`. Internal connections overdraw instead, unless their pool is overdrawn
-  // already. kTooLarge if the request can never fit.
+  // the call after `wake`. An internal connection does not wait but takes the bytes beyond its
+  // share, unless its pool is already over its size. kTooLarge if the request can never fit.
   [[nodiscard]] Result<bool> reserve(Account::Direction direction, std::size_t bytes);
   [[nodiscard]] bool waiting() const { return waiting_; }
   // True once the current wait has lasted for `limit`. Called at each tick.
@@ -85,10 +90,11 @@ class SessionAccount {
   // The part of `output_bytes` that no grant covers.
   [[nodiscard]] std::size_t uncovered(std::size_t output_bytes) const;
 
-  // See Session::charge_buffers().
+  // Charges the client for `bytes` of connection buffers in total. Returns false if that exceeds
+  // the client's share; the caller must then close the connection.
   [[nodiscard]] bool charge_buffers(std::size_t bytes);
-  // Returns the memory of buffers that were freed since. Called at each tick, so that busy
-  // connections rarely take the pool's lock.
+  // Returns to the pool whatever exceeds the amount of the last charge_buffers(). Called at each
+  // tick, so that busy connections rarely take the pool's lock.
   void settle_buffers();
 
  private:

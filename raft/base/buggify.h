@@ -6,9 +6,9 @@
 // a large batch), it calls buggify(...) to decide whether to take the rare one. Only performance
 // may depend on the result.
 //
-// Only the simulator installs a decider, on its own thread and driven by its seed, so it tests the
-// same code that runs in production. There a point costs one thread-local load and a branch
-// (docs/design/0005-buggify.md).
+// Only the deterministic simulator installs a BuggifyDecider, on its own thread and driven by its
+// seed, so it tests the same code that runs in production. In production a point costs one
+// thread-local load and a branch (docs/design/0005-buggify.md).
 
 #include <array>
 #include <cstddef>
@@ -62,6 +62,7 @@ enum class Buggify : std::uint8_t {
   kNetConnectionBusy,
 };
 
+// The name of a point, and a description of the rare behavior that it enables.
 struct BuggifyPoint {
   Buggify point = {};
   std::string_view name;
@@ -209,6 +210,7 @@ class BuggifyDecider {
 // The decider of this thread; always null in production.
 inline constinit thread_local BuggifyDecider* buggify_decider = nullptr;
 
+// Returns true if the caller should take the rare choice at `point` this time.
 [[nodiscard]] inline bool buggify(Buggify point) {
   return buggify_decider != nullptr && buggify_decider->decide(point);
 }

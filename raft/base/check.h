@@ -16,6 +16,7 @@ using FatalMessageWriter = void (*)(std::string_view text);
 // non-blocking writer.
 void set_fatal_message_writer(FatalMessageWriter writer);
 
+// Passes `text` to the current writer.
 void write_fatal_message(std::string_view text);
 
 // Prints "CHECK failed: <expression> at file:line (function)" to stderr and aborts.

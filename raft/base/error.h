@@ -21,7 +21,7 @@ enum class Errc : std::uint8_t {
   kNotFound = 2,           // no such stream, shard, file or context
   kAlreadyExists = 3,      // a stream of that name exists with other settings
   kTooLarge = 4,           // a record, batch, message or name is over its limit
-  kOffsetOutOfRange = 5,   // the offset is above the watermark
+  kOffsetOutOfRange = 5,   // the offset is beyond the committed end of the shard
   kTrimmed = 6,            // the offset is below the first retained one: a gap
   kOffsetMismatch = 7,     // conditional append: the shard's next offset is not the expected one
   kOutOfSequence = 8,      // idempotent append: a sequence number is missing
@@ -41,7 +41,7 @@ enum class Errc : std::uint8_t {
   kLocked = 22,            // another process owns the data directory
   kPermissionDenied = 23,  // the caller lacks the required permission
   kCancelled = 24,         // the caller cancelled the operation
-  kSkew = 25,              // the requested closed time is ahead of every clock and record
+  kSkew = 25,              // clock skew: a requested or stored time is too far in the future
   kInternal = 26,          // a bug; the message says where
   kHalted = 27,            // the group halted because of corruption and needs an operator
   kTooManyFiles = 28,      // the process reached its open file limit

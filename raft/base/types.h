@@ -58,15 +58,18 @@ using Offset = Position<struct OffsetTag>;
 using Epoch = Position<struct EpochTag>;
 
 using NodeId = Id<struct NodeIdTag, std::uint32_t>;
-// Identifies a Raft group. The metadata group has id 0.
+// Identifies a Raft group. The metadata group, which stores the cluster metadata, has id 0.
 using GroupId = Id<struct GroupIdTag, std::uint32_t>;
-// Created with a group. Distinguishes groups that got the same number.
+// An incarnation distinguishes something that was recreated from its predecessor with the same id.
+// This one is chosen when a group is created.
 using GroupIncarnation = Id<struct GroupIncarnationTag, std::uint64_t>;
-// Created with a node's data directory: a node with a wiped disk is a new member.
+// Chosen when a node's data directory is created, so that a node with a wiped disk is a new member.
 using NodeIncarnation = Id<struct NodeIncarnationTag, std::uint64_t>;
-// Never reused, not even after a stream is deleted.
+// Identifies a stream (Kafka's topic). Never reused, not even after a stream is deleted.
 using StreamId = Id<struct StreamIdTag, std::uint64_t>;
+// The number of a shard (Kafka's partition) within its stream.
 using ShardNumber = Id<struct ShardNumberTag, std::uint32_t>;
+// Identifies a segment, one file of a group's log.
 using SegmentId = Id<struct SegmentIdTag, std::uint64_t>;
 // Allocated in blocks by the metadata group. The Kafka format stores it as a signed 64-bit number.
 using ProducerId = Id<struct ProducerIdTag, std::int64_t>;
@@ -97,7 +100,8 @@ struct LogId {
   friend constexpr auto operator<=>(const LogId&, const LogId&) = default;
 };
 
-// A 128-bit XXH3 hash chain value (docs/log_format.md). Detects accidental corruption, not attacks.
+// A 128-bit XXH3 value of a hash chain, the running hash over a log's entries (docs/log_format.md).
+// Detects accidental corruption, not attacks.
 struct Hash128 {
   std::uint64_t low = 0;
   std::uint64_t high = 0;

@@ -2,9 +2,12 @@
 
 // Users and their permissions. check_access() makes the decision for all protocols.
 //
-// The metadata group stores the users. Its state machine publishes them as an immutable table, so a
-// check takes no lock, needs less than a microsecond, and uses the newest rules that this node
-// knows.
+// The metadata group (the Raft group that stores the cluster metadata) stores the users. Its state
+// machine publishes them as an immutable table, so a check takes no lock, needs less than a
+// microsecond, and uses the newest rules that this node knows.
+//
+// A user logs in with a key, a random secret of which only the hash is stored. The cluster token is
+// the secret that the nodes share; it grants full access.
 
 #include <cstdint>
 #include <map>
@@ -31,7 +34,7 @@ enum class Permission : std::uint8_t {
   kManage = 5,         // configure, trim and delete streams
   kGroup = 6,          // offsets of consumer groups
   kAdmin = 7,          // everything that users may do
-  kChangeUsers = 8,    // kAdmin; without users, any unrestricted caller, except with --insecure
+  kChangeUsers = 8,    // like kAdmin, but --insecure does not grant it to anonymous callers
   kToken = 9,          // the cluster token: operations between nodes
 };
 
@@ -39,7 +42,8 @@ enum class Permission : std::uint8_t {
 [[nodiscard]] std::string_view permission_name(Permission permission);
 [[nodiscard]] std::optional<Permission> parse_permission(std::string_view name);
 
-// Grants `permission` on one name, or on all names with a prefix: "app-*".
+// Grants `permission` on the streams (for kGroup, the consumer groups) that `names` matches.
+// `names` is one exact name, or a prefix followed by '*', such as "app-*".
 struct Rule {
   Permission permission = Permission::kRead;
   std::string names;
@@ -49,6 +53,7 @@ struct Rule {
   friend bool operator==(const Rule&, const Rule&) = default;
 };
 
+// One of a user's keys. `number` identifies it among the keys of that user.
 struct UserKey {
   std::uint32_t number = 0;
   net::KeyHash hash{};
@@ -57,7 +62,8 @@ struct UserKey {
   friend bool operator==(const UserKey&, const UserKey&) = default;
 };
 
-// The metadata state machine uses this value, so a change needs a new net::kCommandVersion.
+// The default of User::max_shards. The metadata state machine uses this value, so a change needs a
+// new net::kCommandVersion.
 inline constexpr std::uint32_t kDefaultMaxShards = 10'000;
 
 struct User {
@@ -74,6 +80,7 @@ struct User {
   std::optional<std::uint32_t> max_shards{};
   // The number of the next key.
   std::uint32_t next_key = 1;
+  // Returns true if the user has `permission` on the stream or consumer group named `called`.
   [[nodiscard]] bool may(Permission permission, std::string_view called) const;
   friend bool operator==(const User&, const User&) = default;
 };
@@ -87,8 +94,8 @@ struct AccessPolicy {
   bool reachable = false;
   // The node serves unauthenticated callers (--insecure).
   bool insecure = false;
-  // How long the user table stays trusted after the metadata group has confirmed it. Empty: no
-  // limit.
+  // How long the user table stays trusted after the metadata group has confirmed that it is
+  // current. Empty: no limit.
   std::optional<Duration> staleness_max{};
 };
 
@@ -106,15 +113,15 @@ enum class TokenState : std::uint8_t {
 // Returns the key of `user` that matches the login, or null.
 [[nodiscard]] const UserKey* find_key(const User& user, const net::Login& login);
 
-// Returns the user whose rules apply to `caller`: the one that it acts for, or that of its login.
-// Null if there is none.
+// Returns the user whose rules apply to `caller`: the user on whose behalf the caller acts
+// (Caller::acts_for), or else the user of its login. Null if there is none.
 [[nodiscard]] const User* acting_user(const AccessTable& users, const Caller& caller);
 
 // The name of acting_user(); empty if there is none.
 [[nodiscard]] std::string acting_user_name(const AccessTable& users, const Caller& caller);
 
-// Returns the name under which the internal client acts for the caller; kAnybody without a valid
-// login.
+// Returns the user name that the node puts in Caller::acts_for when it sends requests on behalf of
+// `caller`; Caller::kAnybody if the caller has no valid login.
 [[nodiscard]] std::string name_to_act_for(const AccessTable& users, const Caller& caller);
 
 // Fails with kUnauthenticated if the caller must log in first or its login is invalid. Fails with

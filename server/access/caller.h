@@ -1,6 +1,10 @@
 #pragma once
 
-// The identity of a request's sender, shared by all protocols.
+// The identity of a request's sender, shared by all protocols. Each front end fills in a Caller,
+// and check_access() (access_table.h) decides what it may do.
+//
+// A node's internal client is the connection through which the node sends requests to itself or to
+// other nodes on behalf of users.
 
 #include <fmt/format.h>
 
@@ -13,18 +17,20 @@ namespace lignum::server {
 
 // A client's address and credentials.
 struct Caller {
-  // Pseudo-users for requests of the internal client: the node itself, and unauthenticated clients.
+  // Special values of `acts_for`: the node itself, and a client that has not logged in.
   static constexpr const char* kNode = "__node";
   static constexpr const char* kAnybody = "__anybody";
 
   // host:port
   std::string address;
-  // The client's self-reported name, from its hello or the HTTP User-Agent header. Not verified.
+  // The client's self-reported name, from its connection handshake or the HTTP User-Agent header.
+  // Not verified.
   std::string name;
   // The client runs on this machine.
   bool local = false;
   bool encrypted = false;
-  // The client has proved that it holds the cluster token.
+  // The client has proved that it holds the cluster token (the shared secret that grants full
+  // access).
   bool has_token = false;
   // The credentials that the client presented; null without a login.
   std::shared_ptr<const net::Login> login{};

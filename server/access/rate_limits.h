@@ -14,16 +14,17 @@ namespace lignum::server {
 
 // Enforces the bytes per second that each user may write and read on this node.
 //
-// There is one bucket per user and flow, shared by all threads and protocols. A bucket holds one
-// second's worth and may go negative, so a larger batch is still admitted and later requests wait
-// longer. Until the bucket has refilled sufficiently, every request of that flow is delayed or
-// refused; otherwise later batches would overtake an earlier one. Thread-safe.
+// There is one bucket per user and flow (kind of quota), shared by all threads and protocols. A
+// bucket holds one second's worth and may go negative, so a larger batch is still admitted and
+// later requests wait longer. Until the bucket has refilled sufficiently, every request of that
+// flow is delayed or refused; otherwise later batches would overtake an earlier one. Thread-safe.
 class RateLimits {
  public:
-  // The last two count microseconds of CPU time and producer ids instead of bytes.
+  // The quota that a bucket enforces. kSearchCpu counts microseconds of CPU time instead of bytes,
+  // and kProducerIds counts allocated producer ids.
   enum class Flow : std::uint8_t { kWrite, kRead, kSearchCpu, kProducerIds };
 
-  // Returns the delay after which the user may proceed. Deducts `bytes` only if that is at
+  // Returns the delay after which the user may proceed. Deducts `bytes` only if the delay is at
   // most `wait_max`. `rate` is in bytes per second; 0: no limit.
   [[nodiscard]] Duration admit(std::string_view user, Flow flow, std::uint64_t rate,
                                std::uint64_t bytes, MonotonicTime now, Duration wait_max = {})

@@ -1,6 +1,7 @@
 #pragma once
 
-// The top-level object of logd.
+// The top-level object of logd, the server process. It owns every component of a node, including
+// the reactors (event-loop threads) and the Raft groups that run on them.
 
 #include <chrono>
 #include <cstdint>
@@ -35,7 +36,7 @@ class App {
   // Starts the node and returns once it is serving. Fails with kLocked (data directory),
   // kUnavailable (address), kCorrupt, kIo, kNoSpace and others. The message names the object.
   Result<void> start();
-  // Shuts down gracefully. Returns true if that took at most kStopMax. Idempotent.
+  // Shuts down gracefully. Returns true if the shutdown took at most kStopMax. Idempotent.
   bool stop();
 
   // Checks that the data directory is still the one that was opened. If it was removed, moved or
@@ -49,7 +50,8 @@ class App {
   [[nodiscard]] std::uint16_t port() const;
   // The port for HTTP; 0 without HTTP. Valid after start().
   [[nodiscard]] std::uint16_t http_port() const;
-  // The resource pools shared by all callers. Valid after start().
+  // The bounded resource pools, such as memory and connections, that all clients share. Valid after
+  // start().
   [[nodiscard]] const net::Budgets& budgets() const;
   // Applies the log level of a reloaded configuration. If reloading failed, logs the error and
   // keeps the current level.

@@ -1,6 +1,8 @@
 #pragma once
 
-// The protocol front ends on the node's main port.
+// The front ends on the node's main port, which decode the native and Kafka protocols and pass the
+// requests to the services. The internal client is a cluster client inside the node, through which
+// the node itself sends requests to any node.
 
 #include <functional>
 #include <memory>
@@ -23,7 +25,7 @@ namespace lignum::server {
 
 // Serves the native and Kafka protocols, and owns the objects that they share with HTTP.
 //
-// Owned by App. Must outlive the reactors.
+// Owned by App. Must outlive the reactors (the event-loop threads).
 class FrontEnds {
  public:
   struct Deps {
@@ -31,8 +33,9 @@ class FrontEnds {
     const ServiceContext& node;
     Logging& logging;
     Latencies& latencies;
-    // See kafka::Broker.
+    // Returns false for a node that has been silent for some seconds.
     std::function<bool(NodeId)> is_alive;
+    // The default settings of new streams.
     MetaDefaults defaults;
     std::string cluster_id;
   };
@@ -48,7 +51,8 @@ class FrontEnds {
   [[nodiscard]] AccessLog& access_log() { return access_log_; }
   // Valid after set_endpoint().
   [[nodiscard]] InternalClients& clients() { return *clients_; }
-  // See AsioClient::start_call(). Valid after set_endpoint().
+  // Sends a request through the internal client without blocking. `call.done` runs on the client's
+  // thread within `time_limit`. Valid after set_endpoint().
   void call_cluster(net::Call call, Duration time_limit);
   // Cancels all current and future requests of the internal client.
   void cancel_clients();

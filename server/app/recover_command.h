@@ -7,7 +7,9 @@
 //     --survivors, --dry-run  prints the recovery plan; opens no data directory
 //     --survivors             performs this node's part of the recovery
 //
-// See raft/recovery.h and docs/operating/lost-quorum.md. Single-threaded and blocking.
+// The operator collects the reports of all surviving nodes and passes them to each of those nodes
+// with --survivors. See raft/recovery.h and docs/operating/lost-quorum.md. Single-threaded and
+// blocking.
 
 #include <functional>
 #include <string>
@@ -23,6 +25,7 @@ struct RecoverDeps {
   // Path of the data directory.
   std::string data;
   Now now;
+  // Returns the contents of a file of reports, given its path.
   std::function<Result<std::string>(const std::string&)> read_file;
   // `print` writes to stdout, `warn` to stderr.
   std::function<void(const std::string&)> print;

@@ -1,6 +1,7 @@
 #pragma once
 
-// Connects the RPC server to the services.
+// Connects the RPC server of the native protocol to the services, the functions that execute each
+// type of request (server/service/dispatch.h).
 
 #include <atomic>
 #include <cstdint>
@@ -20,16 +21,19 @@
 namespace lignum::server {
 
 // Dispatches requests to the services, measures append latency, and writes the access log: logins,
-// refusals, and all changes other than appends. Refusals of an internal client are omitted, because
-// its front end knows the real caller and logs them itself. Refuses requests until open() is
-// called. Owned by App; all arguments must outlive it.
+// refusals, and all changes other than appends. A front end such as HTTP sends requests through a
+// client inside the node. Refusals of those requests are omitted, because the front end knows the
+// real caller and logs them itself. Refuses requests until open() is called. Owned by App; all
+// arguments must outlive it.
 class ServiceHandler final : public net::RequestHandler {
  public:
   ServiceHandler(const ServiceContext& context, AccessLog& log, Latencies& latencies)
       : context_(context), log_(log), latencies_(latencies) {}
   // Starts accepting requests. Thread-safe.
   void open() { open_ = true; }
+  // True if the key of `login` is no longer valid, so its connections must be closed.
   [[nodiscard]] bool is_revoked(const net::Login& login) const override;
+  // Decides whether to accept the client of a new connection.
   void greet(const net::RequestContext& context, net::Reply reply) override;
   [[nodiscard]] net::Identity identify(const net::RequestContext& context) const override;
   void handle(const net::RequestContext& context, wire::Request request, Payload payload,
@@ -41,6 +45,7 @@ class ServiceHandler final : public net::RequestHandler {
   // Describes a request for the access log.
   struct AuditedAction {
     std::string_view action;
+    // The object of the action, such as a stream or a user.
     std::string name{};
     std::string detail{};
     // True if the request changes state other than by appending.

@@ -2,6 +2,10 @@
 
 // The startup steps of App: open the data directory, determine the node's identity and address, and
 // convert settings into the options of each component.
+//
+// The state store is the LevelDB database with the checkpoints of all Raft groups on the node. The
+// `identity` file holds the ids of the cluster and the node, and the directory's format version.
+// The token is the cluster's shared secret. A hello is the first message on a connection.
 
 #include <cstdint>
 #include <memory>
@@ -48,9 +52,11 @@ class NodeStorage {
 
   [[nodiscard]] storage::Directory& root() { return *root_; }
   [[nodiscard]] storage::StateStore& state_store();
-  // Deletes the database and creates an empty one. Must be called before any reactor uses it.
+  // Deletes the database and creates an empty one. Must be called before any reactor (event-loop
+  // thread) uses the store.
   Result<void> reset_state_store();
-  // As storage::raise_identity(). May be called from any thread.
+  // Durably raises the directory's format version to `version`, so that builds that do not know the
+  // version refuse the directory. Never lowers it. May be called from any thread.
   [[nodiscard]] Result<void> raise_format(std::uint32_t version) EXCLUDES(format_mutex_);
 
  private:
@@ -71,8 +77,8 @@ class NodeStorage {
 // parent directory. Returns other errors unchanged.
 [[nodiscard]] Error explain_permission(const Error& why, const std::string& path);
 
-// Returns a random 64-bit number, for incarnations and seeds.
-
+// Returns a random 64-bit number, for seeds and for incarnations, the IDs that distinguish a
+// recreated data directory from its predecessor.
 [[nodiscard]] std::uint64_t generate_number();
 // Returns a random cluster token of 64 hexadecimal digits.
 [[nodiscard]] std::string generate_token();
@@ -106,7 +112,8 @@ inline constexpr Duration kTick = 200 * kMillisecond;
 [[nodiscard]] LoggingOptions logging_options(const Options& options);
 [[nodiscard]] MetaDefaults stream_defaults(const Options& options);
 [[nodiscard]] AccessPolicy access_policy(const Options& options);
-// The result has no TLS keys and no hello yet. The arguments must outlive the server.
+// The caller must still add the TLS keys and the hello reply to the result. The arguments must
+// outlive the server.
 [[nodiscard]] net::RpcServerOptions rpc_options(const Options& options, const Resources& resources,
                                                 Logging& logging);
 // Returns the reply to the hello of a client or node.

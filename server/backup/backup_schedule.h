@@ -13,10 +13,11 @@
 
 namespace lignum::server {
 
-// Takes the backups configured by `backup.to`, and monitors their age.
+// Takes the backups configured by the setting `backup.to`, and monitors the age of the newest one.
 //
-// Every node reads the age from the object store. The metadata leader also takes a backup when one
-// is due, and then deletes expired ones. Nodes keep no local state, so any node can take over.
+// Every node reads the age from the object store. The leader of the Raft group that stores the
+// cluster metadata also takes a backup when one is due, and then deletes expired ones. Nodes keep
+// no local state, so any node can take over.
 //
 // Owned by App. The work runs on a dedicated thread that shares no other state with the node, so an
 // unresponsive store blocks neither appends nor shutdown.

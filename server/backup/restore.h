@@ -3,15 +3,18 @@
 // Writes the data directory of a new cluster from a backup (docs/design/0018-backup.md), in this
 // order:
 //
-//   1. the file `restoring`
-//   2. groups/<n>: hole, batches, closed-time entry
-//   3. images/<n>, token, identity
+//   1. the marker file `restoring`
+//   2. groups/<n>, the log of each Raft group: a hole (missing entries, so that the group cannot
+//      start without its snapshot file), the record batches, and an entry that makes all future
+//      append times later than those in the backup
+//   3. images/<n> (the group's snapshot file), `token` (the cluster's shared secret) and
+//      `identity` (the ids of the cluster and the node)
 //   4. `restoring` is removed
 //
 // The directory then looks as if the node had just received each group as a snapshot. A node does
 // not start while `restoring` exists (check_not_restoring), so a restore may be killed at any time:
-// the next one removes the partial data and starts over. Deterministic, single-threaded and
-// blocking.
+// the next one removes the partial data and starts over. Used by `logd restore`. Deterministic,
+// single-threaded and blocking.
 
 #include <cstdint>
 #include <functional>
@@ -38,9 +41,10 @@ struct RestoreOptions {
   std::function<Result<void>(std::uint64_t bytes)> progress = [](std::uint64_t) {
     return Result<void>();
   };
+  // Options for the logs that are written.
   SegmentStoreOptions segments;
-  // If false, users keep their permissions but lose their keys. Set it only for an authenticated
-  // backup.
+  // If false, users keep their permissions but lose their keys. Set it only for a backup that is
+  // verified not to be forged.
   bool keep_user_keys = false;
 };
 
@@ -48,6 +52,7 @@ struct RestoreOutcome {
   std::uint64_t records = 0;
   std::uint64_t bytes = 0;  // of their batches
   std::uint64_t streams = 0;
+  // The names of the restored users.
   std::vector<std::string> users;
 };
 
@@ -56,11 +61,11 @@ struct RestoreOutcome {
 
 // Restores `backup`, which `repository` returned. The caller must hold the directory's lock.
 //
-// Record offsets, keys, order and timestamps are preserved. Placement, membership, ids and ages are
-// reset, and all producers count as expired. All input is verified: kCorrupt and kNotFound name a
-// corrupt or missing object. Fails with kUnsupported if the backup is from a newer version, with
-// the errors of check_restorable(), and with kNoSpace or kIo for the directory. A failure leaves
-// `restoring` in place.
+// Record offsets, keys, order and timestamps are preserved. Placement, membership, ids and the
+// record ages that retention uses are reset, and all producers count as expired. All input is
+// verified: kCorrupt and kNotFound name a corrupt or missing object. Fails with kUnsupported if the
+// backup is from a newer version, with the errors of check_restorable(), and with kNoSpace or kIo
+// for the directory. A failure leaves `restoring` in place.
 [[nodiscard]] Result<RestoreOutcome> restore_backup(storage::Directory& root,
                                                     net::BackupRepository& repository,
                                                     const schema::BackupRecord& backup,

@@ -2,8 +2,9 @@
 
 // The command `logd restore`, which creates the data directory of a new cluster from a backup.
 //
-// It selects the backup and the token, and prints the result and the next steps; restore.h does the
-// work. See docs/operating/backup.md. Single-threaded and blocking.
+// It selects the backup and the token (the new cluster's shared secret), and prints the result and
+// the next steps; restore.h does the work. See docs/operating/backup.md. Single-threaded and
+// blocking.
 
 #include <cstdint>
 #include <functional>
@@ -19,9 +20,9 @@ namespace lignum::server {
 struct RestoreDeps {
   // Path of the data directory.
   std::string data;
-  // The file of --token-file; may be empty.
+  // Path of the file with the token (--token-file); may be empty.
   std::string token_file;
-  // The file of backup.key_file; may be empty.
+  // Path of the file with the keys of encrypted backups (backup.key_file); may be empty.
   std::string key_file{};
   Now now;
   // Generators for random numbers and for a new token.
@@ -36,7 +37,7 @@ struct RestoreDeps {
 
 // Runs the command. kInvalidArgument: the flags or the token are invalid. kNotFound: there is no
 // such backup. kLocked: a logd is using the directory. kCorrupt: the backup is corrupt or forged.
-// kUnsupported: its backup key is missing. Other errors as for restore_backup().
+// kUnsupported: the key that the backup needs is missing. Other errors as for restore_backup().
 [[nodiscard]] Result<void> run_restore(const RestoreRequest& request, const RestoreDeps& deps);
 
 }  // namespace lignum::server

@@ -1,6 +1,8 @@
 #pragma once
 
-// The environment in which a replica runs: clocks, tasks, thread pools, a timer and the network.
+// The environment in which a replica of a Raft group runs: clocks, tasks, thread pools, a timer and
+// the network. A reactor is an event-loop thread. Each replica runs on one reactor and hands
+// blocking work to the thread pools.
 
 #include <cstdint>
 #include <expected>
@@ -37,7 +39,7 @@ enum class Pool : std::uint8_t {
   kBackground,  // checkpoints, snapshot files, cleaning; one thread, in order
   kPrepare,     // zero-fills future segments; one thread, in order. Appends may wait for it
   kIdle,        // search indexing and compression; one thread, in order, only on an idle CPU
-  kSearch,      // search steps; one thread for each unit of net::Budgets::searches
+  kSearch,      // searches of records; one thread per slot of net::Budgets::searches
 };
 
 enum class Severity : std::uint8_t { kDebug, kInfo, kWarn, kError };
@@ -60,8 +62,8 @@ class Lifetime {
     };
   }
 
-  // For callbacks that must still reply after the object is gone, or that are created on another
-  // thread.
+  // Returns a flag that becomes false when the object is destroyed. It is for callbacks that must
+  // still reply after that, or that are created on another thread.
   [[nodiscard]] std::shared_ptr<const bool> flag() const { return alive_; }
 
  private:

@@ -1,6 +1,7 @@
 #pragma once
 
-// The error for requests to a replica that has halted because its log is corrupt.
+// The error for requests to a halted replica: one that has stopped because its log is corrupt,
+// while its node keeps running.
 
 #include <string>
 
@@ -13,6 +14,7 @@ namespace lignum::server {
 struct HaltedReplica {
   NodeId node;
   GroupId group;
+  // Describes what is corrupt.
   std::string corruption;
   // The group has no other members.
   bool alone = true;

@@ -7,9 +7,9 @@
 
 namespace lignum::server {
 
-// The in-progress requests of a group and the memory that they use. Each count has a limit at which
-// the group refuses requests. All counts must be zero when no request is in progress; otherwise
-// there is a leak, which eventually makes the group refuse requests.
+// The in-progress requests of a Raft group and the memory that they use. Each count has a limit at
+// which the group refuses requests. All counts must be zero when no request is in progress;
+// otherwise there is a leak, which eventually makes the group refuse requests.
 struct PendingCounts {
   // Callers that wait until an entry is applied.
   std::uint64_t entries_awaited = 0;
@@ -17,12 +17,12 @@ struct PendingCounts {
   std::uint64_t reads_unconfirmed = 0;
   // Reads that wait for new records.
   std::uint64_t reads_parked = 0;
-  // Appends that wait for space or for their shard.
+  // Appends that wait for space in the log or for their shard to open, and their size.
   std::uint64_t appends_queued = 0;
   std::uint64_t queued_bytes = 0;
-  // Batches and drops that are admitted and not applied yet.
+  // Record batches and shard deletions that the leader has accepted but not applied yet.
   std::uint64_t in_flight = 0;
-  // Entries from the leader that wait for a segment.
+  // Entries from the leader that wait until a log segment is ready for them.
   std::uint64_t incoming_bytes = 0;
   // Uncommitted entries, and messages that followers have not acknowledged.
   std::uint64_t uncommitted_bytes = 0;
@@ -32,7 +32,7 @@ struct PendingCounts {
   friend bool operator==(const PendingCounts&, const PendingCounts&) = default;
 };
 
-// "3 reads parked, 200 queued bytes"; empty if all are zero.
+// Returns text such as "3 reads parked, 200 queued bytes"; empty if all are zero.
 [[nodiscard]] std::string describe(const PendingCounts& work);
 
 }  // namespace lignum::server

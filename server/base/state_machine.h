@@ -1,6 +1,6 @@
 #pragma once
 
-// The interface of a group's replicated state machine, and a wrapper that adds the Raft
+// The interface of a Raft group's replicated state machine, and a wrapper that adds the Raft
 // configuration to its state.
 
 #include <functional>
@@ -18,21 +18,22 @@ namespace lignum::server {
 
 // A deterministic state machine over the committed entries of one group.
 //
-// The state is an ordered set of key-value pairs. A checkpoint (LevelDB) gets the pairs that
-// changed since the previous one, so that the store and these changes are always the whole state.
-// Called only on the replica's reactor. Must not read a clock, the routing table or anything else
-// that is not in the log.
+// The state is an ordered set of key-value pairs. A checkpoint (LevelDB) writes only the pairs that
+// changed since the previous checkpoint, so the stored pairs plus take_changes() must always be the
+// whole state. Called only on the replica's reactor (event-loop thread). Must not read a clock, the
+// routing table or anything else that is not in the log.
 class StateMachine {
  public:
   virtual ~StateMachine() = default;
 
   // Applies one committed entry. Gets every entry once, in index order. Entries of kinds that the
-  // state machine does not use only advance its time. kCorrupt: the entry contradicts the state
-  // (invariant A1); the replica halts and reports corruption.
+  // state machine does not use only advance the append time (the leader's timestamp) that it has
+  // reached. kCorrupt: the entry contradicts the state (invariant A1); the replica halts and
+  // reports corruption.
   virtual Result<void> apply(const Entry& entry) = 0;
 
-  // Returns the pairs that changed since the last call, including deletions. Keys have no group
-  // prefix.
+  // Returns the pairs that changed since the last call, including deletions. The keys lack the
+  // prefix by which the store separates groups.
   [[nodiscard]] virtual std::vector<storage::StateWrite> take_changes() = 0;
   // Visits every pair in key order.
   virtual void for_each(
@@ -48,7 +49,8 @@ class StateMachine {
 //
 // The log defines the configuration, but its beginning is eventually deleted. So the configuration
 // is also stored with the state, in checkpoints and snapshot files, as a pair with a key of its
-// own. Owned by a replica, or by the host during a start; called on that reactor.
+// own. Owned by a replica, or by the code that opens the group at startup; called on the owner's
+// thread.
 class ConfiguredState final : public StateMachine {
  public:
   // Sorts before every key of a state machine.

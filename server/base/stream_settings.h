@@ -1,6 +1,7 @@
 #pragma once
 
-// Validation of stream names and settings.
+// Limits and validation for the names and settings of streams (Kafka's topics), used wherever a
+// request names, creates or changes a stream. A shard is Kafka's partition.
 
 #include <cstddef>
 #include <cstdint>
@@ -22,7 +23,9 @@ inline constexpr std::size_t kStreamsMax = 50'000;
 // The internal stream whose shards keep the consumer groups. It holds no records.
 inline constexpr std::string_view kConsumersStream = "__consumer_offsets";
 
-// Streams, users and consumer groups follow the same rules. `what` names the kind in the message.
+// These apply the rules for stream names to the name of a user or a consumer group;
+// check_new_name() also rejects a leading '-'. `what` names the kind of object in the error
+// message.
 [[nodiscard]] Result<void> check_name(std::string_view what, std::string_view name);
 [[nodiscard]] Result<void> check_new_name(std::string_view what, std::string_view name);
 
@@ -43,11 +46,12 @@ inline constexpr std::string_view kConsumersStream = "__consumer_offsets";
 // Valid: -1 (no limit) and 0 or more. `field` names the setting in the message.
 [[nodiscard]] Result<void> check_retention(std::string_view field, std::int64_t value);
 
-// Absent settings were not requested.
+// The settings that a client requests for a stream. Absent ones were not requested.
 struct StreamSettings {
   std::optional<std::uint32_t> shards;
   std::optional<std::int64_t> retention_ms;
   std::optional<std::int64_t> retention_bytes;
+  // Further topic settings.
   net::StreamConfig config{};
 };
 

@@ -1,7 +1,7 @@
 #pragma once
 
 // Queues of requests that wait for an entry to be applied, for a read index, or for a metadata
-// change.
+// change. Each queue is used on one reactor (event-loop thread), that of its Raft group.
 
 #include <atomic>
 #include <cstddef>
@@ -41,8 +41,8 @@ class Waiters {
   [[nodiscard]] bool empty() const { return waiters_.empty(); }
   [[nodiscard]] std::size_t size() const { return waiters_.size(); }
 
-  // Precondition: !full(). Several waiters may share one entry: a duplicate has the outcome of its
-  // original.
+  // Precondition: !full(). Several waiters may share one entry: a retried append waits for the
+  // entry of its first attempt.
   void add(LogId id, MonotonicTime deadline, Callback callback);
 
   // The entry `id` was applied. Ends every waiter at or below its index.
@@ -108,13 +108,14 @@ class ReadWaiters {
 // Clients that wait for newer cluster metadata: the long poll behind `logctl cluster watch`.
 //
 // Owned by the metadata group, called on its reactor. Each waiter ends exactly once: when the
-// metadata epoch is above the one that the client knows, at its deadline, or when the group stops.
-
+// metadata epoch (the version of the cluster metadata) is above the one that the client knows, at
+// its deadline, or when the group stops.
 class EpochWaiters {
  public:
   static constexpr std::size_t kEpochWaitersMax = 1000;
 
   struct Waiter {
+    // The epoch that the client knows.
     Epoch above;
     MonotonicTime deadline{};
     // Becomes true when the client's connection closes. Null if that is not known.

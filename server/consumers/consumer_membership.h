@@ -1,6 +1,8 @@
 #pragma once
 
-// The membership and rebalance state machine of a consumer group.
+// The membership and rebalance state machine of a consumer group, used by its coordinator
+// (coordinator.h). As in Kafka, each rebalance starts a new generation. Streams and shards are
+// Kafka's topics and partitions.
 
 #include <atomic>
 #include <cstddef>
@@ -22,7 +24,7 @@ namespace lignum::server {
 
 // The reason why a consumer's request is refused.
 enum class CoordinatorError : std::uint8_t {
-  kNotCoordinator,    // retry at the shard's leader
+  kNotCoordinator,    // retry at the leader of the shard that stores the consumer group
   kUnavailable,       // retry; a commit may have happened
   kUnknownMember,     // join as a new member
   kOtherGeneration,   // join again
@@ -31,19 +33,20 @@ enum class CoordinatorError : std::uint8_t {
   kNoCommonProtocol,  // the members share no assignment protocol
   kBadTimeout,        // the session timeout is out of range
   kFull,              // a limit of the consumer group or its shard is reached
-  kHasMembers,        // only possible without members
+  kHasMembers,        // the request requires a consumer group without members
   kNotFound,          // there is no such consumer group
 };
 
 template <class T>
 using CoordinatorResult = std::expected<T, CoordinatorError>;
-// Called exactly once, on the Raft group's reactor. Must not reenter the object that calls it.
+// Called exactly once, on the Raft group's reactor (event-loop thread). Must not reenter the object
+// that calls it.
 template <class T>
 using CoordinatorCallback = std::move_only_function<void(CoordinatorResult<T>)>;
 
 // The identity that a consumer claims.
 struct MemberIdentity {
-  // Empty: not a member.
+  // The member id. Empty if the consumer is not a member.
   std::string member{};
   // The static member id, which survives restarts (KIP-345).
   std::optional<std::string> instance{};
@@ -53,18 +56,20 @@ struct MemberIdentity {
 };
 
 struct JoinParams {
-  // The id is empty for a new member. Has no assignment.
+  // The joining member, without an assignment. Its id is empty if it is new.
   schema::ConsumerMember member;
   // Must be the same for all members, such as "consumer" or "connect".
   std::string protocol_type;
   // Becomes true when the client has disconnected. May be null.
   std::shared_ptr<const std::atomic<bool>> closed{};
-  // As in MemberIdentity.
+  // The user who sends the request. Empty in a cluster without users.
   std::string user{};
 };
 
+// The reply to a join: the result of the rebalance.
 struct Generation {
   std::int32_t number = 0;
+  // The assignment protocol that was chosen.
   std::string protocol;
   // The member that assigns the shards, and the one that gets this reply.
   std::string leader;
@@ -79,6 +84,7 @@ struct Generation {
   std::vector<Peer> peers;
 };
 
+// The shards that the consumer group's leader assigns to one member.
 struct Assignment {
   std::string member;
   // Opaque to the server.
@@ -111,6 +117,7 @@ class ConsumerMembership {
   static constexpr std::int32_t kSessionMaxMs = 3'600'000;
   // Delay of the first rebalance, so that members that start together share it.
   static constexpr Duration kFirstJoin = 300 * kMillisecond;
+  // Delay before a failed attempt to store the members is repeated.
   static constexpr Duration kSaveRetry = kSecond;
 
   ConsumerMembership() = default;
@@ -148,6 +155,7 @@ class ConsumerMembership {
 
   [[nodiscard]] Phase phase() const { return phase_; }
   [[nodiscard]] const std::string& protocol_type() const { return protocol_type_; }
+  // Returns the current generation and its members in their stored form.
   [[nodiscard]] schema::ConsumerMembers record() const;
   // The approximate memory use of the members, excluding their assignments.
   [[nodiscard]] std::size_t bytes() const { return bytes_; }

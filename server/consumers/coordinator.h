@@ -1,6 +1,8 @@
 #pragma once
 
-// The consumer group coordinator: membership and committed offsets.
+// The coordinator of consumer groups, which handles membership and committed offsets as in Kafka.
+// Each consumer group is stored in one shard (partition) of an internal stream, called its home.
+// The leader of the data group, the Raft group that stores that shard, is the coordinator.
 
 #include <cstddef>
 #include <cstdint>
@@ -37,7 +39,8 @@ struct ConsumerGroupLocation {
   ConsumerKey key;
   GroupId group;
 };
-// Empty if `table` does not have kConsumersStream.
+// Returns where the consumer group `name` is stored. Empty if `table` does not have
+// kConsumersStream.
 [[nodiscard]] std::optional<ConsumerGroupLocation> find_home(const net::RoutingTable& table,
                                                              const std::string& name);
 
@@ -56,15 +59,17 @@ struct ConsumerLimits {
   std::size_t shard_bytes = ConsumerTable::kShardBytesMax;
   // The live members in one data group. Rejoining members may use up to twice as much.
   std::size_t member_bytes = std::size_t{32} << 20;
-  // Every replica charges the current use of both to this pool. Empty: no accounting.
+  // Every replica charges the memory of stored data and live members to this pool. Empty: no
+  // accounting.
   std::optional<net::Budget> memory{};
 };
 
 // Serves the consumer groups in the shards of one data group, while this replica leads it.
 //
-// Owned by the data group; called on its reactor. Offsets, and the members after each rebalance,
-// are replicated through the Raft log (consumer_table.h). Sessions and rebalances in progress are
-// kept in memory. A new leader resumes with the stored members, so an election causes no rebalance.
+// Owned by the data group; called on its reactor (event-loop thread). Offsets, and the members
+// after each rebalance, are replicated through the Raft log (consumer_table.h). Sessions and
+// rebalances in progress are kept in memory. A new leader resumes with the stored members, so an
+// election causes no rebalance.
 //
 // Every request fails with kNotCoordinator if this replica is not the leader, and with kUnavailable
 // if the shard is not open.
@@ -79,10 +84,13 @@ class Coordinator {
   static constexpr Duration kCleanupInterval = 60 * kSecond;
 
   struct Hooks {
+    // Proposes a command to the Raft log. EntryUse says whether the entry takes or frees disk
+    // space; a full disk still accepts the latter.
     std::function<Result<LogId>(Payload, EntryUse)> propose;
     // True if it is certain that the stream was deleted.
     std::function<bool(StreamId)> is_deleted;
-    // As AgeTracker::appended_before(). It uses confirmed time, so a wrong clock expires nothing.
+    // Returns the highest append time of the entries that are at least `age_ms` old; empty if
+    // unknown. Age is measured by monotonic clocks, so a wrong wall clock expires nothing.
     std::function<std::optional<WallTime>(std::int64_t age_ms)> appended_before;
   };
 
@@ -90,16 +98,17 @@ class Coordinator {
   Coordinator(Replica& replica, Env& env, const ShardState& state, Hooks hooks,
               ConsumerLimits limits);
 
-  // Called when this replica starts and stops admitting proposals as leader.
+  // Resumes the stored consumer groups. Called when this replica starts to serve as leader.
   void begin();
+  // Fails pending joins and syncs, and drops the sessions. Called when the leadership ends.
   void end();
-  // Returns when to call it next.
+  // Expires sessions and idle consumer groups. Returns when to call it next.
   std::optional<MonotonicTime> on_timer(const Now& now);
 
   // Updates the charge to the memory pool. Called on every replica after its state has changed.
   void charge_memory();
 
-  // See ConsumerMembership.
+  // Kafka's JoinGroup, SyncGroup, Heartbeat and LeaveGroup; see ConsumerMembership.
   void join(const ConsumerKey& key, JoinParams params, CoordinatorCallback<Generation> callback);
   void sync(const ConsumerKey& key, const MemberIdentity& claim,
             std::vector<Assignment> assignments, CoordinatorCallback<std::string> callback);
@@ -121,7 +130,8 @@ class Coordinator {
   void when_current(CoordinatorCallback<void> callback);
   // Empty if the consumer group does not exist.
   [[nodiscard]] std::optional<ConsumerGroupView> view(const ConsumerKey& key) const;
-  // As in view(), but cheaper. The protocol type is empty if it has never had members.
+  // These return single fields of view() at lower cost. The protocol type is empty if the consumer
+  // group has never had members.
   [[nodiscard]] ConsumerMembership::Phase phase(const ConsumerKey& key) const;
   [[nodiscard]] std::string protocol_type(const ConsumerKey& key) const;
   // The consumer groups in a shard, ascending.
@@ -132,7 +142,7 @@ class Coordinator {
     ConsumerMembership members;
     // This group's share of member_bytes_.
     std::size_t counted = 0;
-    // As in StoredConsumers.
+    // The first user that stored something in the consumer group.
     std::string creator{};
   };
   using ActiveGroups = std::map<ConsumerKey, ActiveGroup>;

@@ -1,6 +1,8 @@
 #pragma once
 
-// The base class of data groups and the metadata group.
+// The base class of the two kinds of Raft group: data groups, which store records, and the metadata
+// group, which stores the cluster metadata. A Group object is this node's member of one group. A
+// reactor is an event-loop thread; each group runs on one.
 
 #include <atomic>
 #include <cstdint>
@@ -54,17 +56,20 @@ class Group : public ReplicaOwner {
   Group& operator=(const Group&) = delete;
 
   // Starts the replica. Calls `settled` once: immediately if the group has other members, otherwise
-  // when this replica serves or was halted.
+  // when this replica serves or was halted (stopped by corruption).
   virtual void start(Task settled);
-  // See Replica::stop.
+  // Transfers leadership if possible, writes a final checkpoint, and then calls `done`.
   virtual void stop(Task done) { replica_.stop(std::move(done)); }
 
-  // See Replica.
+  // Handles a message from another replica of this group.
   virtual void receive(net::PeerMessage message) { replica_.receive(std::move(message)); }
+  // The connection to `node` was lost.
   void unreachable(NodeId node) { replica_.unreachable(node); }
+  // The process of `node` has ended. If it led the group, an election starts immediately.
   void gone(NodeId node) { replica_.gone(node); }
   [[nodiscard]] ReplicaStatus status() const { return replica_.status(); }
 
+  // Counts the requests in progress, to detect leaks.
   [[nodiscard]] virtual PendingCounts pending_counts() const = 0;
   // For observers such as the simulator, which must not modify the replica.
   [[nodiscard]] Replica& replica() { return replica_; }
@@ -82,9 +87,11 @@ class Group : public ReplicaOwner {
   [[nodiscard]] StateMachine& machine() { return *machine_; }
   // Calls the callback that start() was given, unless it was called already.
   void settle();
-  // The refusal for requests while the replica does not admit.
+  // The refusal for requests while the replica does not accept proposals, for example as a
+  // follower.
   [[nodiscard]] Refusal not_admitting() const;
-  // The caller has checked that there is space. Fails like Replica::propose.
+  // Proposes a command. The caller must have checked that the log has space. Fails like
+  // Replica::propose.
   Result<LogId> propose_entry(Payload command, WallTime min_append_time = WallTime());
 
   Env& env_;

@@ -1,6 +1,9 @@
 #pragma once
 
-// Reads the state and the batches of an entire group, for backups.
+// Reads the key-value state and the record batches of an entire Raft group, for backups.
+//
+// A group's closed time is the append time (the leader's timestamp) of its last applied entry; all
+// later entries have later times. A closed-time entry has no records and only advances that time.
 
 #include <cstddef>
 #include <memory>
@@ -22,9 +25,10 @@
 
 namespace lignum::server {
 
+// Consecutive key-value pairs of the state, as of the index `applied`.
 struct GroupStatePage {
   schema::GroupState state;
-  // There are greater keys.
+  // True if pairs with greater keys follow.
   bool more = false;
   Index applied;
   WallTime closed_time{};
@@ -48,7 +52,7 @@ struct GroupBatches {
 //
 // Append times are strictly increasing within a group (invariant F1), so a time range identifies
 // the same batches on every replica, regardless of log cleaning. Owned by a group; called on its
-// reactor. Disk reads run on the read pool.
+// reactor (event-loop thread). Disk reads run on the read pool.
 class GroupReader {
  public:
   // Limits of one reply. Each batch takes up to 70 bytes of the message's header.

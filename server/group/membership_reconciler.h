@@ -1,6 +1,7 @@
 #pragma once
 
-// Drives a group's membership and leadership towards the placement in the cluster metadata.
+// Drives a Raft group's membership and leadership towards the placement in the cluster metadata.
+// Each group runs these classes on its reactor (event-loop thread).
 
 #include <cstdint>
 #include <functional>
@@ -39,15 +40,16 @@ struct DesiredMembers {
     std::span<const raft::PeerStatus> peers, Index last, std::uint64_t lag_max);
 
 // Returns the members that the cluster metadata assigns to `group`, except those whose address is
-// not known yet. Every node has a replica of the metadata group; those that should not vote are
-// learners. Empty if `table` is null.
+// not known yet. Every node has a replica of the metadata group (the group that stores the cluster
+// metadata); those that should not vote are learners. Empty if `table` is null.
 [[nodiscard]] DesiredMembers desired_members(const net::RoutingTable* table, GroupId group);
 
 // Returns `wanted`, with existing members substituted for other replicas on the same nodes.
 //
 // A group may be moved away from a node and back before its membership has changed. The metadata
 // then assigns a new replica to that node, which can create it only after the group has removed the
-// old one. The old one is equivalent if it responds. `peers` is the leader's view of its peers.
+// old one. If the old replica responds, it is as good as the new one and is kept. `peers` is the
+// leader's view of its peers.
 [[nodiscard]] DesiredMembers keep_members(DesiredMembers wanted, const raft::Membership& now,
                                           std::span<const raft::PeerStatus> peers);
 
@@ -60,9 +62,11 @@ struct DesiredMembers {
 class MembershipReconciler {
  public:
   static constexpr Duration kTick = kSecond;
-  // Maximum lag, in entries, at which a learner is promoted. Commits may wait for it afterwards.
+  // Maximum lag, in entries, at which a learner is promoted. The limit is small because commits may
+  // have to wait for the new voter.
   static constexpr std::uint64_t kLagMax = 1000;
 
+  // The reconciler's access to the cluster metadata.
   struct ClusterMetadata {
     // Returns the desired members according to the local metadata; empty if they are unknown.
     std::function<DesiredMembers()> wanted = [] { return DesiredMembers(); };
@@ -98,7 +102,8 @@ class MembershipReconciler {
   Lifetime lifetime_;
 };
 
-// Returns the voter chosen by the group's number. `members` must have a voter.
+// Returns the default preferred leader: a voter selected by the group's number, so that different
+// groups prefer different nodes. `members` must have a voter.
 [[nodiscard]] ReplicaId preferred_leader(GroupId group, const raft::Membership& members);
 
 // Spreads group leaders evenly over the nodes.
@@ -113,6 +118,7 @@ class MembershipReconciler {
 class LeaderBalancer {
  public:
   static constexpr Duration kCheckInterval = kSecond;
+  // The initial and the longest delay before leadership is transferred.
   static constexpr Duration kPause = 30 * kSecond;
   static constexpr Duration kPauseMax = kHour;
   // The preferred leader may seem inactive for this long, because a leader forgets at every

@@ -1,6 +1,12 @@
 #pragma once
 
-// The request and reply types that the services exchange with a group.
+// The request and reply types that the services (the request handlers) exchange with a Raft group.
+//
+// A shard is Kafka's partition. A section is the contiguous offset range of a shard that one group
+// stores; moving the shard seals its section and starts a new one. A group's closed time is the
+// append time (the leader's timestamp) of its last applied entry; all later entries have later
+// times. A shard's hash chain is a running hash over its batches, used to compare logs. A reactor
+// is an event-loop thread; each group runs on one.
 
 #include <algorithm>
 #include <atomic>
@@ -45,9 +51,10 @@ struct ShardBounds {
   std::optional<WallTime> last_append = std::nullopt;
   // Append time of the record before `start`, if an older section has handed it over.
   std::optional<WallTime> before_start = std::nullopt;
-  // Set if the bounds belong to a sealed section.
+  // The next section of the shard. Set if the bounds belong to a sealed section.
   std::optional<net::Section> successor = std::nullopt;
-  // As in Shard.
+  // The most by which a record's event time (the producer's timestamp) has been ahead of its append
+  // time in this shard.
   Duration event_time_lead{};
 
   // The closed time of the shard, given that of its group.
@@ -86,10 +93,12 @@ struct AppendRequest {
   Payload batch;
   // The result of batch validation.
   BatchSummary summary;
+  // If set, the append fails with kOffsetMismatch unless this is the shard's next offset.
   std::optional<Offset> expected_offset;
   MonotonicTime deadline{};
+  // How the producer continues after the shard has evicted its sequence state.
   EvictionRecovery eviction_recovery = EvictionRecovery::kNewId;
-  // As in AdmissionRequest.
+  // For a shard that has moved: the records below this offset are known to be deleted.
   Offset retained_from{};
   // For clients without sequence numbers, whose batches a refusal would reorder. The append waits
   // for a shard that is being opened or sealed and for a change of leadership, and follows a moved
@@ -97,7 +106,8 @@ struct AppendRequest {
   bool keeps_order = false;
   // Once this is true, the append is dropped if it is still queued. May be null.
   std::shared_ptr<const std::atomic<bool>> abandoned = {};
-  // The account for fair queueing. The appends of one account keep their order.
+  // The user or client that is charged in fair queueing. The appends of one account keep their
+  // order.
   std::string account{};
   // The append waits until this time, because its user has exceeded the write quota.
   // These times never decrease for one user, so the order of its appends is preserved.
@@ -107,7 +117,9 @@ struct AppendRequest {
 struct AppendOutcome {
   Offset base_offset;
   WallTime append_time{};
+  // The shard's hash chain after the batch.
   Hash128 shard_chain;
+  // True if the batch was already in the log, so the outcome is that of the first append.
   bool duplicate = false;
   // The first offset that the shard keeps. Empty if it may lie in an older section.
   std::optional<Offset> start = std::nullopt;
@@ -121,6 +133,7 @@ struct ReadRequest {
   std::size_t bytes_max = 0;
   // Waits at the watermark until this time. Does not wait if it is in the past.
   MonotonicTime deadline{};
+  // One bit per log severity. Batches without a record of these severities are skipped.
   std::uint32_t level_mask = kLevelMaskAll;
   // Filters the batches. May be null.
   std::shared_ptr<SearchStep> search = {};
@@ -134,8 +147,8 @@ struct ReadRequest {
   bool bounds_only = false;
   // Once this is true, the read does not wait any more; see DataGroup::wake_reads(). May be null.
   std::shared_ptr<const std::atomic<bool>> canceled = {};
-  // Grown for the batches of the reply, on the group's reactor. If memory is short, the reply has
-  // fewer batches, or is kOverloaded. May be null.
+  // The request's memory reservation. It is grown for the batches of the reply, on the group's
+  // reactor. If memory is short, the reply has fewer batches, or is kOverloaded. May be null.
   std::shared_ptr<net::Grant> memory = {};
 };
 
@@ -148,24 +161,29 @@ struct ReadOutcome {
   WallTime closed_time{};
 };
 
+// Asks for the bounds of a shard and, optionally, for one offset in it.
 struct OffsetsRequest {
   ShardKey shard;
+  // Finds the first retained record that was appended at or after this time.
   std::optional<WallTime> at;
-  // As in ReadRequest.
+  // The reply reflects everything appended before the request. kTimeout if no majority confirms
+  // that by `confirm_by`.
   bool linearizable = false;
   MonotonicTime confirm_by{};
   // Alternative to `at`: find the first retained record at or after this offset.
   std::optional<Offset> from = std::nullopt;
+  // Also returns the size of the shard.
   bool with_bytes = false;
 };
 
 struct OffsetsOutcome {
   ShardBounds bounds;
+  // The offset that `at` or `from` selects. Empty if there is no such record.
   std::optional<Offset> offset;
   WallTime closed_time{};
   // Append time of the record at `offset`, if known.
   std::optional<WallTime> offset_time = std::nullopt;
-  // As in ShardStatusOutcome, if requested.
+  // The size of the shard. 0 if it was not requested or is currently unknown.
   std::uint64_t bytes = 0;
 };
 
@@ -178,6 +196,7 @@ struct ShardStatusOutcome {
   std::uint64_t bytes = 0;  // also 0 if the size is currently unknown
   WallTime last_append{};
   Hash128 chain;
+  // The number of producers whose sequence state the shard keeps.
   std::uint32_t producers = 0;
 };
 

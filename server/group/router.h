@@ -1,6 +1,12 @@
 #pragma once
 
-// Routes requests to the groups on this node, and publishes the cluster metadata to all threads.
+// Routes requests to the Raft groups on this node, and publishes the cluster metadata to all
+// threads.
+//
+// Data groups store shards (Kafka's partitions), and the metadata group stores the cluster
+// metadata. The group host owns all groups of the node, each in a HostedGroup. A reactor is an
+// event-loop thread; each group runs on one. A section is the contiguous offset range of a shard
+// that one group stores; moving the shard seals its section and starts a new one.
 
 #include <atomic>
 #include <cstddef>
@@ -65,8 +71,8 @@ class Router {
   [[nodiscard]] ProducerId producers_end() const { return ProducerId(producers_end_.load()); }
   void set_producers_end(ProducerId end) { producers_end_.store(end.value()); }
 
-  // The cluster's token (server/state/meta/cluster_map.h), as this node has it. May be called from
-  // any thread.
+  // The cluster's token, its shared secret (server/state/meta/cluster_map.h), as this node has it.
+  // May be called from any thread.
   [[nodiscard]] std::string cluster_token() const EXCLUDES(mutex_);
   // Called before the groups start.
   void set_cluster_token(const std::string& token) EXCLUDES(mutex_);
@@ -74,12 +80,13 @@ class Router {
   // thread.
   [[nodiscard]] TokenState token_state() const { return token_state_.load(); }
   void set_token_state(TokenState state) { token_state_.store(state); }
-  // True if the token is retired, or this node has missed a rotation (see ClusterLinks). The token
-  // then grants nothing here. May be called from any thread.
+  // True if a rotation has replaced the token, or this node seems to have missed a rotation because
+  // most members present another key (ClusterLinks). The token then grants nothing here. May be
+  // called from any thread.
   [[nodiscard]] bool rejects_token() const {
     return missed_rotation_.load() || token_state() == TokenState::kRetired;
   }
-  // Returns the previous value.
+  // Records whether this node has missed a token rotation. Returns the previous value.
   bool set_missed_rotation(bool missed) { return missed_rotation_.exchange(missed); }
 
   // The users of the cluster, as far as this node knows; never null. May be called from any thread.
@@ -89,15 +96,16 @@ class Router {
   void set_users(UsersPtr users) EXCLUDES(mutex_);
 
   // False until the metadata group has confirmed, once since the start, that the users are current:
-  // a checkpoint may be older than the first user. May be called from any thread.
+  // the state loaded at startup may predate the first user, and so wrongly show a cluster without
+  // logins. May be called from any thread.
   [[nodiscard]] bool knows_users() const { return users_confirmed_at_.load() != kUnconfirmed; }
   // True if users() contains all changes that were committed more than `age` ago.
   [[nodiscard]] bool knows_users_within(Duration age) const;
   // Records that the metadata group has confirmed a read index requested at this time.
   // Called on the metadata group's reactor.
   void note_users_known(MonotonicTime requested_at) const;
-  // Rate-limits reports of key use to the metadata group: returns true at most 20 times per second.
-  // May be called from any thread.
+  // Rate-limits reports of the use of login keys to the metadata group: returns true at most 20
+  // times per second. May be called from any thread.
   [[nodiscard]] bool may_note_key(MonotonicTime monotonic) const;
 
   // Returns the sections of a shard of `stream`: those in the cluster metadata, and later ones
@@ -139,8 +147,10 @@ class Router {
   // Another node that should have a replica of `group`: each call names the next one. May be called
   // from any thread.
   [[nodiscard]] std::optional<NodeId> other_replica_node(GroupId group) const;
+  // The totals appended on this node, for the metrics.
   [[nodiscard]] AppendCounters& appended() { return appended_; }
   [[nodiscard]] const AppendCounters& appended() const { return appended_; }
+  // Reads the wall clock and the monotonic clock.
   [[nodiscard]] Now now() const;
 
  private:

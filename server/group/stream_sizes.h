@@ -1,6 +1,9 @@
 #pragma once
 
-// Node-local state for size-based retention.
+// Node-local state for size-based retention. A size limit applies to a whole stream, whose shards
+// may be led by different nodes. So the metadata leader (the leader of the Raft group that stores
+// the cluster metadata) gives each shard a cut: the append time up to which its records must be
+// deleted.
 
 #include <cstdint>
 #include <map>
@@ -18,9 +21,10 @@ namespace lignum::server {
 // The sizes of the shards that this node leads, and the metadata leader's decisions on what to
 // delete from them (server/state/meta/stream_limits.h).
 //
-// Owned by the group host and shared by its groups; thread-safe. Once a second the leader of a data
-// group reports its shards and trims them as cut() specifies. The metadata group sends the sizes to
-// the metadata leader and stores its decisions here (server/group/meta/size_reporter.h).
+// Owned by GroupHost and shared by all Raft groups of the node; thread-safe. Once a second the
+// leader of each group that stores shards reports its shards and trims them as cut() specifies. The
+// metadata group sends the sizes to the metadata leader and stores its decisions here
+// (server/group/meta/size_reporter.h).
 class StreamSizes {
  public:
   // A shard is sent again after this time, even if nothing has changed.
@@ -31,10 +35,10 @@ class StreamSizes {
   static constexpr Duration kExcess = 10 * kSecond;
 
   // Returns the append time up to which the records of the shard must be deleted, so that its
-  // stream keeps within `limit`; the epoch if none must be deleted.
+  // stream keeps within `limit`; the Unix epoch if none must be deleted.
   [[nodiscard]] WallTime cut(ShardKey shard, std::uint64_t limit) const EXCLUDES(mutex_);
-  // Returns how many of the newest bytes of the shard will certainly stay: its part of the stream
-  // if only records of this shard were deleted.
+  // Returns how many of the newest bytes of the shard will certainly stay: `limit` minus the size
+  // of the stream's other shards, or all of `limit` if the stream is not known to exceed it.
   [[nodiscard]] std::uint64_t retained(ShardKey shard, std::uint64_t limit) const EXCLUDES(mutex_);
   // Reports a shard of a stream with this limit. Its size does not count the records up to its cut,
   // which its leader deletes.

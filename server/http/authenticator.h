@@ -1,6 +1,9 @@
 #pragma once
 
-// Authentication and authorization of HTTP requests (docs/design/0017-access.md).
+// Authentication and authorization of HTTP requests, used by HttpService before a request's body is
+// read and by the handlers (docs/design/0017-access.md). The access rules (users, keys and
+// permissions) are replicated by the metadata group, the Raft group that stores the cluster
+// metadata, so this node's copy may be stale.
 
 #include <chrono>
 #include <cstddef>
@@ -41,8 +44,8 @@ class Authenticator {
 
   // Decides from the request head and the cached rules whether a request may be served.
   // `permission` is what its route requires. Sets the caller's login and, even for a refused
-  // request, the account: the user of a verified key, or the client address if no login is
-  // required.
+  // request, the account that is charged for the request's resources: the user of a verified key,
+  // or the client address if no login is required.
   [[nodiscard]] Result<void> admit(Exchange& exchange, Permission permission) const;
   // Refreshes this node's rules after admit() has returned `refusal`. If `confirmed` receives no
   // error, the caller should run admit() again. `confirmed` is called once, on any thread. Never
@@ -53,8 +56,8 @@ class Authenticator {
   // Checks that the caller satisfies `requirement`.
   [[nodiscard]] Result<void> check(const Caller& caller, const Requirement& requirement,
                                    Freshness rules) const;
-  // Returns the user on whose behalf the node sends requests (Request.acts_for), or kAnybody
-  // without a valid login.
+  // Returns the user on whose behalf the node sends requests (Request.acts_for), or the pseudo-user
+  // Caller::kAnybody without a valid login.
   [[nodiscard]] std::string user_of(const Caller& caller) const;
 
  private:
@@ -99,6 +102,7 @@ class UnauthenticatedClients {
     const std::string host_;
   };
 
+  // The number of addresses with a request in progress or within the last kRemembered.
   [[nodiscard]] std::uint32_t count() EXCLUDES(mutex_);
 
  private:

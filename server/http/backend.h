@@ -1,6 +1,8 @@
 #pragma once
 
-// State and services shared by all HTTP request handlers.
+// State and services shared by all HTTP request handlers. Each handler receives a Backend, through
+// which it reaches the cluster and the node's caches. The internal clients are cluster clients that
+// run inside the node.
 
 #include <atomic>
 #include <chrono>
@@ -38,7 +40,8 @@ class ClusterState {
   // `clients` must outlive this object.
   explicit ClusterState(const InternalClients& clients) : clients_(clients) {}
 
-  // Blocks for up to two seconds for each unresponsive node. `client` acts for the requesting user.
+  // Blocks for up to two seconds for each unresponsive node. `client` acts for the requesting user,
+  // and `own` is the state of this node.
   [[nodiscard]] Result<std::string> json(Client& client, const NodeStat& own) EXCLUDES(mutex_);
 
  private:
@@ -108,8 +111,8 @@ class KnownStreams {
 //
 // These clients rely on Loki storing a line with the same labels, time and text only once: an agent
 // that was killed rereads the end of its files and sends it together with new lines. Such a request
-// is not an exact retry, so its batches have new IDs (ContentAppend). The cache is local to this
-// node and is lost on restart.
+// is not an exact retry, so the deduplication of whole batches by their content (ContentAppend)
+// does not detect the repeated lines. The cache is local to this node and is lost on restart.
 //
 // Thread-safe.
 class RecentLines {
@@ -121,7 +124,7 @@ class RecentLines {
     Offset offset;
   };
 
-  // Up to twice as many lines are remembered.
+  // The capacity of each of the cache's two generations.
   static constexpr std::size_t kLinesMax = 100'000;
 
   // `fingerprint` is a hash of the line, its labels and its time. A writer can craft a line for any
@@ -157,7 +160,8 @@ struct Backend {
   RecentLines& recent_lines;
   ClusterState& cluster;
   ConsumerLags& consumers;
-  // Sends a request to the local node on behalf of the caller or of kNode. Blocks briefly.
+  // Sends a request to the local node on behalf of the caller or of the node itself
+  // (Caller::kNode). Blocks briefly.
   std::function<wire::Response(const Caller&, wire::Request)> call_node;
   const Authenticator& authenticator;
   const Latencies& latencies;
@@ -168,7 +172,8 @@ struct Backend {
   // Charged for everything that the request decodes and collects.
   net::MemoryMeter& memory;
   // Call this after `memory` has failed with kOverloaded and the handler has freed what it can.
-  // Blocks until the grant is large enough for another attempt; fails with kOverloaded on timeout.
+  // Blocks until the request's memory reservation is large enough for another attempt; fails with
+  // kOverloaded on timeout.
   std::function<Result<void>()> wait_for_memory;
   // Counts the decoded records of this request against the user's write quota, and blocks until the
   // quota allows them. Call it once, before the first append. Returns a reply if the request is

@@ -1,11 +1,13 @@
 #pragma once
 
 // One connection of the HTTP server, as its I/O thread sees it: reads, writes and waits with
-// deadlines, and the account that pays for it.
+// deadlines, and the account (a user or a client address) that is charged for its share of the
+// node's bounded resource pools.
 //
-// A connection is always in one of two states. Without an account it holds a login slot: it ends
-// after net::kLoginDeadline, or earlier if newer connections evict it. With an account it holds a
-// unit of the connection pool, and its buffers count in the memory pool.
+// A connection is always in one of two states. Without an account it holds a login slot, one of a
+// limited number of places for unauthenticated connections. The connection then ends after
+// net::kLoginDeadline, or earlier if newer connections evict it. With an account it holds a unit of
+// the connection pool, and its buffers count in the memory pool.
 
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/io_context.hpp>
@@ -28,8 +30,8 @@
 
 namespace lignum::server::http {
 
-// Posts tasks to the I/O thread. The pools outlive the server, and may call back after it has
-// stopped; such tasks are dropped. Thread-safe.
+// Posts tasks to the I/O thread. The resource pools outlive the server, and may call back after it
+// has stopped; such tasks are dropped. Thread-safe.
 class TaskQueue {
  public:
   explicit TaskQueue(boost::asio::io_context& io) : io_(&io) {}
@@ -43,7 +45,8 @@ class TaskQueue {
   boost::asio::io_context* io_ GUARDED_BY(mutex_);
 };
 
-// Owned through a shared_ptr by the coroutine that serves it. Used on the I/O thread only.
+// A client's socket with its TLS state and input buffer. Owned through a shared_ptr by the
+// coroutine that serves it. Used on the I/O thread only.
 class Connection : public std::enable_shared_from_this<Connection> {
  public:
   using Clock = std::chrono::steady_clock;
@@ -81,7 +84,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
   // condition is evaluated again whenever a waker() is called.
   [[nodiscard]] boost::asio::awaitable<bool> wait_until(std::function<bool()> condition,
                                                         Clock::time_point deadline);
-  // The result may be called from any thread, also after the connection was destroyed.
+  // Returns a function that makes wait_until() check its condition. It may be called from any
+  // thread, also after the connection was destroyed.
   [[nodiscard]] std::function<void()> waker();
 
   // For the Exchange. A worker may use both while the I/O thread waits for it.
@@ -97,7 +101,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
   const net::Budgets& budgets_;
   const std::shared_ptr<TaskQueue> tasks_;
-  // Either the slot, or the account and its two grants.
+  // Either the slot, or the account and its reservations in the connection and memory pools.
   std::optional<net::LoginSlots::Slot> slot_;
   Clock::time_point login_deadline_ = Clock::time_point::max();
   bool evicted_ = false;

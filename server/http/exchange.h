@@ -22,6 +22,7 @@ namespace lignum::server::http {
 
 struct Reply {
   unsigned status = 200;
+  // The Content-Type.
   std::string type = "application/json";
   std::string body;
   std::vector<std::pair<std::string, std::string>> headers = {};
@@ -52,6 +53,7 @@ class Exchange {
     bool loopback = true;
     // Null for plaintext. Outlives the exchange.
     net::TlsEngine* tls = nullptr;
+    // Who sent the request.
     Caller caller = {};
   };
   // `socket` must be connected and non-blocking. `stopping` must outlive the exchange.
@@ -69,19 +71,20 @@ class Exchange {
     options_.caller.login = std::move(login);
   }
 
-  // The account that pays for this request. Set by Authenticator::admit(); its name is empty if a
-  // required login is missing.
+  // The user or client address that is charged for this request's resources. Set by
+  // Authenticator::admit(); its name is empty if a required login is missing.
   [[nodiscard]] const net::Account& account() const { return account_; }
   void set_account(net::Account account) { account_ = std::move(account); }
-  // The request's grant from the memory pool. When a handler runs, it is ready and covers the body
-  // as received. Handlers grow it for what they decode and collect. It is released after the reply
-  // is sent.
+  // The request's reservation in the node's memory pool. When a handler runs, it covers the body as
+  // received. Handlers grow it for what they decode and collect. It is released after the reply is
+  // sent.
   [[nodiscard]] net::Grant& memory() { return memory_; }
 
   // Returns the status line and the headers.
   [[nodiscard]] std::string head_of(const Reply& reply) const;
+  // Sends a complete reply.
   void reply(const Reply& reply);
-  // Begins a reply of unknown length. Finish it with end().
+  // Begins a reply of unknown length with the Content-Type `type`. Finish it with end().
   void begin(std::string_view type);
   // Sends a chunk of the reply. Returns false if the client has disconnected.
   bool write(std::string_view data);
@@ -97,6 +100,7 @@ class Exchange {
   [[nodiscard]] bool is_stopping() const { return stopping_.load(); }
   // False once the reply is no longer awaited.
   [[nodiscard]] bool is_open();
+  // True once sending of the reply has begun.
   [[nodiscard]] bool has_started() const { return started_; }
   // True if the connection can serve another request.
   [[nodiscard]] bool is_reusable() const { return !broken_ && ended_ && options_.keep_alive; }

@@ -1,7 +1,8 @@
 #pragma once
 
-// The HTTP/1.1 server: connections, parsing, and the admission of requests to the node's pools.
-// It knows nothing about streams; see HttpService.
+// The HTTP/1.1 server: connections, parsing, and the admission of requests to the node's bounded
+// resource pools (connections, memory and worker threads). It knows nothing about streams; see
+// HttpService.
 
 #include <chrono>
 #include <cstddef>
@@ -38,15 +39,17 @@ class Application {
 
   // False if unauthenticated clients are served.
   [[nodiscard]] virtual bool requires_login() const = 0;
-  // Decides from the head whether a request is served; see Authenticator::admit().
+  // Decides from the request line and headers whether a request is served, and sets its account:
+  // the user or client address that is charged for it.
   [[nodiscard]] virtual Result<void> admit(Exchange& exchange) = 0;
-  // Called after admit() has refused a request; see Authenticator::confirm().
+  // Called after admit() has refused a request, to refresh access rules that may be stale. If
+  // `confirmed` receives no error, the server calls admit() again.
   virtual void confirm(const Exchange& exchange, Error refusal, Confirmed confirmed) = 0;
   // Called when the refusal is final.
   virtual void on_refusal(Exchange& exchange, const Error& refusal) = 0;
-  // Returns the reply if the request needs no worker, such as a probe.
+  // Returns the reply if the request needs no worker, such as a health probe.
   [[nodiscard]] virtual std::optional<Reply> serve_inline(Exchange& exchange) = 0;
-  // True for a live tail, which runs until its client disconnects.
+  // True for a request that follows new records, and so runs until its client disconnects.
   [[nodiscard]] virtual bool follows(const Request& request) const = 0;
   // Runs on a worker thread and may block. It must reply.
   virtual void serve(Exchange& exchange) = 0;

@@ -26,15 +26,17 @@ class HttpService {
  public:
   struct Deps {
     HttpServerOptions server;
-    // These must outlive the service. Once it has started, stop() cancels the clients.
+    // These must outlive the service. `clients` are the node's embedded cluster clients; after
+    // start(), stop() cancels their requests.
     InternalClients& clients;
     const ServiceContext& node;
     const Latencies& latencies;
     UnauthenticatedClients& unauthenticated;
     AccessLog& log;
-    // The host names of this node; see Authenticator.
+    // The host names, or patterns with '*', under which unauthenticated clients may reach this
+    // node, in addition to localhost.
     std::vector<std::string> host_names;
-    // The setting limits.query_time; see QueryWatchdog.
+    // The time limit of a query (the setting limits.query_time).
     std::chrono::milliseconds query_time;
   };
 

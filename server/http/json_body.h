@@ -2,8 +2,6 @@
 
 // Parses JSON request bodies under a memory budget, with accessors for the Loki and OTLP decoders.
 
-// A parsed JSON request body.
-
 #include <boost/json/memory_resource.hpp>
 #include <boost/json/value.hpp>
 #include <cstddef>
@@ -20,12 +18,14 @@
 
 namespace lignum::server::http {
 
+// A parsed JSON request body.
 class JsonBody {
  public:
   static constexpr std::size_t kDepthMax = 256;
 
-  // kInvalidArgument if `text` is not a JSON object, or an object in it has a member twice.
-  // `meter` is charged while the result lives; fails as MemoryMeter::add().
+  // kInvalidArgument if `text` is not a JSON object, or an object in it has a member twice. The
+  // memory of the result is charged to `meter` while the result lives. If the meter refuses the
+  // charge, its error is returned.
   [[nodiscard]] static Result<JsonBody> parse(std::string_view text, net::MemoryMeter& meter);
 
   // Always an object.
@@ -44,9 +44,10 @@ class JsonBody {
 [[nodiscard]] const boost::json::value* find_member(const boost::json::value& object,
                                                     std::initializer_list<std::string_view> names);
 
-// The array inside a wrapper object, such as "logRecords": the next level of a request.
+// Loki and OTLP requests nest their records in arrays inside wrapper objects. This is one such
+// array, for example "logRecords"; its elements are called parts.
 struct PartList {
-  // Empty if the object does not have it.
+  // The elements. Empty if the object does not have the array.
   std::span<const boost::json::value> parts = {};
   // Describes unrecognized members of the object that may hold records. Empty if there are none.
   std::string error_message = {};

@@ -1,6 +1,10 @@
 #pragma once
 
 // The output of the Loki and OTLP decoders: records and their target streams.
+//
+// A push is one HTTP request in which a log agent sends records. A stream is a named log, like a
+// Kafka topic. The decoders fill a PushBatchBuilder, and the handler appends the resulting
+// PushBatch.
 
 #include <cstddef>
 #include <cstdint>
@@ -38,8 +42,8 @@ struct PushBatch {
   std::string error_message;
 };
 
-// The memory of a record until it is appended: the record, its parts if it is too large for one,
-// and its bytes in a batch.
+// Returns the bytes of memory that a record needs until it is appended: the record itself, the
+// pieces into which an oversized record is split, and its encoding in a batch.
 [[nodiscard]] std::size_t memory_of(const Record& record);
 
 // Collects the records of one request, and charges their memory. A small body can expand greatly,
@@ -52,7 +56,8 @@ class PushBatchBuilder {
   // Adds to the fields of a record that is not complete yet.
   void add_field(std::string_view name, std::string value, std::vector<Field>& fields);
   void add_fields(std::span<const Field> more, std::vector<Field>& fields);
-  // A field named "level" becomes "level_", because records have no such field.
+  // Adds a complete record. A field named "level" is renamed "level_", because a record keeps its
+  // log level outside its fields.
   void add(PushRecord record);
   // Reports a part of the request that could not be decoded, and how many records it may have held.
   void refuse(std::string why, std::uint64_t records);
@@ -63,8 +68,9 @@ class PushBatchBuilder {
   // True if memory was refused. From then on nothing is added, and take() fails.
   [[nodiscard]] bool full() const { return !memory().check(); }
   [[nodiscard]] net::MemoryMeter& memory() const { return charge_.meter(); }
-  // Fails as MemoryMeter::check(); kInvalidArgument if a part was refused and there is no record.
-  // The records stay charged until the request ends.
+  // Returns the batch, whose records stay charged until the request ends. Fails with the memory
+  // meter's error if full(), and with kInvalidArgument if refuse() was called and there is no
+  // record.
   [[nodiscard]] Result<PushBatch> take() &&;
 
  private:

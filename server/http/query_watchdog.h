@@ -6,6 +6,9 @@
 // stages. The watchdog interrupts that work too (storage/query/match_guard.h), and enforces the
 // user's --search-cpu quota. A handler that matches for more than a few milliseconds also needs a
 // slot of the search pool, so that one user's handlers cannot starve the node's other threads.
+//
+// The search pool is the node's fixed number of slots for CPU-heavy matching. An exchange is one
+// HTTP request and its connection.
 
 #include <chrono>
 #include <cstdint>
@@ -34,9 +37,9 @@ class QueryWatchdog {
 
   // The name of the account that pays for the request.
   [[nodiscard]] const std::string& account() const { return exchange_.account().name; }
-  // After an error, all match results are undefined. kTimeout names limits.query_time,
-  // kShuttingDown means that the client has disconnected or the node is stopping, and
-  // kInvalidArgument that a pattern is too expensive.
+  // Returns the reason why the query was canceled, if it was; all match results are then undefined.
+  // kTimeout means that limits.query_time has expired, kShuttingDown that the client has
+  // disconnected or the node is stopping, and kInvalidArgument that a pattern is too expensive.
   [[nodiscard]] const Result<void>& status() const { return guard_.status(); }
   // Like status(), but first checks the clock and the connection if a check is due. Blocks while
   // the user is above its --search-cpu quota.

@@ -4,6 +4,9 @@
 //
 // The node's tick refreshes it, so a probe needs no worker and never waits for a group. If a
 // reactor or the main thread hangs, the state goes stale and the probe fails.
+//
+// A group is one of the cluster's Raft groups, and a reactor is an event loop thread that runs
+// groups.
 
 #include <chrono>
 #include <cstdint>
@@ -25,7 +28,8 @@ class Readiness {
   // Which groups a reply names.
   enum class Detail : std::uint8_t { kNone, kFailures, kAll };
 
-  // Stores the state of the groups. `requested` is the time at which both replies were requested.
+  // Stores the state of the groups, from the node's replies to a routing request and a status
+  // request. `requested` is the time at which the two requests were sent.
   void update(const wire::RoutingReply& routing, const wire::StatReply& stat,
               Clock::time_point requested) EXCLUDES(mutex_);
   // Returns 200 if every group is healthy and the state is younger than kAgeMax; otherwise 503.

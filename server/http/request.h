@@ -1,8 +1,7 @@
 #pragma once
 
-// A parsed HTTP request, with parameter access and body decompression.
-
-// An HTTP request without its connection.
+// A parsed HTTP request as the handlers see it, with parameter access and body decompression. The
+// connection is not part of it.
 
 #include <cstddef>
 #include <cstdint>
@@ -65,9 +64,10 @@ class Content {
   std::vector<std::byte> bytes_;
 };
 
-// Returns the memory to acquire for a write before reading its body of `body_bytes`. It includes
-// the decoded size of typical records; otherwise bodies could fill a user's share of the pool, and
-// none of them could be decoded. `limit` is the largest grant of the pool.
+// Returns the bytes to reserve in the node's memory pool for a write request, before its body of
+// `body_bytes` is read. The estimate includes the decoded size of typical records; otherwise bodies
+// could fill a user's share of the pool, and none of them could be decoded. `limit` is the largest
+// reservation that the pool allows.
 [[nodiscard]] std::size_t memory_estimate(const Request& request, std::size_t body_bytes,
                                           std::size_t limit);
 

@@ -1,6 +1,10 @@
 #pragma once
 
 // The HTTP routing table and the declarations of all handlers.
+//
+// A handler receives a Backend, which is its access to the cluster, and an Exchange, which is the
+// request and its connection. A stream is a named log, like a Kafka topic. A live tail is a read
+// that stays open and delivers new records.
 
 #include <optional>
 #include <span>
@@ -32,6 +36,7 @@ using HandlerResult = Result<std::optional<Reply>>;
 // GET /v1/streams/NAMES/counts
 [[nodiscard]] HandlerResult count_records(const Backend& backend, Exchange& exchange);
 // GET /v1/streams/NAMES/hint
+// Explains why a search matches nothing, for example because no record has a queried field.
 [[nodiscard]] HandlerResult serve_search_hint(const Backend& backend, Exchange& exchange);
 // GET /v1/streams
 [[nodiscard]] HandlerResult list_streams(const Backend& backend, Exchange& exchange);
@@ -68,7 +73,8 @@ struct Route {
   HandlerResult (*handler)(const Backend&, Exchange&);
 };
 
-// Returns the route of a request, free of client-supplied text: "GET /v1/streams/*/records".
+// Returns the request's route as the name of an action for logs, free of client-supplied text: "GET
+// /v1/streams/*/records".
 [[nodiscard]] std::string action_of(const Request& request);
 
 // Returns all routes.

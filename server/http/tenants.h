@@ -1,6 +1,9 @@
 #pragma once
 
 // Applies Loki's tenant header, X-Scope-OrgID, to writes and reads (docs/loki.md#tenants).
+//
+// A tenant has no storage of its own: a write stores the tenant's name in a field of each record,
+// and a read filters on that field.
 
 #include <cstddef>
 #include <optional>
@@ -15,7 +18,7 @@ namespace lignum::server::http {
 
 // The field that names the tenant of a record. Loki uses the same label.
 inline constexpr std::string_view kTenantField = "__tenant_id__";
-// As in Loki.
+// The longest tenant name, as in Loki.
 inline constexpr std::size_t kTenantBytesMax = 150;
 
 // Returns the tenant that a request writes for. Returns nothing without the header.

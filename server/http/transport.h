@@ -14,9 +14,11 @@
 
 namespace lignum::server::http {
 
-// Owns neither the socket nor the engine. Used by one thread at a time.
+// Owns neither the socket nor the TLS engine. Used by one thread at a time.
 class Transport {
  public:
+  // After kWantRead or kWantWrite, the caller waits until the socket is readable or writable, and
+  // calls again.
   enum class Status : std::uint8_t { kOk, kWantRead, kWantWrite, kClosed };
   struct Transfer {
     Status status = Status::kOk;

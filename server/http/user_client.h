@@ -1,6 +1,8 @@
 #pragma once
 
 // Restricts the node's internal cluster client to the permissions of one HTTP caller.
+//
+// Handlers reach it as Backend::client. A tail is a reader over the shards of one or more streams.
 
 #include <chrono>
 #include <cstdint>
@@ -58,7 +60,7 @@ class UserClient final : public net::AdminClient {
   Result<std::vector<StreamDescription>> list_streams() override;
   // Returns the streams on which the caller has any permission.
   [[nodiscard]] Result<std::vector<StreamDescription>> visible_streams();
-  // Releases the charge for the latest list, after the caller has freed it.
+  // Releases the memory charged for the latest list of streams. Call it after freeing that list.
   void forget_streams() { listing_.clear(); }
 
   Result<void> append(std::string_view stream, Record record, AppendCallback done) override;
@@ -87,7 +89,7 @@ class UserClient final : public net::AdminClient {
   const Authenticator& authenticator_;
   const Caller& caller_;
   const std::string user_;
-  // For the newest list of streams, until a tail is read.
+  // The memory charged for the latest list of streams. It is released when a tail is read.
   net::MemoryCharge listing_;
   QueryWatchdog& watchdog_;
   std::string tail_condition_;

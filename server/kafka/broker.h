@@ -1,6 +1,9 @@
 #pragma once
 
 // The Kafka front end's interface to its node, and the state shared by all connections.
+//
+// The front end translates Kafka requests into requests of Lignum's own (native) protocol. A group
+// here is a Raft group, not a consumer group, and a reactor is an event loop thread.
 
 #include <cstddef>
 #include <cstdint>
@@ -25,6 +28,7 @@ namespace lignum::server::kafka {
 // Caches the leaders of the groups that have no replica on this node. Thread-safe.
 class RemoteLeaders {
  public:
+  // How long a cached leader is used before it is looked up again.
   static constexpr Duration kFresh = kSecond;
 
   // Returns true at most once per kFresh for each group. The caller then looks up the leader and
@@ -48,6 +52,7 @@ class Warnings {
  public:
   static constexpr std::size_t kPerMinuteMax = 30;
 
+  // Returns true if the caller should log this warning now, and counts it as logged.
   [[nodiscard]] bool is_new(const std::string& text, MonotonicTime now) EXCLUDES(mutex_);
 
  private:
@@ -68,12 +73,13 @@ struct Broker {
   std::function<void(net::Call, Duration time_limit)> call_cluster;
   // False for a node that has been silent for some seconds.
   std::function<bool(NodeId)> is_alive;
-  // Write to the node's log.
+  // Writes an event to the node's access log.
   std::function<void(const Caller&, const AccessLog::Event&)> note;
+  // Writes a warning to the node's log.
   std::function<void(const std::string&)> warn;
   // The stream settings used where a client specifies none.
   MetaDefaults defaults;
-  // As `logctl stat` shows it.
+  // The cluster's ID in the form that `logctl stat` shows.
   std::string cluster_id;
 
   RemoteLeaders leaders{};

@@ -4,6 +4,11 @@
 //
 // Everything here runs on the connection's reactor. Work that runs elsewhere posts its result back
 // to it, so a handler needs no lock. A handler never accesses a socket or a clock directly.
+//
+// A reactor is an event loop thread. Handlers translate Kafka requests into requests of Lignum's
+// own (native) protocol, in which a topic is a stream and a partition is a shard. A section is the
+// contiguous offset range of a shard that one Raft group stores; moving the shard starts a new
+// section. The metadata group is the Raft group that stores the streams and users.
 
 #include <atomic>
 #include <cstddef>
@@ -54,13 +59,15 @@ using Checked = std::expected<T, KafkaError>;
 
 // State shared by the requests of one connection. It may outlive the session.
 struct ConnectionState {
+  // The progress of SASL authentication.
   enum class Login : std::uint8_t {
     kNone,
     kAwaitsRequest,  // after SaslHandshake 1
     kAwaitsToken,    // after SaslHandshake 0: the next frame is the token, without a header
     kDone,
   };
-  // A batch of an idempotent producer that was refused, and may be sent again.
+  // A batch of an idempotent producer that was refused, and may be sent again. The batches behind
+  // it get the same error, because librdkafka treats an out-of-order sequence as data loss.
   struct SequenceGap {
     std::int32_t sequence = 0;
     Code error = Code::kNone;
@@ -78,17 +85,20 @@ struct ConnectionState {
   // Limits and memory of all connections.
   const std::shared_ptr<net::RpcSession::Shared> shared;
   Caller caller;
-  // See ConnectionInfo.
+  // The address of this machine that the client has connected to, without the port.
   const std::string reached_at;
+  // Becomes true when the connection closes; work for it may then be dropped.
   const std::shared_ptr<const std::atomic<bool>> closed;
+  // Tasks that other threads post to run on the connection's reactor.
   net::Inbox<Task> inbox;
 
   Login login = Login::kNone;
   std::map<std::pair<ShardKey, ProducerId>, SequenceGap> sequence_gaps{};
   std::map<ShardKey, Route> routes{};
-  // A route is out of date. The next Produce waits for the running ones, which ends all routes.
+  // True if one of `routes` is out of date. The next Produce then waits until the running ones have
+  // completed, which empties `routes`.
   bool rerouting = false;
-  // The name of the client's accounts.
+  // The account name under which the client's use of memory and quotas is counted.
   std::string account{};
   // True if a compressed batch was validated since the last yield to the reactor.
   bool has_decompressed = false;
@@ -109,7 +119,7 @@ struct ConnectionState {
 // Owned jointly by the session and the pending operations. Callbacks may capture it by reference.
 class Exchange : public std::enable_shared_from_this<Exchange> {
  public:
-  // Time limit of a request to another node, and of a confirmation.
+  // The time limit of a request to another node, and of confirm().
   static constexpr Duration kCallTimeout = 5 * kSecond;
 
   // Delivers one result from any thread to the connection's reactor. If it is destroyed without
@@ -162,8 +172,8 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   // Ends a wait for records.
   void stop_waiting_now();
 
-  // Covers the request until it has ended, even if its connection closes. A handler grows it for a
-  // large reply.
+  // The request's reservation in the node's memory pool. It is held until the request has ended,
+  // even if the connection closes. A handler grows it for a large reply.
   net::Grant memory;
   // The number of array elements in the request.
   std::size_t elements = 0;
@@ -175,7 +185,8 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   [[nodiscard]] const Router& router() const { return link_->broker.node.router; }
   [[nodiscard]] const RequestHeader& header() const { return header_; }
   [[nodiscard]] MonotonicTime now() const { return router().now().monotonic; }
-  // The routing table. It changes only when confirm() completes.
+  // The routing table, which lists the streams and the groups that store their shards. It changes
+  // only when confirm() completes.
   [[nodiscard]] const net::RoutingTable& table() const { return *table_; }
 
   // False if table() or the users may be stale, because the metadata group has not responded.
@@ -203,8 +214,8 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   // Sets the reply, which is otherwise the handler's response.
   void reply_with(std::vector<Payload> buffers) { own_reply_ = std::move(buffers); }
 
-  // Serves a native protocol request on this node, with the client's permissions. See Call for
-  // `section`.
+  // Serves a native protocol request on this node, with the client's permissions. If `section` is
+  // set, an append goes to that section instead of the shard's newest one.
   void call_node(wire::Request request, Payload payload,
                  std::move_only_function<void(const wire::Response&)> then,
                  std::optional<net::Section> section = std::nullopt);
@@ -212,7 +223,8 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   // for the client's user, unless it names Caller::kNode.
   void call_cluster(net::Call call, Duration time_limit,
                     std::move_only_function<void(Result<wire::Response>)> then);
-  // Refreshes table() and the users.
+  // Checks with the metadata group that the local copy of the streams and users is current, and
+  // then updates table() and is_current().
   void confirm();
 
  private:
@@ -220,6 +232,7 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   [[nodiscard]] virtual std::vector<Requirement> needs(Permission on_streams) const = 0;
   virtual void handle() = 0;
   virtual void write_response(Writer& writer) = 0;
+  // Ends one pending operation. After the last one, runs the then() task or builds the reply.
   void one_done();
 
   const std::shared_ptr<ConnectionState> link_;

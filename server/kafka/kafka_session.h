@@ -1,6 +1,10 @@
 #pragma once
 
 // Framing, ordering and flow control for the requests of one Kafka connection.
+//
+// The session owns no socket: its connection feeds it bytes and sends its output through the
+// net::Session interface. A grant is a reservation in the node's memory pool, and an account is the
+// user or host that the reservation is charged to.
 
 #include <atomic>
 #include <cstddef>
@@ -38,8 +42,9 @@ namespace lignum::server::kafka {
 // request is malformed or too large, and then logs the reason.
 class KafkaSession final : public net::Session {
  public:
-  // As in Kafka. franz-go sends requests up to this size.
+  // The largest Produce request, as in Kafka; franz-go sends requests up to this size.
   static constexpr std::size_t kProduceBytesMax = std::size_t{100} << 20;
+  // The largest request of any other type.
   static constexpr std::size_t kRequestBytesMax = std::size_t{8} << 20;
   // Limits for requests in progress, and for replies that the client has not read yet.
   static constexpr std::size_t kOpenMax = 64;
@@ -95,7 +100,7 @@ class KafkaSession final : public net::Session {
   // waiting, or after closing the connection.
   [[nodiscard]] bool reserve(Bytes start, std::size_t bytes);
   [[nodiscard]] bool is_below_limits() const;
-  // Updates the client's identity. Closes the connection if its user has too many.
+  // Updates the client's identity. Closes the connection if the user has too many connections.
   void update_identity();
   // Starts the first request that waits. False if it has to wait longer.
   [[nodiscard]] bool start_next();

@@ -3,6 +3,9 @@
 // Topic settings in the Kafka front end: the conversion of requests into changes of a stream, and
 // the limits that a topic places on produced batches. server/state/meta/stream_config.h defines the
 // settings. Everything here is pure.
+//
+// A stream is Lignum's name for a topic, and net::StreamRoute is its entry in the cluster metadata.
+// The handlers in topics.cc and produce.cc call these functions.
 
 #include <vector>
 
@@ -25,7 +28,8 @@ namespace lignum::server::kafka {
                                                 const net::StreamRoute& stream);
 
 // Returns the update that applies `changes` to `stream`. A retention that is reset gets the node's
-// default. kInvalidConfig if the metadata group would reject it.
+// default. Fails with kInvalidConfig if the Raft group that stores the cluster metadata would
+// reject the update.
 [[nodiscard]] Checked<StreamUpdate> checked_update(const net::StreamRoute& stream,
                                                    ConfigChanges changes,
                                                    const MetaDefaults& defaults);

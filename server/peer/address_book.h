@@ -1,6 +1,9 @@
 #pragma once
 
 // The addresses of the other nodes: AddressTable, and the file that persists it across restarts.
+//
+// ClusterLinks uses both to decide where to dial a node. The metadata group is the Raft group that
+// stores the cluster metadata, and a hello is the first message on a connection.
 
 #include <cstdint>
 #include <map>
@@ -25,6 +28,9 @@ namespace lignum::server {
 using NodeAddresses = std::vector<std::pair<NodeId, std::string>>;
 
 // Reads and writes the `addresses` file. Used by App at startup, and later by the main thread.
+//
+// The file is text with one line per node: the node ID in decimal, a space and host:port, for
+// example "2 10.0.0.7:7400".
 class AddressFile {
  public:
   // `root` must outlive this object.
@@ -60,7 +66,8 @@ class AddressTable {
   // Any member may be at this address (--join). It is tried for every node that is not found, until
   // a member has replied there.
   void set_seed_address(std::string address) EXCLUDES(mutex_);
-  // A member of the cluster has replied at this address, maybe another one than expected.
+  // Records that some member of the cluster has replied at this address, even if it is not the node
+  // that was dialed.
   void answered(const std::string& address) EXCLUDES(mutex_);
 
   // Returns the addresses to try for the node, as host:port, best first.

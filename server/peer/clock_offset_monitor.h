@@ -1,6 +1,9 @@
 #pragma once
 
 // Detects wall clock offsets between the nodes of a cluster.
+//
+// ClusterLinks feeds it the readings from gossip messages, logs its warnings, and uses own_error()
+// to correct this node's clock.
 
 #include <map>
 #include <optional>
@@ -41,12 +44,14 @@ class ClockOffsetMonitor {
 
   // Returns the reading to send to the node now.
   [[nodiscard]] net::ClockReading reading_for(NodeId node, const Now& now) const EXCLUDES(mutex_);
+  // Records a reading that has just arrived from another node.
   void observe(NodeId from, const net::ClockReading& reading, const Now& now) EXCLUDES(mutex_);
 
   // When the last reading of the node arrived; empty if none has.
   [[nodiscard]] std::optional<MonotonicTime> last_reading_at(NodeId node) const EXCLUDES(mutex_);
 
-  // Returns this node's offset. Empty if there is no recent reading from another node.
+  // Returns how far this node's clock is ahead of the reference time. Empty if there is no recent
+  // reading from another node.
   [[nodiscard]] std::optional<Duration> own(const Now& now) const EXCLUDES(mutex_);
   // Returns a line for the operator for each clock that has become wrong or right since the last
   // call.

@@ -1,6 +1,11 @@
 #pragma once
 
-// The peer transport of a node.
+// The peer transport of a node: all connections to and from the other nodes of the cluster.
+//
+// A group is a Raft group, and a reactor is an event loop thread that runs some of the groups. A
+// hello is the first message on a connection. Gossip is the periodic message in which nodes
+// exchange addresses and clock readings. The token is the cluster's shared secret, from which the
+// nodes derive their TLS keys.
 
 #include <atomic>
 #include <boost/asio/io_context.hpp>
@@ -42,13 +47,15 @@ namespace lignum::server {
 class ClusterLinks {
  public:
   struct Deps {
-    // Must outlive this object.
+    // Runs this node's replicas of the groups. Must outlive this object.
     GroupHost& host;
     const std::vector<boost::asio::io_context*>& reactors;
     // host:port at which other nodes reach this one.
     std::string address;
-    // See net::NodeRoute.
+    // This node's failure domain. If it is empty, the node is its own zone.
     std::string zone;
+    // Identifies this start of the node, so that others can detect a stale copy of its data
+    // directory.
     StartNumber start;
     // The data directory. Must outlive this object.
     storage::Directory& root;
@@ -62,6 +69,7 @@ class ClusterLinks {
     std::function<std::shared_ptr<const net::TlsClient>()> tls;
     // The reply to a hello.
     wire::HelloReply hello;
+    // Writes a line to the node's log.
     std::function<void(std::string)> report;
     // The clocks of the machine.
     std::function<Now()> clock;
@@ -74,7 +82,8 @@ class ClusterLinks {
 
   explicit ClusterLinks(const Deps& deps);
 
-  // Called on the reactor with the index `reactor`. See Env::send.
+  // Sends a message to another node; it may be lost. Must be called on the reactor with the index
+  // `reactor`.
   void send(std::size_t reactor, const net::PeerMessage& message) { peers_.send(reactor, message); }
   // Returns the factory of sessions for nodes that connect to this one. This object must outlive
   // the sessions.
@@ -92,7 +101,7 @@ class ClusterLinks {
   // Gossips with the other nodes, and stores their addresses if they have changed. Called by the
   // main thread about once a second.
   void on_tick();
-  // The groups have stopped: no more messages are sent or received.
+  // Stops sending and receiving messages. Called after the groups have stopped.
   void stop();
 
  private:
@@ -114,9 +123,9 @@ class ClusterLinks {
   // Logs that no other node is reachable, after ten seconds and then every minute.
   void report_silence();
   [[nodiscard]] bool is_new(const std::string& refusal) EXCLUDES(mutex_);
-  // See InboundSession::Shared.
+  // Decides whether the other end of an inbound connection may act as a node of the cluster.
   [[nodiscard]] Result<void> admit(const net::ConnectionInfo& info) const;
-  // See Peers::Options.
+  // Returns the TLS settings for a connection to the node, or null for plaintext.
   [[nodiscard]] Result<std::shared_ptr<const net::TlsClient>> protection(const DialedNode& to)
       EXCLUDES(mutex_);
   // Detects that this node has missed a token rotation: most members present another key, and the

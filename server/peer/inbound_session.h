@@ -5,6 +5,9 @@
 // A connection carries peer messages in one direction, from the node that dialed. It begins with
 // the same kind of hello as a client connection, so that both can use one address; the field `node`
 // distinguishes them. The accepting node replies as it would to a client, or refuses.
+//
+// A hello is the first message on a connection and identifies the sender. ClusterLinks creates the
+// sessions, and each runs on a reactor (an event loop thread).
 
 #include <atomic>
 #include <cstddef>
@@ -31,10 +34,11 @@ namespace lignum::server {
 [[nodiscard]] wire::Request peer_hello(const storage::ClusterId& cluster,
                                        const net::NodeRoute& self, NodeId to);
 
-// Validates a hello and returns its sender. The hello may be addressed to another node. Refuses
-// another protocol version, another cluster, a stale copy of a node (kCorrupt; detected from the
-// start number in `members`), a node of a cluster that this one has replaced (also kCorrupt: the
-// node must stop), and the first hello of a node that is too old for the cluster (kUnsupported).
+// Validates a hello and returns its sender. The hello may be addressed to another node. A sender
+// with another protocol version or from another cluster is refused. The error is kCorrupt, which
+// tells the sender to stop, if it runs on a stale copy of its data directory (`members` has the
+// number of each node's latest start) or belongs to a cluster that this cluster has replaced. The
+// error is kUnsupported for the first hello of a node whose software is too old for the cluster.
 [[nodiscard]] Result<net::NodeRoute> check_peer_hello(const wire::Request& request,
                                                       const storage::NodeIdentity& self,
                                                       std::span<const net::NodeRoute> members);
@@ -50,23 +54,25 @@ class InboundSession final : public net::Session {
     storage::NodeIdentity identity;
     // The reply to a hello, the same as for clients.
     wire::HelloReply hello;
+    // Delivers a received message to its Raft group.
     std::function<void(net::PeerMessage)> receive;
     // Returns the members of the cluster that this node knows.
     std::function<std::vector<net::NodeRoute>()> members;
     // Decides from the connection and the hello whether the sender may act as a node of the
     // cluster.
     std::function<Result<void>(const net::ConnectionInfo&, const wire::NodeHello&)> admit;
-    // A node has sent its hello.
+    // Called with a node that has sent a valid hello, even one addressed to another node.
     std::function<void(const net::NodeRoute&)> greeted;
     // Called with a node whose hello was addressed to a previous owner of this address.
     std::function<void(NodeId)> misdirected;
+    // Called with each gossip message, in which a node shares its known addresses and its clock.
     std::function<void(const net::NodeGossip&)> gossip;
     // Called with an admitted node that belongs to another cluster and expects one of its members
     // at this address.
     std::function<void(NodeId)> wrong_cluster;
     // Logs why a node was refused or its connection ended early.
     std::function<void(std::string)> report;
-    // The groups have stopped, so drain() ends the connection.
+    // Set once this node's Raft groups have stopped. From then on, drain() ends the connection.
     std::atomic<bool> groups_stopped{false};
   };
 

@@ -1,10 +1,14 @@
 #pragma once
 
-// Joins a node with an empty data directory to a cluster.
+// Joins a node with an empty data directory to a cluster, and counts the starts of a node.
 //
 // The node generates its incarnation and stores it in a file before it sends the request. If it is
 // stopped and retries, the cluster assigns it the same node id. It creates its data directory from
 // the reply. Its groups then wait until their leaders add them. Called at startup from one thread.
+//
+// An incarnation is a random ID that distinguishes a data directory from any earlier one of the
+// same node. The token is the cluster's shared secret. A member is a node that already belongs to
+// the cluster.
 
 #include <cstdint>
 #include <functional>
@@ -19,11 +23,14 @@
 
 namespace lignum::server {
 
+// The cluster's reply to a join request.
 struct Joined {
+  // The identity and settings with which to create the data directory.
   BootstrapOptions bootstrap;
   // host:port of the members.
   std::vector<std::pair<NodeId, std::string>> addresses;
-  // If the node has joined without a token: the member's token file, and the cluster's public key.
+  // Set only if the node has joined without a token: the absolute path of the member's token file,
+  // and the public key that is derived from that token. The token itself is never sent.
   std::string token_file{};
   std::string cluster_key{};
 };
@@ -33,8 +40,9 @@ struct JoinOptions {
   std::string endpoint;
   // This node's address, if known. The node then replaces a lost member that had the same address.
   std::string address;
-  // The cluster's token. Not needed while the cluster has no users, if the member serves only this
-  // machine: it names its token file then.
+  // The cluster's token. It may be empty if the cluster has no users and the member accepts
+  // connections only from this machine. The member then replies with the path of its own token file
+  // (Joined::token_file).
   std::string token;
   // Allows unencrypted connections to another machine.
   bool insecure = false;

@@ -1,6 +1,10 @@
 #pragma once
 
 // The sending end of a peer connection, independent of the socket, and its message queue.
+//
+// A peer connection carries Raft messages from this node to one other node. It begins with a hello,
+// the message that identifies the sender. PeerLink (peer_link.h) dials it and runs it on a reactor,
+// an event loop thread.
 
 #include <array>
 #include <cstddef>
@@ -38,8 +42,9 @@ class PeerQueue {
   // order. (If the oldest were dropped instead, all later appends would be useless.)
   [[nodiscard]] bool push(const net::PeerMessage& message);
 
-  // As Session::output() and Session::sent().
+  // Fills `buffers` with the next bytes to write, and returns the number of buffers used.
   [[nodiscard]] std::size_t output(std::span<Bytes> buffers) const;
+  // Removes the first `bytes` of the output, which the socket has accepted.
   void sent(std::size_t bytes);
 
   // True if no message is queued or partially sent.
@@ -68,7 +73,7 @@ class OutboundSession final : public net::Session {
  public:
   static constexpr Duration kHelloDeadline = 5 * kSecond;
 
-  // One of the two is called, once.
+  // Report whether the other node has accepted the hello. One of the two is called, once.
   struct Callbacks {
     std::function<void(const wire::HelloReply&)> welcome;
     std::function<void(const Error&)> refused;

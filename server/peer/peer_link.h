@@ -1,6 +1,11 @@
 #pragma once
 
 // Outbound peer connections: PeerLink manages one, and Peers holds them all.
+//
+// ClusterLinks sends all messages to other nodes through them. A reactor is an event loop thread
+// that runs some of the node's Raft groups. A hello is the first message on a connection. To greet
+// a node is to connect to it and send it gossip: the addresses that this node knows, and a clock
+// reading. The token is the cluster's shared secret, from which the TLS keys are derived.
 
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/io_context.hpp>
@@ -28,12 +33,12 @@
 
 namespace lignum::server {
 
-// A node whose address accepts connections.
+// What is known about a node that has accepted a TCP connection, to decide whether to use TLS.
 struct DialedNode {
   NodeId node;
-  // It is a loopback address.
+  // True if the dialed address is a loopback address.
   bool loopback = false;
-  // It has refused a connection in plaintext because it wants proof of the token.
+  // True if the node has refused a plaintext connection, because it requires proof of the token.
   bool wants_proof = false;
   // The last attempt found a node with the key of another cluster.
   bool had_other_key = false;
@@ -48,18 +53,20 @@ struct DialedNode {
 class PeerLink : public std::enable_shared_from_this<PeerLink> {
  public:
   static constexpr std::chrono::milliseconds kSilenceMax{3'000};
+  // The pause between connection attempts doubles from kPauseMin to kPauseMax. It starts at
+  // kPauseEnding instead while the other process may be exiting, to detect the exit quickly.
   static constexpr std::chrono::milliseconds kPauseEnding{1};
   static constexpr std::chrono::milliseconds kPauseMin{50};
   static constexpr std::chrono::milliseconds kPauseMax{1'000};
   // Maximum number of connection attempts made only to greet a node.
   static constexpr int kGreetingsMax = 10;
 
-  // Must outlive the link. The functions are called on the reactor.
+  // Must outlive the link. The functions are called on the reactor. They are copies of the
+  // functions in Peers::Options, which documents them.
   struct Deps {
     boost::asio::io_context& reactor;
     // The hello to a node.
     std::function<wire::Request(NodeId)> hello;
-    // See Peers::Options.
     std::function<std::vector<std::string>(NodeId)> addresses_of;
     std::function<void(const std::string&)> answered;
     std::function<net::PeerMessage(NodeId)> gossip;
@@ -67,7 +74,6 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
     std::function<void(NodeId)> gone;
     // The other nodes refuse this one permanently (kCorrupt), because it is an old copy.
     std::function<void(const Error&)> outdated;
-    // See Peers::Options.
     std::function<Result<std::shared_ptr<const net::TlsClient>>(const DialedNode&)> protection;
     std::function<void(std::string)> report;
     net::ConnectionCounters& counters;
@@ -76,7 +82,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   PeerLink(const Deps& deps, NodeId to);
 
   void send(const net::PeerMessage& message);
-  // See Peers::greet.
+  // Connects if necessary and sends gossip. Gives up after kGreetingsMax attempts.
   void greet();
   // Ends the connection. Nothing is sent after it.
   void close();
@@ -91,9 +97,10 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
     kRefused,
     kEstablished,  // the connection was established and has since ended
   };
-  // Runs one connection from dialing to its end.
+  // Opens a TCP connection. Returns nothing if that fails.
   static boost::asio::awaitable<std::optional<boost::asio::ip::tcp::socket>> dial(
       std::shared_ptr<PeerLink> self, std::string address);
+  // Runs one connection from dialing to its end.
   static boost::asio::awaitable<End> run_connection(std::shared_ptr<PeerLink> self,
                                                     std::string address);
   // Returns the factory of the session on a connection that is open, encrypted or not.

@@ -1,6 +1,8 @@
 #pragma once
 
 // The access (audit) log of a node.
+//
+// The request handlers of all protocols report their events to it.
 
 #include <cstddef>
 #include <cstdint>
@@ -43,14 +45,17 @@ class AccessLog {
     std::string_view detail{};
     // The reason for the refusal or failure; empty on success.
     std::string_view failure{};
+    // True if the caller was denied access, as opposed to an action that failed.
     bool refused = false;
+    // True if the action modifies the cluster; false for a login or a read.
     bool changes = true;
     // Marks a change that some clients make constantly, or that has definitely failed. Identical
     // lines then appear once a minute.
     bool frequent = false;
   };
 
-  // The owner of a login's key, and the key's number; 0 if the key is unknown.
+  // The user who owns the key that a client logged in with, and the number of that key among the
+  // user's keys. The number is 0 if the key is unknown.
   struct KeyOwner {
     std::string user;
     std::uint32_t key = 0;
@@ -60,6 +65,7 @@ class AccessLog {
   AccessLog(Logging& logging, FindKeyOwner find_key_owner)
       : logging_(logging), find_key_owner_(std::move(find_key_owner)) {}
 
+  // Logs an event, subject to the limits above.
   void note(const Caller& caller, const Event& event) EXCLUDES(mutex_);
   // Logs that the caller was refused, if `error` says so; other errors are not logged.
   void note_refusal(const Caller& caller, std::string_view action, const Error& error)

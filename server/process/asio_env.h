@@ -1,6 +1,9 @@
 #pragma once
 
 // The production Env, with the thread pools and clocks that it uses.
+//
+// Env is the interface through which a replica of a Raft group reaches clocks, timers, threads and
+// the network, so that simulations can replace them. A reactor is an event loop thread.
 
 #include <atomic>
 #include <boost/asio/io_context.hpp>
@@ -22,11 +25,17 @@ namespace lignum::server {
 
 // The thread pools of a node. Owned by App; must outlive every AsioEnv.
 struct Pools {
+  // Writes and syncs the logs.
   WorkPool* flush = nullptr;
+  // Reads from disk.
   WorkPool* read = nullptr;
+  // Writes checkpoints and snapshot files, and cleans logs.
   WorkPool* background = nullptr;
+  // Zero-fills future log segments.
   WorkPool* prepare = nullptr;
+  // Builds search indexes and compresses, only on otherwise idle CPU time.
   WorkPool* idle = nullptr;
+  // Runs searches.
   WorkPool* search = nullptr;
   // Records the duration of every flush.
   Histogram* flush_times = nullptr;

@@ -2,6 +2,9 @@
 
 // The secrets of a node: the cluster token, the keys derived from it, and the certificate for
 // third-party clients.
+//
+// The token is the secret that all nodes of a cluster share, and it grants full access. A token
+// file contains 64 lowercase hexadecimal digits, optionally followed by white space.
 
 #include <functional>
 #include <memory>
@@ -22,7 +25,8 @@
 
 namespace lignum::server {
 
-// Reads the token from a file. kInvalidArgument if it has none that is safe to use.
+// Reads the token from a file. Fails with kInvalidArgument if the content is malformed or is the
+// publicly known example token.
 [[nodiscard]] Result<std::string> read_token(const std::string& file);
 
 // This node's token, stored in the file `token` of its data directory with owner-only access.
@@ -34,9 +38,9 @@ class TokenFile {
   // `path` is the path of `root`, which must outlive this object.
   TokenFile(storage::Directory& root, std::string path) : root_(root), path_(std::move(path)) {}
 
-  // Reads the file. If there is none, and for a node that belongs to no cluster yet, reads `given`,
-  // the file of --token-file; that may be empty. kInvalidArgument if a file contains no token that
-  // is safe to use.
+  // Loads the token. `given` is the path from --token-file, and may be empty. That file is used if
+  // the data directory has no token file or the node belongs to no cluster yet; otherwise the data
+  // directory's file is used. Fails like read_token().
   [[nodiscard]] Result<void> load(const std::string& given);
   // Writes the file, unless the data directory has one. An empty token is not written.
   [[nodiscard]] Result<void> store(const std::string& token);
@@ -64,6 +68,7 @@ class NodeKeys {
   // Derives the keys from the first non-empty token; other calls have no effect.
   void learn(const std::string& token) EXCLUDES(mutex_);
 
+  // The TLS settings for accepted connections.
   [[nodiscard]] const std::shared_ptr<net::TlsServer>& server() const { return server_; }
   // For connections to other nodes of the cluster. Null without keys.
   [[nodiscard]] std::shared_ptr<const net::TlsClient> client() const EXCLUDES(mutex_);

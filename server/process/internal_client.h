@@ -1,6 +1,9 @@
 #pragma once
 
 // The cluster client that runs inside a node.
+//
+// A node's front ends use it to reach shards that other nodes lead. The cluster token is the secret
+// that all nodes share, and it grants full access.
 
 #include <memory>
 #include <string>
@@ -25,7 +28,7 @@ class InternalClients {
   InternalClients(const ServiceContext& node, std::string endpoint)
       : node_(node), endpoint_(std::move(endpoint)) {}
 
-  // The client for a request that arrives now.
+  // Returns the client to use for a request that arrives now.
   [[nodiscard]] std::shared_ptr<net::AsioClient> now() EXCLUDES(mutex_);
   // Returns the options with which the client connects to the nodes.
   [[nodiscard]] ClientOptions options() const;
@@ -39,6 +42,7 @@ class InternalClients {
   const std::string endpoint_;
   Mutex mutex_;
   std::shared_ptr<net::AsioClient> client_ GUARDED_BY(mutex_);
+  // True if client_ holds the token and acts on behalf of users.
   bool acts_ GUARDED_BY(mutex_) = false;
   // Replaced clients. now() may run on their own threads, which must not destroy them.
   std::vector<std::shared_ptr<net::AsioClient>> former_ GUARDED_BY(mutex_);

@@ -1,6 +1,6 @@
 #pragma once
 
-// Latency histograms for the node's metrics.
+// Latency histograms that the node records and GET /metrics exports.
 
 #include <array>
 #include <atomic>
@@ -23,6 +23,8 @@ class Histogram {
     counts_[bucket].fetch_add(1, std::memory_order_relaxed);
     sum_us_.fetch_add(duration_us, std::memory_order_relaxed);
   }
+  // The number of durations in this bucket alone, not cumulative. `bucket` is at most
+  // kBounds.size().
   [[nodiscard]] std::uint64_t count(std::size_t bucket) const {
     return counts_[bucket].load(std::memory_order_relaxed);
   }

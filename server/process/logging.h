@@ -21,6 +21,7 @@ namespace lignum::server {
 struct LoggingOptions {
   LogFormat format = LogFormat::kHuman;
   std::string level = "info";
+  // True if stderr is the systemd journal.
   bool journald = false;
   bool color = false;
   // Not owned. Tests use another descriptor.
@@ -44,7 +45,7 @@ struct LoggingOptions {
 //
 // Lines are written synchronously, so they survive an immediate exit; lignum::Logger is not used
 // because it queues. However, a stalled reader of stderr (a hung log collector, a stopped terminal)
-// must not block a reactor and all its groups. The first line that would block therefore waits up
+// must not block a thread that runs Raft groups. The first line that would block therefore waits up
 // to kWaitMax, and later lines are dropped and counted until stderr is writable again.
 //
 // One per process, owned by App. Thread-safe.

@@ -2,6 +2,8 @@
 
 // The resource limits of the process (memory, file descriptors and threads) and how they are
 // divided.
+//
+// A group is a Raft group. Data groups store the records and the state of Kafka consumer groups.
 
 #include <cstddef>
 #include <cstdint>
@@ -35,7 +37,7 @@ namespace lignum::server {
 // directories.
 [[nodiscard]] std::string absolute_path(const std::string& path);
 
-// Limits for the number of open files.
+// The soft limit on open files, before and after raise_file_limit().
 struct FileLimit {
   std::uint64_t before = 0;
   std::uint64_t now = 0;
@@ -67,26 +69,30 @@ inline constexpr std::size_t kReservedFiles = 4096;
 struct MemoryPlan {
   static constexpr std::uint64_t kDefault = std::uint64_t{512} << 20;
   static constexpr std::uint64_t kFixed = std::uint64_t{32} << 20;
+  // The number of copies of an append that may be in memory on its way to the disk.
   static constexpr std::uint64_t kCopies = net::SessionAccount::kCopies;
 
+  // The memory limit of the process. All sizes here are in bytes.
   std::uint64_t total = kDefault;
-  // The sum of the parts. Above `total` if that cannot hold the smallest useful pools.
+  // The sum of the parts. It exceeds `total` if `total` cannot hold the smallest useful pools.
   std::uint64_t planned = 0;
   std::size_t callers = 0;
   std::size_t internal = 0;
   std::size_t logins = 0;
   std::size_t search_index = 0;
-  // For each group.
+  // The size of the record cache of each group.
   std::size_t cache = 0;
-  // See ConsumerLimits: for each shard of consumer groups, and for each data group.
+  // The limit for the stored offsets and members of consumer groups in one shard.
   std::size_t consumer_shard = 0;
+  // The limit for the live members of consumer groups in one data group.
   std::size_t consumer_members = 0;
   // How much contiguous freed memory malloc may retain.
   std::size_t retained = 0;
 };
 
-// Divides the memory. `requested` is limits.memory. If it is empty, the total is kDefault, but at
-// most three quarters of `limit`.
+// Divides the memory among the components of a node with `groups` groups. `requested` is the
+// setting limits.memory. If it is empty, the total is kDefault, but at most three quarters of
+// `limit`, the result of memory_limit().
 [[nodiscard]] MemoryPlan plan_memory(std::optional<std::uint64_t> requested, std::uint64_t limit,
                                      std::uint32_t groups);
 

@@ -2,6 +2,9 @@
 
 // The interface between logd and its supervisor: signals, systemd notifications, the port file, the
 // ready line and the exit code.
+//
+// logd is the server process. Its supervisor is whatever started it: systemd, a container runtime
+// or a script.
 
 #include <chrono>
 #include <cstddef>
@@ -40,6 +43,7 @@ class Signals {
   Signals(const Signals&) = delete;
   Signals& operator=(const Signals&) = delete;
 
+  // Blocks until a signal arrives or `timeout` has passed.
   [[nodiscard]] Event wait(std::chrono::milliseconds timeout) EXCLUDES(mutex_);
 
  private:
@@ -96,7 +100,9 @@ struct ReadyInfo {
   std::string listening;
   // host:port; empty without HTTP.
   std::string http;
+  // How long the node took to start.
   std::chrono::milliseconds start_time{0};
+  // The limit on open files.
   std::size_t files_max = 0;
 };
 

@@ -1,6 +1,9 @@
 #pragma once
 
 // Thread pools for blocking work, and serial queues on top of them.
+//
+// They keep disk I/O and long computations off the reactors, the event loop threads that run the
+// Raft groups.
 
 #include <cstddef>
 #include <cstdint>
@@ -20,7 +23,7 @@ struct WorkPoolOptions {
   std::size_t queue_max = 4096;
   // The threads run only on otherwise idle CPU time (SCHED_IDLE).
   bool idle = false;
-  // See lower_thread_priority().
+  // Added to the nice value of each thread.
   int nice = 0;
 };
 

@@ -1,6 +1,10 @@
 #pragma once
 
 // The entries that a leader sends to followers: from memory, or read from the log by CatchUp.
+//
+// The core is the Raft state machine, which performs no I/O and asks its replica for these entries.
+// The reactor is the event loop thread that runs the replica. An entry is staged once it has been
+// handed to the log, even if it is not flushed yet.
 
 #include <cstddef>
 #include <deque>
@@ -27,7 +31,7 @@ class RecentEntries {
  public:
   struct Item {
     Entry entry;
-    // The group's hash chain after this entry.
+    // The running hash over the group's entries up to and including this one, used to compare logs.
     Hash128 chain;
   };
 
@@ -77,6 +81,7 @@ class CatchUp {
   // References must outlive this object.
   CatchUp(Env& env, storage::Log& log, const RecentEntries& recent, Supply supply);
 
+  // Starts to get the requested entries. The result goes to `supply`.
   void fetch(const raft::Fetch& fetch);
   // Tries the waiting fetches again.
   void retry();

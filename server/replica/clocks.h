@@ -1,7 +1,12 @@
 #pragma once
 
-// The clocks of a group: the append times of its entries, and the confirmed time that retention
-// uses.
+// The two clocks of a Raft group, which each replica keeps on its reactor (its event loop thread).
+//
+// The append time of an entry is the wall clock time at which the leader accepted it. The closed
+// time of a group is the append time of its last applied entry; all later entries have later times.
+// Confirmed time is the age of the group as measured by monotonic clocks. Retention uses it through
+// age notes: log entries which state that all records up to some append time were appended by some
+// confirmed time.
 
 #include <atomic>
 #include <map>
@@ -59,8 +64,8 @@ class AppendClock {
   // Like timestamp(), but returns at least `target`, so that the closed time reaches it.
   [[nodiscard]] WallTime next_at_least(const Now& now, WallTime target);
 
-  // The log has an entry with this append time, from any leader. Later append times will be above
-  // it.
+  // Ensures that later append times are above `timestamp`. Called for the entries in the log,
+  // whichever leader appended them.
   void advance_to(WallTime timestamp);
 
   // Returns by how much the wall clock stepped against the monotonic one since the
@@ -69,6 +74,7 @@ class AppendClock {
   // Called at the start of a leadership: ignores clock steps before it.
   void reset_step_detection() { seen_.reset(); }
 
+  // The highest append time assigned or seen so far.
   [[nodiscard]] WallTime last() const { return last_; }
 
  private:
@@ -91,7 +97,8 @@ class AppendClock {
 // Owned by a replica; called on its reactor. Does not read a clock itself.
 class ConfirmedClock {
  public:
-  // How long the distance of a wall clock must be stable before it counts as proven.
+  // How long the distance between a wall clock and confirmed time must be stable before it is
+  // trusted ("proven").
   static constexpr Duration kProof = kHour;
   // A wall clock that shows an earlier time is not set: 2023-01-01.
   static constexpr WallTime kWallMin = WallTime(1'672'531'200 * kSecond);
@@ -99,15 +106,16 @@ class ConfirmedClock {
   // Confirmed time starts at 0. `proof` is kProof, except in tests.
   ConfirmedClock(Duration proof, const Now& now) : proof_(proof), based_at_(now.monotonic) {}
 
+  // Returns the confirmed time at `now`. Despite its type, it is not a calendar time.
   [[nodiscard]] WallTime at(const Now& now) const { return base_ + (now.monotonic - based_at_); }
   // True if all time since the group's newest record was counted, here or by the leader.
   [[nodiscard]] bool unbroken() const { return unbroken_; }
   void set_unbroken() { unbroken_ = true; }
-  // An applied entry proves that confirmed time is at least this.
+  // Raises confirmed time to `confirmed`, which an applied entry has shown to be reached.
   void at_least(WallTime confirmed, const Now& now);
-  // Adopts the count sent by the leader of `term`. A leader that has lost its count sends none and
-  // continues from the newest note. The local count is then discarded too, because it would make
-  // the records covered by that leader's next notes seem older than they are.
+  // Adopts the confirmed time sent by the leader of `term`. A leader that has lost its count sends
+  // none and continues from the newest age note. The local count is then discarded too, because it
+  // would make the records covered by that leader's next notes seem older than they are.
   void follow(Term term, std::optional<WallTime> confirmed, const Now& now);
 
   // Checks whether the distance of the wall clock is stable. Called about once a second.
@@ -116,6 +124,7 @@ class ConfirmedClock {
   [[nodiscard]] std::optional<Duration> wall_ahead(const Now& now) const;
   // Stores what another replica reports about its wall clock.
   void observe(ReplicaId from, std::optional<Duration> wall_ahead, const Now& now);
+  // Discards the reports stored by observe().
   void forget_others() { peer_distances_.clear(); }
   // Returns the largest distance that the wall clocks of a majority of the voters reach. Empty if
   // there is no majority.

@@ -1,6 +1,11 @@
 #pragma once
 
 // Back pressure on a replica whose log cannot grow.
+//
+// The log grows by segment files, which are prepared (zero-filled) in the background. A checkpoint
+// is a synced write of the replica's state to LevelDB, and its backlog is the log applied since the
+// last one. An entry is staged once it has been handed to the log. The core is the Raft state
+// machine, and the reactor is the event loop thread that runs the replica.
 
 #include <cstddef>
 #include <cstdint>
@@ -47,6 +52,7 @@ class DiskSpaceGuard {
     virtual void on_space_unavailable() = 0;
     // The disk has made progress towards providing space.
     virtual void on_space_progress() = 0;
+    // Requests that the replica wake up no later than this time.
     virtual void wake_by(MonotonicTime monotonic) = 0;
   };
 
@@ -55,13 +61,16 @@ class DiskSpaceGuard {
     GroupId group;
     Env& env;
     storage::Log& log;
+    // Schedules the replica's checkpoints, and reports their backlog.
     Housekeeper& housekeeper;
   };
   DiskSpaceGuard(const Deps& deps, Host& host);
 
   // Returns whether the log has space for another `bytes` of entries, in addition to the proposed
-  // entries that are not staged yet.
+  // entries that are not staged yet. `use` says whether the entry eventually frees space, as a trim
+  // does; such an entry may use a reserve even if the disk is full.
   [[nodiscard]] storage::SpaceStatus space(std::size_t bytes, EntryUse use = EntryUse::kTakesSpace);
+  // Counts the bytes of a proposed entry until on_staged() reports that all proposals are staged.
   void on_proposed(std::size_t bytes) { unstaged_bytes_ += bytes; }
   void on_staged() { unstaged_bytes_ = 0; }
   [[nodiscard]] std::size_t unstaged_bytes() const { return unstaged_bytes_; }
@@ -78,11 +87,14 @@ class DiskSpaceGuard {
   void receive(raft::Message message);
   // Passes on the waiting messages that now have space.
   void receive_waiting();
+  // Whether messages from the leader wait for space, and the size of their entries.
   [[nodiscard]] bool waiting() const { return !incoming_.empty(); }
   [[nodiscard]] std::size_t incoming_bytes() const { return incoming_bytes_; }
+  // Discards the waiting messages.
   void drop_waiting();
 
-  // The preparation of a segment has failed, or works again.
+  // Called when the preparation of a segment has failed, or works again. Logs the change, and
+  // schedules a retry after a failure.
   void on_preparation();
   // Repeats a failed preparation if that is due. Returns the time of the next attempt.
   [[nodiscard]] std::optional<MonotonicTime> retry_preparation(const Now& now);

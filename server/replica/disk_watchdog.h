@@ -1,6 +1,11 @@
 #pragma once
 
 // Detects a disk that has stopped responding.
+//
+// Each replica of a Raft group counts its own waits in DiskWaits, in ticks of its Raft timer, and
+// all replicas of a node share one DiskWatchdog. The metadata replica is the node's replica of the
+// group that stores the cluster metadata. A halted replica has stopped, for example on corruption,
+// while its node keeps running.
 
 #include <algorithm>
 #include <array>
@@ -21,7 +26,9 @@ inline constexpr std::size_t kDiskWaits = 4;
 // How long one replica has waited for its disk, in ticks, for each kind of operation.
 class DiskWaits {
  public:
+  // Adds one tick to the current wait for this kind of operation.
   void count(DiskWait what) { ++ticks_.at(static_cast<std::size_t>(what)); }
+  // Returns the length of the current wait.
   [[nodiscard]] raft::Ticks of(DiskWait what) const {
     return ticks_.at(static_cast<std::size_t>(what));
   }
@@ -47,7 +54,7 @@ class DiskWaits {
 // load does not cause repeated leadership transfers. Timeouts count ticks, not time, so a pause of
 // the whole process does not count.
 //
-// Owned by the host. Thread-safe; two concurrent completions may count as one.
+// One per node. Thread-safe; two concurrent completions may count as one.
 class DiskWatchdog {
  public:
   // The smallest and largest timeout, in election timeouts. A loaded disk takes several hundred
@@ -61,6 +68,7 @@ class DiskWatchdog {
 
   explicit DiskWatchdog(raft::Ticks election_ticks);
 
+  // The largest timeout, in ticks.
   [[nodiscard]] raft::Ticks timeout_max() const { return kLimitMax * election_ticks_; }
   // Returns true if a replica with these waits has waited longer than the limit for some operation.
   [[nodiscard]] bool too_long(const DiskWaits& waits) const;

@@ -1,6 +1,11 @@
 #pragma once
 
-// Background maintenance of a replica: checkpoints and log cleaning.
+// Background maintenance of a Replica: checkpoints and log cleaning.
+//
+// A checkpoint is a synced write of the changes in a group's state to the state store (LevelDB). A
+// snapshot file holds a group's whole state at one index, so that the state can be rebuilt if the
+// store is lost. Cleaning frees the log segments that neither readers nor such a rebuild need any
+// more.
 
 #include <cstddef>
 #include <cstdint>
@@ -18,8 +23,9 @@
 
 namespace lignum::server {
 
-// Whether an entry takes disk space or frees some, sooner or later. Entries that free space are
-// still admitted if the disk is full (storage::Log::housekeeping_space).
+// The effect of a proposed log entry on disk usage: an append takes space, whereas a trim
+// eventually frees some. Entries that free space are still admitted if the disk is full
+// (storage::Log::housekeeping_space).
 enum class EntryUse : std::uint8_t { kTakesSpace, kFreesSpace };
 
 // Bytes added to the payload of an entry when log bytes are counted.
@@ -27,14 +33,15 @@ inline constexpr std::size_t kLogEntryWeight = 192;
 
 // Schedules the checkpoints of a replica's state and the cleaning of its log.
 //
-// Part of a replica; called on its reactor. A checkpoint starts once kCheckpointLogBytes of log
-// have been applied since the last one. The log after the last durable checkpoint must be replayed
-// at the next start and cannot be cleaned, and its state changes stay in memory. It is therefore
-// bounded (invariant D1): at the limit, new entries must wait (backlogged()).
+// Part of a replica; called on its reactor (event-loop thread). A checkpoint starts once
+// kCheckpointLogBytes of log have been applied since the last one. The log after the last durable
+// checkpoint must be replayed at the next start and cannot be cleaned, and its state changes stay
+// in memory. It is therefore bounded (invariant D1): at the limit, new entries must wait
+// (backlogged()).
 //
 // A routine checkpoint includes a snapshot file only if the log has segments to free, which
-// requires two snapshot files above them (invariant D2), or after kCheckpointsPerSnapshotFileMax
-// checkpoints without one.
+// requires two snapshot files that are newer than those segments (invariant D2), or after
+// kCheckpointsPerSnapshotFileMax checkpoints without one.
 class Housekeeper {
  public:
   static constexpr std::size_t kCheckpointLogBytes = std::size_t{32} << 20;
@@ -59,7 +66,7 @@ class Housekeeper {
   };
   explicit Housekeeper(Deps deps);
 
-  // Counts applied bytes of log.
+  // Reports that another `bytes` of log were applied to the state machine.
   void applied(std::size_t bytes);
   // Starts a checkpoint if enough log was applied.
   void checkpoint_if_due();
@@ -80,7 +87,8 @@ class Housekeeper {
   // Starts nothing any more, because the replica has halted.
   void halt() { halted_ = true; }
 
-  // True if so much log waits for a checkpoint that entries of this use must wait, too.
+  // True if so much log waits for a checkpoint that new entries of the kind `use` must not be
+  // proposed yet.
   [[nodiscard]] bool backlogged(EntryUse use) const;
   // Starts a checkpoint, unless one is running or the last attempt was less than kCheckpointRetry
   // ago. Returns when to try again.
@@ -88,7 +96,7 @@ class Housekeeper {
   // If entries must wait (backlogged()) and the last checkpoint failed, returns its error: kNoSpace
   // or kUnavailable.
   [[nodiscard]] std::optional<Error> stall() const;
-  // The last checkpoint failed. A stop then continues without one.
+  // The last checkpoint failed. A stopping replica then does not wait for a final checkpoint.
   [[nodiscard]] bool failed() const { return error_.has_value(); }
   // A checkpoint or a cleaning is running.
   [[nodiscard]] bool busy() const { return checkpoints_->busy() || clean_job_ != nullptr; }

@@ -3,8 +3,9 @@
 // Reads the initial state of the Raft core from the log: its first and last entry, the term of each
 // entry, and the configurations in its tail.
 //
-// Called by the group host while it opens a group; blocks. Terms are found by binary search,
-// because even a log with millions of entries has few terms. Only unapplied entries are read.
+// The group host, which opens and runs the Raft groups of a node, calls read_boot() before it
+// creates a Replica. The call blocks. Terms are found by binary search, because even a log with
+// millions of entries has few terms. Only unapplied entries are read.
 
 #include "raft/base/error.h"
 #include "raft/base/types.h"
@@ -15,11 +16,12 @@
 
 namespace lignum::server {
 
-// What is known before the log is read.
+// The part of the initial state that comes from sources other than the log.
 struct BootInfo {
   ReplicaId self;
+  // Distinguishes this group from an earlier one that had the same id.
   GroupIncarnation group;
-  // Already raised to the term of the last entry.
+  // The stored term and vote. The caller has already raised the term to that of the last entry.
   raft::HardState hard_state;
   // The last entry of the restored state. It is in the log or just before its first entry.
   LogId applied;

@@ -1,6 +1,7 @@
 #pragma once
 
-// Proactive leadership transfers and fast failover.
+// Proactive leadership transfers and fast failover. Each Replica owns a Leadership object and
+// reports ticks, disk progress and the exit of other nodes to it.
 
 #include <cstddef>
 #include <cstdint>
@@ -19,12 +20,13 @@ namespace lignum::server {
 
 // Changes the leader of a group in cases where Raft would do so late or never.
 //
-// A leader transfers leadership before it stops, when its clock has stepped, and when its disk is
-// stuck or its node lacks current metadata, which no other node would notice. A follower campaigns
-// immediately when the leader's process has exited. All of this is only advice to the core; safety
-// does not depend on it.
+// A leader transfers leadership before it stops, when its wall clock has jumped, when its disk is
+// stuck (an operation has not completed for too long), and when its node lacks current cluster
+// metadata. Followers would not notice the last two cases, because heartbeats continue. A follower
+// campaigns immediately when the leader's process has exited. All of this is only advice to the
+// core; safety does not depend on it.
 //
-// Part of a replica; called on its reactor.
+// Part of a replica; called on its reactor (event-loop thread).
 class Leadership {
  public:
   // How long a stop may spend on handing leadership over: enough for two attempts.
@@ -32,22 +34,26 @@ class Leadership {
   // How many other voters a leader with a stuck disk asks to take over before it steps down. Each
   // one gets an election timeout.
   static constexpr std::size_t kStuckHandOversMax = 2;
-  // Ticks until such a leader retries, if it need not step down.
+  // Ticks until a leader with a stuck disk tries another transfer, if it did not have to step down.
   static constexpr raft::Ticks kStuckHandOverAgain = 100;
   // Delay between the exit of the leader's process and the first campaign. By then all members have
   // noticed the exit.
   static constexpr Duration kSuccessorNotice = 10 * kMillisecond;
   // Time between the campaigns of two members.
   static constexpr Duration kSuccessorPace = 60 * kMillisecond;
-  // Campaigns of one member. The first one fails if another member has not noticed the end yet.
+  // How often one member campaigns after the leader's process has exited. The first campaign fails
+  // if another member has not noticed the exit yet.
   static constexpr std::uint32_t kSuccessorCampaigns = 4;
 
   // The disk operations that the replica is waiting for.
   struct DiskWork {
+    // A write and sync of the log is running.
     bool flush = false;
-    // Reads for followers: of old entries, and of a snapshot, with the number of those completed.
+    // Old entries are being read for a follower.
     bool entries = false;
+    // A snapshot is being read for a follower.
     bool snapshot = false;
+    // The number of completed snapshot reads, which shows progress.
     std::uint64_t snapshot_reads = 0;
     // An entry has found no space in the log.
     bool space = false;
@@ -60,16 +66,19 @@ class Leadership {
    public:
     virtual ~Host() = default;
     [[nodiscard]] virtual DiskWork disk_work() const = 0;
-    // See DiskSpaceGuard::awaited().
+    // True if an entry has found no log space and the disk may still provide it, because a segment
+    // or a checkpoint is being written.
     [[nodiscard]] virtual bool awaits_space() = 0;
     // The core has received input, so its output must be drained.
     virtual void schedule_pump() = 0;
+    // Requests a call of on_timer() at this time or earlier.
     virtual void wake_by(MonotonicTime monotonic) = 0;
   };
 
   // The references must outlive this object.
   struct Deps {
     GroupId group;
+    // The length of a tick of the Raft core.
     Duration tick{};
     Env& env;
     raft::Core& core;
@@ -97,15 +106,18 @@ class Leadership {
   // Called every tick. If the disk is stuck, a leader transfers leadership, and steps down if no
   // voter takes over. Other replicas do not campaign until the disk works again.
   void watch_disk();
+  // Reports that a disk operation of the kind `what` has completed.
   void on_disk_completion(DiskWait what);
   // True if this replica has waited too long for its disk, which has been logged.
   [[nodiscard]] bool stuck() const { return stuck_; }
+  // Describes the stuck disk for the operator.
   [[nodiscard]] std::string stuck_text() const;
   // The replica has halted, so its waits no longer count for the node.
   void forget_disk();
 
   // ---- Exit of the leader's process.
 
+  // The process of `node` has exited. If that node led the group, schedules a campaign.
   void on_gone(NodeId node);
   void on_role_change(const raft::RoleChange& change);
   // Campaigns if that is due. Returns when to call this again.

@@ -1,6 +1,11 @@
 #pragma once
 
-// The write path of a replica's log, with group commit.
+// The write path of a replica's log, with group commit. A Replica passes the Raft core's persist
+// operations (entries, hard state, truncations, snapshots) to its LogWriter.
+//
+// To stage an operation is to add it to the log in memory. A flush writes and syncs all staged
+// operations on a worker thread. The hash chain is a running hash over a group's entries, by which
+// replicas compare their logs.
 
 #include <atomic>
 #include <cstddef>
@@ -23,8 +28,8 @@
 
 namespace lignum::server {
 
-// Writes the persist operations of one replica to disk, in order. It implements the first half of
-// the order of durability (raft/output.h).
+// Writes the persist operations of one replica to disk, in order. raft/output.h specifies what must
+// be durable before the replica may act on it.
 //
 //     stage ── log ── launch ── flush worker: hard state, then the log's job ── on_persisted
 //        │                                                          │
@@ -42,7 +47,7 @@ namespace lignum::server {
 // If a write fails, the process stops. If a flush lacks disk space or file descriptors, it is
 // retried every second; later flushes wait for it, and nothing is acknowledged meanwhile.
 //
-// Owned by a replica; called on its reactor.
+// Owned by a replica; called on its reactor (event-loop thread).
 class LogWriter {
  public:
   // The steps that install a snapshot. They run on a flush worker, one after the other.
@@ -92,9 +97,9 @@ class LogWriter {
   // References must outlive this object.
   LogWriter(Deps deps, Events& events);
 
-  // Adds the next operation. `own` is the newest term in which this replica led. The writer fills
-  // in the previous chain of entries of that term. All other entries must continue the log's chain
-  // and have rising append times.
+  // Adds the next operation. `own` is the newest term in which this replica led. Entries of that
+  // term were created here, so the writer stores the preceding hash chain value in them. All other
+  // entries came from a leader; they must continue the log's chain and have rising append times.
   void stage(raft::PersistOp operation, std::optional<Term> own);
   // Tries held operations again, after Events::may_restore returned false.
   void retry();
@@ -107,10 +112,11 @@ class LogWriter {
   [[nodiscard]] bool restoring() const {
     return !flushes_.empty() && flushes_.front().restored.has_value();
   }
-  // Stages the sync marker of an idle log and starts its flush. Returns false if none is needed.
+  // Stages a sync marker, which records on disk how far an idle log is durable, and starts its
+  // flush. Returns false if none is needed.
   bool write_sync_marker();
 
-  // Does the work that is due. Returns when there is more.
+  // Does the work that is due. Returns the time at which to call it again, if any.
   std::optional<MonotonicTime> on_timer(const Now& now);
 
  private:

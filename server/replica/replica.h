@@ -1,6 +1,12 @@
 #pragma once
 
 // The replica: drives the Raft core of one group on one node.
+//
+// Terms used below. A reactor is an event-loop thread; each group runs on one. An entry's append
+// time is the timestamp that the leader gives it; append times increase strictly within a group. A
+// checkpoint is a synced write of the group's state to LevelDB. A snapshot file holds a group's
+// whole state at one index. A replica admits entries while it leads and accepts proposals. A halted
+// replica has stopped for good, for example on corruption, while its node keeps running.
 
 #include <cstddef>
 #include <cstdint>
@@ -52,7 +58,8 @@ class ReplicaOwner {
   virtual void on_leader(std::optional<ReplicaId> leader) = 0;
   // This replica leads and has applied its own no-op, so admission may begin (invariant A2).
   virtual void on_admitting() = 0;
-  // This replica no longer leads. The view of the entries in flight is invalid.
+  // This replica no longer leads. The owner must discard what it has recorded about uncommitted
+  // entries.
   virtual void on_leadership_lost() = 0;
   // The replica has halted and will not serve again.
   virtual void on_halted() = 0;
@@ -78,18 +85,23 @@ struct ReplicaDeps {
   Duration tick = 50 * kMillisecond;
   // Size of one chunk of a snapshot, at most net::kSnapshotChunkBytes.
   std::size_t snapshot_chunk_bytes = net::kSnapshotChunkBytes;
-  // Shared by the replicas of a node. They must outlive the replica.
+  // The next three are shared by the replicas of a node and must outlive them. `pace` limits the
+  // rate at which snapshots are sent, `disk` detects a stuck disk, and `max_append_time` is the
+  // highest append time that the node has seen.
   TransferRateLimiter& pace;
   DiskWatchdog& disk;
   MaxAppendTime& max_append_time;
-  // See ConfirmedClock.
+  // How long the wall clock must keep a stable distance from the group's monotonic time before
+  // retention trusts it (ConfirmedClock). Only tests change this.
   Duration clock_proof = ConfirmedClock::kProof;
   // The log was repaired. It may lack records that other replicas had already deleted after a trim,
   // although this replica's state does not contain that trim yet.
   bool repaired = false;
+  // How fast the log is reread in the background to find corruption.
   ScrubRate scrub;
 };
 
+// The state of a replica, as shown to operators.
 struct ReplicaStatus {
   raft::Role role = raft::Role::kFollower;
   Term term;
@@ -97,10 +109,11 @@ struct ReplicaStatus {
   raft::Membership members;
   Index commit;
   Index applied;
+  // The last entry that is synced to this node's disk.
   Index durable;
   Index log_first;
   Index log_last;
-  // As SnapshotReceiver::received().
+  // While a snapshot is being received: the last of its entries that has arrived. Otherwise 0.
   Index received;
   storage::Log::Usage usage;
   std::string corruption;  // empty if there is none
@@ -109,7 +122,8 @@ struct ReplicaStatus {
 };
 
 // One node's replica of a group. It connects the Raft core, the log and the state machine, and
-// executes the core's outputs in the order of durability (raft/output.h).
+// executes the core's outputs in an order that makes data durable before anything depends on it
+// (raft/output.h).
 //
 // Owned by a group (data_group.h, meta_group.h); called on its reactor. Never blocks. Uses clocks,
 // threads and the network only through Env. The path of an entry:
@@ -198,7 +212,8 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   // Assigns an append time to the entry and proposes it. The core sets group, index and term. Fails
   // like Core::propose, or with refusal(). The caller must have checked space().
   Result<LogId> propose(Entry entry);
-  // Like propose(), with an append time of at least `time`. Used for closed-time entries.
+  // Like propose(), with an append time of at least `time`. Used for entries whose purpose is to
+  // advance closed_time().
   Result<LogId> propose_at_least(WallTime time, Entry entry);
   // Calls `callback` with the outcome of the entry `id`. Fails with kOverloaded if there are too
   // many waiters.
@@ -207,8 +222,9 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   // before this call (Raft thesis 6.4), or with the error that prevents this. May call it
   // immediately.
   void confirm_read(MonotonicTime deadline, ReadWaiters::Callback callback);
-  // Leader only; see Core::change_membership and Core::transfer_leadership. They fail like those,
-  // or with refusal(). change_membership also fails with kUnavailable if the log has no space yet.
+  // These propose a membership change and start a leadership transfer. Leader only. They fail like
+  // the raft::Core methods of the same names, or with refusal(). change_membership also fails with
+  // kUnavailable if the log has no space yet.
   Result<LogId> change_membership(std::span<const raft::MemberChange> changes);
   Result<void> transfer_leadership(ReplicaId to);
   // Makes the timer fire at this time or earlier.
@@ -221,6 +237,7 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   void halt_unreadable(const Error& error);
   // The replica has halted because its log could not be read.
   [[nodiscard]] bool log_corrupt() const { return log_corrupt_; }
+  // True if the log was repaired from other members before this replica was created.
   [[nodiscard]] bool repaired() const { return repaired_; }
   // Closes the log and its files and frees the state. Called after a stop, when another Replica has
   // taken over. Nothing else may be called after it.
@@ -228,11 +245,13 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
 
   // Starts a checkpoint with a snapshot file, unless one is running or snapshot_file_current().
   void checkpoint() { housekeeper_.checkpoint(); }
+  // True if the newest checkpoint and the newest snapshot file contain everything that is applied.
   [[nodiscard]] bool snapshot_file_current() const { return housekeeper_.snapshot_file_current(); }
-  // Starts cleaning the log, unless it is running already.
+  // Starts freeing the log segments that are no longer needed, unless it is running already.
   void clean() { housekeeper_.clean(); }
 
   [[nodiscard]] GroupId group() const { return group_; }
+  // Distinguishes this group from an earlier one that had the same id.
   [[nodiscard]] GroupIncarnation incarnation() const { return incarnation_; }
   [[nodiscard]] LogId applied() const { return applied_.id; }
   // Append time of the last applied entry. Every later entry has a later one.
@@ -241,8 +260,11 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   [[nodiscard]] WallTime last_append_time() const;
   // The highest append time that this node has seen in any group or message.
   [[nodiscard]] WallTime max_append_time() const { return max_append_time_.get(); }
+  // The clock of confirmed time: the group's age as measured by monotonic clocks. Retention uses it
+  // instead of wall clocks, which may be wrong.
   [[nodiscard]] ConfirmedClock& confirmed_clock() { return confirmed_clock_; }
-  // See ConfirmedClock::agreed_ahead.
+  // Returns the largest amount by which the wall clocks of a majority of the voters are ahead of
+  // confirmed time. Empty if no majority has reported.
   [[nodiscard]] std::optional<Duration> agreed_wall_ahead(const Now& now) const {
     return confirmed_clock_.agreed_ahead(core_.membership(), core_.self(), now);
   }
@@ -257,13 +279,14 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   // Number of snapshots that this replica has installed since it started.
   [[nodiscard]] std::uint64_t snapshots_installed() const { return receiver_.installed(); }
 
-  // A checkpoint starts after this much log was applied since the last one. The contract's bound is
-  // twice that (invariant D1), which leaves headroom for entries that arrive while the checkpoint
-  // is written.
+  // A checkpoint starts after this much log was applied since the last one. The guaranteed bound on
+  // the log without a checkpoint is twice that (invariant D1), which leaves headroom for entries
+  // that arrive while the checkpoint is written.
   static constexpr std::size_t kCheckpointLogBytes = Housekeeper::kCheckpointLogBytes;
   // Limit for the log that waits for a durable checkpoint. At the limit, entries that take space
   // are refused. Entries that free space are admitted for another kCheckpointLogBytes.
   static constexpr std::size_t kCheckpointBacklogMax = Housekeeper::kCheckpointBacklogMax;
+  // The pause before a failed checkpoint is retried.
   static constexpr Duration kCheckpointRetry = Housekeeper::kCheckpointRetry;
   // Bytes read at once when the log is replayed.
   static constexpr std::size_t kReplayBytes = std::size_t{4} << 20;

@@ -1,10 +1,16 @@
 #pragma once
 
 // The two ways in which a node applies a query to a shard: filtering out batches without a match,
-// and counting matches. Each collector serves one read (storage/log/log_search.h).
+// and counting matches. A collector is the callback object that a log search
+// (storage/log/log_search.h) consults for each batch of one read.
 //
-// A collector reports the memory that it needs for a batch to its MemoryCheck. If that refuses, the
-// batch is returned, and the client filters or counts it.
+// A search index summarizes the tokens and field values of a range of the log. The search brackets
+// the batches that one search index covers with begin() and end(); begin() returns false to skip
+// them all. For each batch, need() decides whether it is skipped, handled from the search index
+// alone (collect_from_index()), or read and passed to collect().
+//
+// A collector reports the memory that it needs for a batch to its MemoryCheck. If the check
+// refuses, the batch is returned unexamined, and the client filters or counts it.
 
 #include <cstddef>
 #include <cstdint>
@@ -51,7 +57,9 @@ class RecordFilter final : public storage::BatchCollector {
 // be decoded, and those with more long values than fit into a reply.
 class RecordCounter final : public storage::BatchCollector {
  public:
+  // Which records are counted, and how the counts are grouped.
   struct Scope {
+    // The grouping of the counts, like SQL's GROUP BY.
     CountBy by;
     // Only records with these levels, offsets and append times are counted.
     std::uint32_t level_mask = kLevelMaskAll;
@@ -69,6 +77,7 @@ class RecordCounter final : public storage::BatchCollector {
                           const storage::SearchIndexBatch& described) override;
   void collect_from_index() override;
   [[nodiscard]] Verdict collect(const Entry& batch) override;
+  // True if the search must stop, because the counts fill a reply.
   [[nodiscard]] bool full() const override;
 
   // Valid after the search.

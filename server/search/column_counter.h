@@ -1,6 +1,12 @@
 #pragma once
 
-// Counts records from the columns of a search index, without reading them.
+// Counts records from the columns of a search index, without reading the records. RecordCounter
+// (collectors.h) uses it for count queries.
+//
+// A search index summarizes a range of the log. It holds the tokens (words) of the records and, for
+// each field with few distinct values, a column: one small integer code per record that stands for
+// the record's value. A group here is a group of records with equal values, as in SQL's GROUP BY,
+// not a Raft group.
 
 #include <array>
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -24,24 +30,27 @@ namespace lignum::server {
 // outlive it.
 class ColumnCounter {
  public:
-  // Only records with a level in `level_mask` are counted.
+  // `by` specifies the grouping. Only records whose log level is in `level_mask` are counted.
   ColumnCounter(storage::SearchIndex& search_index, const CountBy& by, std::uint32_t level_mask)
       : search_index_(search_index), fields_(search_index), by_(by), level_mask_(level_mask) {}
 
-  // Prepares to count the records of the batch, starting at number `from`, whose entry in `shares`
-  // is kAll. Returns false if the search index lacks information about one of them. Counts nothing
-  // yet.
+  // Prepares to count the matching records of the batch, starting at record number `from`. `shares`
+  // holds the query's result for each record; kAll means that the record matches. Returns false if
+  // the search index lacks information about one of them. Counts nothing yet.
   [[nodiscard]] bool prepare(const storage::SearchIndexBatch& batch, std::size_t from,
                              std::span<const query::MatchExtent> shares);
   // An upper bound for the groups that count() would add.
   [[nodiscard]] std::size_t new_groups_max() const;
-  // After a successful prepare(). Adds only Counts::other_fields to `counts`.
+  // Counts the records that a successful prepare() has selected. The totals stay in this object
+  // until take(); only Counts::other_fields is added to `counts`.
   void count(Counts& counts);
 
   // The number of groups so far, and the maximum size of one group's values.
   [[nodiscard]] std::size_t groups() const { return counted_.size() + dense_keys_.size(); }
   [[nodiscard]] std::size_t value_bytes_max() const { return value_bytes_max_; }
 
+  // The number of records of one group that share the value `number` of the aggregated numeric
+  // field.
   struct Counted {
     RecordGroup group;
     std::optional<double> number;

@@ -1,6 +1,11 @@
 #pragma once
 
-// Finds the column for a name in a query, including the labels of storage/query/labels.h.
+// Finds the search index column for a field name in a query. Used by IndexFilter and ColumnCounter.
+//
+// A search index summarizes a range of the log. It holds the tokens (words) of the records and, for
+// each field with few distinct values, a column: one small integer code per record that stands for
+// the record's value. A label is a field under the name that Loki gives it, such as _label.k8s_pod
+// for k8s.pod (storage/query/labels.h).
 
 #include <functional>
 #include <map>

@@ -3,6 +3,10 @@
 // Builds search index entries from record batches, and evaluates queries against the search index.
 // Both must tokenize records identically. Otherwise a search would skip batches that contain
 // matches.
+//
+// A search index summarizes a range of the log. It holds the tokens (words) of the records and, for
+// each field with few distinct values, a column: one small integer code per record that stands for
+// the record's value. Its summary describes all batches of one shard that it covers.
 
 #include <cstdint>
 #include <map>
@@ -29,12 +33,14 @@ namespace lignum::server {
 // as `record` and `fields` are.
 [[nodiscard]] ReadRecord view_of(const RecordView& record, std::vector<FieldView>& fields);
 
-// A storage::DescribeBatch. Indexes the tokens of every searchable text, a column for every
-// queryable name, and the two columns below. Thread-safe.
+// Adds a batch to the search index that `writer` builds: the tokens of every searchable text, a
+// column for every queryable name, and the level and names columns below. Returns false if the
+// batch cannot be decoded. Has the signature storage::DescribeBatch. Thread-safe.
 [[nodiscard]] bool describe_batch(const Entry& batch, storage::SearchIndexWriter& writer);
 
 // The column with the level of each record. Null if unknown.
 [[nodiscard]] const storage::SearchIndexColumn* level_column(storage::SearchIndex& search_index);
+// Returns the level that `code` stands for in the level column. Empty for records without a level.
 [[nodiscard]] std::optional<Level> level_of_code(const storage::SearchIndexColumn& levels,
                                                  std::uint16_t code);
 
@@ -42,9 +48,9 @@ namespace lignum::server {
 [[nodiscard]] const storage::SearchIndexColumn* names_column(storage::SearchIndex& search_index);
 [[nodiscard]] std::vector<std::string_view> names_in(std::string_view value);
 
-// Evaluates a query against one search index. Each result is kNone, kAll or kUnknown; for kUnknown
-// the caller must read the records. Not thread-safe; the query and the search index must outlive
-// it.
+// Evaluates a query against one search index. Each result is kNone (no record matches), kAll (every
+// record matches) or kUnknown; for kUnknown the caller must read the records. Not thread-safe; the
+// query and the search index must outlive it.
 class IndexFilter final : private query::TokenFilter {
  public:
   // The search index must have a summary.
@@ -53,7 +59,8 @@ class IndexFilter final : private query::TokenFilter {
 
   // False if no indexed record matches. Reads only the Bloom filter pages of the query's tokens.
   [[nodiscard]] bool may_match();
-  // Evaluates the query against the tokens, times and `levels` of the batch.
+  // Evaluates the query against the tokens and times of the batch as a whole. `levels` is the mask
+  // of the log levels that occur in the batch.
   [[nodiscard]] query::MatchExtent match_extent_of(const storage::SearchIndexBatch& batch,
                                                    std::uint32_t levels);
   // Returns a result for each record, also using the columns. Valid until the next call.

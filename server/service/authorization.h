@@ -1,6 +1,11 @@
 #pragma once
 
 // Determines the permission that each request requires, and checks whether the caller has it.
+//
+// Used by dispatch() and the services. Users and their rules are stored in the metadata group, the
+// Raft group that holds the cluster metadata. Each node checks requests against its own copy, which
+// it reaches through the Router, and regularly has that group confirm that the copy is current. A
+// key is a user's secret credential.
 
 #include <functional>
 #include <optional>
@@ -19,6 +24,7 @@
 
 namespace lignum::server {
 
+// The permission that a request needs, and the object on which it needs it.
 struct Requirement {
   Permission permission = Permission::kNothing;
   // The name of the stream or consumer group.
@@ -34,14 +40,16 @@ struct Requirement {
 // in memory. The client requests the rest again.
 inline constexpr int kResolveNamesMax = 256;
 
-// kNotFound if the request names a stream by an id that `table` does not have.
+// Returns what `request` requires. Fails with kNotFound if the request names a stream by an id that
+// `table` does not have.
 [[nodiscard]] Result<Requirement> requirement_of(const wire::Request& request,
                                                  const net::RoutingTable& table);
 
-// Calls check_access() with the rules that this node currently knows. Costs a few map lookups.
-// Thread-safe. Fails with kUnavailable if the metadata group has not confirmed the users since
-// startup, or within AccessPolicy::staleness_max. If `requirement` has an id, a refusal reveals
-// the stream's name only to a user with another permission on it.
+// Checks that `caller` meets `requirement`, by calling check_access() with the rules that this node
+// currently knows. Costs a few map lookups. Thread-safe. Fails with kUnavailable if the metadata
+// group has not confirmed the users since startup, or within AccessPolicy::staleness_max. If
+// `requirement` has an id, a refusal reveals the stream's name only to a user with another
+// permission on it.
 [[nodiscard]] Result<void> check_requirement(const Router& router, const AccessPolicy& policy,
                                              const Caller& caller, const Requirement& requirement);
 // Like check_requirement(), for a request. Also returns the errors of requirement_of().
@@ -72,13 +80,14 @@ void refresh_users(const Router& router);
 // False if the users were confirmed too long ago (AccessPolicy::staleness_max).
 [[nodiscard]] bool trusts_users(const Router& router, const AccessPolicy& policy);
 
+// Repeats an access check, after the rules were refreshed.
 using Check = std::move_only_function<Result<void>()>;
 using AuthorizationCallback = std::move_only_function<void(Result<void>)>;
 
 // This node's rules may be stale, so before refusing a request it fetches the newest ones from the
 // metadata group and checks again. `refusal` is the result of the first check. Fails with
 // kUnavailable if there is no reply. Thread-safe; `decided` is called once, on this thread or on
-// the metadata group's reactor.
+// the metadata group's reactor (event-loop thread).
 void confirm_refusal(const Router& router, const Caller& caller, Error refusal,
                      MonotonicTime deadline, Check check, AuthorizationCallback decided);
 
@@ -87,9 +96,9 @@ void authorize(const Router& router, const AccessPolicy& policy, const Caller& c
                const Requirement& requirement, MonotonicTime deadline,
                AuthorizationCallback decided);
 
-// Authorizes a client's hello. Permissions are checked per request, so this rejects only clients
-// that have no access at all, and remote clients that would send credentials or records in plain
-// text.
+// Authorizes a client's hello, the first message on a connection. Permissions are checked per
+// request, so this rejects only clients that have no access at all, and remote clients that would
+// send credentials or records in plain text.
 void authorize_hello(const Router& router, const AccessPolicy& policy, const Caller& caller,
                      AuthorizationCallback decided);
 

@@ -1,6 +1,11 @@
 #pragma once
 
-// Automatic rebalancing of shards (docs/operating/rebalancing.md).
+// Automatic rebalancing: moves shards from busy data groups to idle ones
+// (docs/operating/rebalancing.md).
+//
+// A data group is a Raft group that stores shards of many streams. The metadata group is the Raft
+// group that stores the cluster metadata. A section is the contiguous offset range of a shard that
+// one Raft group stores; moving the shard to another group seals the section and starts a new one.
 
 #include <cstddef>
 #include <map>
@@ -23,13 +28,15 @@ struct ServiceContext;
 
 // Balances the cluster's load while this node is the metadata leader.
 //
-// It measures all nodes every kMeasure and keeps a moving average per shard. It plans one move at
-// a time, using shard_balance.h, and reports disk usage to the ReplicaAllocator. A new leader
-// starts with no measurements. Part of the ServiceContext; its state is confined to the metadata
-// group's reactor.
+// It measures all nodes every kMeasure and keeps a moving average per shard. It plans one move at a
+// time, using shard_balance.h, and reports disk usage to the ReplicaAllocator, which assigns the
+// replicas of groups to nodes. A new leader starts with no measurements. Part of the
+// ServiceContext; its state is confined to the metadata group's reactor (event-loop thread).
 class Balancer {
  public:
+  // The interval between two measurements.
   static constexpr Duration kMeasure = 10 * kSecond;
+  // The half-life of the moving average.
   static constexpr Duration kHalfLife = 10 * kMinute;
   // Number of measurements in which all nodes replied that must precede the first move.
   static constexpr int kMeasurementsMin = 12;
@@ -37,14 +44,16 @@ class Balancer {
   static constexpr Duration kPause = 2 * kSecond;
   // A planned move that has not happened is withdrawn after this time.
   static constexpr Duration kPlan = kMinute;
-  // A shard stays this long after a move, and twice as long for each older section that it has.
+  // A shard is not moved again for this long after a move, and twice as long for each older section
+  // that it has.
   static constexpr Duration kCooldown = kHour;
   // A group receives no shards while any of its disks is fuller than this fraction.
   static constexpr double kDiskFillMax = 0.8;
 
   // Call this once a second, from any thread. `context` owns this object.
   void on_tick(const ServiceContext& context);
-  // Must be called on the reactor of `meta`, which must be the leader.
+  // Returns the balancer's status for operators, including the load of each group and what prevents
+  // moves. Must be called on the reactor of `meta`, which must be the leader.
   [[nodiscard]] wire::BalanceState describe(const ServiceContext& context,
                                             const MetaGroup& meta) const;
 

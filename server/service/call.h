@@ -1,6 +1,7 @@
 #pragma once
 
-// Types and helpers shared by all services: the request, its reply, and shard lookup.
+// Types and helpers shared by all services: the request, its reply, and shard lookup. A service is
+// the function that handles one kind of client request (services.h).
 
 #include <atomic>
 #include <cstddef>
@@ -40,6 +41,7 @@ using Respond = std::move_only_function<void(ServiceReply)>;
 // A client's request as passed to the services.
 struct Call {
   wire::Request request;
+  // The bytes that follow the request's header, such as the record batch of an append.
   Payload payload;
   // The server replies with an error at this time.
   MonotonicTime deadline{};
@@ -51,15 +53,19 @@ struct Call {
   // The request comes from the Kafka front end, which has already enforced the caller's quotas. An
   // append then follows Kafka's rules for expired producers and for records without a timestamp.
   bool from_kafka = false;
-  // For an append: the section to send it to, instead of the newest one.
+  // For an append: the section to send it to, instead of the newest one. A section is the
+  // contiguous offset range of a shard that one Raft group stores; moving the shard to another
+  // group seals the section and starts a new one.
   std::optional<net::Section> section{};
   // For an append that exceeds its user's quota: the time until which it is delayed.
   MonotonicTime not_before{};
   // The account that is charged for the request in ServiceContext::budgets. Set by dispatch().
   net::Account account{};
-  // The grant that a read grows for its reply, before it responds. Null: not charged.
+  // The request's reservation in the node's memory budget. A read enlarges it to cover the reply
+  // before it responds. Null if the request's memory is not accounted.
   std::shared_ptr<net::Grant> memory{};
-  // Set for a search before it is passed to the read services (search.h).
+  // Set for a search (a read with a query or a count) before it is passed to the read services
+  // (search.h).
   std::shared_ptr<Search> search{};
 };
 
@@ -79,6 +85,7 @@ inline constexpr std::size_t kFailureTextMax = 4096;
 // "..." if something was cut.
 [[nodiscard]] std::string cut_text(std::string_view text, std::size_t bytes_max);
 
+// Encodes a hash chain value for a reply: 16 bytes, the low half first, little-endian.
 [[nodiscard]] std::string chain_bytes(const Hash128& chain);
 
 // Returns the stream of a shard, valid as long as `table`. Fails with kNotFound if the cluster
@@ -87,11 +94,13 @@ inline constexpr std::size_t kFailureTextMax = 4096;
                                                           const net::RoutingTable& table,
                                                           ShardKey shard);
 
-// Checks that a producer id was allocated or is a content id. Fails with kUnknownProducer if not,
-// or with kUnavailable if this node may not know it yet. Without this check a client could invent a
-// very high id, and once its producer state was evicted, the shard would refuse all new producers.
+// Checks that a producer id was allocated or is a content id (one that a client derives from a
+// batch's records, to deduplicate repeated requests). Fails with kUnknownProducer if not, or with
+// kUnavailable if this node may not know it yet. Without this check a client could invent a very
+// high id, and once its producer state was evicted, the shard would refuse all new producers.
 [[nodiscard]] Result<void> check_producer(const Router& router, ProducerId producer);
 
+// Fills in the description of `stream` for a reply.
 void encode_stream(const net::StreamRoute& stream, wire::StreamInfo& info);
 
 // Adds streams to a reply until it has kBytesMax. That is well below the 256 KiB of a header, and

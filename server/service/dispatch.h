@@ -1,8 +1,10 @@
 #pragma once
 
 // Routes each client request to its service with a deadline, if the caller is authorized
-// (authorization.h) and within its quotas (quota.h). Runs on the connection's reactor; never blocks
-// or throws. An exception from a library becomes kInternal. Services may reply from any reactor.
+// (authorization.h) and within its quotas (quota.h). A service is the function that handles one
+// kind of request (services.h). dispatch() runs on the connection's reactor (event-loop thread); it
+// never blocks or throws. An exception from a library becomes kInternal. Services may reply from
+// any reactor.
 
 #include <functional>
 #include <memory>
@@ -23,22 +25,26 @@ namespace lignum::server {
 
 // The objects that services use. Must outlive all requests.
 struct ServiceContext {
+  // Gives access to the routing table and to the Raft groups on this node.
   const Router& router;
   NodeInfo info;
   // Returns the host:port at which clients reach a node, or nothing if it is unknown. Called for
   // each request, because the node's own port may be known only after the server listens. Called on
   // any reactor.
   std::function<std::optional<std::string>(NodeId)> address_of;
+  // The node's settings for authentication and authorization.
   AccessPolicy access{};
   // The resource pools shared by all callers.
   net::Budgets budgets = net::unlimited_budgets();
   // Returns the CPU time of the calling thread. Simulations have none.
   std::function<Duration()> thread_cpu_time = [] { return Duration::zero(); };
+  // Tracks each user's consumption against its quotas.
   std::shared_ptr<RateLimits> rates = std::make_shared<RateLimits>();
+  // Moves shards between groups to even out the load.
   std::shared_ptr<Balancer> balancer = std::make_shared<Balancer>();
 };
 
-// `respond` is called exactly once.
+// Serves one request. `respond` is called exactly once.
 void dispatch(const ServiceContext& context, Call call, Respond respond);
 
 }  // namespace lignum::server

@@ -1,6 +1,7 @@
 #pragma once
 
-// Measures the load of this node and collects the load of all nodes. The functions are thread-safe,
+// Measures the load (the append rates of shards) of this node and collects the load of all nodes,
+// for the Balancer and for operators who list the busiest shards. The functions are thread-safe,
 // and callbacks may run on any thread.
 
 #include <functional>
@@ -29,14 +30,17 @@ struct ClusterLoad {
 
   // Sums each shard's rate over all nodes that have recently led it.
   [[nodiscard]] std::map<ShardKey, wire::AppendRate> shards() const;
+  // Returns the node that leads each Raft group, according to the replies.
   [[nodiscard]] std::map<GroupId, NodeId> leaders() const;
 };
 
-// Queries all nodes, and waits at most two seconds. `stream` is a name, or empty.
+// Queries all nodes, and waits at most two seconds. `stream` names the stream to report; if it is
+// empty, the nodes report their busiest shards.
 void measure_cluster(const ServiceContext& context, const std::string& stream,
                      std::function<void(ClusterLoad)> done);
 
-// Returns the load figure that the balancer uses (server/state/meta/shard_balance.h).
+// Returns the load figure that the balancer uses: bytes per second, plus a fixed cost for each
+// batch (server/state/meta/shard_balance.h).
 [[nodiscard]] double load_of(const wire::AppendRate& rate);
 
 }  // namespace lignum::server

@@ -1,6 +1,7 @@
 #pragma once
 
-// Node-level services: status and log level.
+// The handlers of the client requests that concern a node as a whole: reporting its status and
+// setting its log level. dispatch() calls them.
 
 #include <cstddef>
 #include <cstdint>
@@ -21,7 +22,9 @@ namespace lignum::server {
 
 struct ServiceContext;
 
-// Information about the process. Filled in by App; the functions are called on reactors.
+// Information about the process. Filled in by App, the server's top-level object; the functions are
+// called on reactors (event-loop threads). The token is the cluster's shared secret, from which the
+// cluster's keys are derived.
 struct NodeInfo {
   std::string cluster_id;  // 16 bytes
   std::uint32_t node_id = 0;
@@ -38,16 +41,19 @@ struct NodeInfo {
   std::function<std::uint32_t()> connections;
   // The number of unauthenticated connections.
   std::function<std::uint32_t()> connections_without_login = [] { return 0U; };
-  // --insecure
+  // True if the node runs with --insecure, which allows access without encryption or
+  // authentication.
   bool insecure = false;
   // How far the wall clock is ahead of those of the other nodes; empty if none is known.
   std::function<std::optional<Duration>()> clock_ahead = [] { return std::nullopt; };
+  // Changes the level of the node's own diagnostic log, given the name of a level.
   std::function<Result<std::string>(std::string_view)> set_log_level;
   // Generates a user key: "lgn_" and 32 random bytes as 43 characters (base64url).
   std::function<std::string()> make_user_key = nullptr;
   // The cluster's public key, for connection strings. Empty while the node has no token.
   std::function<std::string()> cluster_key = [] { return std::string(); };
-  // As ClusterKeys::sign_backup(). Returns an empty string while the node has no token.
+  // Signs the digest of a backup file with the cluster's key (Ed25519, 64 bytes). Returns an empty
+  // string while the node has no token.
   std::function<std::string(std::string_view digest)> sign_backup = [](std::string_view) {
     return std::string();
   };
@@ -62,7 +68,8 @@ struct NodeInfo {
 void encode_group(const ReplicaStatus& status, std::size_t corruption_bytes_max,
                   wire::GroupStatus& group);
 
-// Collects the status of every group, including halted ones, and of the pools.
+// Collects the status of every group, including halted ones, and of the shared resource pools
+// (net::Budgets).
 void serve_stat(const ServiceContext& context, const Call& call, Respond respond);
 void serve_set_log_level(const NodeInfo& info, const Call& call, Respond respond);
 

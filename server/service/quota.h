@@ -1,6 +1,8 @@
 #pragma once
 
-// Enforces per-user quotas on requests (server/access/rate_limits.h).
+// Enforces per-user quotas on requests: bytes written and read per second, CPU time of searches,
+// and new producer ids. The request handlers call these functions; server/access/rate_limits.h
+// keeps the counters. A search is a read with a query or a count.
 
 #include <cstdint>
 #include <optional>
@@ -20,8 +22,9 @@ namespace lignum::server {
 // longer. Agents such as Promtail give up on a request after 10 s.
 inline constexpr Duration kWriteDelayMax = 5 * kSecond;
 
-// Returns the time after which the user of `caller` may continue. Counts `bytes` only if that is at
-// most `wait_max`; otherwise the request must not be served.
+// Returns how long the user of `caller` must wait before it may transfer `bytes` in the direction
+// `flow`. Charges the bytes only if the wait is at most `wait_max`; otherwise the request must not
+// be served.
 [[nodiscard]] Duration admit_bytes(const ServiceContext& context, const Caller& caller,
                                    RateLimits::Flow flow, std::uint64_t bytes,
                                    Duration wait_max = Duration::zero());
@@ -50,7 +53,7 @@ Duration charge_search_cpu(const ServiceContext& context, const std::string& acc
                            Duration cpu_time);
 
 // Returns the refusal of a search whose user is above its --search-cpu, or of a request for a
-// producer id whose user has taken too many.
+// producer id whose user has taken too many. Returns nothing if the request may proceed.
 [[nodiscard]] std::optional<ServiceReply> enforce_quota(const ServiceContext& context,
                                                         const Call& call);
 

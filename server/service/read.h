@@ -1,6 +1,10 @@
 #pragma once
 
-// Read helpers shared by the read services and bulk requests (bulk.cc).
+// Helpers shared by the handlers of reads of one shard and of bulk requests (bulk.cc), which read
+// many shards of one Raft group at once.
+//
+// A section is the contiguous offset range of a shard that one Raft group stores; moving the shard
+// to another group seals the section and starts a new one.
 
 #include <memory>
 
@@ -15,12 +19,15 @@
 namespace lignum::server {
 
 // Reads the section that `wanted` names from the applied state, without waiting for records.
-// `search` is Call::search. Must be called on the group's reactor; `respond` also runs there.
+// `search` holds the query that filters or counts the records; it is null for a plain read.
+// `memory`, unless null, is the request's memory reservation, which is enlarged to cover the reply.
+// Must be called on the group's reactor (event-loop thread); `respond` also runs there.
 void read_now(DataGroup& group, const wire::ReadRequest& wanted,
               const std::shared_ptr<Search>& search, const std::shared_ptr<net::Grant>& memory,
               Respond respond);
 
-// `now` is the node's wall clock.
+// Fills in the reply to a request for a shard's first and next offsets. `now` is the node's wall
+// clock.
 void encode_offsets(const OffsetsOutcome& outcome, WallTime now, wire::OffsetsReply& reply);
 
 }  // namespace lignum::server

@@ -2,10 +2,12 @@
 
 // Runs searches, which are reads with a query or a count (docs/design/0031-budgets.md).
 //
-// A search proceeds in steps, one for each read of a shard. Each step takes a slot of
-// net::Budgets::searches, is charged to its user's --search-cpu, and stops when its request is
-// cancelled or its deadline passes. The query is also parsed in the pool, because compiling
-// patterns can be slow and must not block a reactor.
+// dispatch() creates a Search for such a request, and the read handlers execute it in steps. A step
+// is one time-limited scan of part of one shard, on a thread pool. Each step takes one of the
+// node's slots for concurrent searches (net::Budgets::searches), is charged to its user's CPU quota
+// (--search-cpu), and stops when its request is cancelled or its deadline passes. The query is also
+// parsed in the pool, because compiling patterns can be slow and must not block a reactor
+// (event-loop thread).
 
 #include <atomic>
 #include <functional>
@@ -39,8 +41,9 @@ class Search {
   Search(const ServiceContext& context, const Call& call);
 
   [[nodiscard]] const ServiceContext& context() const { return context_; }
+  // The account that is charged for the slots and the memory of the search.
   [[nodiscard]] const net::Account& account() const { return account_; }
-  // As Call::cancelled.
+  // The flag becomes true when the client cancels the search or disconnects. May be null.
   [[nodiscard]] const std::shared_ptr<const std::atomic<bool>>& cancelled() const {
     return cancelled_;
   }
@@ -60,7 +63,8 @@ class Search {
   std::optional<query::Query> query_ GUARDED_BY(mutex_);
 };
 
-// One step of a Search, which filters or counts.
+// One step of a Search. It wraps a RecordFilter or a RecordCounter (collectors.h) and adds the
+// slot, the time limit and the CPU accounting.
 class PooledSearchStep final : public SearchStep {
  public:
   // A step ends with the first batch after this time slice, so that other steps can run and the
@@ -73,9 +77,14 @@ class PooledSearchStep final : public SearchStep {
   // After run(): what was counted. Null if the step does not count.
   [[nodiscard]] const Counts* counts() const { return counts_ ? &*counts_ : nullptr; }
 
+  // Tries to take a search slot. If it returns false, `wake` is called once the step has got a
+  // slot.
   [[nodiscard]] bool admit(std::move_only_function<void()> wake) override;
+  // Scans the batches that `plan` describes. Runs on the thread pool, after admit().
   [[nodiscard]] Result<storage::SearchResult> run(storage::SearchPlan& plan) override;
 
+  // The storage::BatchCollector interface, which the scan calls during run(). These methods forward
+  // to the wrapped filter or counter; full() also ends the step when its time is up.
   bool begin(storage::SearchIndex& search_index) override {
     return collector_->begin(search_index);
   }

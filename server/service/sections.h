@@ -1,11 +1,14 @@
 #pragma once
 
-// Presents the sections of a shard (net/routing/sections.h) to clients as one shard.
+// Routes reads, offsets requests and trims to the right section of a shard, so that clients see one
+// shard. A section is the contiguous offset range of a shard that one Raft group stores; moving the
+// shard to another group seals the section and starts a new one. A sealed section accepts no more
+// appends.
 //
 // Clients know only the group of each shard's newest section. For an older section, the node
-// queries its own replica, or else that group's leader through the internal client. A node that
-// does not know the newest section yet finds a sealed one, which never claims to be the end of the
-// shard. The functions are thread-safe.
+// queries its own replica, or else that group's leader as a client would. A node with stale
+// metadata may mistake a sealed section for the newest one; the reply of a sealed section never
+// claims to be the end of the shard. The functions are thread-safe.
 
 #include "net/routing/sections.h"
 #include "raft/base/types.h"

@@ -1,6 +1,11 @@
 #pragma once
 
 // The services: one function for each kind of client request. dispatch() calls them.
+//
+// Each service calls `respond` exactly once. The Router gives access to the routing table and to
+// this node's Raft groups. A reactor is an event-loop thread; each group runs on one. A section is
+// the contiguous offset range of a shard that one Raft group stores; moving the shard to another
+// group seals the section and starts a new one.
 
 #include <functional>
 #include <memory>
@@ -30,6 +35,8 @@ void serve_append(const ServiceContext& context, Call call, Respond respond);
 // The read services: read a section's batches from an offset, and get its first and next offsets.
 // These and serve_trim() use this node's replica of `group`; sections.h locates the sections.
 
+// `search` holds the query of a filtering or counting read, and is otherwise null. `memory`, unless
+// null, is the request's memory reservation, which is enlarged to cover the reply.
 void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wanted,
                 const std::shared_ptr<Search>& search, MonotonicTime deadline,
                 const std::shared_ptr<net::Grant>& memory, Respond respond);
@@ -39,7 +46,9 @@ void serve_offsets(const Router& router, GroupId group, const wire::OffsetsReque
 // The services for readers of many shards of one group (bulk.cc). Both omit streams on which the
 // caller has no permission.
 
+// Reads many shards, or returns their offsets, without waiting for records.
 void serve_bulk(const ServiceContext& context, Call call, Respond respond);
+// Waits until a shard of the group gets records, or is trimmed, moved or deleted.
 void serve_watch(const ServiceContext& context, const Call& call, Respond respond);
 
 // Reads a whole group for a backup (server/group/group_reader.h).
@@ -54,6 +63,7 @@ void serve_list_streams(const Router& router, const AccessPolicy& access, const 
                         Respond respond);
 // Queries the group of each shard. If a group is halted, the reply marks its shards as unavailable.
 void serve_describe_stream(const Router& router, const Call& call, Respond respond);
+// Deletes the records below an offset.
 void serve_trim(const Router& router, GroupId group, const wire::TrimRequest& wanted,
                 MonotonicTime deadline, Respond respond);
 void serve_change_stream(const Router& router, const Call& call, Respond respond);
@@ -62,19 +72,25 @@ void serve_delete_stream(const Router& router, const Call& call, Respond respond
 // Returns the host:port at which clients reach a node. Empty if it is unknown.
 using AddressOf = std::function<std::optional<std::string>(NodeId)>;
 
+// Tells a client how to reach the nodes and groups of the cluster.
 void serve_routing(const Router& router, const AddressOf& address_of, Respond respond);
-// Omits streams on which the caller has no permission.
+// Looks up the ids of streams and the groups of their shards by name. Omits streams on which the
+// caller has no permission.
 void serve_resolve(const Router& router, const AccessPolicy& access, const Call& call,
                    Respond respond);
+// Allocates an id for an idempotent producer.
 void serve_init_producer(const Router& router, const Call& call, Respond respond);
 
 // Lists the members from this node's copy of the cluster metadata: immediately, or once that copy
 // is newer than the client's.
 void serve_cluster(const Router& router, const Call& call, Respond respond);
-// Only the metadata leader admits a node. Other nodes reply with kNotLeader and name the leader. A
-// caller without the token receives the path of this node's token file, never the token.
+// Adds a node to the cluster. Only the leader of the metadata group admits a node. Other nodes
+// reply with kNotLeader and name the leader. A caller without the token (the cluster's shared
+// secret) receives the path of this node's token file, never the token.
 void serve_join(const ServiceContext& context, const Call& call, Respond respond);
+// Marks a node as draining, so that its replicas move to other nodes, or clears the mark.
 void serve_drain_node(const Router& router, const Call& call, Respond respond);
+// Adds Raft groups that store shards.
 void serve_add_groups(const Router& router, const Call& call, Respond respond);
 void serve_remove_node(const Router& router, const Call& call, Respond respond);
 

@@ -1,6 +1,7 @@
 #pragma once
 
-// Parses the command line of logd, together with the environment and the configuration file.
+// Parses the command line of logd, the server program, together with the environment and the
+// configuration file.
 //
 //     logd [flags]                      serve
 //     logd check-config [--config F]    validate the configuration and report the result
@@ -51,13 +52,18 @@ struct RestoreRequest {
   std::string at{};
   // The public key that must have signed the backup. May be empty.
   std::string cluster_key{};
+  // Allows a backup that has missing records.
   bool incomplete = false;
+  // The restored cluster replaces the old one and reuses its token (shared secret) from
+  // --token-file.
   bool old_cluster_is_gone = false;
   bool dry_run = false;
 };
 
+// The parsed command line. `recover` and `restore` apply only to the action of the same name.
 struct Command {
   Action action = Action::kServe;
+  // The output of Action::kPrint, such as the help text.
   std::string text;
   Settings settings;
   RecoverRequest recover;

@@ -1,6 +1,7 @@
 #pragma once
 
-// The settings of logd, and the source of each value.
+// The settings of logd, the server program, and the source of each value. command_line.h fills them
+// in at startup.
 //
 // There are four layers; each overrides the previous one: defaults, configuration file (TOML),
 // environment (LOGD_*), flags. A setting has the same name in all of them: `log.level` is `level`
@@ -29,15 +30,18 @@ inline constexpr std::array<std::string_view, 5> kLogLevels = {"trace", "debug",
                                                                "error"};
 
 struct Options {
+  // host:port on which the node accepts clients and other nodes.
   std::string listen = "127.0.0.1:7400";
   // host:port for HTTP; "off" for none; "auto": port 7402 on the host of `listen` if that has port
   // 7400, else none.
   std::string http = "auto";
+  // The data directory.
   std::string data = "./lignum-data";
   // host:port of a member of the cluster that a node without data joins. If empty, the node starts
   // a new cluster.
   std::string join;
-  // A file with the cluster's token, for a node that has none in its data directory.
+  // A file with the cluster's token, the shared secret by which nodes authenticate each other.
+  // Needed by a node that has no token in its data directory.
   std::string token_file;
   // host:port at which other nodes and clients reach this node. Empty: `listen`.
   std::string advertise;
@@ -46,8 +50,8 @@ struct Options {
   std::string zone;
   // The replicas of a node that has been unreachable for this long are rebuilt on other nodes.
   std::chrono::milliseconds replace_after = std::chrono::minutes(10);
-  // A node stops serving users if the metadata group has not confirmed its user table for this
-  // long. Empty: no limit.
+  // A node stops serving users if the metadata group (the Raft group that stores the users) has not
+  // confirmed for this long that the node's copy of the users is current. Empty: no limit.
   std::optional<std::chrono::milliseconds> access_max_staleness = std::chrono::minutes(1);
   // Allows access without encryption or authentication.
   bool insecure = false;
@@ -57,13 +61,16 @@ struct Options {
   std::string tls_key;
   // Additional names and addresses for the cluster-signed certificate, separated by commas.
   std::string tls_names;
-  // Number of data groups in a new data directory; an existing one keeps its number.
+  // Number of data groups (Raft groups that store shards) in a new data directory; an existing one
+  // keeps its number.
   std::uint32_t groups = 8;
-  // Number of threads that run connections and groups. 0: one fewer than there are cores, but at
-  // least one.
+  // Number of event-loop threads that run connections and groups. 0: one fewer than there are
+  // cores, but at least one.
   std::uint32_t reactors = 0;
+  // Number of threads that write and sync logs.
   std::uint32_t flush_workers = 8;
-  // Whether to build search indexes and compress sealed segments. Existing ones are always used.
+  // Whether to build search indexes and compress sealed segments. Existing search indexes and
+  // compressed segments are used either way.
   bool search_indexes = true;
   bool compress_segments = true;
   // File to which the bound port is written, for scripts. Empty: none.
@@ -72,19 +79,20 @@ struct Options {
   std::string log_level = "info";
   LogFormat log_format = LogFormat::kHuman;
 
-  // Defaults for new streams.
+  // Defaults for new streams: the number of shards, and the age and size limits. An empty limit
+  // means that there is none.
   std::uint32_t stream_shards = 4;
   std::optional<std::chrono::milliseconds> stream_retention = std::chrono::days(7);
   std::optional<std::uint64_t> stream_retention_bytes;
 
-  // A directory or an S3 URL. Empty: the node makes no backups.
+  // Where backups are written: a directory or an S3 URL. Empty: the node makes no backups.
   std::string backup_to;
   // The file of backup keys (net/client/backup/key_file.h). Empty: backups are not encrypted.
   std::string backup_key_file;
   std::chrono::milliseconds backup_every = std::chrono::days(1);
-  // Empty: backups are never deleted.
+  // How long backups are kept. Empty: backups are never deleted.
   std::optional<std::chrono::milliseconds> backup_keep = std::chrono::days(30);
-  // Bytes of records per second. Empty: no limit.
+  // The speed limit of a backup, in bytes of records per second. Empty: no limit.
   std::optional<std::uint64_t> backup_rate = std::uint64_t{20} << 20;
 
   std::uint32_t connections_max = 4096;

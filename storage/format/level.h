@@ -3,7 +3,8 @@
 // Severity of a record, numbered as in OpenTelemetry (logs data model, SeverityNumber 1..24).
 //
 // On disk and on the wire, the level is the record header "level". Lignum's own programs write the
-// decimal number as text; Kafka clients may also write a name. Syslog numbers are for people.
+// decimal number as text; Kafka clients may also write a name. Syslog numbers (0..7) are accepted
+// in input such as filters, but are not stored.
 
 #include <cstdint>
 #include <optional>

@@ -1,6 +1,7 @@
 #pragma once
 
-// Views of a single record: the input to a batch and the output from one.
+// Non-owning views of a single Kafka-format record: RecordInput goes into a BatchBuilder, and
+// RecordView comes out of a BatchReader.
 
 #include <cstdint>
 #include <optional>
@@ -13,7 +14,8 @@
 
 namespace lignum {
 
-// A field of a record. A missing value is different from an empty one.
+// A Kafka record header. Lignum uses headers for the log level and for named fields. A missing
+// value is different from an empty one.
 struct HeaderView {
   std::string_view key;
   std::optional<Bytes> value;

@@ -50,8 +50,9 @@ struct BatchLimits {
   std::size_t decompressed_bytes_max = kDecompressedBytesMax;
 };
 
-// Ids from here on are never allocated to a producer. Such an id is derived from the content of a
-// batch, and stands for this batch alone (docs/design/0015-content-ids.md).
+// Ids from here on are never allocated to a producer. Such a content id is derived from the records
+// of a batch and stands for this batch alone, so that the server recognizes a repeated request even
+// if its sender keeps no state (docs/design/0015-content-ids.md).
 inline constexpr ProducerId kContentIds{std::int64_t{1} << 62};
 [[nodiscard]] constexpr bool is_content_id(ProducerId id) { return id >= kContentIds; }
 
@@ -106,10 +107,11 @@ inline constexpr std::uint16_t kBatchDeleteHorizonBit = 0x40;
                                                                 const BatchLimits& limits,
                                                                 const MemoryCheck& check = {});
 
-// The properties of a batch, as computed by validate_batch(). They are copied into the entry
-// header.
+// The properties of a batch, as computed by validate_batch(). They are copied into the header of
+// the Raft log entry that holds the batch.
 struct BatchSummary {
   std::uint32_t record_count = 0;
+  // The range of the records' timestamps.
   TimeMs event_time_min = 0;
   TimeMs event_time_max = 0;
   // The levels that occur, as level_bit() values. Bit 0 is set if a record has no level.

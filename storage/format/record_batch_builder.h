@@ -29,8 +29,8 @@ class BatchBuilder {
 
   // Appends one record. kTooLarge if the record is over its limit or the batch would exceed
   // batch_bytes_max (then call build() and clear(), and add the record again). kInvalidArgument if
-  // there are more headers than kRecordHeadersMax, or if the
-  // timestamp is too far from the first one. After an error the batch is unchanged.
+  // there are more headers than kRecordHeadersMax, or if the timestamp is too far from the first
+  // one. After an error the batch is unchanged.
   [[nodiscard]] Result<void> add(const RecordInput& record);
 
   [[nodiscard]] std::uint32_t record_count() const { return record_count_; }

@@ -33,6 +33,7 @@ class RecordWriter {
  public:
   explicit RecordWriter(std::span<std::byte> out) : out_(out) {}
 
+  // True if all of the memory has been written.
   [[nodiscard]] bool full() const { return out_.empty(); }
   // Most varints have one byte, so that case is inline.
   void varint(std::int64_t value) {
@@ -80,6 +81,7 @@ class RecordCursor {
   std::uint8_t byte();
   // Reads a length and that many bytes. Returns nothing for the length -1.
   std::optional<Bytes> nullable_bytes();
+  // Reads the next `count` bytes.
   Bytes take(std::int64_t count);
 
  private:
@@ -91,6 +93,7 @@ class RecordCursor {
 
 // The decoded parts of one record, without its headers.
 struct RecordFields {
+  // The size of the record without its length field.
   std::size_t body_bytes = 0;
   std::int64_t timestamp_delta = 0;
   std::int64_t offset_delta = 0;

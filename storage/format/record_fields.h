@@ -1,6 +1,8 @@
 #pragma once
 
-// Maps record headers to fields, and defines the reserved header names.
+// Converts the Kafka headers of a record into the fields that readers and queries see, and defines
+// the reserved header names. A field is a name and a text value; every header is one, except those
+// that hold the log level and the sub-millisecond part of the timestamp.
 
 #include <cstddef>
 #include <cstdint>
@@ -19,7 +21,8 @@ namespace lignum {
 // displayed nor included in full-text search.
 inline constexpr std::string_view kPositionField = "file_position";
 
-// The header that stores ReadRecord::event_nanos in decimal digits.
+// The header that stores ReadRecord::event_nanos, the nanoseconds to add to the record's
+// millisecond timestamp, in decimal digits.
 inline constexpr std::string_view kNanosHeader = "__ns";
 
 // Returns the nanoseconds if this is a valid kNanosHeader.
@@ -44,9 +47,9 @@ inline constexpr std::string_view kNanosHeader = "__ns";
   return std::nullopt;
 }
 
-// Sets `fields` to the fields of a record, without the level and the nanoseconds. A
-// header "level" that is not the record's level becomes the field "level_", as in
-// all other input.
+// Sets `fields` to the fields of a record, without the level and the nanoseconds. A header "level"
+// that is not the record's level becomes the field "level_", so that the name "level" always means
+// the log level.
 inline void list_fields(const RecordView& record, std::vector<FieldView>& fields) {
   fields.clear();
   bool has_level = false;

@@ -2,14 +2,16 @@
 
 // Disk space reserved for this node, because freeing space itself requires space.
 //
-// A trim frees nothing until the group's state has been written twice and the manifest once, which
-// is impossible on a full disk. The node therefore keeps a fully allocated file, `reserve`. When
-// one of the node's own small writes fails for lack of space, the file is shrunk by slightly more
-// than the write needs, and the write is retried immediately. Other programs may consume the
-// surplus, but not all of the freed space in the microseconds before the retry.
+// Deleting old records (a trim) frees nothing until the Raft group's state has been written twice
+// and the log's manifest (its list of segment files) once, which is impossible on a full disk. The
+// node therefore keeps a fully allocated file, `reserve`. When one of the node's own small writes
+// fails for lack of space, the file is shrunk by slightly more than the write needs, and the write
+// is retried immediately. Other programs may consume the surplus, but not all of the freed space in
+// the microseconds before the retry.
 //
-// The reserve is replenished first: whenever a file is removed, and whenever free space is queried,
-// which every segment preallocation does before it writes.
+// The reserve has priority for space that becomes free. It is replenished whenever a file is
+// removed, and whenever free space is queried, which every segment preallocation does before it
+// writes.
 //
 // Files opened in any mode but kWriteDirect may use the reserve. Segments are preallocated in that
 // mode, so appends never consume it.

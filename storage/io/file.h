@@ -109,6 +109,7 @@ class Directory {
   [[nodiscard]] virtual std::string path() const = 0;
 
  private:
+  // Performs the sync for sync(), which adds the locking and remembers a failure.
   virtual Result<void> sync_names() = 0;
 
   // Serializes syncs, because the kernel reports a writeback error only once.

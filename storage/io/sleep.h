@@ -1,6 +1,7 @@
 #pragma once
 
-// Blocking sleeps that can be interrupted.
+// Blocking sleeps that end early on a signal or a stop flag, for the polling loops of logctl and
+// the client library.
 
 #include <atomic>
 #include <chrono>

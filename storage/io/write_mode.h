@@ -1,6 +1,7 @@
 #pragma once
 
-// Chooses between buffered and direct I/O for large flushes.
+// Chooses between buffered and direct I/O for large flushes. A flush is a series of writes to a log
+// file followed by one sync. Used by posix_file.cc for files opened with OpenMode::kWriteSynced.
 
 #include <chrono>
 #include <cstddef>
@@ -27,7 +28,8 @@ class WriteModeSelector {
 
   // Returns the mode for the next large flush.
   [[nodiscard]] WriteMode write_mode() const;
-  // Records a flush of `bytes` (at least 1), timed from its first write to the end of its sync.
+  // Records a flush of `bytes` (at least 1) that used the mode `taken`, timed from its first write
+  // to the end of its sync.
   void on_flushed(WriteMode taken, std::size_t bytes, std::chrono::nanoseconds took);
 
  private:
@@ -50,6 +52,7 @@ class TimedWrites {
 
   // Called before each write.
   [[nodiscard]] WriteMode mode_for(std::size_t bytes);
+  // Called after each sync. Reports the time of the large writes before it to the selector.
   void on_synced();
 
  private:

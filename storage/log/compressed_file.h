@@ -1,14 +1,17 @@
 #pragma once
 
-// The file format of a compressed sealed segment, which supports random access.
+// The file format of a compressed segment, which supports random access. A background job
+// (idle_jobs.h) compresses sealed segments, the log files that are no longer appended to. Readers
+// use open_segment() and see the original bytes.
 //
 //     | head, table | map | chunk | chunk | ... | map | chunk | ... | table, head |
 //                   |<--------- a window ------>|
 //
-// The segment is split into 2 MiB windows. The frames of a window are sorted by shard, so that a
-// reader of one shard decompresses little else; the window's map records their original order. The
-// result is split into 128 KiB chunks, each compressed independently. docs/log_format.md describes
-// the format.
+// The segment is split into 2 MiB windows. The frames (encoded log entries) of a window are sorted
+// by shard (Kafka's partition), so that a reader of one shard decompresses little else; the
+// window's map records their original order. The result is split into 128 KiB chunks, each
+// compressed independently. The table gives the position and checksum of every map and chunk, and
+// is stored at both ends of the file. docs/log_format.md describes the format.
 
 #include <array>
 #include <cstddef>
@@ -67,7 +70,8 @@ class CompressedFile final : public File {
     std::uint64_t position = 0;
     std::uint64_t bytes = 0;
   };
-  // Reads the whole file on the disk, and returns its parts that fail their checksums. kIo.
+  // Reads the whole file on the disk, and returns the ranges that fail their checksums. Fails with
+  // kIo.
   [[nodiscard]] Result<std::vector<Range>> check() const;
 
  private:
@@ -107,6 +111,7 @@ class CompressedFile final : public File {
   [[nodiscard]] std::size_t window_bytes(std::uint64_t window) const;
   // Returns nothing if the part fails its checksum.
   [[nodiscard]] Result<std::optional<Payload>> read_part(const Stored& part) const;
+  // Makes `window` the cached window.
   [[nodiscard]] Result<void> enter(std::uint64_t window) const REQUIRES(mutex_);
   // Fills `out` from the sorted bytes of the window, from `at` on.
   [[nodiscard]] Result<void> read_sorted(std::uint64_t window, std::size_t at,

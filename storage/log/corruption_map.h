@@ -1,18 +1,24 @@
 #pragma once
 
-// Scans every frame of a corrupt log once and records which frames are intact.
+// Scans every frame of a corrupt log once and records which frames are intact. A frame is the
+// checksummed on-disk form of an entry, of a sync marker (which records how far the log was
+// flushed) or of a skip (which replaces entries that the cleaner removed). The hash chain is a
+// running hash over all entries of the group. The manifest is the file that lists the log's
+// segments.
 //
 // The manifest gives the start, end and hash chain of each sealed segment, and every frame records
 // its position in the file and in the chain, so an intact frame after a corrupt one is still
 // recognized. Entries between two known positions are missing, and the chain value at the second
-// position proves which entries belong there. LogRepair uses the map to restore them (invariants
-// I); meanwhile other corrupt replicas are served from it. Unreadable blocks count as missing.
-// After many consecutive unreadable blocks, the scan skips ahead 1 MiB at a time.
+// position proves which entries belong there. LogRepair uses the map to restore them
+// (docs/invariants.md, section I); meanwhile the node uses the map to serve its intact entries to
+// other corrupt replicas. Unreadable blocks count as missing. After many consecutive unreadable
+// blocks, the scan skips ahead 1 MiB at a time.
 //
-// In the active segment, a bad frame is a torn tail and ends the log unless something proves that
-// it was flushed. If there is such a proof but no intact frame follows, or if the file is missing,
-// short or partly unreadable, the end of the log is unknown. The segment is then open-ended, unless
-// everything flushed by the previous process is present.
+// In the active (newest) segment, a bad frame is a torn tail, a write that a crash interrupted, and
+// ends the log unless something proves that it was flushed. If there is such a proof but no intact
+// frame follows, or if the file is missing, short or partly unreadable, the end of the log is
+// unknown. The segment is then open-ended, unless everything flushed by the previous process is
+// present.
 //
 // make() blocks and modifies nothing on disk. The result is immutable and thread-safe.
 
@@ -42,13 +48,15 @@ struct IntactFrame {
     kPositionOnly,  // only chain_before is known: a sync marker, or external evidence
   };
   Kind kind = Kind::kPositionOnly;
+  // The first entry that the frame covers, and the hash chain value before that entry.
   Index first;
   Hash128 chain_before;
-  // Not set for kPlace.
+  // The log position after the frame, and the frame's bytes in the file. Not set for kPositionOnly.
   LogPosition after;
   Location location;
 };
 
+// What the scan found in one segment.
 struct ScannedSegment {
   SegmentRecord record;
   // Null if the file is missing.
@@ -69,8 +77,9 @@ struct ScannedSegment {
 class CorruptionMap {
  public:
   // Scans the log. Errors: kCorrupt if the manifest is lost or belongs to another group; kIo.
-  // `directory` must outlive the map. The segment that contains the entry after `frames_after`
-  // lists its frames even if it is intact.
+  // `directory` must outlive the map. `evidence` is what the caller knows from other files about
+  // how far the log was flushed. The segment that contains the entry after `frames_after` lists its
+  // frames even if it is intact.
   [[nodiscard]] static Result<CorruptionMap> make(Directory& directory,
                                                   const SegmentedLogOptions& options,
                                                   const LogEvidence& evidence,
@@ -82,8 +91,8 @@ class CorruptionMap {
   // True if part of some segment was unreadable, so that another scan may find more.
   [[nodiscard]] bool refused() const;
 
-  // Reads the intact items in (after, to] from disk, like Log::read_retained(): about `bytes_max`
-  // bytes, and at least one item if there is one.
+  // Reads the intact items in (after, to] from disk, which are entries and holes left by the
+  // cleaner. Returns about `bytes_max` bytes, and at least one item if there is one.
   [[nodiscard]] Result<std::vector<RetainedItem>> read_retained(Index after, Index to,
                                                                 std::size_t bytes_max) const;
 

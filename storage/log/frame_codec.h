@@ -1,6 +1,12 @@
 #pragma once
 
-// The on-disk format of a segment: encoding and decoding of its header block and frames.
+// The on-disk format of a segment, one file of a Raft group's log: encoding and decoding of its
+// header block and frames. Used by everything that writes, reads, repairs or verifies a log.
+//
+// A frame is the checksummed on-disk form of an entry, of a sync marker (which records how far the
+// log was flushed) or of a skip (which replaces entries that the cleaner removed). The group chain
+// is a running hash over all entries of the group. An incarnation is an ID that distinguishes a
+// recreated group or data directory from its predecessor.
 
 #include <cstddef>
 #include <cstdint>
@@ -61,6 +67,7 @@ enum class FrameKind : std::uint8_t { kEntry = 1, kSyncMarker = 2, kSkip = 3 };
 // Largest payload of one entry: the largest batch.
 inline constexpr std::size_t kPayloadBytesMax = std::size_t{8} << 20;
 
+// Returns the padded size of a frame with a body and a payload of these sizes.
 [[nodiscard]] constexpr std::size_t frame_bytes(std::size_t body, std::size_t payload) {
   return (kEnvelopeBytes + body + payload + kFrameAlignment - 1) / kFrameAlignment *
          kFrameAlignment;
@@ -87,20 +94,24 @@ struct Envelope {
   FrameKind kind = FrameKind::kEntry;
   NodeIncarnation node;
   SegmentId segment;
+  // The frame's own byte position in the segment file.
   std::uint64_t position = 0;
+  // How many times the log had been truncated when the frame was written.
   std::uint64_t truncation = 0;
   // When this frame was written, all bytes of the segment below this position were flushed.
   std::uint64_t flushed = 0;
 };
 
-// States that everything before it is flushed, and the last entry of the log at that point.
+// A frame which states that all earlier bytes are flushed. It names the last entry of the log at
+// that point and the group chain after that entry.
 struct SyncMarker {
   GroupIncarnation group;
   Index last;
   Hash128 chain;
 };
 
-// Replaces the entries [first, last], which the cleaner removed.
+// Replaces the entries [first, last], which the cleaner removed to free disk space. `append_time`
+// is that of the last removed entry.
 struct Skip {
   GroupIncarnation group;
   Index first;
@@ -110,12 +121,14 @@ struct Skip {
   WallTime append_time{};
 };
 
+// A decoded frame, without its payload.
 struct Frame {
   Envelope envelope;
   std::variant<EntryHeader, SyncMarker, Skip> body;
   // Length of the whole frame, payload and padding included.
   std::size_t bytes = 0;
 
+  // The position of the payload within an entry frame.
   [[nodiscard]] std::size_t payload_at() const { return kEnvelopeBytes + kEntryHeaderBytes; }
 };
 

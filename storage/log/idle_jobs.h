@@ -1,7 +1,8 @@
 #pragma once
 
-// Low-priority background work of a log: building search indexes and compressing segments. In order
-// of priority:
+// Low-priority background work of a log: building search indexes, which let a search skip entries,
+// and compressing segments. The active segment is the file that is being appended to; all earlier
+// ones are sealed. In order of priority:
 //
 //   1. Build on-disk search indexes for sealed segments, newest first.
 //   2. Build in-memory search indexes for the active segment, each covering the latest entries.
@@ -9,7 +10,8 @@
 //
 // A job writes to a temporary name, and publish() renames the file. Search indexes are optional,
 // and compression does not change a segment's logical bytes. A job therefore needs no coordination
-// with the cleaner or with snapshots: if its segment was removed meanwhile, its file is deleted.
+// with the cleaner, which deletes and rewrites segments, or with snapshots: if its segment was
+// removed meanwhile, its file is deleted.
 
 #include <cstddef>
 #include <cstdint>
@@ -27,13 +29,17 @@ namespace lignum::storage {
 
 // Schedules the idle jobs of a log and applies their results.
 //
-// Part of SegmentedLog; used only on its reactor thread. Each method implements the Log method of
-// the same name. The references must outlive it.
+// Part of SegmentedLog; used only on the log's reactor (event loop) thread. The constructor's
+// arguments must outlive this object.
 class IdleJobs {
  public:
   IdleJobs(const LogFiles& files, LogContents& contents) : files_(files), contents_(contents) {}
 
+  // Returns the next job for entries up to `applied`, or null if there is nothing to do now. The
+  // caller runs it on another thread. At most one job is outstanding.
   [[nodiscard]] std::unique_ptr<IdleJob> take_idle(Index applied);
+  // Records the outcome of a job. Returns the job's error if the log gives up on the segment; after
+  // resource exhaustion the job is retried.
   [[nodiscard]] Result<void> complete_idle(IdleJob& job, const Result<void>& outcome);
   // Fills in the search index and compression fields of `usage`.
   void add_to(Log::Usage& usage) const;

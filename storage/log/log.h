@@ -1,11 +1,17 @@
 #pragma once
 
-// The interface of a group's log. Entries are stored once and can be read by Raft index or by shard
-// offset.
+// The interface of a Raft group's log, through which a replica stores and reads its entries. One
+// log holds the record batches of many shards (Kafka's partitions). Entries are stored once and can
+// be read by Raft index or by shard offset.
 //
-// A Log belongs to one replica and is called on its reactor thread. It does not block on the disk,
-// except to read a single footer or frame. FlushJobs and ReadPlans perform all other I/O and may
-// run on any thread. docs/log_format.md describes the format, and segmented_log.h the files.
+// The log is a series of segment files: the newest is active and the others are sealed. The cleaner
+// removes entries whose records were trimmed, which leaves holes in the range of indexes. The group
+// chain is a running hash over all entries. An entry's append time is when the leader accepted it.
+//
+// A Log belongs to one replica and is called on that replica's reactor (event loop) thread. It does
+// not block on the disk, except to read a single footer (a sealed segment's index) or frame (an
+// encoded entry). FlushJobs and ReadPlans perform all other I/O and may run on any thread.
+// docs/log_format.md describes the format, and segmented_log.h the files.
 //
 // Durability: append() and truncate_after() only stage changes. take_flush() returns everything
 // staged as one job, which is run once on another thread. complete_flush() is then called on the
@@ -74,11 +80,12 @@ enum class SpaceStatus : std::uint8_t {
 
 struct ShardReadOptions {
   Offset from;
-  // The watermark: entries that begin at or above it are not returned.
+  // Entries that begin at or above this offset are not returned. Callers pass the watermark, the
+  // shard's first uncommitted offset.
   Offset below;
   // At least one entry is returned if there is one, even if it is larger.
   std::size_t bytes_max = 1 << 20;
-  // Entries whose level mask has none of these bits are skipped.
+  // One bit for each log level (level_bit()). Entries without a record of these levels are skipped.
   std::uint32_t level_mask = kLevelMaskAll;
 };
 
@@ -89,6 +96,7 @@ using PositionSearch = std::move_only_function<Result<std::optional<LogPosition>
 
 // The result of a search (log_search.h).
 struct SearchResult {
+  // The batches that the collector selected.
   std::vector<Entry> wanted;
   // The last batch that the search processed. Empty if it made no progress.
   struct Last {
@@ -130,6 +138,7 @@ class Log {
   [[nodiscard]] virtual LogId last() const = 0;          // index 0 if the log is empty
   [[nodiscard]] virtual Hash128 last_chain() const = 0;  // group chain after last()
   [[nodiscard]] virtual WallTime last_append_time() const = 0;
+  // The last index that is flushed to disk.
   [[nodiscard]] virtual Index durable() const = 0;
 
   // Reports whether there is space for `bytes` of entries (headers included), before they are
@@ -171,12 +180,14 @@ class Log {
   [[nodiscard]] virtual std::unique_ptr<FlushJob> take_flush() = 0;
   // Called on the reactor thread after `job` succeeded, in the order in which jobs were taken.
   virtual void complete_flush(std::unique_ptr<FlushJob> job) = 0;
-  // Stages a sync marker that covers durable(), unless there already is one. Called when the log
-  // has been idle for kSyncMarkerDelayMs, and at shutdown. Returns true if there is something to
-  // flush.
+  // Stages a sync marker, unless there already is one. The marker records that the log is flushed
+  // up to durable(), so that recovery can tell corruption from an interrupted write. Called when
+  // the log has been idle for kSyncMarkerDelayMs, and at shutdown. Returns true if there is
+  // something to flush.
   virtual bool stage_sync_marker() = 0;
 
-  // Removes the prepared segment. Called when the log has been idle for a while.
+  // Removes the preallocated next segment to free its disk space. Called when the log has been idle
+  // for a while.
   virtual void release_spare() = 0;
 
   // Returns index and term of an entry. Returns nothing below first_index() - 1 and above last().
@@ -210,9 +221,10 @@ class Log {
   // Returns a job that deletes sealed segments without live data and rewrites those that are less
   // than half live, or null if there is nothing to do. The job may run on any thread.
   //
-  // Only segments at or below `durable_snapshot_file` are cleaned. Data is dead only if the state
-  // in that snapshot file does not need it: a replica that starts from the file must find in the
-  // log every record that the state exposes to readers.
+  // `durable_snapshot_file` is the index of a snapshot file, a copy of the state machine on disk.
+  // Only segments at or below that index are cleaned. Data is dead only if the state in that
+  // snapshot file does not need it: a replica that starts from the file must find in the log every
+  // record that the state exposes to readers.
   [[nodiscard]] virtual std::unique_ptr<FlushJob> take_clean(Index durable_snapshot_file) = 0;
   // Called on the reactor thread after `job` ran. If it failed, the log is unchanged.
   virtual void complete_clean(std::unique_ptr<FlushJob> job, bool ok) = 0;
@@ -239,10 +251,12 @@ class Log {
   // and not inside a hole.
   [[nodiscard]] virtual RetainedRead read_retained(Index after, Index to,
                                                    std::size_t bytes_max) = 0;
-  // Begins a staged log that continues this one at `after` (one of boundaries(), or index 0) and
-  // later replaces the rest of it. This log is unchanged until take_restore().
+  // Begins a staged log, a set of segments written beside the live ones, that continues this log at
+  // `after` (one of boundaries(), or index 0) and later replaces the rest of it. This log is
+  // unchanged until take_restore().
   [[nodiscard]] virtual std::unique_ptr<StagedLog> begin_stage(const LogPosition& after) = 0;
-  // Must be called on the reactor thread before every StagedLog::add().
+  // Gives the stage a new segment id if it needs one. Must be called on the reactor thread before
+  // every StagedLog::add().
   virtual void extend(StagedLog& stage) = 0;
   // Returns a job that replaces everything after stage->after() by the staged entries. The stage
   // must be finished, everything flushed and no job of any kind running (CHECKed). The switch is

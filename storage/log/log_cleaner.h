@@ -1,6 +1,8 @@
 #pragma once
 
-// Reclaims the disk space of trimmed records.
+// Reclaims the disk space of trimmed records. A log's segment files mix the entries of many shards
+// (Kafka's partitions), and each shard is trimmed separately. An entry is live while it holds
+// records at or above its shard's start offset.
 
 #include <cstddef>
 #include <cstdint>
@@ -17,20 +19,27 @@
 
 namespace lignum::storage {
 
-// The log cleaner (invariants E). Tracks which entries are live, deletes segments that have none,
-// and rewrites those that are less than half live.
+// The log cleaner (docs/invariants.md, section E). Tracks which entries are live, deletes segments
+// that have none, and rewrites those that are less than half live.
 //
-// Part of SegmentedLog; used only on its reactor thread. Each method implements the Log method of
-// the same name. The references must outlive it.
+// Part of SegmentedLog; used only on the log's reactor (event loop) thread. log.h has the full
+// contracts of the methods. The constructor's arguments must outlive this object.
 class LogCleaner {
  public:
   LogCleaner(const LogFiles& files, LogContents& contents, SpareSegments& spares)
       : files_(files), contents_(contents), spares_(spares) {}
 
+  // Records that the log entry `at` moved the start offset of `shard` to `start`.
   void set_shard_start(ShardKey shard, Offset start, Index at);
+  // Returns a job that deletes and rewrites segments on any thread, or null if there is nothing to
+  // do. `durable_snapshot_file` is the index of a state machine snapshot on disk; only segments and
+  // trims up to that index are considered.
   [[nodiscard]] std::unique_ptr<FlushJob> take_clean(Index durable_snapshot_file);
+  // Applies the result of the job. If it failed (`ok` is false), the log is unchanged.
   void complete_clean(std::unique_ptr<FlushJob> job, bool ok);
   [[nodiscard]] Log::Usage usage() const;
+  // Returns how many bytes a trim of the shard to `offset` would free, or nothing if the index of a
+  // segment cannot be read.
   [[nodiscard]] std::optional<std::uint64_t> shard_bytes_below(ShardKey shard, Offset offset) const;
 
   // True while a cleaning job is outstanding.

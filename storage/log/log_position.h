@@ -1,7 +1,8 @@
 #pragma once
 
-// Positions in a group's log, and the items of a log that has holes. Plain values, used wherever
-// parts of a log are copied between nodes.
+// Positions in a Raft group's log, and the items of a log that has holes. A hole is a range of
+// entries that the cleaner removed after their records were trimmed. These plain values are used
+// wherever parts of a log are copied between nodes: snapshots and repairs.
 
 #include <optional>
 
@@ -15,13 +16,16 @@ namespace lignum::storage {
 // continue.
 struct LogPosition {
   LogId id;
+  // The running hash over all entries up to `id`. Logs with the same value have the same history.
   Hash128 chain;
+  // When the leader accepted the entry `id`.
   WallTime append_time{};
   friend bool operator==(const LogPosition&, const LogPosition&) = default;
 };
 
 // One item of a log from which the cleaner removed entries: either an entry, or a hole.
 struct RetainedItem {
+  // Set for a hole: the position after the last removed entry.
   std::optional<LogPosition> skip_to;
   Entry entry;  // not used if skip_to is set
 };

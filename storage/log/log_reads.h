@@ -1,6 +1,9 @@
 #pragma once
 
-// The read path of a SegmentedLog: locates entries in memory and on disk.
+// The read path of a SegmentedLog: locates entries in memory and on disk. A log is a series of
+// segment files that hold the record batches of many shards (Kafka's partitions). The newest
+// segment is active; the others are sealed and end with a footer that indexes them. The reactor
+// thread is the event loop thread that owns the log.
 
 #include <cstddef>
 #include <deque>
@@ -58,18 +61,26 @@ struct LogContents {
 
   [[nodiscard]] const SegmentPtr& active() const { return segments.back(); }
 
+  // The first index after the newest segment from which the cleaner removed entries.
   [[nodiscard]] Index first_index() const;
+  // Reads by Raft index. id_at() returns nothing outside [first_index() - 1, last index].
   [[nodiscard]] std::optional<LogId> id_at(Index index) const;
   [[nodiscard]] std::unique_ptr<ReadPlan> read(Index from, Index to, std::size_t bytes_max) const;
+  // Reads the batches of one shard by offset.
   [[nodiscard]] std::unique_ptr<ReadPlan> read_shard(ShardKey shard,
                                                      const ShardReadOptions& options) const;
-  // In log_search.cc.
+  // Like read_shard(), but returns only the batches that `collector` selects. In log_search.cc.
   [[nodiscard]] SearchPlan search_shard(ShardKey shard, const ShardReadOptions& options,
                                         std::shared_ptr<BatchCollector> collector) const;
+  // Lookups by append time, the time at which the leader accepted an entry: the shard's first
+  // offset at or after `time`, the time of an offset, and the first batch after `time`.
   [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, WallTime time) const;
   [[nodiscard]] std::optional<WallTime> append_time_at(ShardKey shard, Offset offset) const;
   [[nodiscard]] Index index_at(WallTime time) const;
+  // Every shard that has entries in the log.
   [[nodiscard]] std::vector<ShardKey> shards() const;
+  // For copying the log to another replica: the ends of sealed segments, newest first; the first of
+  // `known` that this log shares; and the entries and holes in (after, to].
   [[nodiscard]] std::vector<LogPosition> boundaries(std::size_t count_max) const;
   [[nodiscard]] PositionSearch find_position(std::vector<LogPosition> known) const;
   [[nodiscard]] RetainedRead read_retained(Index after, Index to, std::size_t bytes_max) const;

@@ -1,7 +1,9 @@
 #pragma once
 
-// Repairs a corrupt log from its intact frames and from entries that other replicas still have
-// (invariants I).
+// Repairs a corrupt log from its intact frames (entries on disk) and from entries that other
+// replicas still have (docs/invariants.md, section I). The caller, server/replica/repair, fetches
+// those entries. The hash chain, a running hash over the group's entries, proves that they are the
+// right ones. The manifest is the file that lists the log's segments.
 //
 //     scan ──── advance ──► missing: entries after a position, up to a known hash ► add ─┐
 //                  ▲                                                                     │
@@ -14,16 +16,17 @@
 // One manifest edit then replaces the old segment with the new ones, and the old file is removed.
 // If the node crashes before that edit, the old log is unchanged and the new files are orphans.
 //
-// A peer may have cleaned the missing entries and send a hole instead. The hole is accepted only if
-// a state that is durable on this node already covers those entries (LogEvidence); otherwise they
-// would be lost. A segment with a hole is never replayed (Log::first_index), so entries that the
-// durable state does not cover go into another segment.
+// A peer may have removed the missing entries after a trim, and then sends a hole (a range without
+// entries) instead. The hole is accepted only if a copy of the state machine that is durable on
+// this node already covers those entries (LogEvidence); otherwise they would be lost. A segment
+// with a hole is never replayed (Log::first_index), so entries that the durable state does not
+// cover go into another segment.
 //
-// If no replica has the missing entries, the log is rebuilt up to a state that another replica sent
-// (begin_rebuild), which covers everything committed up to that point. All entries and holes up to
-// it are added from the beginning. Later entries of this log are retained if they continue it. One
-// manifest edit replaces all segments. The caller holds the state and installs it once the log is
-// complete (storage/node/snapshot_file_transfer.h).
+// If no replica has the missing entries, the log is rebuilt up to a state machine snapshot (the
+// state) that another replica sent (begin_rebuild), which covers everything committed up to that
+// point. All entries and holes up to it are added from the beginning. Later entries of this log are
+// retained if they continue it. One manifest edit replaces all segments. The caller holds the state
+// and installs it once the log is complete (storage/node/snapshot_file_transfer.h).
 //
 // Used while the log is closed, from any thread, one call at a time. After an error, begin a new
 // repair; segments that were already replaced stay repaired.
@@ -60,7 +63,8 @@ struct MissingRange {
 
 class LogRepair {
  public:
-  // Scans the log. `directory` must outlive the repair. Fails as CorruptionMap::make().
+  // Scans the log. `directory` must outlive the repair. Fails with kCorrupt if the manifest is lost
+  // or belongs to another group, or with kIo.
   [[nodiscard]] static Result<std::unique_ptr<LogRepair>> begin(Directory& directory,
                                                                 const SegmentedLogOptions& options,
                                                                 const LogEvidence& evidence);
@@ -68,6 +72,7 @@ class LogRepair {
   LogRepair(const LogRepair&) = delete;
   LogRepair& operator=(const LogRepair&) = delete;
 
+  // The result of the scan: which frames are intact.
   [[nodiscard]] const std::shared_ptr<const CorruptionMap>& corruption_map() const {
     return corruption_map_;
   }

@@ -1,7 +1,10 @@
 #pragma once
 
 // Searches in the log: shard reads that filter out unwanted batches, if possible without reading
-// them.
+// them. A shard is one ordered part of a stream, like a Kafka partition; each of its log entries
+// holds one batch of records. A search index (storage/search) summarizes a range of batches, so
+// that a search can rule them out unread. server/search implements BatchCollector for queries and
+// counts.
 //
 // A search never fails. It stops before the first missing or unreadable batch. If it makes no
 // progress, the caller falls back to Log::read_shard, which reports the error.
@@ -39,17 +42,19 @@ class BatchCollector {
     kIndexOnly,  // the search index is sufficient
     kRecords,    // the batch must be read
   };
-  // Classifies a batch without affecting the results.
+  // Decides how much of a batch is needed, without affecting the results. `batch` and `described`
+  // are its entries in the segment's index and in the search index.
   [[nodiscard]] virtual Need need(const ShardEntry& batch, const SearchIndexBatch& described) = 0;
-  // For the batch of the last need(), which was kIndexOnly.
+  // Processes the batch of the last need(), which returned kIndexOnly, from the search index alone.
   virtual void collect_from_index() {}
 
   struct Verdict {
-    // The batch is returned.
+    // True if the search should return the batch.
     bool wanted = true;
     // Number of bytes examined.
     std::size_t bytes = 0;
   };
+  // Examines the records of a batch that was read.
   [[nodiscard]] virtual Verdict collect(const Entry& batch) = 0;
   // True if the search should stop.
   [[nodiscard]] virtual bool full() const { return false; }
@@ -62,7 +67,7 @@ inline constexpr std::size_t kSearchBytesMax = std::size_t{32} << 20;
 // Maximum number of batches that a search returns.
 inline constexpr std::size_t kSearchBatchesMax = 4096;
 
-// The key of in-memory search indexes.
+// A key ties a search index to the entries that it describes. In-memory indexes all use this one.
 inline constexpr Hash128 kInMemoryIndexKey{};
 // Returns the key of a sealed segment's search index, which changes if any of its entries does.
 [[nodiscard]] Hash128 search_index_key(const Segment& segment);

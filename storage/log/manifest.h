@@ -1,11 +1,13 @@
 #pragma once
 
-// The manifest, which lists a group's live segments. Unlisted segment files are orphans.
+// The manifest, which lists the segment files of a Raft group's log. The log (segmented_log.h)
+// edits it whenever it adds, replaces or removes a segment. Unlisted segment files are orphans,
+// which are deleted at startup.
 //
 // The file `manifest` is always replaced atomically: it is written under another name, synced and
 // renamed, and the directory is synced. It holds two checksummed copies in different blocks, so it
-// survives one bad block. If both copies are bad, the group is halted, because a shorter list would
-// silently lose records. docs/log_format.md describes the format.
+// survives one bad block. If both copies are bad, this node's replica of the group stops, because a
+// shorter list would silently lose records. docs/log_format.md describes the format.
 
 #include <cstddef>
 #include <cstdint>
@@ -27,6 +29,8 @@ namespace lignum::storage {
 
 inline constexpr const char* kManifestName = "manifest";
 
+// The manifest's entry for one segment. The newest segment is active; all others are sealed, which
+// means that they are complete and end with a footer that indexes them.
 struct SegmentRecord {
   SegmentId id;
   // The position in the log before the segment's first entry.
@@ -35,12 +39,14 @@ struct SegmentRecord {
   std::uint64_t file_bytes = 0;
   // The fields from here on are set only for sealed segments.
   bool sealed = false;
-  // The segment contains skip frames.
+  // The segment contains skip frames, which replace entries that the cleaner removed.
   bool holes = false;
   // The log was truncated to `after`. The file may still contain removed frames after frames_end,
   // and the footer may list them.
   bool cut = false;
+  // The position in the log after the segment's last entry.
   LogPosition after;
+  // Byte positions in the file: the end of the frames (encoded entries), and the footer.
   std::uint64_t frames_end = 0;
   std::uint64_t footer_at = 0;
   std::uint64_t footer_bytes = 0;
@@ -49,9 +55,11 @@ struct SegmentRecord {
 
 struct Manifest {
   GroupId group;
+  // Distinguishes the group from an earlier group with the same id.
   GroupIncarnation incarnation;
   // Number of times the log was truncated (invariant B3).
   std::uint64_t truncation = 0;
+  // Segment ids below this one have been used.
   SegmentId next_segment;
   // In log order; the last one is the active one.
   std::vector<SegmentRecord> segments;
@@ -105,7 +113,7 @@ class ManifestFile {
   // an error the manifest is unchanged, in the file and in current().
   Result<void> edit(const std::function<void(Manifest&)>& change) EXCLUDES(mutex_);
   // Prepares the file for the next edit, so that this edit needs no disk space: a full disk must
-  // not stop the log from rolling. kNoSpace or kIo.
+  // not stop the log from starting its next segment. Fails with kNoSpace or kIo.
   Result<void> reserve() EXCLUDES(mutex_);
 
  private:
@@ -122,6 +130,7 @@ class ManifestFile {
   std::uint64_t spare_bytes_ GUARDED_BY(mutex_) = 0;
 };
 
+// The name under which the next manifest is written before the rename.
 inline constexpr const char* kManifestSpareName = "manifest.new";
 
 }  // namespace lignum::storage

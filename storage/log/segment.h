@@ -1,9 +1,12 @@
 #pragma once
 
-// The read side of a segment: its file, its position in the log, and its index.
+// The read side of a segment, one file of a Raft group's log: the file, its position in the log,
+// and its index. A segment holds frames (encoded entries) of many shards (Kafka's partitions). It
+// is sealed when the log moves on to the next file; its index is then written to a footer. The
+// reactor thread is the event loop thread that owns the log.
 //
-// Shared by the log and by in-progress ReadPlans, so a segment that the cleaner removed stays
-// readable until the last reference is dropped. Immutable and thread-safe once sealed.
+// Shared by the log and by in-progress ReadPlans, so a segment that the cleaner removed to free
+// space stays readable until the last reference is dropped. Immutable and thread-safe once sealed.
 
 #include <atomic>
 #include <cstddef>
@@ -33,17 +36,19 @@ struct ShardSummary {
   Offset first;
   Offset end;  // one past the last
   std::uint64_t bytes = 0;
+  // When the leader accepted the first and the last batch.
   WallTime first_time{};
   WallTime last_time{};
 };
 
-// A frame to read.
+// The byte range of a frame in the segment file.
 struct Location {
   std::uint32_t position = 0;
   std::uint32_t bytes = 0;
 };
 
-// Identifies the replica that wrote a segment. Segment ids are unique only per replica.
+// Identifies the replica that wrote a segment. Segment ids are unique only per replica. An
+// incarnation is an ID that distinguishes a recreated group or data directory from its predecessor.
 struct SegmentOwner {
   GroupIncarnation group;
   // The incarnation of the data directory in which the segment was written.
@@ -52,7 +57,7 @@ struct SegmentOwner {
 
 class Segment {
  public:
-  // The results of idle jobs (idle_jobs.h) for this segment.
+  // The results of background compression and search indexing (idle_jobs.h) for this segment.
   struct Extras {
     // The file size, if the segment is compressed.
     std::optional<std::uint64_t> compressed_bytes{};
@@ -81,7 +86,8 @@ class Segment {
 
   [[nodiscard]] const SegmentOwner& owner() const { return owner_; }
   [[nodiscard]] SegmentId id() const { return id_; }
-  // Reactor thread only, until the segment is sealed.
+  // The segment's entry in the manifest, the log's list of segments. Reactor thread only, until the
+  // segment is sealed.
   [[nodiscard]] const SegmentRecord& record() const { return record_; }
   [[nodiscard]] const std::string& path() const { return path_; }
   [[nodiscard]] const std::map<ShardKey, ShardSummary>& shards() const { return shards_; }
@@ -131,7 +137,8 @@ class Segment {
   // Like read(), but uses a file returned by open(), for repeated reads.
   [[nodiscard]] Reading read(const File& file, std::span<const Location> locations,
                              std::size_t bytes_max) const;
-  // kCorrupt if the file is missing, kIo or kTooManyFiles.
+  // Opens the file for reading. Fails with kCorrupt if the file is missing, or with kIo or
+  // kTooManyFiles.
   [[nodiscard]] Result<std::shared_ptr<const File>> open() const EXCLUDES(mutex_);
   // Like read(), but fails if an entry cannot be read.
   [[nodiscard]] Result<std::vector<Entry>> read_intact(std::span<const Location> locations,

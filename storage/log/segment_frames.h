@@ -1,7 +1,10 @@
 #pragma once
 
-// Iterates over the frames of a segment file, and distinguishes a torn tail from corruption
-// (invariant B4). Performs no I/O.
+// Iterates over the frames of a segment (log file), and distinguishes a torn tail, which is a write
+// that a crash interrupted, from corruption (invariant B4). Performs no I/O. A frame is the
+// checksummed on-disk form of an entry, of a sync marker (which records how far the log was
+// flushed) or of a skip (which replaces entries that the cleaner removed). The hash chain is a
+// running hash over all entries of the group.
 //
 // Its three users differ only in how they handle a bad frame. Recovery stops there (scan_tail),
 // repair continues to collect intact frames (corruption_map.h), and `logctl verify` accounts for
@@ -37,6 +40,7 @@ struct FoundFrame {
   [[nodiscard]] std::uint64_t end() const { return position + frame.bytes; }
   // Null for sync markers and skip frames.
   [[nodiscard]] const EntryHeader* entry() const { return std::get_if<EntryHeader>(&frame.body); }
+  // True if the frame continues the log at `previous`, by index and by hash chain.
   [[nodiscard]] bool follows(const LogPosition& previous) const {
     return first == previous.id.index.next() && chain_before == previous.chain;
   }
@@ -58,6 +62,7 @@ struct SegmentFrames {
   [[nodiscard]] std::uint64_t next(std::uint64_t position, std::uint64_t end) const;
 };
 
+// The result of scan_tail().
 struct TailScan {
   // The good frames, from the first one up to the first bad position.
   SegmentIndex index;
@@ -74,10 +79,13 @@ struct TailScan {
   // corruption rather than a torn tail. The text describes the proof.
   std::string corruption;
 
+  // True if the bytes after `end` are an interrupted write that recovery may discard.
   [[nodiscard]] bool torn() const { return corruption.empty() && content_end > end; }
 };
 
-// `bytes` is the whole file of the active segment, and `record` its entry in the manifest.
+// Scans the active (newest) segment up to its first bad frame. `bytes` is the whole file, and
+// `record` its entry in the manifest. `incarnation` identifies the group that must have written the
+// frames.
 [[nodiscard]] TailScan scan_tail(Bytes bytes, const SegmentRecord& record,
                                  GroupIncarnation incarnation);
 

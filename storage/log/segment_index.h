@@ -1,8 +1,9 @@
 #pragma once
 
-// The index of one segment: the file position of each entry, and the offsets of each shard. The
-// active segment's index is in memory; a sealed segment's is stored in its footer and loaded on
-// demand.
+// The index of one segment (log file), with which reads find an entry by Raft index or by the
+// offset in a shard (Kafka's partition). The index of the active segment, which is being appended
+// to, is in memory. A sealed segment's index is stored in a footer at the end of the file and
+// loaded on demand. A frame is an entry as it is encoded in the file.
 
 #include <cstddef>
 #include <cstdint>
@@ -26,16 +27,19 @@ struct IndexEntry {
   std::uint32_t bytes = 0;     // of its frame
 };
 
-// One batch of a shard.
+// One batch of a shard: `count` records from offset `base`, in the frame of `bytes` at `position`.
 struct ShardEntry {
   Offset base;
   std::uint32_t count = 0;
   std::uint32_t position = 0;
   std::uint32_t bytes = 0;
+  // One bit for each log level that occurs in the batch (level_bit()).
   std::uint32_t level_mask = 0;
+  // When the leader accepted the batch.
   WallTime append_time{};
 };
 
+// Consecutive entries with the same term, from `first` to the start of the next run.
 struct TermRun {
   Index first;
   Term term;
@@ -43,11 +47,12 @@ struct TermRun {
 
 class SegmentIndex {
  public:
+  // Adds the next entry, whose frame of `bytes` begins at `position`.
   void add(const EntryHeader& header, std::uint32_t position, std::uint32_t bytes);
   // Removes entries above `last`.
   void truncate_after(Index last);
 
-  // Sorted by index, with gaps for skip frames.
+  // Sorted by index, with gaps where the cleaner removed entries.
   [[nodiscard]] const std::vector<IndexEntry>& entries() const { return entries_; }
   // Ascending by offset.
   [[nodiscard]] const std::map<ShardKey, std::vector<ShardEntry>>& shards() const {

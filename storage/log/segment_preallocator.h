@@ -1,6 +1,9 @@
 #pragma once
 
-// The options of a SegmentedLog, and background preallocation of its segments.
+// The options of a SegmentedLog, and background preallocation of its segments (log files). The log
+// appends to its active segment and, when that is full, rolls to a spare one that was prepared
+// here. A flush is one write and sync of the staged entries. The reactor thread is the event loop
+// thread that owns the log.
 
 #include <algorithm>
 #include <cstddef>
@@ -44,10 +47,12 @@ inline constexpr std::size_t kInMemoryIndexBytes = std::size_t{1} << 20;
 
 struct SegmentedLogOptions {
   GroupId group;
+  // IDs that distinguish the group, and the data directory, from earlier ones with the same number.
   GroupIncarnation incarnation;
   NodeIncarnation node;
   // Must outlive the log.
   BackgroundRunner background;
+  // The size of the first segment, and the limit to which later segments grow.
   std::size_t segment_bytes_min = kSegmentBytesMin;
   std::size_t segment_bytes_max = kSegmentBytesMax;
   std::size_t tail_cache_bytes = kTailCacheBytes;
@@ -55,18 +60,20 @@ struct SegmentedLogOptions {
   std::size_t reserve_from_bytes = kReserveFromBytes;
   // A segment is preallocated only if this much disk space would remain free.
   std::uint64_t free_bytes_min = std::uint64_t{16} << 20;
-  // If unset, no search indexes are built. Called on the idle job thread.
+  // Extracts the searchable content of a batch, on a background thread (idle_jobs.h). If unset, no
+  // search indexes are built.
   DescribeBatch describe{};
   std::size_t in_memory_index_bytes = kInMemoryIndexBytes;
   std::size_t search_index_memory_bytes = SearchIndexWriter::kMemoryBytes;
-  // If unset, no segments are compressed. Called on the publishing thread before each compressed
-  // segment is installed; an error prevents the installation.
+  // Called by IdleJob::publish() before each compressed segment is installed; an error prevents the
+  // installation. The server raises its data format version here. If unset, no segments are
+  // compressed.
   std::function<Result<void>()> before_compression{};
 
   [[nodiscard]] SegmentOwner owner() const { return {.group = incarnation, .node = node}; }
 };
 
-// The directory, options and manifest that all components of a log share.
+// The directory, options and manifest (list of segments) that all components of a log share.
 struct LogFiles {
   Directory& directory;
   const SegmentedLogOptions options;
@@ -88,6 +95,7 @@ struct LogFiles {
 // Owned by a log and called on its reactor thread; the I/O runs on the BackgroundRunner.
 class SegmentPreallocator final : public std::enable_shared_from_this<SegmentPreallocator> {
  public:
+  // How the file's disk blocks are allocated: by writing zeros, or by reserving them.
   enum class Blocks : std::uint8_t {
     kZeroed,
     kReserved,  // zeroed only where the file system cannot reserve
@@ -109,6 +117,7 @@ class SegmentPreallocator final : public std::enable_shared_from_this<SegmentPre
   SegmentPreallocator(Directory& directory, std::shared_ptr<ManifestFile> manifest,
                       BackgroundRunner runner, Plan plan, Done done);
 
+  // Starts the work. `flushing` is true if a flush of the log is in progress.
   void start(bool flushing);
   void on_flush_taken() { flushing_ = true; }
   // Reports a completed flush. `flush_bytes` is the average flush size, `space` is the number of
@@ -124,7 +133,8 @@ class SegmentPreallocator final : public std::enable_shared_from_this<SegmentPre
   [[nodiscard]] const Plan& plan() const { return plan_; }
   // Number of steps that have finished or failed.
   [[nodiscard]] std::uint64_t steps() const { return steps_; }
-  // Each may be called once, after the segment is ready.
+  // Return the new file, opened for writing and for reading. Each may be called once, after the
+  // segment is ready.
   [[nodiscard]] std::unique_ptr<File> take_writer() { return std::move(file_); }
   [[nodiscard]] std::unique_ptr<File> take_reader() { return std::move(reader_); }
 
@@ -196,23 +206,27 @@ class SpareSegments {
   // Called at startup to skip the ids below `id`, which are already used.
   void skip_to(SegmentId id) { next_id_ = std::max(next_id_, id); }
 
-  // Like Log::space(). `needed` includes the frames and their share of the footer.
+  // Reports whether `needed` bytes can be appended now, and starts a preallocation if one will be
+  // needed. `needed` includes the encoded entries and their share of the segment's index.
   [[nodiscard]] SpaceStatus space(std::size_t needed, const Demand& demand);
   [[nodiscard]] bool ready() const { return spare_.has_value(); }
   [[nodiscard]] std::optional<Spare> take() { return std::exchange(spare_, std::nullopt); }
   // Removes the spare that is ready.
   void release();
 
-  // Zeros are written between flushes.
+  // The log reports the start and end of each flush, because zeros are written between flushes.
   void on_flush_taken();
   void on_flushed(const Demand& demand);
 
-  // As Log::prepare_error(), preparation_steps(), retry_preparation(), on_preparation() and
-  // stop_preparing().
+  // Why the last preallocation failed; empty after a success.
   [[nodiscard]] const std::optional<Error>& error() const { return error_; }
+  // Number of background steps that have finished or failed, over all preallocations.
   [[nodiscard]] std::uint64_t steps() const;
+  // Tries again after a failure.
   void retry(const Demand& demand);
+  // Sets a callback that runs whenever error() is set or cleared.
   void on_change(std::function<void()> changed) { changed_ = std::move(changed); }
+  // Abandons the current preallocation. A step that is already running still finishes.
   void stop();
 
  private:

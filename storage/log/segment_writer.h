@@ -1,10 +1,13 @@
 #pragma once
 
-// The write path of the active segment: buffers frames in aligned blocks until a flush takes them.
+// The write path of the active segment, the log file that is being appended to. Frames (encoded
+// entries) are buffered in aligned 4 KiB blocks until a flush takes them, writes them and syncs the
+// file.
 //
-// Part of SegmentedLog; used only on its reactor thread. The last block of a flush is usually
-// partial: it is written padded with zeros, and rewritten with more data by the next flush. The
-// already flushed bytes are identical in both versions, so a torn rewrite cannot corrupt them.
+// Part of SegmentedLog; used only on the log's reactor (event loop) thread. The last block of a
+// flush is usually partial: it is written padded with zeros, and rewritten with more data by the
+// next flush. The already flushed bytes are identical in both versions, so a torn rewrite cannot
+// corrupt them.
 
 #include <cstddef>
 #include <cstdint>
@@ -49,7 +52,7 @@ class SegmentWriter {
   // byte of it, then call advance() to add it to the segment.
   [[nodiscard]] std::span<std::byte> space(std::size_t bytes);
   void advance(std::size_t bytes);
-  // Everything staged, as one write; the partial block stays staged too.
+  // Returns all buffered bytes as one write. The writer keeps a copy of the last, partial block.
   [[nodiscard]] BlockWrite take();
   // Recycles a written buffer, so that a busy log does not allocate or grow one for every flush.
   // Keeps one buffer of at most kSpareBytesMax.
@@ -73,18 +76,21 @@ class LogFlush final : public FlushJob {
   LogFlush(Directory& directory, std::shared_ptr<ManifestFile> manifest)
       : directory_(directory), manifest_(std::move(manifest)) {}
 
+  // Each of these five methods adds a step; run() performs the steps in order.
   void write(BlockWrite write) { steps_.emplace_back(std::move(write)); }
   void sync(std::shared_ptr<File> file) { steps_.emplace_back(SyncFile{std::move(file)}); }
   void sync_directory() { steps_.emplace_back(SyncDirectory{}); }
   // If the removal fails, the file is removed as an orphan at the next startup.
   void remove(SegmentPtr segment) { steps_.emplace_back(RemoveFile{std::move(segment)}); }
+  // Changes the manifest, the log's list of segments.
   void edit(std::function<void(Manifest&)> change) { steps_.emplace_back(std::move(change)); }
 
   Result<void> run() override;
   // Returns the largest buffer that was written, for reuse.
   [[nodiscard]] AlignedBuffer take_buffer();
 
-  // What is durable after run(). Set when the flush is taken.
+  // What is durable after run(): the last index, and the bytes of the segment `active` up to
+  // `flushed_end`. Set when the flush is taken.
   Index durable;
   SegmentId active;
   std::uint64_t flushed_end = 0;

@@ -1,6 +1,9 @@
 #pragma once
 
-// The on-disk implementation of Log: one directory of segments per group.
+// The on-disk implementation of Log (log.h): one directory of segment files per Raft group. A frame
+// is the checksummed on-disk form of an entry, of a sync marker (which records how far the log was
+// flushed) or of a skip (which replaces entries that the cleaner removed). A footer is the index at
+// the end of a finished segment. Data is live until its records are trimmed.
 //
 //     manifest               the live segments, in order (manifest.h)
 //     <segment id>.seg       a segment (frame_codec.h)
@@ -27,10 +30,11 @@
 // segment without a valid header block was rolled to but never flushed. A footer without its
 // manifest entry is garbage after the last frame.
 //
-// Recovery scans only the active segment. A bad region at position P is treated as a torn tail, and
-// truncated with a report, only if no later frame or sync marker records a flush beyond P, none
-// lies further away than the largest possible flush, and nothing outside the log proves that more
-// was flushed (LogEvidence). Otherwise it is corruption, and the log does not open.
+// Recovery scans only the active segment. A bad region at position P is treated as a torn tail (a
+// write that a crash interrupted), and truncated with a report, only if no later frame or sync
+// marker records a flush beyond P, none lies further away than the largest possible flush, and
+// nothing outside the log proves that more was flushed (LogEvidence). Otherwise it is corruption,
+// and the log does not open.
 //
 // See storage/log/log.h for threading and guarantees, and docs/design/0002-segmented-log.md for
 // deviations.
@@ -64,10 +68,11 @@
 
 namespace lignum::storage {
 
-// External proof of how much of the log was flushed. Recovery never truncates at or below `index`.
+// Proof from outside the log, such as a saved state machine, of how much of the log was flushed.
+// Recovery never truncates at or below `index`.
 struct LogEvidence {
   Index index;
-  // A noun phrase for messages, such as "the checkpoint".
+  // Where the proof comes from, as a noun phrase for messages, such as "the checkpoint".
   std::string source;
   // The full log position of `index`, if known. A repair may restore up to it (log_repair.h).
   std::optional<LogPosition> position = std::nullopt;
@@ -199,6 +204,7 @@ class SegmentedLog final : public Log {
                                                                Offset offset) const override {
     return cleaner_.shard_bytes_below(shard, offset);
   }
+  // Number of shard start offsets that the cleaner tracks.
   [[nodiscard]] std::size_t starts_known() const { return cleaner_.starts_known(); }
 
   // Search indexing and compression.

@@ -1,16 +1,18 @@
 #pragma once
 
-// A staged log: segments that are written alongside the live ones and later replace the end of the
-// log. The manifest does not list them, so they are orphan files until the switch
-// (Log::take_restore).
+// A staged log: segment files that are written alongside the live ones and later replace the end of
+// the log. Used to receive a snapshot, to repair a log and to restore a backup. The manifest (the
+// log's list of segments) does not list the files until the switch (Log::take_restore), so a
+// restart before then deletes them.
 //
 //     the log      | kept up to after() | replaced at the switch ...  |
 //     the stage                         | segment | segment | ... -> position()
 //
-// Each item is validated before it is written: it must continue the group's hash chain, the payload
-// must match its checksum, and terms and append times must not decrease. Created by
-// Log::begin_stage and extended on the reactor thread. add(), finish() and discard() write to disk
-// and may run on any thread, one at a time.
+// An item is an entry, or a hole where trimmed entries were removed. Each item is validated before
+// it is written: it must continue the group's hash chain (a running hash over its entries), the
+// payload must match its checksum, and terms and append times must not decrease. Created by
+// Log::begin_stage and extended on the log's reactor (event loop) thread. add(), finish() and
+// discard() write to disk and may run on any thread, one at a time.
 
 #include <cstddef>
 #include <cstdint>
@@ -37,6 +39,8 @@ class StagedLog {
     // Must outlive the stage.
     Directory& directory;
     GroupId group;
+    // Written into the files: IDs that distinguish the group, and the data directory, from earlier
+    // ones with the same number.
     GroupIncarnation incarnation;
     NodeIncarnation node;
     // When a segment reaches this size, the next items go into a new one.
@@ -45,6 +49,7 @@ class StagedLog {
   StagedLog(const Deps& deps, const LogPosition& after)
       : deps_(deps), after_(after), log_position_(after) {}
 
+  // The position in the live log that the stage continues.
   [[nodiscard]] const LogPosition& after() const { return after_; }
   // Position after the last item added.
   [[nodiscard]] const LogPosition& position() const { return log_position_; }

@@ -1,6 +1,11 @@
 #pragma once
 
-// The block layout of the hard state file (docs/log_format.md).
+// The block layout of the hard state file, which stores the Raft term and vote of every group of a
+// node (docs/log_format.md). Used by hard_state_file.h and by offline verification.
+//
+// The file begins with two copies of a header block. Each group then has two slots, which are
+// written alternately so that a crash cannot destroy the previous state. Each slot holds two copies
+// of a 4 KiB block.
 
 #include <cstddef>
 #include <cstdint>
@@ -30,13 +35,16 @@ inline constexpr std::uint32_t kHardStateFormatVersion = 1;
 
 struct HardStateHeaderBlock {
   std::uint32_t version = kHardStateFormatVersion;
+  // The number of groups for which the file has space.
   std::uint32_t groups = 0;
 };
 
 // One copy of one state. It belongs in slot `sequence` mod 2.
 struct HardStateBlock {
   GroupId group;
+  // Increases with every state that is stored for the group.
   std::uint64_t sequence = 0;
+  // Empty if no state was ever stored for the group.
   std::optional<raft::HardState> state;
 };
 

@@ -1,6 +1,8 @@
 #pragma once
 
-// Stores the term and vote of every group of a node in one file (invariant B9).
+// Stores the Raft term and vote of every group of a node in one file (invariant B9). A replica
+// whose state is lost must not vote again under its old identity; it rejoins with a new
+// incarnation, an ID that makes it a different member.
 //
 //   block 0, 1     header, two copies: how many groups the file holds
 //   then a group:  slot 0 copy 0 | slot 0 copy 1 | slot 1 copy 0 | slot 1 copy 1   (4 KiB each)
@@ -60,7 +62,7 @@ class HardStateFile {
     // Empty if no state was ever stored for the group.
     std::optional<raft::HardState> state;
     // True if a crash interrupted a store(). Its state, which was never acknowledged, is discarded.
-    // The caller uses term = max(state, last entry).
+    // The caller uses the higher of the term in `state` and the term of the log's last entry.
     bool torn = false;
     // One sentence for each bad block, with file and byte position.
     std::vector<std::string> corruption;
@@ -120,9 +122,9 @@ class HardStateFile {
   // Writes and flushes both copies; the state is durable when this returns ok. Also repairs a group
   // whose load() fails with kCorrupt: a new incarnation starts with its first vote.
   //
-  // kIo or kNoSpace: the state on disk is unknown, and the caller must stop the process. kIo
-  // without any write: load() of this group fails with kIo. kInvalidArgument: the group number is
-  // not below kHardStateGroupsMax.
+  // kIo or kNoSpace: the state on disk is unknown, and the caller must stop the process. If load()
+  // of this group fails with kIo, so does store(), without writing anything. kInvalidArgument: the
+  // group number is not below kHardStateGroupsMax.
   [[nodiscard]] Result<void> store(GroupId group, const raft::HardState& state) EXCLUDES(mutex_);
 
  private:

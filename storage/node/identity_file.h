@@ -1,7 +1,9 @@
 #pragma once
 
-// The identity of a data directory: its cluster, node and incarnation. Written when the directory
-// is created; later only the format version is raised.
+// The identity of a data directory: its cluster, node and incarnation. The incarnation is an ID
+// that distinguishes the directory from an earlier one of the same node, whose votes and records
+// are gone. The server writes the file when it creates the directory and reads it at every start;
+// later only the format version is raised.
 //
 // The file holds two copies in different 4 KiB blocks, each with its own CRC-32C. It is created by
 // a rename, so it is either complete or missing. Called by one thread at a time; keeps no file
@@ -24,15 +26,16 @@ namespace lignum::storage {
 inline constexpr const char* kIdentityFileName = "identity";
 // Name of the file while it is being created.
 inline constexpr const char* kIdentityTemporaryName = "identity.tmp";
-// Version of all formats in the data directory; a change of any format raises it. The second
-// version is used if the identity names the members of a cluster of several nodes. History:
-// versions 1 and 2 did not record which producers a shard had forgotten; in 3 and 4 segments did
-// not name their node, and footers, markers and skips did not name their group.
+// Version of all formats in the data directory; a change of any format raises it.
+// kDataFormatVersionMembers is used instead if the identity names the members of a cluster of
+// several nodes. History: versions 1 and 2 did not record which producers a shard had forgotten; in
+// 3 and 4 segments did not name their node, and footers, markers and skips did not name their
+// group.
 inline constexpr std::uint32_t kDataFormatVersion = 5;
 inline constexpr std::uint32_t kDataFormatVersionMembers = 6;
-// A running node raises its version to this once all nodes understand the newest commands, because
-// an older build would treat them as corruption. Raise it together with net::kCommandVersion. 7:
-// users; 9: consumer groups; 10: shard moves; 11: topic settings.
+// A running node raises its version to this once all nodes understand the newest commands (kinds of
+// log entries), because an older build would treat them as corruption. Raise it together with
+// net::kCommandVersion. 7: users; 9: consumer groups; 10: shard moves; 11: topic settings.
 inline constexpr std::uint32_t kDataFormatVersionCommands = 11;
 // A node raises its version to this before it compresses its first segment.
 inline constexpr std::uint32_t kDataFormatVersionCompressed = 8;
@@ -61,8 +64,8 @@ struct NodeIdentity {
   friend bool operator==(const NodeIdentity&, const NodeIdentity&) = default;
 };
 
-// Returns the incarnation of a group that was created with the cluster. It is computed from the
-// cluster id and the group number.
+// Returns the incarnation of a Raft group that was created with the cluster, which distinguishes it
+// from other groups with the same number. It is computed from the cluster id and the group number.
 [[nodiscard]] GroupIncarnation group_incarnation(const ClusterId& cluster, GroupId group);
 
 inline constexpr std::size_t kIdentityCopies = 2;
@@ -84,8 +87,9 @@ struct IdentityRead {
 // do.
 [[nodiscard]] Result<std::optional<NodeIdentity>> load_identity(Directory& directory);
 
-// Writes the identity durably. The format version is at least the one that it needs. kAlreadyExists
-// if the directory has an identity; kNoSpace or kIo from the directory.
+// Writes the identity durably. The stored format version is raised if the identity's content
+// requires that. kAlreadyExists if the directory has an identity; kNoSpace or kIo from the
+// directory.
 [[nodiscard]] Result<void> store_identity(Directory& directory, const NodeIdentity& identity);
 
 // Raises the format version durably, so that builds which do not know it refuse the directory. Does

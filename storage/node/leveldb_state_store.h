@@ -1,6 +1,8 @@
 #pragma once
 
-// A StateStore in LevelDB, with one database for each node.
+// The production StateStore (state_store.h): one LevelDB database per node, in which the node's
+// Raft groups save their state machines so that a restart need not replay the whole log. A snapshot
+// file is a separate copy of one group's state at one index.
 
 #include <cstdint>
 #include <functional>
@@ -20,8 +22,9 @@ class Env;
 
 namespace lignum::storage {
 
-// A digest over all pairs, stored in the database itself. LevelDB's checksums do not detect a
-// missing or truncated file, so such corruption would otherwise lose writes silently.
+// A digest over all key/value pairs (their number and a 128-bit hash), stored in the database
+// itself. LevelDB's checksums do not detect a missing or truncated file, so such corruption would
+// otherwise lose writes silently.
 struct StateDigest {
   std::uint64_t pairs = 0;
   std::uint64_t low = 0;
@@ -50,7 +53,7 @@ class LevelDbStateStore final : public StateStore {
   // Opens or creates the database in the directory `path`, whose parent must exist, and reads all
   // of it. Errors: kCorrupt, kLocked if another process has it open, otherwise kIo.
   [[nodiscard]] static Result<std::unique_ptr<LevelDbStateStore>> open(const std::string& path);
-  // The same in another LevelDB environment, which must outlive the store.
+  // Like open(path), but in another LevelDB environment, which must outlive the store.
   [[nodiscard]] static Result<std::unique_ptr<LevelDbStateStore>> open(const std::string& path,
                                                                        leveldb::Env& environment);
   // Removes a database that is not open. Succeeds if there is none. kIo.
@@ -82,7 +85,7 @@ class LevelDbStateStore final : public StateStore {
   StateDigest attempted_;
 };
 
-// Default size limit: the check holds the whole database in memory.
+// Default size limit of check_leveldb(), which holds the whole database in memory.
 inline constexpr std::uint64_t kDatabaseCheckedMax = std::uint64_t{1} << 30;
 
 // Copies the database in `directory` into memory and opens the copy as a server would: with

@@ -1,11 +1,12 @@
 #pragma once
 
-// The list of a node's replicas, stored in the file `replicas` with a copy in `replicas.copy`.
+// The list of the Raft groups of which this node has a replica, stored in the file `replicas` with
+// a copy in `replicas.copy`. The server reads it at startup to decide which groups to open.
 //
-// The list is first written when a replica is added or removed; until then the node hosts groups 0
-// to n. A replica is listed as soon as it may vote. A listed group without a directory has
-// therefore lost its data, and the directory of an unlisted group is left over from an interrupted
-// creation or removal. Called by one thread at a time.
+// The list is first written when a replica is added or removed; until then the node hosts the
+// groups that the cluster was created with. A replica is listed as soon as it may vote. A listed
+// group without a directory has therefore lost its data, and the directory of an unlisted group is
+// left over from an interrupted creation or removal. Called by one thread at a time.
 
 #include <optional>
 #include <span>
@@ -19,8 +20,9 @@ namespace lignum::storage {
 
 struct LocalReplica {
   GroupId group;
-  // Differs from the node's incarnation if the replica was created later. A group that leaves a
-  // node and returns gets a new replica, because the old one's votes and records are gone.
+  // An ID that distinguishes this replica from earlier replicas of the group on this node. It
+  // differs from the ID of the data directory if the replica was created later. A group that leaves
+  // a node and returns gets a new replica, because the old one's votes and records are gone.
   NodeIncarnation incarnation;
   // The voters that the group began with, sorted.
   std::vector<ReplicaId> first_members;

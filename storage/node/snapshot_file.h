@@ -1,6 +1,8 @@
 #pragma once
 
-// Snapshot files, each of which holds a group's state machine as of one applied entry.
+// Writes and reads snapshot files, each of which holds a Raft group's state machine as of one
+// applied entry, as key/value pairs. The records themselves stay in the log. A replica uses the
+// file to rebuild its state and to bring other replicas up to date.
 //
 //   image-<index>   header | chunk | chunk | ... | end
 //   chunk           length, CRC-32C, then key/value pairs (a pair is never split)
@@ -36,8 +38,10 @@ inline constexpr std::size_t kSnapshotFileChunkMax = std::size_t{16} << 20;
 // The group and log position of a snapshot file.
 struct SnapshotFileInfo {
   GroupId group;
+  // Distinguishes the group from an earlier group with the same id.
   GroupIncarnation incarnation;
-  // The last entry that the state contains, and the group chain and append time at that entry.
+  // The last entry that the state contains, the running hash over the group's entries up to that
+  // entry, and the time at which the leader accepted it.
   LogId applied;
   Hash128 chain;
   WallTime append_time{};

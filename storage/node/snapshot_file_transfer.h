@@ -1,8 +1,11 @@
 #pragma once
 
-// Copies a snapshot file, byte for byte, from one replica's directory to another's.
+// Copies a snapshot file, byte for byte, from one replica's directory to another's. A snapshot file
+// holds a Raft group's state machine as key/value pairs (snapshot_file.h). The sender reads from a
+// SnapshotFileSource and the receiver writes a StagedSnapshotFile. The receiver also gets the
+// matching log entries, and *switches* its log to them in one atomic step.
 //
-//   image.part      the file while it is being received. It is an orphan until the log has been
+//   image.part      the file while it is being received. It is not used until the log has been
 //                   switched to the snapshot that it belongs to (Log::take_restore)
 //   image-<index>   its name afterwards
 //
@@ -36,9 +39,10 @@ using EntryLookup = std::function<Result<std::optional<LogId>>(Index)>;
 // A verified snapshot file. It stays readable after a newer one replaces it.
 class SnapshotFileSource {
  public:
-  // Opens the newest intact snapshot file of this incarnation and passes its pairs to `visit`.
-  // Returns null if there is none; fails with kIo. `begin` is called before each file is tried, so
-  // that the caller can discard the pairs of a previous, corrupt file.
+  // Opens the newest intact snapshot file of this incarnation (the ID that distinguishes the group
+  // from an earlier one with the same number) and passes its pairs to `visit`. Returns null if
+  // there is none; fails with kIo. `begin` is called before each file is tried, so that the caller
+  // can discard the pairs of a previous, corrupt file.
   [[nodiscard]] static Result<std::unique_ptr<SnapshotFileSource>> open_newest(
       Directory& directory, GroupIncarnation incarnation, const std::function<void()>& begin,
       const PairVisit& visit);
@@ -61,7 +65,7 @@ class SnapshotFileSource {
 // A snapshot file that is being received.
 class StagedSnapshotFile {
  public:
-  // Creates the file and replaces an earlier one.
+  // Creates image.part, replacing the file of an earlier transfer.
   [[nodiscard]] static Result<std::unique_ptr<StagedSnapshotFile>> create(Directory& directory);
   [[nodiscard]] Result<void> append(Bytes bytes);
   // Makes the file durable, then reads it back and verifies every checksum.

@@ -1,10 +1,13 @@
 #pragma once
 
-// An ordered key/value store with atomic, durable batches, used for state machine checkpoints.
+// An ordered key/value store with atomic, durable batches. A node's Raft groups write their state
+// machines to it from time to time (a checkpoint), so that a restart replays only the end of the
+// log.
 //
 // Implemented by LevelDB in production (leveldb_state_store.h) and by an ordered map in
 // simulations. It is never the only copy of the state: after kCorrupt from any call, drop it and
-// rebuild the state from the snapshot file and the log. Called by one thread at a time.
+// rebuild the state from the group's snapshot file (storage/node/snapshot_file.h) and its log.
+// Called by one thread at a time.
 
 #include <functional>
 #include <map>

@@ -1,6 +1,7 @@
 #pragma once
 
-// An ObjectStore in a local or network file system.
+// An ObjectStore (object_store.h) that keeps backups in a directory of a local or network file
+// system. open_store() creates one for a path or a file:// URL.
 
 #include <cstddef>
 #include <set>

@@ -1,6 +1,7 @@
 #pragma once
 
-// The interface to the storage that holds backups, such as a directory or an S3 bucket.
+// The interface to the storage that holds backups, such as a directory or an S3 bucket. Backup and
+// restore use it; store_url.h opens an implementation.
 
 #include <cstddef>
 #include <cstdint>
@@ -17,7 +18,8 @@
 
 namespace lignum::storage {
 
-// Maximum size of a backup object. A group's bundle list reaches it at about 25 TB of records.
+// Maximum size of a backup object. The object that lists a Raft group's bundles (the objects that
+// hold its records) reaches this size at about 25 TB of records.
 inline constexpr std::uint64_t kObjectBytesMax = std::uint64_t{1} << 30;
 
 // An unfinished backup that has written nothing for this long is considered abandoned. Unreferenced
@@ -26,11 +28,13 @@ inline constexpr Duration kUnfinishedExpiry = 3 * kDay;
 
 struct StoredObject {
   std::uint64_t bytes = 0;
-  // When it was last written, by the clock of the store.
+  // When the object was last written, by the clock of the store.
   WallTime written{};
-  // It is in an archive storage class, such as S3 Glacier, which get() cannot read directly.
+  // The object is in an archive storage class, such as S3 Glacier, which get() cannot read
+  // directly.
   bool archived = false;
-  // Only noncurrent versions of it exist. See ObjectStore::include_old_versions().
+  // The object was deleted, but a versioned bucket still has old versions of it. See
+  // ObjectStore::include_old_versions().
   bool deleted = false;
 };
 using StoredObjects = std::map<std::string, StoredObject>;
@@ -67,7 +71,8 @@ class ObjectStore {
   // The defaults of the following methods describe a store without locks and versions. See
   // docs/design/0027-object-lock.md.
 
-  // Call it after put(): some settings show only in the reply to a write.
+  // Returns the store's settings. Call this after put(), because some settings show only in the
+  // reply to a write.
   [[nodiscard]] virtual Result<StorePolicy> policy() { return StorePolicy(); }
   // Extends the lock of an object to at least `until`, by the clock of the store; never shortens
   // it. policy() must have returned a lock period.

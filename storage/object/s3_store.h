@@ -1,6 +1,7 @@
 #pragma once
 
-// An ObjectStore in Amazon S3 or an S3-compatible server.
+// An ObjectStore (object_store.h) that keeps backups in Amazon S3 or an S3-compatible server.
+// open_store() creates one for an s3:// URL.
 
 #include <atomic>
 #include <memory>
@@ -13,9 +14,9 @@ namespace lignum::storage {
 
 struct S3Options {
   std::string bucket;
-  // Empty, or a path with "/" at its end.
+  // Prepended to every object name. Empty, or a path that ends with "/".
   std::string prefix;
-  // "https://host:port". Empty: Amazon's, for the region.
+  // "https://host:port". If empty, Amazon's endpoint for `region` is used.
   std::string endpoint;
   std::string region;
   std::string key_id;
@@ -32,7 +33,7 @@ struct S3Options {
 //
 // Requests are signed by libcurl (Signature Version 4). One that gets no reply, or a reply that
 // says to try again, is repeated for about half a minute; then it fails with kUnavailable. When
-// `stop` becomes true, requests end with kCancelled within a second. It must outlive the store.
+// `stop` becomes true, requests end with kCancelled within a second. `stop` must outlive the store.
 [[nodiscard]] Result<std::unique_ptr<ObjectStore>> open_s3_store(S3Options options,
                                                                  const std::atomic<bool>& stop);
 

@@ -1,6 +1,8 @@
 #pragma once
 
-// Opens an ObjectStore from its URL: "/mnt/backup", "file:///mnt/backup" or "s3://BUCKET/PATH".
+// Opens an ObjectStore from its URL: "/mnt/backup", "file:///mnt/backup" or "s3://BUCKET/PATH". An
+// ObjectStore is the place that holds backups; the backup and restore commands name it by such a
+// URL.
 
 #include <atomic>
 #include <memory>
@@ -14,12 +16,14 @@ namespace lignum::storage {
 // Checks only the syntax. kInvalidArgument describes the valid forms.
 [[nodiscard]] Result<void> check_store_url(const std::string& url);
 
-// Opens the store. kNotFound if there is no such directory or bucket. `stop` is as for
-// open_s3_store().
+// Opens the store. kNotFound if there is no such directory or bucket. Setting `stop` cancels S3
+// requests; it must outlive the store.
 //
-// For S3 it reads the variables AWS_*: from the environment, else from the file that
-// LIGNUM_BACKUP_ENV names, by default /etc/lignum/backup.env. kPermissionDenied if there are no
-// credentials, or if that file is world-readable. No thread may change the environment meanwhile.
+// S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; AWS_SESSION_TOKEN, AWS_REGION,
+// AWS_ENDPOINT_URL and AWS_CA_BUNDLE are optional. The variables come from the environment, or else
+// from NAME=VALUE lines in the file that LIGNUM_BACKUP_ENV names, by default
+// /etc/lignum/backup.env. kPermissionDenied if there are no credentials, or if that file is
+// world-readable. No thread may change the environment meanwhile.
 [[nodiscard]] Result<std::unique_ptr<ObjectStore>> open_store(const std::string& url,
                                                               const std::atomic<bool>& stop);
 

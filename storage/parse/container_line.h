@@ -1,6 +1,7 @@
 #pragma once
 
-// Parses the lines and file names of container runtime logs.
+// Parses the lines and file names of container runtime logs. Used when logctl and its agent ingest
+// such files.
 //
 //     2026-12-19T10:00:00.123456789Z stdout F text                    containerd, CRI-O, Podman
 //     {"log":"text\n","stream":"stdout","time":"2026-12-19T10:..."}   Docker
@@ -28,7 +29,8 @@ struct ContainerLine {
   ContainerPrefix prefix;
   // What the program wrote, without the end of the line.
   std::string text;
-  // The next line of the same output continues this one.
+  // True if the runtime split a long line: the next line of the same output (stdout or stderr)
+  // continues this one.
   bool is_cut = false;
 };
 // Returns nothing if the line has neither format.
@@ -40,9 +42,10 @@ struct ContainerLocation {
   std::string_view pod;
   std::string_view container;
 };
-// From the path of a log file: .../pods/NAMESPACE_POD_UID/CONTAINER/0.log, also after a rotation,
-// or
-// .../containers/POD_NAMESPACE_CONTAINER-ID.log. The result points into `path`.
+// Extracts the location from the path of a log file, which may have been rotated. The result points
+// into `path`. Returns nothing unless the path has one of these forms:
+//   .../pods/NAMESPACE_POD_UID/CONTAINER/0.log
+//   .../containers/POD_NAMESPACE_CONTAINER-ID.log
 [[nodiscard]] std::optional<ContainerLocation> container_of(std::string_view path);
 
 }  // namespace lignum::storage

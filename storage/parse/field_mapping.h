@@ -1,9 +1,10 @@
 #pragma once
 
-// Determines which members of a third-party log record are its message, level and time.
+// Determines which members of a third-party log record are its message, level and time. A member is
+// one name and value of the record. Used when logs are ingested.
 //
-// Pure. The members come from a JSON object or from a line of name=value pairs. The roughly twenty
-// common names for each role are built in, and the caller can specify others.
+// The functions are pure. The members come from a JSON object or from a line of name=value pairs.
+// The roughly twenty common names for each role are built in, and the caller can specify others.
 
 #include <cstddef>
 #include <cstdint>
@@ -24,13 +25,15 @@ enum class MemberRole : std::uint8_t { kMessage, kLevel, kTime, kNone };
 [[nodiscard]] MemberRole role_of(std::string_view name);
 
 struct FieldMappingOptions {
-  // These names take precedence over the conventional ones.
+  // The names of the members that hold the message, level and time. They take precedence over the
+  // conventional names.
   std::optional<std::string> message;
   std::optional<std::string> level;
   std::optional<std::string> time;
-  // The scale of numeric levels. Empty: inferred from the other members of the record.
+  // Which logger's numbering applies to numeric levels. Empty: inferred from the other members of
+  // the record.
   std::optional<LevelScale> scale;
-  // Completes dates without a year.
+  // The current time, which supplies the year of dates that have none.
   WallTime now{};
 };
 
@@ -49,10 +52,11 @@ struct MappingWarning {
 };
 
 struct FieldMapping {
-  // Indexes of members.
+  // The positions in `members` of the message, the level and the time, if they were found.
   std::optional<std::size_t> message;
   std::optional<std::size_t> level_member;
   std::optional<std::size_t> time_member;
+  // The parsed values of the level and time members.
   std::optional<Level> level;
   std::optional<WallTime> time;
   // Why the level or the time is missing.

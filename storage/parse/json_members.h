@@ -1,7 +1,8 @@
 #pragma once
 
-// Scans the members of a JSON object verbatim. A DOM parser would keep only one of several members
-// with the same name, and would round numbers.
+// Validates a JSON object and scans its members verbatim, for log ingestion and HTTP request
+// bodies. A DOM parser would keep only one of several members with the same name, and would round
+// numbers.
 
 #include <boost/json/object.hpp>
 #include <string>
@@ -14,7 +15,7 @@ namespace lignum::storage {
 
 struct JsonMember {
   std::string name;
-  // The value, without the space around it.
+  // The JSON text of the value, without the space around it. Points into the scanned object.
   std::string_view written;
 
   [[nodiscard]] bool is_text() const { return written.starts_with('"'); }

@@ -1,7 +1,8 @@
 #pragma once
 
-// Converts a third-party JSON log record to a message, level, time and fields. Pure. For plain text
-// lines see line_parser.h.
+// Converts a third-party JSON log record to the parts of a Lignum record: a message, level, time
+// and named fields. The client library uses it to ingest JSON lines. The function is pure. For
+// plain text lines see line_parser.h.
 
 #include <optional>
 #include <span>
@@ -26,12 +27,13 @@ struct JsonRecord {
   std::optional<Level> level;
   std::optional<WallTime> time;
   // All other members in their order: text as it is, other values as they are written. A name
-  // "level" becomes "level_", because records have no such field.
+  // "level" becomes "level_", because a Lignum record stores its level separately from its fields.
   std::vector<JsonRecordField> fields;
   // Set if the level or time member could not be interpreted; that member becomes a field.
   std::optional<MappingWarning> mapping_warning;
 };
-// If no member is the level, it is parsed from the start of the message, as in read_line().
+// Converts the members of one object (json_members.h). If no member is the level, the level is
+// parsed from the start of the message.
 [[nodiscard]] JsonRecord read_members(std::span<const JsonMember> members,
                                       const FieldMappingOptions& options);
 

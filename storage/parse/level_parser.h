@@ -1,6 +1,7 @@
 #pragma once
 
-// Parses log levels from names, numbers and lines of text.
+// Parses log levels (severities) from names, numbers and lines of text. Used wherever third-party
+// logs are ingested: by logctl, the client library and the HTTP endpoints.
 
 #include <cstddef>
 #include <cstdint>

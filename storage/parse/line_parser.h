@@ -1,6 +1,7 @@
 #pragma once
 
-// Parses the level and timestamp at the start of a log line.
+// Parses the level and timestamp at the start of a log line. Used to give ingested plain text a
+// level and a time.
 //
 // Pure and thread-safe. Only formats that loggers and servers write are recognized: a word such as
 // ERROR in the middle of a sentence is not a level. A line may have neither.
@@ -18,6 +19,7 @@ namespace lignum::storage {
 
 // Removes ANSI color and style sequences (ESC [ ... m). Other escape sequences are retained.
 [[nodiscard]] std::string without_colors(std::string_view text);
+// A fast test: false if without_colors() would change nothing.
 [[nodiscard]] inline bool may_have_colors(std::string_view text) {
   return text.find("\x1b[") != std::string_view::npos;
 }
@@ -27,8 +29,8 @@ struct LineInfo {
   std::optional<WallTime> time;
 };
 
-// Only the first line of a multiline `line` is parsed. It may also be a JSON object or name=value
-// pairs (logfmt), to which `options` apply.
+// Returns the level and time that `line` states. Only the first line of multiline text is parsed.
+// The line may also be a JSON object or name=value pairs (logfmt), to which `options` apply.
 [[nodiscard]] LineInfo read_line(std::string_view line, const FieldMappingOptions& options);
 
 // An upper bound for the temporary memory that is needed to parse a line as JSON or logfmt, here or

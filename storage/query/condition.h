@@ -1,7 +1,8 @@
 #pragma once
 
 // The parts of a parsed query: conditions on fields, the numbers in them, and the tree that joins
-// them.
+// them. parser.h builds the tree from the text of a query (docs/query.md), and matching.h evaluates
+// it against log records.
 
 #include <cstddef>
 #include <cstdint>
@@ -30,8 +31,8 @@ inline constexpr std::size_t kPatternBytesMax = std::size_t{1} << 19;
 // ASCII letters, digits and '_'.
 [[nodiscard]] bool is_word_character(char c);
 
-// A number and its digits as they are written. Numbers that round to the same double are compared
-// by their digits. Without digits they are equal.
+// A number as a double and as it was written. Two numbers that round to the same double are
+// compared by their digits, or are equal if the digits are absent.
 struct Number {
   double rounded = 0;
   std::string_view digits = {};
@@ -68,21 +69,24 @@ class Condition {
   [[nodiscard]] static Condition equals(std::string_view text);
   // Non-numeric values are outside every range.
   [[nodiscard]] static Condition within(NumberRange range);
-  // The phrase is somewhere in the value.
+  // Matches if the phrase (literal words, phrase.h) occurs anywhere in the value.
   [[nodiscard]] static Condition contains(Phrase phrase);
-  // An unanchored RE2 pattern with smart case; without metacharacters it becomes a Phrase.
-  // kInvalidArgument describes an invalid pattern.
+  // An unanchored RE2 pattern that ignores case unless it has a capital letter. A pattern without
+  // metacharacters becomes a Phrase. kInvalidArgument describes an invalid pattern.
   [[nodiscard]] static Result<Condition> pattern(std::string_view pattern);
-  // The pair is somewhere in the value.
+  // Matches if the value contains a name with its value, such as id=7.
   [[nodiscard]] static Condition contains(InlinePair pair);
 
+  // True if `value` meets the condition.
   [[nodiscard]] bool holds(std::string_view value) const;
   // False if the condition holds for no part of `text`. False positives are possible.
   [[nodiscard]] bool may_hold_in(std::string_view text) const;
-  // Tokens that every matching value contains. May be empty.
+  // Hashes of tokens (word fragments, tokenizer.h) that every matching value contains. A search
+  // looks them up in the search index to skip records. May be empty.
   [[nodiscard]] const std::vector<TokenHash>& needles() const { return needles_; }
   // A lowercase substring of every matching value, unless the value has a backslash or
-  // may_hide_literals() is true for it. Empty if none is known.
+  // may_hide_literals() is true for it. Used to reject records without decoding them. Empty if none
+  // is known.
   [[nodiscard]] const std::string& literal() const { return literal_; }
   // True if every value matches.
   [[nodiscard]] bool is_anything() const { return std::holds_alternative<std::monostate>(what_); }
@@ -118,12 +122,13 @@ struct Node {
     kNot,     // the only child does not match
     kLevels,  // the record has one of these levels
     kTime,    // the event time, in milliseconds since 1970, meets the condition
-    kText,    // the message meets it, or the value of a field
-    kField,   // a value with this name meets it
+    kText,    // the message, or the value of any field, meets the condition
+    kField,   // a value of the field `name` meets the condition
   };
   Kind kind = Kind::kAll;
   std::vector<Node> children = {};
   std::uint32_t levels = 0;  // level_bit() of each
+  // For kField: the name of the field.
   std::string name = {};
   // The search term as written in the query.
   std::string value = {};
@@ -131,7 +136,8 @@ struct Node {
   // For kField: the fallback for a record that has no value with this name. Its text may contain
   // the pair, as in "GET /cart?id=7".
   std::optional<InlinePair> written = {};
-  // Compares a whole value. Several such comparisons of one field are combined with OR.
+  // True if the node compares a whole value for equality. Several such comparisons of one field are
+  // combined with OR.
   bool equality = false;
 };
 

@@ -1,6 +1,8 @@
 #pragma once
 
-// Groups and counts records, and aggregates numeric fields. Shared by nodes and clients.
+// Groups and counts log records, like SQL's GROUP BY, and aggregates numeric fields. counts.h
+// defines the request (CountBy) and the result (Counts). Shared by nodes and clients, so that both
+// count in the same way.
 
 #include <cstddef>
 #include <cstdint>
@@ -22,6 +24,7 @@ inline constexpr std::size_t kOtherFieldsMax = 100;
 [[nodiscard]] WallTime interval_start(TimeMs time, const CountBy& by);
 // Returns the canonical level under which all severity numbers with the same name are counted.
 [[nodiscard]] std::optional<Level> counted_level(std::optional<Level> level);
+// Returns the key under which `record` is counted.
 [[nodiscard]] RecordGroup group_of(const CountBy& by, const ReadRecord& record);
 
 // Parses the entire value as a number.
@@ -30,11 +33,14 @@ inline constexpr std::size_t kOtherFieldsMax = 100;
 [[nodiscard]] std::optional<double> number_of(const CountBy& by, const ReadRecord& record);
 // Adds a number `times` times.
 void add_number(Numbers& numbers, double number, std::uint64_t times);
+// Merges `more` into `numbers`.
 void add_numbers(Numbers& numbers, const Numbers& more);
-// Returns the nearest-rank percentile, rounded to three digits. `numbers` must not be empty.
+// Returns the nearest-rank percentile, rounded to three significant digits. `numbers` must not be
+// empty.
 [[nodiscard]] double percentile(const Numbers& numbers, unsigned percent);
 
-// Notes a field name of a record that lacks the grouping field.
+// Adds `name` to Counts::other_fields, unless that set is full. Called for the fields of a record
+// that lacks the grouping field.
 void note_other_field(std::string_view name, Counts& counts);
 
 // Returns what one record adds to the counts.

@@ -1,7 +1,7 @@
 #pragma once
 
-// The request and the result of a count: how records are grouped, and the totals of each group.
-// Installed with the client library.
+// The request and the result of a count, which totals log records like SQL's GROUP BY: how records
+// are grouped, and the totals of each group. Part of the client library's public interface.
 
 #include <cstdint>
 #include <functional>
@@ -17,10 +17,12 @@ namespace lignum {
 
 // The grouping of a count. Records that agree in everything set here are counted together.
 struct CountBy {
-  // Event times in the same interval of this length. 0: all times.
+  // Groups by event time (the producer's timestamp), in intervals of this length. 0: not by time.
   Duration interval{};
+  // Groups by log level.
   bool level = false;
-  // The value of a field, named as in a query (docs/query.md). Empty: all values.
+  // Groups by the values of up to two fields, named as in a query (docs/query.md). An empty name is
+  // not used.
   std::string field;
   std::string second_field = {};
   // Also aggregate the numbers in this field (Counts::numbers). Empty: only count.
@@ -45,17 +47,19 @@ struct Numbers {
   double sum = 0;
   double least = 0;
   double most = 0;
-  // How often each one occurs, rounded to three digits.
+  // How often each number occurs after rounding to three significant digits. Used for percentiles.
   std::map<double, std::uint64_t> rounded;
 };
 
 struct Counts {
   // The stream that all these records belong to. Set by Tail::next and counts_in.
   std::string stream = {};
+  // The number of records in each group.
   std::map<RecordGroup, std::uint64_t> records;
   // Only for groups in which a record has a number.
   std::map<RecordGroup, Numbers> numbers;
-  // Names of fields in records without CountBy::field. Only the first ones.
+  // The names of the fields of records that lack CountBy::field, which help to spot a misspelled
+  // name. Limited to the first 100.
   std::set<std::string, std::less<>> other_fields;
 };
 

@@ -1,7 +1,8 @@
 #pragma once
 
-// Prepares JSON text for queries: decodes its escapes, and quotes what the parser would round or
-// reject. Pure functions.
+// Prepares the JSON text in log records for query matching and search indexing: decodes its
+// escapes, and quotes the values that the JSON parser would round or reject. The functions are
+// pure.
 
 #include <cstddef>
 #include <optional>

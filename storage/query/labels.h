@@ -1,14 +1,16 @@
 #pragma once
 
-// The names by which a query sees a record as Loki does: a line, and labels that are separate from
-// it. LogQL is translated into them, so that the nodes select and count exactly what Loki would.
+// Special field names with which a query sees a record as Grafana Loki does: a line, and labels
+// that are separate from it. The Loki API (server/http/loki) translates LogQL into queries with
+// these names, so that the nodes select and count exactly what Loki would.
 
 #include <string>
 #include <string_view>
 
 namespace lignum::query {
 
-// The message and nothing else. `msg` also stands for fields and members with that name.
+// Refers only to the record's message, unlike `msg`, which also refers to fields and JSON members
+// named msg.
 inline constexpr std::string_view kLineName = "_line";
 // _label.NAME is the first field of the record whose label_name() is NAME. It never stands for a
 // part of the message, or for a member of a field with JSON text.

@@ -1,6 +1,7 @@
 #pragma once
 
-// The lexer of the query language (docs/query.md).
+// The lexer of the query language (docs/query.md). parser.cc uses it to split a query such as
+// `level:>=warn host:web1 "timed out"` into terms.
 
 #include <cstddef>
 #include <cstdint>
@@ -14,6 +15,8 @@
 
 namespace lignum::query {
 
+// The operator between a field name and a value. In order, they are written : = != =~ !~ > >= < <=
+// (lexer.cc lists alternative spellings).
 enum class Operator : std::uint8_t {
   kHas,  // host:web1
   kIs,
@@ -26,16 +29,19 @@ enum class Operator : std::uint8_t {
   kAtMost,
 };
 
+// An operator as it occurs in a query.
 struct Comparator {
   Operator meaning = Operator::kHas;
-  // There is space around it, as in prose: "error: timeout".
+  // True if a space follows the operator, as in prose: "error: timeout".
   bool spaced = false;
 };
 
 // A token of the query: a bare word, or the contents of a quoted string.
 struct Text {
+  // The byte position in the query.
   std::size_t begin = 0;
   std::string characters = {};
+  // True if the text was not quoted.
   bool bare = false;
 };
 
@@ -51,10 +57,11 @@ class QueryLexer {
   // True if a space, or the end, is next.
   [[nodiscard]] bool next_is_space() const;
   void skip_space();
+  // Consumes `c` if it is next, and returns whether it was.
   bool take(char c);
 
   using Words = std::initializer_list<std::string_view>;
-  // Both skip the space before the word.
+  // Both skip space and return true if one of `words` is next. take_word() also consumes the word.
   [[nodiscard]] bool next_is_word(Words words);
   bool take_word(Words words);
 
@@ -63,12 +70,13 @@ class QueryLexer {
 
   // Takes an operator that has a value after it, and the space around it.
   [[nodiscard]] std::optional<Comparator> take_comparator();
-  // A word, a phrase, or the name before an operator.
+  // Consumes the start of a term: a word, a quoted phrase, or the field name before an operator.
   [[nodiscard]] Result<Text> left_side();
-  // What follows the operator of the comparison that began at `begin`.
+  // Consumes the value after an operator. `begin` is the start of the comparison, for errors.
   [[nodiscard]] Result<Text> right_side(std::size_t begin);
 
-  // An error such as: character 7 ('wran'): <why>
+  // Returns a kInvalidArgument error for the text at `position`, such as: character 7 ('wran'):
+  // <why>
   [[nodiscard]] std::unexpected<Error> refuse(std::size_t position, std::string_view why) const;
 
  private:

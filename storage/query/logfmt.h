@@ -1,6 +1,7 @@
 #pragma once
 
-// The name=value pairs of a message, which queries see as fields (docs/query.md, "logfmt").
+// Finds the name=value pairs in a log message, such as `done status=503 path="/a b"`. Query
+// matching (matching.h) treats them as fields. docs/query.md ("logfmt") gives the exact syntax.
 
 #include <functional>
 #include <string_view>

@@ -32,7 +32,7 @@ class MatchGuard {
   // pattern and each byte of the text. This many take about four seconds.
   static constexpr std::uint64_t kNfaStepsMax = std::uint64_t{1} << 29;
 
-  // `check` returns an error to stop the matching. It must not match anything itself.
+  // `check` returns an error to stop the matching. It must not evaluate a query itself.
   explicit MatchGuard(std::function<Result<void>()> check);
   ~MatchGuard();
   MatchGuard(const MatchGuard&) = delete;
@@ -46,7 +46,9 @@ class MatchGuard {
   // All work that was reported so far.
   [[nodiscard]] std::uint64_t work() const { return work_; }
 
-  // For the functions below. Both return false if the guard has failed.
+  // Used by the free functions below. add_work() counts work, runs the check when it is due, and
+  // returns false if the guard has failed. reject() fails the guard because `pattern` is too
+  // expensive for a text of this size, and returns false.
   bool add_work(std::uint64_t work);
   bool reject(const re2::RE2& pattern, std::size_t text_bytes);
 

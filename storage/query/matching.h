@@ -1,6 +1,8 @@
 #pragma once
 
-// Evaluates a query against records, and resolves field names to values.
+// Evaluates a parsed query (the Node tree of condition.h) against log records, and resolves field
+// names to values. A record has a value, which is its message, an optional key and named fields.
+// Used by searches and counts, and to build search indexes.
 
 #include <cstddef>
 #include <functional>
@@ -16,9 +18,10 @@ namespace lignum::query {
 // True if the record matches. Takes time proportional to the sizes of the record and the query.
 //
 // A name such as user.id refers to the fields of that name, to the member `id` of a field `user`
-// that contains JSON, and to the same member of a value that is a JSON object, or to its logfmt
-// pairs of that name. The elements of a JSON array are matched individually. `msg` and `message`
-// refer to the record's value, and `key` to its key. If a name has several values, one must match.
+// that contains JSON, and to the same member of a value that is a JSON object, or to the message's
+// name=value (logfmt) pairs of that name. The elements of a JSON array are matched individually.
+// `msg` and `message` refer to the record's value, and `key` to its key. If a name has several
+// values, one must match.
 //
 // Free text is searched in the record's value and in the value of each field. A phrase is found in
 // every string that a name other than `key` refers to, however it is escaped.
@@ -34,9 +37,10 @@ namespace lignum::query {
 // it. The message has the name "msg". The views are valid during the call.
 using ValueVisitor = std::function<void(std::string_view name, std::string_view value)>;
 void each_value(const ReadRecord& record, const ValueVisitor& visit);
-// True if each_value() gives this name exactly the values that it stands for in a query, and these
-// alone decide whether a record that has one matches. False for the message, for the empty name,
-// for names that end with a dot, and for those of labels.h.
+// True if a search index may store a column for `name`: each_value() reports exactly the values
+// that the name refers to in a query, and these values alone decide whether a record that has one
+// matches. False for the message, for the empty name, for names that end with a dot, and for the
+// Loki names of labels.h.
 [[nodiscard]] bool is_listed(std::string_view name);
 
 }  // namespace lignum::query

@@ -1,6 +1,7 @@
 #pragma once
 
-// The parser of the query language (docs/query.md).
+// The parser of the query language (docs/query.md). It turns text such as `level:>=warn host:web1`
+// into a tree of conditions. Other code calls it through Query::parse() (query.h).
 
 #include <string_view>
 

@@ -1,8 +1,10 @@
 #pragma once
 
-// Literal search terms, compared by the Unicode rules of unicode.h.
+// The literal search terms of a query, which a Condition (condition.h) looks for in the text of log
+// records. Both sides are Unicode-normalized first (unicode.h). Matching uses smart case: case is
+// ignored unless the term has a capital letter.
 //
-// is_in() also searches with_strings_unescaped() of the text; find_all() does not.
+// is_in() also searches the text with its JSON escapes decoded; find_all() does not.
 
 #include <cstddef>
 #include <cstdint>
@@ -34,9 +36,11 @@ class Phrase {
   [[nodiscard]] bool is_in(std::string_view text) const;
   // Returns the matches in ascending order, as positions in `text`.
   [[nodiscard]] std::vector<Span> find_all(std::string_view text) const;
-  // Tokens that every matching text contains. May be empty.
+  // Hashes of tokens (word fragments, tokenizer.h) that every matching text contains, for lookups
+  // in the search index. May be empty.
   [[nodiscard]] const std::vector<TokenHash>& needles() const { return needles_; }
-  // The longest_literal() of the phrase.
+  // The longest plain run of the phrase in lower case (longest_literal()), with which prefilter.h
+  // rejects records cheaply. May be empty.
   [[nodiscard]] std::string literal() const;
 
  private:
@@ -62,13 +66,15 @@ class InlinePair {
   // Whether more of the value may follow: web1 is a word of web1.example.com, but not all of it.
   enum class Extent : std::uint8_t { kWords, kWhole };
 
-  // Neither text is empty. The case has to be the same for kWhole, or if there is a capital letter.
+  // `name` and `value` must not be empty. Matching is case-sensitive for kWhole, or if there is a
+  // capital letter.
   InlinePair(std::string_view name, std::string_view value, Extent extent);
 
   [[nodiscard]] bool is_in(std::string_view text) const;
   // Returns the pairs in ascending order, as positions in `text`.
   [[nodiscard]] std::vector<Span> find_all(std::string_view text) const;
-  // True if the extent is kWhole and `token` is the value with the punctuation of prose: 7, or '7'.
+  // True if the extent is kWhole and `token` is the value followed by punctuation, such as `7,` or
+  // `'7'` for the value 7.
   [[nodiscard]] bool is_punctuated_value(std::string_view token) const;
   // Tokens that every text with the pair contains.
   [[nodiscard]] const std::vector<TokenHash>& needles() const { return needles_; }

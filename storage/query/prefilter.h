@@ -1,6 +1,7 @@
 #pragma once
 
-// A fast test that rejects non-matching records without decoding them.
+// A fast test that rejects log records which cannot match a query, without decoding them. A search
+// (server/search) runs it on each batch before the full matcher.
 
 #include <string>
 #include <string_view>
@@ -10,13 +11,13 @@
 
 namespace lignum::query {
 
-// Searches the encoded bytes of records for a substring of each word, ignoring case, and for
-// patterns. This is much faster than decoding and matching.
+// Searches the encoded bytes of records for a substring of each word of the query, ignoring case,
+// and for its regular expressions. This is much faster than decoding and matching.
 //
 // Not thread-safe. The tree and the records must outlive it.
 class Prefilter {
  public:
-  // `records` are the bytes of all records of a batch, uncompressed.
+  // `root` is the parsed query. `records` are the bytes of all records of a batch, uncompressed.
   Prefilter(const Node& root, Bytes records);
 
   // False if no record within `some`, which is a part of `records`, matches. False positives are

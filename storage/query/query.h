@@ -22,7 +22,8 @@
 
 namespace lignum::query {
 
-// An approximate set of the tokens (tokenizer.h) in a batch, without false negatives.
+// An approximate set of the tokens (hashed word fragments, tokenizer.h) in a batch of records,
+// without false negatives. The search index provides it.
 class TokenFilter {
  public:
   virtual ~TokenFilter() = default;
@@ -32,7 +33,7 @@ class TokenFilter {
 
 // Summary of all records in a batch.
 struct BatchTraits {
-  // Event times.
+  // The range of the records' event times, the timestamps that their producers assigned.
   TimeMs earliest = 0;
   TimeMs latest = 0;
   // level_bit() of each level that occurs.
@@ -42,7 +43,7 @@ struct BatchTraits {
 };
 // How many records of a batch match.
 enum class MatchExtent : std::uint8_t { kNone, kUnknown, kAll };
-// Returns the extent of the records that do not match.
+// Returns the extent for the negated query.
 [[nodiscard]] inline MatchExtent opposite(MatchExtent share) {
   if (share == MatchExtent::kUnknown) return share;
   return share == MatchExtent::kAll ? MatchExtent::kNone : MatchExtent::kAll;
@@ -66,7 +67,7 @@ class Query {
   static constexpr std::size_t kBytesMax = std::size_t{16} << 10;
   // Maximum nesting of parentheses.
   static constexpr std::size_t kDepthMax = 32;
-  // Words, phrases and patterns; each may need up to 1 MiB while it runs.
+  // Maximum number of words, phrases and patterns; each may need up to 1 MiB while it runs.
   static constexpr std::size_t kPatternsMax = 64;
 
   // kInvalidArgument on a syntax error. The message gives the position and suggests a correction.
@@ -87,8 +88,8 @@ class Query {
   [[nodiscard]] bool filters_only_levels() const { return only_levels_; }
   // Evaluates the query against the summary of a batch, without reading the records.
   [[nodiscard]] MatchExtent match_extent_of(const BatchTraits& batch) const;
-  // The fields by name, without those that no record needs to have: -user:*. A text that is a time
-  // counts as the field _time.
+  // Returns the fields that the query names, except those that it only requires to be absent
+  // (-user:*). A search term that looks like a time is reported as the field _time.
   [[nodiscard]] std::vector<QueriedField> queried_fields() const;
   // The conditions whose matches in a message are worth highlighting (Condition::find_all).
   [[nodiscard]] std::vector<Condition> highlights() const;

@@ -1,7 +1,8 @@
 #pragma once
 
-// Splits record text into tokens for the search index, and derives the tokens that a query
-// requires.
+// Splits record text into tokens for the search index, and derives the tokens that a query requires
+// (its needles). A token is a word or a part of one. The search index stores the hashes of the
+// tokens in each range of records, so that a search skips ranges that lack a needle.
 //
 // A false negative is never acceptable, because records would be skipped (or, under a NOT, counted)
 // without being read. Tokens are therefore finer-grained than the words of a query: text is split

@@ -46,12 +46,14 @@ enum class Case : bool { kExact, kFolded };
 // Smart case: kExact if the text of a query has a capital letter.
 [[nodiscard]] Case case_of(std::string_view text);
 
-// Returns the form in which text is compared: `text` itself or a view of `buffer`.
+// Returns the form in which text is compared: without invisible characters, Unicode-normalized and,
+// for Case::kFolded, case-folded. The result is `text` itself or a view of `buffer`.
 [[nodiscard]] std::string_view normalized(std::string_view text, Case letters, std::string& buffer);
 [[nodiscard]] std::string normalized(std::string_view text, Case letters);
 // Returns, for each byte of normalized(text, letters), the part of `text` that it comes from.
 [[nodiscard]] std::vector<Span> sources_of(std::string_view text, Case letters);
 
+// The role of a character in finding word boundaries. kMark is a combining mark.
 enum class CharacterClass : std::uint8_t {
   kSeparator,
   kWord,
@@ -68,8 +70,9 @@ enum class CharacterClass : std::uint8_t {
 // Returns the longest run of ASCII word characters and common Han characters in `text`, in lower
 // case. May be empty.
 [[nodiscard]] std::string longest_literal(std::string_view text);
-// False if every literal in the normalized forms of `text` also occurs in `text` itself, ignoring
-// ASCII case. True, for example, if it has a full-width digit or an invisible character.
+// A literal is a run as longest_literal() returns it. False if every literal in the normalized
+// forms of `text` also occurs in `text` itself, ignoring ASCII case. True, for example, if it has a
+// full-width digit or an invisible character.
 [[nodiscard]] bool may_hide_literals(std::string_view text);
 
 }  // namespace lignum::query

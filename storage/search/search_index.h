@@ -2,12 +2,16 @@
 
 // The search index: a summary of a range of log entries that lets a search avoid reading them.
 //
-// It holds the tokens of each block of entries, the event times of each batch and record, and, per
-// shard, a column for every low-cardinality name. It is independent of the query language: tokens
-// are hashes, and names and values are bytes (server/search/index_filter.h interprets them).
+// Each entry holds a batch of records of one shard (Kafka's partition), and a block is a run of
+// consecutive batches. The index holds the tokens (hashed words) of each block, and the event times
+// (producer timestamps) of each batch and record. Per shard, it also has a column for every field
+// name with few distinct values, which gives each record's value. The index is independent of the
+// query language: tokens are hashes, and names and values are bytes (server/search/index_filter.h
+// interprets them).
 //
-// A search index is derived data. Each part has a checksum, and a part that fails it yields
-// "unknown". See docs/log_format.md for the format and docs/design/0020-search.md for the design.
+// A search index is derived data. It consists of parts, byte ranges that are read separately. Each
+// part has a checksum, and a part that fails it yields "unknown". See docs/log_format.md for the
+// format and docs/design/0020-search.md for the design.
 
 #include <array>
 #include <cstddef>
@@ -31,12 +35,15 @@
 namespace lignum::storage {
 
 inline constexpr std::uint32_t kSearchIndexMagic = 0x444E464C;  // "LFND"
-// Magic u32, search_index_version() u32, key 16 bytes, size of the directory u32.
+// The header: magic u32, search_index_version() u32, key 16 bytes, size of the directory (the table
+// of contents) u32.
 inline constexpr std::size_t kSearchIndexHeadBytes = 28;
 
 // Tokens are stored as one Bloom filter per block, bit-sliced so that a search reads one page per
 // token: a page has kSearchIndexPageRows rows, and a row has one bit for each block.
 inline constexpr std::size_t kSearchIndexPageRows = 512;
+// The Bloom filter bits of a token: a block may contain the token if the block's bit is set in all
+// of these rows of the page.
 struct TokenPosition {
   std::uint64_t page = 0;
   std::array<std::uint16_t, 7> rows{};
@@ -58,16 +65,18 @@ struct SearchIndexColumn {
   static constexpr std::uint16_t kFirst = 2;
 
   std::vector<std::string> values;
-  // One for each record; see SearchIndexBatch::first_record.
+  // One for each record: kMissing, kUnlisted, or kFirst plus a position in `values`. See
+  // SearchIndexBatch::first_record.
   std::vector<std::uint16_t> codes;
 };
 
-// An indexed batch.
+// An indexed batch: `count` records from offset `base`.
 struct SearchIndexBatch {
   Offset base;
   std::uint32_t count = 0;
   // The position of its first record in the columns and times of its shard.
   std::uint32_t first_record = 0;
+  // The block whose Bloom filter holds the batch's tokens.
   std::uint32_t block = 0;
   // Event times.
   TimeMs earliest = 0;
@@ -80,7 +89,9 @@ struct SearchIndexSummary {
   Offset end;
   // Every record from `first` to `end` is indexed.
   bool whole = true;
+  // When the leader accepted the last batch.
   WallTime last_append{};
+  // The range of event times, and one bit for each log level that occurs.
   TimeMs earliest = 0;
   TimeMs latest = 0;
   std::uint32_t levels = 0;
@@ -90,6 +101,7 @@ struct SearchIndexSummary {
 // long as this object. Not thread-safe.
 class SearchIndex {
  public:
+  // The encoded search index, in memory or in a file.
   using Source = std::variant<Payload, std::unique_ptr<File>>;
   // `key` identifies the entries that the search index must describe.
   SearchIndex(Source source, const Hash128& key, ShardKey shard);
@@ -103,7 +115,7 @@ class SearchIndex {
   [[nodiscard]] bool may_contain(std::uint32_t block, std::uint64_t token);
   // In ascending order. Batches that are not listed are not indexed.
   [[nodiscard]] std::span<const SearchIndexBatch> batches();
-  // Null if unknown. Call batches() first.
+  // Returns the column of a field name, or null if its values are unknown. Call batches() first.
   [[nodiscard]] const SearchIndexColumn* column(std::string_view name);
   // The event time of each record. Empty if unknown. Call batches() first.
   [[nodiscard]] std::span<const TimeMs> times();

@@ -1,7 +1,7 @@
 #pragma once
 
-// The version in a search index's header. A search index with another version is ignored and
-// rebuilt.
+// The version in the header of a search index, the file that lets a search skip log entries
+// (search_index.h). A search index with another version is ignored and rebuilt.
 
 #include <cstdint>
 

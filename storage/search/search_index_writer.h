@@ -1,6 +1,10 @@
 #pragma once
 
-// Builds and encodes a search index (search_index.h).
+// Builds and encodes a search index, which lets a search skip batches of records (search_index.h).
+// The log runs the writer in the background (storage/log/idle_jobs.h).
+//
+// A token is a hashed word. A block is a run of consecutive batches whose tokens share one Bloom
+// filter. A column holds each record's value of one field, within one shard (Kafka's partition).
 
 #include <cstddef>
 #include <cstdint>
@@ -47,14 +51,17 @@ class SearchIndexWriter {
 
   explicit SearchIndexWriter(std::size_t memory_max = kMemoryBytes) : memory_max_(memory_max) {}
 
+  // Indexes a batch. `describe` decodes it and calls begin_record(), add_tokens() and add_value().
   void add(const Entry& batch, const DescribeBatch& describe);
-  // Returns the encoded search index. Called once. kInternal if the compression library fails.
+  // Returns the encoded search index. Called once. `key` identifies the indexed entries; a reader
+  // must present the same key. kInternal if the compression library fails.
   [[nodiscard]] Result<std::vector<std::byte>> encode(const Hash128& key);
 
   // For DescribeBatch. The tokens and values that follow belong to this record.
   void begin_record(TimeMs event_time);
   // `tokens` are hashes.
   void add_tokens(std::span<const std::uint64_t> tokens);
+  // Records the value of the field `name`, for its column.
   void add_value(std::string_view name, std::string_view value);
 
  private:

@@ -1,6 +1,7 @@
 #pragma once
 
-// Spelling suggestions for error messages.
+// Spelling suggestions ("did you mean") for error messages about unknown commands, options and
+// fields.
 
 #include <optional>
 #include <string>
@@ -10,7 +11,7 @@
 namespace lignum {
 
 // Returns the closest of `known` by number of edits (insert, delete, replace, swap neighbours).
-// Empty if more than a third of its letters differ.
+// Returns nothing if even the closest differs in more than a third of the letters.
 [[nodiscard]] std::optional<std::string> closest_match(std::string_view word,
                                                        const std::vector<std::string>& known);
 

@@ -1,7 +1,8 @@
 #pragma once
 
-// Reads dates and times as programs write them into their logs. Pure, except that a time without a
-// zone is local time of this process (TZ).
+// Reads dates and times as programs write them into their logs. Used for ingested lines and for
+// times on the command line. The functions are pure, except that a time without a zone is local
+// time of this process (TZ).
 
 #include <cstddef>
 #include <optional>
@@ -33,7 +34,10 @@ struct ParsedTime {
 // syslog, ctime, Apache, Java, Redis and others. Formats in which day and month are ambiguous
 // (01/02/2026) are not accepted.
 [[nodiscard]] std::optional<ParsedTime> leading_time(std::string_view text);
-// Parses one specific format. See kFormats in time_parser.cc for the format letters.
+// Parses one specific format, such as "Y-m-dTc". The letters are: Y year, y two-digit year, m
+// month, b month name, d day, e day of one or two digits, w weekday name, c time of day with
+// optional fraction and zone, H M S hour, minute and second, z zone, and T the separator between
+// date and time. A space matches one or more spaces.
 [[nodiscard]] std::optional<ParsedTime> leading_time(std::string_view text,
                                                      std::string_view format);
 

@@ -1,6 +1,7 @@
 #pragma once
 
 // Time zones: the offset from UTC at any moment, for the zone of the process or one that is named.
+// Used to parse times and to align counts to local days and hours.
 //
 // A *moment* counts from 1970 UTC. A *clock time* is a moment plus its offset, so that
 // multiples of 24 hours are local midnights. Both must be within a quarter of the range of
@@ -25,12 +26,12 @@ class TimeZone {
   // a name is first used. kInvalidArgument if it has no such zone.
   [[nodiscard]] static Result<TimeZone> named(std::string_view name);
 
-  // East of Greenwich.
+  // Returns the offset from UTC at `moment`; positive east of Greenwich.
   [[nodiscard]] Duration offset_at(WallTime moment) const { return offset_at_(moment); }
   // Returns the first moment at which the clock shows `clock`, or jumps over it.
   [[nodiscard]] WallTime first_moment_of(WallTime clock) const;
-  // Returns a moment in (before, after] at which the offset becomes that of `after`. The two
-  // moments have different offsets.
+  // Returns a moment in (before, after] at which the offset becomes that of `after`. `before` and
+  // `after` must have different offsets.
   [[nodiscard]] WallTime transition_between(WallTime before, WallTime after) const;
 
  private:

@@ -1,6 +1,7 @@
 #pragma once
 
-// Parses and prints sizes, durations and times. Pure: the caller passes `now`.
+// Parses and prints sizes, durations and times, for command lines, settings and messages. The
+// functions read no clock: the caller passes `now`.
 
 #include <chrono>
 #include <cstdint>
@@ -28,13 +29,13 @@ namespace lignum {
 // allowed.
 [[nodiscard]] Result<std::chrono::milliseconds> parse_period(std::string_view text);
 
-// A timeout. kInvalidArgument for 0 and above 36500d.
+// Parses a duration that is used as a timeout. kInvalidArgument for 0 and above 36500d.
 [[nodiscard]] Result<std::chrono::milliseconds> parse_wait(std::string_view text);
 
 // A date and time as in storage/text/time_parser.h, with the year, so that it does not depend on
 // the current time.
 [[nodiscard]] Result<WallTime> parse_calendar_time(std::string_view text);
-// A moment:
+// Parses a point in time in any of these forms:
 //   2026-11-23T10:00:00Z   with Z or an offset; fractions are taken
 //   2026-11-23 10:00[:00]  local time; a bare date is its midnight
 //   Nov 23 10:00:00        and other forms that logs have (storage/text/time_parser.h)

@@ -3,10 +3,11 @@
 // Offline verification of a data directory, used by `logctl verify DIR`. It reads every file and
 // changes nothing.
 //
-// It checks the files that the server would open (identity, hard state, and the manifest, segments
-// and snapshot files of every group) with the server's own decoders and rules. For each corrupt
-// range it reports the position and the consequence for the next startup. The LevelDB database is
-// checked only as a unit. Uses one thread and holds one file in memory at a time.
+// It checks the files that the server would open (the node's identity, the Raft terms and votes,
+// and for every Raft group its log segments, the manifest that lists them and its snapshot files)
+// with the server's own decoders and rules. For each corrupt range it reports the position and the
+// consequence for the next startup. The LevelDB database is checked only as a unit. Uses one thread
+// and holds one file in memory at a time.
 
 #include <functional>
 

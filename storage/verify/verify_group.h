@@ -1,6 +1,9 @@
 #pragma once
 
-// Offline verification of one group's log and snapshot files.
+// Offline verification of one Raft group's log and snapshot files, as a step of `logctl verify`
+// (verify.h). The log consists of segment files and a manifest that lists them; a snapshot file
+// holds the group's state machine at one index. Problems are reported to `accounting`, not returned
+// as errors.
 
 #include <optional>
 #include <string>
@@ -20,9 +23,10 @@ struct VerifiedLog {
   Index last;
 };
 
-// Checks the group's directory. `path` is relative to the data directory. Sets the incarnation in
-// `group` if it is unknown. Returns nothing if the manifest is lost. kIo only if the directory
-// itself cannot be read.
+// Checks the group's directory. `path` is relative to the data directory. If the group's
+// incarnation (the ID that distinguishes it from an earlier group with the same number) is unknown,
+// sets it in `group` from the manifest. Returns nothing if the manifest is lost. kIo only if the
+// directory itself cannot be read.
 [[nodiscard]] Result<std::optional<VerifiedLog>> verify_group_log(ByteAccounting& accounting,
                                                                   Directory& directory,
                                                                   const std::string& path,

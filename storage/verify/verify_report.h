@@ -1,6 +1,12 @@
 #pragma once
 
-// The results of offline verification: what every byte is used for, and which bytes are corrupt.
+// The results of offline verification of a data directory (`logctl verify`, verify.h): what every
+// byte is used for, and which bytes are corrupt. The checks write to a ByteAccounting, which passes
+// the results to the caller's VerifyVisitor.
+//
+// A Raft group's log consists of segment files and a manifest that lists them. A frame is the
+// checksummed on-disk form of an entry, of a sync marker (which records how far the log was
+// flushed) or of a skip (which replaces entries that the cleaner removed).
 
 #include <array>
 #include <cstddef>
@@ -62,6 +68,7 @@ enum class FindingKind : std::uint8_t {
 // Returns "corruption", "torn", "leftover" or "unchecked".
 [[nodiscard]] std::string_view finding_kind_name(FindingKind kind);
 
+// One problem in one file.
 struct Finding {
   FindingKind kind = FindingKind::kCorruption;
   // Relative to the data directory: "groups/1/manifest".
@@ -116,14 +123,15 @@ class ByteAccounting {
   // Records that the bytes from position() up to `end` have this use. `end` must not be below
   // position() (CHECKed).
   void use_until(std::uint64_t end, ByteUse use);
-  // The same for bytes that must be zeros. Reports those that are not. `file` is the content of the
-  // whole file.
+  // Like use_until(), for bytes that must be zeros. Reports other bytes as a finding whose
+  // consequence is `meaning`. `file` is the content of the whole file.
   void zeros_until(std::uint64_t end, ByteUse use, Bytes file, std::string_view meaning);
   // Ends the current file at position() and reports its map.
   void end_file();
   [[nodiscard]] std::uint64_t position() const { return position_; }
   [[nodiscard]] const std::string& path() const { return path_; }
 
+  // Counts a finding and passes it to the visitor.
   void find(const Finding& finding);
   // Reports corruption in the current file.
   void corruption(std::uint64_t byte, std::uint64_t bytes, std::string what, std::string meaning) {

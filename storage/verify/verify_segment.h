@@ -1,6 +1,8 @@
 #pragma once
 
-// Offline verification of one segment of a group's log.
+// Offline verification of one segment (file) of a Raft group's log, called by verify_group.h. The
+// active segment is the newest one, and may end in a write that a crash interrupted. The others are
+// sealed and must be complete. Problems are reported to `accounting`.
 
 #include <optional>
 
@@ -12,10 +14,13 @@
 
 namespace lignum::storage {
 
+// The owner that a segment must name. An incarnation is an ID that distinguishes a recreated group
+// or data directory from its predecessor.
 struct VerifiedGroup {
   GroupId group;
   GroupIncarnation incarnation;
-  // False if the node's identity is lost. The incarnation is then taken from the manifest.
+  // False if the node's identity file is lost. The incarnation is then taken from the manifest, the
+  // log's list of segments.
   bool incarnation_known = true;
   // Empty if the node's identity is lost. The node in the segment headers is then not checked.
   std::optional<NodeIncarnation> node = std::nullopt;

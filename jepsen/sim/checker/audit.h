@@ -1,6 +1,7 @@
 #pragma once
 
-// The final check of a simulated run.
+// The final check of a simulated run (jepsen/sim/run.h). It verifies the history, which is the
+// record of all client operations and their results, against the logs on the nodes' disks.
 
 #include <cstdint>
 #include <map>
@@ -23,11 +24,11 @@ namespace lignum::jepsen {
 // is read separately.
 //
 // If all corruption was within the cluster's fault tolerance, every node must serve every group and
-// the entire history must be correct. Otherwise groups may have halted permanently. Their shards
-// are checked only for contradictions (log_check.h); the shards of groups with a leader are checked
-// in full.
+// the entire history must be correct. Otherwise groups may have halted (stopped serving)
+// permanently. Their shards are checked only for contradictions (log_check.h); the shards of groups
+// with a leader are checked in full.
 //
-// Cuts the power of every node. Deterministic.
+// The audit cuts the power of every node, so that it reads only durable data. Deterministic.
 class Audit {
  public:
   // All arguments must outlive this object. `corrupt` means that files were corrupted at rest.
@@ -47,7 +48,9 @@ class Audit {
     SimNode* node;
     ShardExtent extent;
   };
-  // By section and node: the first offset, and the records from there on.
+  // The records of one shard, by section number and node: the first offset, and the records from
+  // there on. A section is the contiguous offset range of a shard that one Raft group stores;
+  // moving the shard starts a new section.
   using Sections =
       std::map<std::uint32_t, std::map<HostNumber, std::pair<Offset, std::vector<Value>>>>;
   // Adds one log per node that holds part of the shard. Sections that a node lacks are filled in

@@ -1,6 +1,7 @@
 #pragma once
 
-// Log access for the checkers: what a group has committed, and what a replica has on disk.
+// Log access for the simulator's checkers (safety_checks.h, audit.h): what a Raft group has
+// committed, and what a replica has on its simulated disk.
 
 #include <cstdint>
 #include <map>
@@ -28,7 +29,7 @@ class CommittedLog {
   // The last known entry; index 0 if there is none.
   [[nodiscard]] Index last() const { return entries_.empty() ? Index() : entries_.rbegin()->first; }
 
-  // True if `entry` was committed when a replica was in `term`, or earlier.
+  // True if `entry` is known to have been committed in `term` or in an earlier term.
   [[nodiscard]] bool had(LogId entry, Term term) const;
   // True if `entry` is not committed and never will be: another entry is at its index, or an entry
   // of a later term is before it. Terms never fall along a log.
@@ -44,7 +45,7 @@ class CommittedLog {
   std::map<Index, Entry> entries_;
 };
 
-// The part of a shard that a replica had applied.
+// The offsets [start, next) of a shard that a replica of `group` had applied.
 struct ShardExtent {
   GroupId group;
   ShardKey shard;
@@ -52,20 +53,20 @@ struct ShardExtent {
   Offset next;
 };
 
-// Returns the entry at `index` of the group's log on this disk, opened as at a start. kNotFound if
-// the log ends before it or begins after it.
+// Opens the group's log on `disk` as a starting node would, and returns the term and index of the
+// entry at `index`. kNotFound if the log ends before it or begins after it.
 [[nodiscard]] Result<LogId> durable_id_at(SimDisk& disk, const server::SegmentStoreOptions& limits,
                                           GroupId group, Index index);
-// True if the replica's log contains `id` or has cleaned all entries up to it. Only committed
-// entries are cleaned.
+// True if the replica's log contains `id` or has cleaned (garbage-collected) all entries up to
+// `id`. Only committed entries are cleaned.
 [[nodiscard]] bool durably_holds(SimDisk& disk, const server::SegmentStoreOptions& limits,
                                  GroupId group, LogId id);
 // Returns term and vote of the group on this disk.
 [[nodiscard]] Result<raft::HardState> durable_hard_state(SimDisk& disk, GroupId group);
 
-// Opens the group's log on this disk, as at a start, and reads the shard's records from its start
-// on. Fails with kCorrupt if offsets are missing or a batch cannot be parsed, and with the errors
-// of the log.
+// Opens the group's log on `disk` as a starting node would, and returns the Value (the unique test
+// ID) of each record in `extent`. Fails with kCorrupt if offsets are missing or a batch cannot be
+// parsed, and with the errors of the log.
 [[nodiscard]] Result<std::vector<Value>> read_replica_shard(
     SimDisk& disk, const server::SegmentStoreOptions& limits, const ShardExtent& extent);
 

@@ -1,6 +1,11 @@
 #pragma once
 
-// The Raft and replica invariants that the simulator checks continuously.
+// The Raft and replica invariants that the cluster simulator (jepsen/sim/run.h) checks
+// continuously.
+//
+// A step is one event of the simulation. A member is a node as Raft identifies it: a node ID plus
+// an incarnation, which changes when the node loses its disk. A hash chain is a running hash over
+// the entries of a log.
 
 #include <cstddef>
 #include <cstdint>
@@ -62,7 +67,8 @@ class SafetyChecks {
   // Sets the nodes of the cluster. They must outlive this object.
   void watch(std::vector<SimNode*> nodes);
   // Declares that disks will be corrupted at rest: a replica may halt until it is repaired, and
-  // disk contents prove nothing. With `beyond`, terms and votes may be lost too.
+  // disk contents prove nothing. `beyond` means that the corruption may exceed the cluster's fault
+  // tolerance, so terms and votes may be lost too.
   void expect_corruption(bool beyond) {
     corruption_expected_ = true;
     replicas_last_ = false;
@@ -76,6 +82,7 @@ class SafetyChecks {
   void on_send(SimNode& node, const net::PeerMessage& message);
 
   struct Counts {
+    // How often disk contents were inspected to verify log entries, and to verify votes.
     std::uint64_t disk_probes = 0;
     std::uint64_t vote_probes = 0;
     std::uint64_t committed_entries = 0;
@@ -90,6 +97,7 @@ class SafetyChecks {
 
   // The state of a replica at the last check.
   struct Seen {
+    // SimNode::lives() at the check, which identifies the process of the node.
     std::uint64_t life = 0;
     // A log repair creates a new replica within the same process.
     const server::Replica* replica = nullptr;
@@ -100,11 +108,11 @@ class SafetyChecks {
     raft::Role role = raft::Role::kFollower;
     [[nodiscard]] bool leads() const { return role == raft::Role::kLeader; }
     std::uint64_t snapshots = 0;
-    // The last entry in its log. The core's last entry may be ahead of it.
+    // The last entry written to the replica's log. The Raft core's last entry may be newer.
     LogId written;
     Index durable;
     bool joint = false;
-    // For a leader: what its followers have.
+    // For a leader: the replication progress of its followers.
     std::vector<raft::PeerStatus> peers{};
     // The highest log position that the replica has acknowledged, and the term of the leader that
     // received the acknowledgement.
@@ -139,14 +147,15 @@ class SafetyChecks {
   // leader has it and none may replace it.
   [[nodiscard]] bool acked_is_committed(GroupId group, const Seen& seen);
   void observe_state(SimNode& node, const server::Replica& replica, Seen& seen);
-  // Checks that its log has everything that it acknowledged, unless a later leader replaced it.
+  // Checks that the replica's log has every entry that the replica acknowledged, except for entries
+  // that a later leader replaced.
   void observe_acked(SimNode& node, const server::Replica& replica, Seen& seen);
   void observe_peers(SimNode& node, const server::Replica& replica, Seen& seen);
   void observe_new_leader(SimNode& node, const server::Replica& replica);
   void observe_log(SimNode& node, const server::Replica& replica, const Seen& seen);
   void take_committed(SimNode& node, const server::Replica& replica, Index from, Index to);
-  // True if a majority of later members holds the entry. The log of a node that was away may end
-  // before them: in a joint membership, or before the group moved to other nodes.
+  // True if a majority of later members holds the entry. A node that was away may not know those
+  // members: its log may end in a joint membership, or before the group moved to other nodes.
   [[nodiscard]] bool held_by_successors(GroupId group, LogId applied,
                                         const std::function<bool(const ReplicaId&)>& holds);
   void probe_commit(SimNode& node, const server::Replica& replica);

@@ -1,6 +1,6 @@
 #pragma once
 
-// Checks that the replicated state machines are deterministic.
+// Checks during a simulated run that the replicated state machines are deterministic.
 
 #include <cstdint>
 #include <map>
@@ -15,8 +15,9 @@
 namespace lignum::jepsen {
 
 // Checks that replicas that have applied the same entries have the same shards, producer state,
-// cluster metadata and closed time, whether they applied every entry, started from a checkpoint or
-// installed a snapshot.
+// cluster metadata and closed time (the leader-assigned timestamp of the last applied entry),
+// whether they applied every entry, started from a checkpoint (state saved in the node's local
+// store) or installed a snapshot.
 //
 // After each change, compares a replica with the first one that applied the same entry. Part of
 // SafetyChecks.
@@ -33,6 +34,7 @@ class StateChecks {
     HostNumber node = 0;
     Term term;
     WallTime closed;
+    // A hash of the state.
     std::uint64_t state = 0;
     // Hash of the producer state. Expensive, so computed only for some entries.
     std::optional<std::uint64_t> sessions{};

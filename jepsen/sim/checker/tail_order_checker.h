@@ -1,6 +1,9 @@
 #pragma once
 
-// Checks and records what the tails of a simulated run deliver.
+// Checks and records what the tails of a simulated run deliver. A tail is a streaming read of one
+// or more shards, merged in the order of append times, which are the timestamps that leaders
+// assign. A cursor is a token from which a later tail resumes. The simulated clients
+// (jepsen/sim/workload) use one checker per tail.
 
 #include <compare>
 #include <cstddef>
@@ -26,7 +29,7 @@ struct MergedPosition {
   friend auto operator<=>(const MergedPosition&, const MergedPosition&) = default;
 };
 
-// The position of a reader.
+// How far a reader has come. A reader may use several tails in turn, with different filters.
 struct ReaderPositions {
   struct ShardPosition {
     // The offset after the last delivered record; none before the first one.
@@ -34,27 +37,30 @@ struct ReaderPositions {
     // The filter that all tails since that record have in common.
     Wanted passing;
   };
-  // Every shard that it reads.
+  // Has an entry for every shard that the reader reads.
   std::map<ShardKey, ShardPosition> shards;
-  // The last delivered record, and the filter of its tail. Another filter may deliver older
-  // records.
+  // The last delivered record. A tail with another filter may deliver older records.
   std::optional<MergedPosition> last;
+  // The filter of the tail that delivered `last`, as a bit mask of the record labels that pass.
   std::uint32_t labels = kAllLabels;
 };
 
-// Adds the events of one tail to the history, so that the final check can find missed records.
-// Checks immediately that merged records are in order and that each record is unchanged.
+// Adds the events of one tail to the history (the record of all client operations), so that the
+// final check can find missed records. Checks immediately that merged records are in order and that
+// each record is unchanged.
 //
 // Owned by the user of the tail. If another tail resumes from its cursor, ReaderPositions carries
 // the position in each shard over to the next checker.
 class TailOrderChecker {
  public:
-  // Checks a tail that resumes from `positions` and may deliver only `wanted`. The workload must
-  // outlive the checker.
+  // Checks a tail that resumes from `positions` and may deliver only records that pass the filter
+  // `wanted`. The workload must outlive the checker.
   TailOrderChecker(Workload& workload, ReaderPositions positions, const Wanted& wanted);
 
-  // The tail was opened at the end of the log: it wants what is appended from now on.
+  // Declares that the tail was opened at the end of the log, so it has to deliver only the records
+  // that are appended from now on.
   void begin_here();
+  // Called for each item that the tail delivers. A Gap reports records that no longer exist.
   void take(const ReadRecord& record);
   void take(const Gap& gap);
   // The tail has ended. It must have delivered all wanted records before `ends`.

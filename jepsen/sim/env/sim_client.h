@@ -1,6 +1,8 @@
 #pragma once
 
-// The client library running on the simulated network.
+// The client library running on the simulated network. The workloads of a simulated run
+// (jepsen/sim/workload) reach the cluster through it. A tail is a streaming read of one or more
+// shards, merged in the order of append times.
 
 #include <cstddef>
 #include <cstdint>
@@ -32,7 +34,9 @@
 namespace lignum::jepsen {
 
 struct SimClientOptions {
+  // The client's own host in the SimNetwork.
   HostNumber host = 0;
+  // The addresses of the nodes (node_address() in sim_node.h).
   std::vector<std::string> endpoints;
   std::string name;
   std::uint64_t seed = 0;
@@ -61,7 +65,7 @@ class SimTail {
   net::TailReader reader;
   // Called when something has arrived. Read it with reader.next().
   std::function<void(SimTail&)> on_update;
-  // The client deletes the tail at its next turn.
+  // The user sets this to close the tail. The client deletes the tail when it next runs.
   bool closed = false;
 };
 
@@ -82,19 +86,21 @@ class SimClient final : public StreamHandler {
 
   // Sends one request. Its result goes to call.done.
   void call(net::Call call);
-  // Fails like Producer::append; otherwise calls `done` later.
+  // Queues a record. If net::Producer::append() refuses the record, returns that error; otherwise
+  // calls `done` later with the outcome.
   Result<void> append(std::string_view stream, const Record& record, Client::AppendCallback done);
+  // A conditional append: it succeeds only if the shard's next offset is `expected`.
   Result<void> append_expecting(std::string_view stream, ShardNumber shard, Offset expected,
                                 const std::vector<Record>& records, Client::AppendCallback done);
   void open_tail(const TailOptions& options, std::function<void(SimTail&)> on_update,
                  TailRoute route = TailRoute::kLeaders);
-  // Bytes of records without an outcome.
+  // The size of the records whose appends have not completed yet.
   [[nodiscard]] std::size_t buffered_bytes() const { return producer_.buffered_bytes(); }
 
   void on_stream_opened(StreamNumber stream) override;
   void on_stream_bytes(StreamNumber stream, std::vector<std::byte> bytes) override;
   void on_stream_closed(StreamNumber stream) override;
-  // Clients get no such messages.
+  // Only nodes receive single messages; clients use byte streams.
   void on_message(std::vector<std::byte> /*bytes*/) override {}
 
  private:

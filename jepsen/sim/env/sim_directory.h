@@ -1,6 +1,7 @@
 #pragma once
 
-// The directories of a simulated disk. Their entries are volatile until they are synced.
+// The directories of SimDisk, the simulator's in-memory file system (sim_disk.h). A change of a
+// directory's entries can be lost in a crash until the directory is synced.
 
 #include <cstdint>
 #include <map>
@@ -31,12 +32,15 @@ struct SimDirectory {
     std::string from{};
     std::string to{};
     SimEntry entry{};
+    // True if a sync failed while the change was pending, so it never becomes durable.
     bool abandoned = false;
   };
 
+  // The entries that a process sees, the entries as of the last sync, and the changes since then.
   SimNames now;
   SimNames durable;
   std::vector<Change> pending;
+  // True while a process holds the directory's lock.
   bool locked = false;
   // Removed by another process while it was in use.
   bool removed = false;
@@ -46,16 +50,18 @@ struct SimDirectory {
   void sync();
   // A sync failed: the changes that are pending now will never be durable.
   void abandon_pending();
-  // The names after a crash.
+  // Returns the entries after a crash. `survival` selects which pending changes are kept.
   [[nodiscard]] SimNames crashed(CrashRandom& dice, Survival survival) const;
 };
 
-// The parameters of crashed_tree(). `torn` is the file whose last sector is torn, or null.
+// The parameters of crashed_tree(): which unsynced file contents (`data`) and directory changes
+// (`names`) survive. `torn` is the file whose last sector is torn, or null.
 struct TreeCrash {
   Survival data = Survival::kAll;
   Survival names = Survival::kAll;
   const SimInode* torn = nullptr;
 };
+// Returns a copy of the tree as a power cut would leave it.
 [[nodiscard]] std::shared_ptr<SimDirectory> crashed_tree(const SimDirectory& root,
                                                          CrashRandom& dice, const TreeCrash& crash);
 // Returns a deep copy of the tree as the process sees it.

@@ -1,6 +1,7 @@
 #pragma once
 
-// An in-memory file system with crash simulation and fault injection.
+// An in-memory file system with crash simulation and fault injection. It implements
+// storage::Directory and storage::File for the nodes of the cluster simulator and for unit tests.
 
 #include <cstddef>
 #include <cstdint>
@@ -20,7 +21,8 @@ inline constexpr std::size_t kSectorBytes = 512;
 // Limit for the mutating calls of a run (CHECKed), because every call is remembered.
 inline constexpr std::size_t kDiskCallsMax = std::size_t{1} << 24;
 
-// The calls to a disk. The last three do not change it and are not numbered.
+// The kinds of calls to a disk. Calls that change the disk are numbered from 1 (see crash_at());
+// kOpen, kRead and kStat are not.
 enum class DiskOp : std::uint8_t {
   kCreate,         // open() with kCreate
   kWrite,          // File::write_at
@@ -47,6 +49,7 @@ struct DiskCall {
   [[nodiscard]] std::string describe() const;
 };
 
+// Which unsynced changes survive a crash: none, all, or a random subset.
 enum class Survival : std::uint8_t { kNone, kAll, kRandom };
 
 // What a crash keeps of the changes that were not synced.
@@ -57,12 +60,13 @@ struct CrashModel {
   bool tear_last_sector = false;
 };
 
+// Whether a fault fails one call, or all matching calls until SimDisk::clear_faults().
 enum class FaultSpan : std::uint8_t { kOnce, kUntilCleared };
 
 // An error injected into a call.
 struct DiskFault {
   DiskOp op = DiskOp::kAnyChange;
-  // 1: the next matching call from now on.
+  // The fault starts at the nth matching call from now on; 1 is the next one.
   std::uint64_t nth = 1;
   Errc error = Errc::kIo;
   FaultSpan span = FaultSpan::kOnce;
@@ -77,7 +81,7 @@ struct SimDiskOptions {
   std::uint64_t capacity_bytes = std::uint64_t{1} << 40;
   // Limit for the open files. Further ones fail with kTooManyFiles.
   std::size_t files_max = std::size_t{1} << 20;
-  // False: kWriteDirect opens buffered files.
+  // Whether the disk supports direct I/O. If false, OpenMode::kWriteDirect opens buffered files.
   bool direct = true;
   // True: syncs report success and make nothing durable.
   bool lies = false;

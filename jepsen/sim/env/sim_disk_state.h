@@ -1,6 +1,7 @@
 #pragma once
 
-// The internal state of SimDisk. Included only by its implementation files.
+// The internal state of SimDisk, the simulator's in-memory file system. Only the implementation
+// files of SimDisk include this header. SimDisk::World is unrelated to the World of world.h.
 
 #include <cstddef>
 #include <cstdint>
@@ -25,7 +26,8 @@ namespace lignum::jepsen {
 class SimDisk::World : public std::enable_shared_from_this<SimDisk::World> {
  public:
   explicit World(const SimDiskOptions& options) : options_(options) {}
-  // For a copy of a disk. Other processes use it, so the limit for open files is the default.
+  // Creates the state of a copied disk. A new process uses the copy, so the limit for open files is
+  // the default.
   World(const SimDiskOptions& options, std::shared_ptr<SimDirectory> tree)
       : options_(options), root_(std::move(tree)) {
     options_.files_max = SimDiskOptions{}.files_max;
@@ -33,7 +35,7 @@ class SimDisk::World : public std::enable_shared_from_this<SimDisk::World> {
 
   [[nodiscard]] std::unique_ptr<storage::Directory> root();
 
-  // File.
+  // The implementation of storage::File. An inode is a file's contents (sim_inode.h).
   Result<std::size_t> read(SimInode& inode, const std::string& path, std::uint64_t position,
                            std::span<std::byte> out) EXCLUDES(mutex_);
   Result<void> write(SimInode& inode, const std::string& path, std::uint64_t position, Bytes data)
@@ -44,7 +46,7 @@ class SimDisk::World : public std::enable_shared_from_this<SimDisk::World> {
   Result<std::uint64_t> size(const SimInode& inode, const std::string& path) EXCLUDES(mutex_);
   void close(SimInode& inode) EXCLUDES(mutex_);
 
-  // Directory.
+  // The implementation of storage::Directory.
   struct DirectoryRef {
     SimDirectory& directory;
     const std::string& path;
@@ -57,7 +59,7 @@ class SimDisk::World : public std::enable_shared_from_this<SimDisk::World> {
   Result<bool> exists(const DirectoryRef& ref, std::string_view name) EXCLUDES(mutex_);
   Result<std::vector<std::string>> list(const DirectoryRef& ref) EXCLUDES(mutex_);
   Result<void> sync_directory(const DirectoryRef& ref) EXCLUDES(mutex_);
-  // `parent` is the handle of `ref`. It remembers a failed sync.
+  // `parent` is the open handle of the directory `ref`; that handle remembers a failed sync.
   Result<std::unique_ptr<storage::Directory>> open_directory(const DirectoryRef& ref,
                                                              std::string_view name,
                                                              storage::Directory& parent)
@@ -67,7 +69,7 @@ class SimDisk::World : public std::enable_shared_from_this<SimDisk::World> {
   Result<std::uint64_t> free_bytes() EXCLUDES(mutex_);
   Result<void> check_path(const DirectoryRef& ref) EXCLUDES(mutex_);
 
-  // SimDisk.
+  // The implementation of the SimDisk methods, which sim_disk.h documents.
   [[nodiscard]] std::uint64_t operations() EXCLUDES(mutex_);
   [[nodiscard]] std::vector<DiskCall> calls() EXCLUDES(mutex_);
   void crash_at(std::uint64_t operation) EXCLUDES(mutex_);
@@ -108,6 +110,7 @@ class SimDisk::World : public std::enable_shared_from_this<SimDisk::World> {
       return {.op = op, .path = path, .position = position, .bytes = bytes};
     }
   };
+  // Decides whether a call fails because of an injected crash or fault.
   Verdict admit(const Attempt& attempt) REQUIRES(mutex_);
   // A call that changes nothing.
   Result<void> check_access(const std::string& path) REQUIRES(mutex_);

@@ -1,6 +1,8 @@
 #pragma once
 
-// The simulated implementation of server::Env, and the thread pools behind it.
+// The simulated implementation of server::Env, and the thread pools behind it. An Env is the
+// interface through which the replica of a Raft group gets time, timers, disk work and messaging,
+// so the real server code runs unchanged in the single-threaded simulator.
 
 #include <array>
 #include <cstddef>
@@ -21,24 +23,26 @@
 
 namespace lignum::jepsen {
 
-// The speed of disk work.
+// The speed of disk work. Delays are drawn between `least` and `most` (in microseconds).
 struct DiskLatency {
   Duration least{20};
   Duration most{300};
   // At this rate (per million), a job takes up to `stall` longer.
   std::uint32_t stall_rate = 0;
   Duration stall = 200 * kMillisecond;
+  // The number of flush jobs that can run in parallel.
   std::uint32_t flush_workers = 8;
-  // Rate (per million) at which kRead and kBackground reject work although their queues are not
-  // full.
+  // Rate (per million) at which the pools kRead and kBackground reject work although their queues
+  // are not full.
   std::uint32_t refuse_rate = 0;
 };
 
 // The simulated thread pools of a node. Jobs run later, in any order that the real pools allow.
 //
-// Owned by one life of a SimNode. Follows server/base/env.h: the kFlush jobs of one line (the Env
-// of one group) run one at a time, in order, and none runs after a failure. Lines run in parallel
-// on a few workers. The background and preparation pools run jobs in order; the read pool does not.
+// Owned by one life of a SimNode, that is, one process from its start to its end. Follows
+// server/base/env.h. Each Env has its own queue of flush jobs, called a line: the kFlush jobs of
+// one line run one at a time, in order, and none runs after a failure. Lines run in parallel on a
+// few workers. The background and preparation pools run jobs in order; the read pool does not.
 // Every job takes time before and after it uses the disk, so a crash can happen before it, during
 // it (SimDisk::crash_at), or before its result is reported.
 class SimThreadPools {
@@ -56,6 +60,7 @@ class SimThreadPools {
 
   SimThreadPools(World& world, std::uint32_t node, Host host, const DiskLatency& pace);
 
+  // Queues `work` on `pool`; `done` later receives its result. `line` identifies the calling Env.
   // Returns false if the work was refused; `work` and `done` are then unchanged.
   [[nodiscard]] bool submit(server::Pool pool, std::uint32_t line, server::Work& work,
                             server::WorkDone& done);
@@ -95,9 +100,9 @@ class SimNode;
 
 // The Env of a group on a simulated node.
 //
-// There is one per group in each life of a node, and one for startup; the group host owns them.
-// Tasks and timers become events in the world's queue, and disk work goes to the node's
-// SimThreadPools.
+// There is one per group in each life of a node, and one for startup; the node's server::GroupHost,
+// which runs all of its replicas, owns them. Tasks and timers become events in the world's queue,
+// and disk work goes to the node's SimThreadPools.
 class SimEnv final : public server::Env {
  public:
   // `line` numbers this Env within one life. The node must outlive it.

@@ -1,6 +1,7 @@
 #pragma once
 
-// A file of a simulated disk: what a process sees, what is durable, and the changes in between.
+// A file of SimDisk, the simulator's in-memory file system (sim_disk.h): what a process sees, what
+// is durable, and the changes in between.
 
 #include <array>
 #include <cstddef>
@@ -15,8 +16,8 @@
 
 namespace lignum::jepsen {
 
-// The bytes of a simulated file: a growable array whose copies share their pages until one of them
-// is written to. Pages that contain only zeros need no memory. One thread at a time.
+// The bytes of a simulated file: a growable array whose copies share their 4 KiB pages until one of
+// them is written to. Pages that contain only zeros need no memory. One thread at a time.
 class PagedBytes {
  public:
   class Part;
@@ -29,7 +30,7 @@ class PagedBytes {
   // Truncates, or extends with zeros.
   void resize(std::uint64_t bytes);
 
-  // Returns the current bytes at a position; fewer at the end.
+  // Returns a copy-on-write snapshot of `bytes` bytes at `position`; fewer at the end of the file.
   [[nodiscard]] Part part(std::uint64_t position, std::size_t bytes) const;
   // Writes `part` to its original position, in this or another file.
   void put(const Part& part);
@@ -57,7 +58,7 @@ class PagedBytes::Part {
   [[nodiscard]] std::size_t size() const { return size_; }
   // Returns the bytes from `at` on that are contiguous in memory, up to the end of the page.
   [[nodiscard]] Bytes chunk(std::size_t at) const;
-  // Returns a part of this part.
+  // Returns the subrange of `bytes` bytes that starts `at` bytes into this range.
   [[nodiscard]] Part part(std::size_t at, std::size_t bytes) const;
 
  private:
@@ -72,7 +73,7 @@ class PagedBytes::Part {
 class CrashRandom {
  public:
   explicit CrashRandom(std::uint64_t seed) : random_(seed, "crash") {}
-  // 0 .. bound - 1; bound is not 0.
+  // Returns a random number in [0, bound). `bound` must not be 0.
   std::uint64_t below(std::uint64_t bound) { return random_.below(bound); }
   // Draws a probability in percent for a group of choices. So in some groups most changes survive,
   // in others few.
@@ -102,12 +103,14 @@ class SimInode {
 
   // Number of the last pending write. 0 if no write is pending.
   [[nodiscard]] std::uint64_t last_pending_write() const;
-  // Returns the file after a crash. `tear`: tears the last sector of the last pending write.
+  // Returns the file after a crash. `data` selects which pending changes survive. With `tear`, the
+  // last sector of the last pending write is only partly written.
   [[nodiscard]] PagedBytes crashed(CrashRandom& dice, Survival data, bool tear) const;
   [[nodiscard]] const PagedBytes& current() const { return now_; }
 
   // Sets both the visible and the durable contents, for corruption or a new disk.
   void put(const PagedBytes& bytes);
+  // Corrupts the file: inverts the bits of `mask` in the byte at position `byte`.
   void flip(std::uint64_t byte, std::uint8_t mask);
 
   int links = 0;    // directory entries of this file that the process sees

@@ -1,6 +1,8 @@
 #pragma once
 
-// The network of a simulation: SimNetwork, and the links between its machines.
+// The network of the cluster simulator: SimNetwork, and the links between its hosts. Simulated
+// clients reach nodes over byte streams, and nodes send each other single messages. In this file a
+// stream is a TCP-like connection, not a log.
 
 #include <array>
 #include <cstddef>
@@ -15,7 +17,7 @@
 
 namespace lignum::jepsen {
 
-// The delays and fault rates of a link.
+// The delays and fault rates of a link. Durations are in microseconds, and rates are per million.
 struct LinkConditions {
   Duration delay_min{50};
   Duration delay_max{500};
@@ -24,7 +26,8 @@ struct LinkConditions {
   Duration tail = 50 * kMillisecond;
   // Messages are lost. Bytes in a stream arrive late, because TCP sends them again.
   std::uint32_t loss_rate = 0;
-  // Only messages: sent twice; an old one is sent again; reordered.
+  // For messages only: the rates at which a message is delivered twice, an old message is delivered
+  // again, and a message is reordered.
   std::uint32_t duplicate_rate = 0;
   std::uint32_t replay_rate = 0;
   std::uint32_t reorder_rate = 0;
@@ -44,7 +47,7 @@ struct Link {
   bool cut = false;
   // Nothing gets through until this time.
   MonotonicTime clogged_until;
-  // For messages that keep their order.
+  // The arrival time of the latest in-order message. Later in-order messages do not arrive earlier.
   MonotonicTime last_arrival;
   // One earlier message of each kind, to be sent again by `replay_rate`. One per kind, so that rare
   // kinds are repeated as often as others.
@@ -85,8 +88,9 @@ enum class Death : std::uint8_t {
 // or have a flipped bit. When a host dies, its streams end: the other end learns that at once or,
 // after a power cut, only when the host is up again and something is sent to it.
 //
-// Owned by a Run. Users are called from events, never during their own calls. A user must outlive
-// the network or leave it with die().
+// Owned by a Run. A user is the StreamHandler of a host. Users are called from simulator events,
+// never during their own calls to the network. A user must outlive the network or leave it with
+// die().
 class SimNetwork {
  public:
   // Limit for the bytes that wait in one direction of a stream. Above it the stream breaks.

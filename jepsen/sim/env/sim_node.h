@@ -1,6 +1,13 @@
 #pragma once
 
-// A complete Lignum node running inside the simulator.
+// A complete Lignum node running inside the deterministic cluster simulator. A run
+// (jepsen/sim/run.h) creates the nodes, the fault injectors crash and restart them, and the
+// checkers inspect them.
+//
+// The host of a node (server::GroupHost) runs the node's replicas of all Raft groups. The state
+// store is the key-value store (LevelDB in production) in which replicas checkpoint their state. A
+// member is a node as Raft identifies it: a node ID plus an incarnation, which distinguishes a
+// recreated data directory or replica from its predecessor.
 
 #include <cstddef>
 #include <cstdint>
@@ -44,9 +51,11 @@ class SimServer;
 
 // The settings of a node. The limits are small, so that much happens in a short run.
 struct NodePlan {
+  // The number of Raft groups that store records, in addition to the metadata group.
   std::uint32_t data_groups = 2;
   std::uint32_t shards = 2;
   server::SegmentStoreOptions segments;
+  // The speed of the disk.
   DiskLatency pace;
   SimDiskOptions disk{.capacity_bytes = std::uint64_t{1} << 30, .keeps_calls = false};
   // Number of nodes that the cluster starts with. Each one is a voter of every group. Others join.
@@ -54,13 +63,16 @@ struct NodePlan {
   raft::Options raft;
   // Each node waits this much longer than the previous one before it campaigns.
   raft::Ticks priority_step = 0;
+  // The length of one Raft tick.
   Duration tick = 50 * kMillisecond;
   std::size_t snapshot_chunk_bytes = net::kSnapshotChunkBytes;
   std::uint64_t snapshot_bytes_per_second = server::TransferRateLimiter::kBytesPerSecond;
+  // The speed of the background scan that looks for corruption in the logs.
   server::ScrubRate scrub;
-  // See ReplicaAllocator.
+  // The replicas of a node that has been unresponsive for this long are rebuilt on other nodes.
   Duration replace_after = 10 * kMinute;
-  // See ConfirmedClock::kProof.
+  // How long the offset between a node's wall clock and its group's monotonic time must be stable
+  // before retention trusts that wall clock (server::ConfirmedClock).
   Duration clock_proof = server::ConfirmedClock::kProof;
   // Limit on the producers whose state a shard remembers.
   std::size_t producer_sessions_max = server::ProducerTable::kSessionsMax;
@@ -109,8 +121,9 @@ class NodeObserver {
 class SimNode final : public StreamHandler {
  public:
   enum class State : std::uint8_t { kDown, kBooting, kServing };
-  // The identity of a node after it loses its disk. With kAnotherNode it is assigned one when it
-  // joins. kSameMember is deliberately unsafe, for testing the checkers.
+  // The identity of a node after it loses its disk. kAnotherMember keeps the node ID with a new
+  // incarnation. With kAnotherNode the node gets a new node ID when it joins. kSameMember keeps the
+  // old identity and is deliberately unsafe, for testing the checkers.
   enum class RejoinMode : std::uint8_t { kAnotherMember, kAnotherNode, kSameMember };
 
   // All references must outlive the node. `number` is also its host number in the network.
@@ -121,11 +134,12 @@ class SimNode final : public StreamHandler {
   SimNode& operator=(const SimNode&) = delete;
 
   [[nodiscard]] HostNumber number() const { return number_; }
-  // Its current identity. Its replicas have the same one, except for those that came later.
+  // The node's current identity. Its initial replicas share this identity; a replica that is added
+  // later has a higher incarnation.
   [[nodiscard]] ReplicaId self() const { return self_; }
   // If false, the node must join first, and only its incarnation is known.
   [[nodiscard]] bool has_identity() const { return bootstrap_.has_value(); }
-  // The replica is, or was, on the present disk of this node.
+  // True if the replica is, or was, on the present disk of this node.
   [[nodiscard]] bool has(const ReplicaId& replica) const { return belongs(replica, self_); }
   [[nodiscard]] const NodePlan& plan() const { return plan_; }
   [[nodiscard]] State state() const { return state_; }
@@ -142,12 +156,13 @@ class SimNode final : public StreamHandler {
   // Returns the newest entry of a group's log that a checkpoint or snapshot file proves to have
   // been flushed.
   [[nodiscard]] Index proven(GroupId group);
+  // The number of times that the node has been started.
   [[nodiscard]] std::uint64_t lives() const { return boot_count_; }
 
   // Records that snapshot files on the disk were corrupted.
   void note_snapshot_files_corrupted() { snapshot_files_corrupted_ = true; }
   [[nodiscard]] bool snapshot_files_corrupted() const { return snapshot_files_corrupted_; }
-  // Its disk has a data directory.
+  // True if a data directory has been created on the node's disk.
   [[nodiscard]] bool has_data() const { return made_; }
   // Describes the pending work of one group, such as "group 1: 3 reads parked". Empty if there is
   // none, or if the node is not serving.
@@ -165,21 +180,24 @@ class SimNode final : public StreamHandler {
   // the others for a node that is not down.
   void start();
   void power_cut(const CrashModel& crash_model);
-  // Replaces its disk by an empty one.
+  // Replaces the node's disk by an empty one.
   void wipe(RejoinMode rejoin_mode);
+  // Ends the process as kill -9 does: unsynced writes stay in the page cache.
   void kill();
   // Starts an orderly shutdown. The node is down when it has completed.
   void stop();
   void pause();
   void resume();
+  // Changes the speed of the disk.
   void set_pace(const DiskLatency& pace);
   SimClock& clock() { return clock_; }
-  // A copy of its data directory. The node must have been stopped.
+  // A copy of the node's data directory. The node must have been stopped.
   struct Copy {
     std::unique_ptr<SimDisk> disk;
     storage::MemoryStateStore store;
   };
   [[nodiscard]] Copy copy() const;
+  // Replaces the data directory by `copy`. The node must be down.
   void put_back(const Copy& copy);
   // Deletes the state store, as if LevelDB were found corrupt at the next start.
   void lose_state_store() { *store_ = storage::MemoryStateStore(); }
@@ -251,7 +269,8 @@ class SimNode final : public StreamHandler {
 // Returns the member identity of a node after it has lost `disks_lost` disks.
 [[nodiscard]] ReplicaId replica_of(HostNumber node, std::size_t disks_lost = 0);
 
-// Converts a node to its host:port, and back. Empty for other addresses.
+// Convert a host number to the node's host:port, and back. node_of_address() returns nullopt for an
+// address that is not a node's.
 [[nodiscard]] std::string node_address(HostNumber node);
 [[nodiscard]] std::optional<HostNumber> node_of_address(const std::string& address);
 

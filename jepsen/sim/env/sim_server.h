@@ -1,6 +1,7 @@
 #pragma once
 
-// The RPC server of a simulated node.
+// The RPC server of a node in the cluster simulator. A SimNode (sim_node.h) uses it to serve
+// simulated clients. In this file a stream is a TCP-like connection of the SimNetwork.
 
 #include <cstddef>
 #include <map>
@@ -24,13 +25,16 @@ class SimNode;
 
 struct SimServerOptions {
   storage::NodeIdentity identity;
+  // Limit on the unanswered requests of one connection.
   std::size_t outstanding_max = 4096;
 };
 
 // The server connections of a simulated node: passes bytes between the simulated network and the
-// real session of each connection, as net/rpc/connection.h does with sockets.
+// real net::Session (the protocol state machine) of each connection, as net/rpc/connection.h does
+// with sockets.
 class SimServer final : private net::RequestHandler {
  public:
+  // The interval of the server's periodic timer.
   static constexpr Duration kTick = kSecond;
 
   // All references must outlive the server.
@@ -40,6 +44,7 @@ class SimServer final : private net::RequestHandler {
   SimServer(const SimServer&) = delete;
   SimServer& operator=(const SimServer&) = delete;
 
+  // The node calls these when a client connects, sends bytes, and disconnects.
   void open(StreamNumber stream);
   void receive(StreamNumber stream, Bytes bytes);
   void close(StreamNumber stream);

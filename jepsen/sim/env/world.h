@@ -1,7 +1,8 @@
 #pragma once
 
 // The core of the deterministic simulator: virtual time, the event queue, the trace and the node
-// clocks.
+// clocks. The simulator (`jepsen sim`) runs a whole cluster with its clients and faults on one
+// thread. A run is one such simulation, and a random seed determines all of it.
 
 #include <cstddef>
 #include <cstdint>
@@ -29,10 +30,11 @@ class EventQueue {
  public:
   using Action = std::move_only_function<void()>;
 
-  // Limit for the waiting events (CHECKed). If it is reached, an event creates new ones endlessly.
+  // Limit for the waiting events (CHECKed). Reaching the limit indicates a bug in which events
+  // multiply endlessly.
   static constexpr std::size_t kWaitingMax = std::size_t{1} << 22;
 
-  // The epoch is the start of the world.
+  // The current virtual time. It is zero at the start of the run.
   [[nodiscard]] MonotonicTime now() const { return now_; }
   // Runs `action` at `when`. If that has passed, runs it now, after all events that wait for this
   // moment.
@@ -79,7 +81,7 @@ enum class TraceKind : std::uint8_t {
   kRole,     // a replica changed its role
   kReport,   // a message for a node's operator
   kPhase,    // the run enters its next phase
-  kBuggify,  // a buggify point fired
+  kBuggify,  // a rare code path was forced (raft/base/buggify.h)
   kSend,     // a node sends a Raft message to another one
 };
 
@@ -93,6 +95,7 @@ class Trace {
   // `out` gets the text and must outlive the trace. Null: no text.
   explicit Trace(std::FILE* out) : out_(out) {}
 
+  // `who` is the node or client concerned. The meaning of `a` and `b` depends on `kind`.
   struct Event {
     TraceKind kind;
     MonotonicTime at;
@@ -100,11 +103,12 @@ class Trace {
     std::uint64_t a = 0;
     std::uint64_t b = 0;
   };
-  // `text` is called only if there is an output for text.
+  // Records an event. `text` describes the event and is called only if the trace has an output.
   void note(const Event& event, const std::function<std::string()>& text);
   void note(const Event& event) { mix(event); }
 
   [[nodiscard]] std::uint64_t hash() const { return hash_; }
+  // True if the trace is written as text.
   [[nodiscard]] bool read() const { return out_ != nullptr; }
 
  private:
@@ -150,7 +154,7 @@ class World {
   Trace trace;
   // Number of injected faults of each kind.
   std::map<std::string_view, std::uint64_t> faults;
-  // The number in the network of every node that ever was a member.
+  // Maps the ID of every node that ever was a member to its host number in the SimNetwork.
   std::map<NodeId, std::uint32_t> hosts;
 
   [[nodiscard]] MonotonicTime now() const { return queue.now(); }
@@ -165,9 +169,11 @@ class World {
   void violate(Verdict verdict, std::string what);
   [[nodiscard]] const std::optional<InvariantViolation>& violation() const { return violation_; }
 
+  // Adds an event at the current time to the trace (see Trace::Event).
   void note(TraceKind kind, std::uint32_t who, std::uint64_t a = 0, std::uint64_t b = 0) {
     trace.note({.kind = kind, .at = now(), .who = who, .a = a, .b = b});
   }
+  // Like note(). `text` is a function that returns a description of the event.
   template <class Text>
   void trace_event(TraceKind kind, std::uint32_t who, std::uint64_t a, std::uint64_t b, Text text) {
     const Trace::Event event{.kind = kind, .at = now(), .who = who, .a = a, .b = b};
@@ -195,6 +201,7 @@ class SimClock {
   // The start of the wall clock: 2023-11-14.
   static constexpr WallTime kEpoch = wall_time(1'700'000'000'000'000);
 
+  // Returns what both clocks show at `now`. Every `now` in this class is the world's true time.
   [[nodiscard]] server::Now read(MonotonicTime now) const {
     // The wall clock advances with the monotonic clock.
     const MonotonicTime reading = monotonic(now);

@@ -1,6 +1,8 @@
 #pragma once
 
-// Decides which buggify points (raft/base/buggify.h) fire in a simulated run.
+// Decides which buggify points fire in a simulated run. A buggify point is a place in the product
+// code where the simulator can force a rare but legal behavior, as with FoundationDB's BUGGIFY;
+// raft/base/buggify.h lists the points.
 
 #include <array>
 #include <cstdint>
@@ -17,11 +19,13 @@ namespace lignum::jepsen {
 // The rate of each point, per million decisions.
 using BuggifyRates = std::array<std::uint32_t, kBuggifyPoints.size()>;
 
-// Draws a rate for a quarter of the points; for none in some runs. `random` is that of the plan.
-// Newer points use a stream with their name, so that the runs of older seeds do not change.
+// Draws nonzero rates for about a quarter of the points, or in some runs for none. `random` is the
+// generator from which the run's plan is drawn. Points that were added later use their own
+// generators, derived from `seed` and the point's name, so that the runs of older seeds do not
+// change.
 [[nodiscard]] BuggifyRates draw_buggify_rates(Random& random, std::uint64_t seed);
 
-// The BuggifyDecider of its thread for as long as it exists.
+// While this object exists, it makes all buggify decisions on the thread that created it.
 //
 // Each point has its own random stream and its own rate from the plan; most rates are 0. Every
 // firing is recorded in the trace. Owned by a Run.
@@ -32,6 +36,7 @@ class BuggifyPlan final : public BuggifyDecider {
   BuggifyPlan(const BuggifyPlan&) = delete;
   BuggifyPlan& operator=(const BuggifyPlan&) = delete;
 
+  // Returns true if `point` fires this time.
   [[nodiscard]] bool decide(Buggify point) override;
   // Disables all points.
   void end() { ended_ = true; }

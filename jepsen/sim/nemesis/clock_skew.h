@@ -1,6 +1,7 @@
 #pragma once
 
-// The nemesis that skews wall clocks.
+// The nemesis (fault injector) that skews wall clocks in a simulated run. It tests that a wrong
+// clock does not make retention delete records early (retention_workload.h).
 
 #include <vector>
 
@@ -27,14 +28,16 @@ struct ClockSkewPlan {
 //
 // Most clocks are corrected before they would be trusted (server/replica/clocks.h). If the voters
 // do not change, a minority of the nodes may be skewed permanently. In some runs all nodes are down
-// for a while, so that no node counts confirmed time. Owned by a Run. Used only in runs without
-// other clock faults (run_plan.cc), so that the true age of each record is known.
+// for a while, so that no node counts confirmed time: the age of a Raft group as measured by
+// monotonic clocks, from which retention computes the age of records. Owned by a Run. Used only in
+// runs without other clock faults (run_plan.cc), so that the true age of each record is known.
 class ClockSkewNemesis {
  public:
   // The nodes must outlive this object.
   ClockSkewNemesis(World& world, std::vector<SimNode*> nodes, const ClockSkewPlan& plan);
-  // Called before the nodes start.
+  // Skews the clocks that are always wrong. Called before the nodes start.
   void apply_permanent_skew();
+  // Starts injecting temporary skew, and schedules the downtime of the plan.
   void begin();
   // Injects no further skew. Temporarily skewed clocks are still corrected.
   void end() { injecting_ = false; }

@@ -1,6 +1,12 @@
 #pragma once
 
-// Injects corruption into the logs and snapshot files of simulated nodes.
+// Injects corruption into the logs and snapshot files of simulated nodes, for the simulator's fault
+// injector (sim_nemesis.h).
+//
+// A log consists of segment files, and the active segment is the one that is being appended to. A
+// frame is the on-disk form of an entry or marker; its header records how far the log had been
+// flushed. A snapshot file holds a group's state at one index, and a checkpoint holds that state in
+// the node's state store (LevelDB in production).
 
 #include <cstddef>
 #include <cstdint>
@@ -25,7 +31,7 @@ namespace lignum::jepsen {
 inline constexpr std::string_view kCorruptionAtRest = "damage at rest";
 inline constexpr std::string_view kDiskError = "disk error";
 inline constexpr std::string_view kDiskErrorInRecovery = "disk error in recovery";
-// True if any of these has occurred, so data on a disk may be unreadable.
+// True if any of these three faults has occurred, so data on a disk may be unreadable.
 [[nodiscard]] bool disk_faults_injected(const World& world);
 
 // Corrupts simulated disks at rest: flipped bits, lost and misdirected sector writes, and missing
@@ -46,12 +52,13 @@ inline constexpr std::string_view kDiskErrorInRecovery = "disk error in recovery
 // Owned by the SimNemesis. Deterministic.
 class CorruptionInjector {
  public:
+  // What may be corrupted in addition to the default.
   struct Reach {
     // Corrupt any copy, beyond the cluster's fault tolerance.
     bool beyond = false;
-    // Also the end of an active segment.
+    // Also corrupt the end of an active segment where nothing proves that it was flushed.
     bool unproven = false;
-    // Also the snapshot files of the last node.
+    // Also corrupt the snapshot files of the last node.
     bool snapshot_files = false;
   };
   CorruptionInjector(std::vector<SimNode*> nodes, const Reach& reach)
@@ -61,10 +68,12 @@ class CorruptionInjector {
   // or empty if no suitable target was found.
   std::string_view inject(SimNode& node, Random& random);
   // Corrupts the last entry of a log, if a checkpoint or snapshot file proves that it was flushed.
-  // The node must not lose its state store afterwards. Returns as inject() does.
+  // The node must not lose its state store afterwards. Returns the kind of corruption, or empty if
+  // there was no target.
   std::string_view corrupt_log_end(SimNode& node, Random& random) const;
   // Corrupts the last entry before a torn write, whose header is the only proof that the entry was
-  // flushed. The node must be down. Returns as inject() does.
+  // flushed. The node must be down. Returns the kind of corruption, or empty if there was no
+  // target.
   std::string_view corrupt_before_torn(SimNode& node, Random& random) const;
 
   // Returns true if all logs of all nodes are intact on disk. Otherwise `where` names the first
@@ -79,7 +88,7 @@ class CorruptionInjector {
     std::uint64_t flushed = 0;
     // Set for an entry.
     std::optional<Index> index;
-    // The entries that the frame stands for (an entry or a skip).
+    // The entries that the frame stands for (one entry, or a range that cleaning has removed).
     std::optional<Index> first;
     Index last;
     Hash128 chain;

@@ -1,7 +1,8 @@
 #pragma once
 
 // Membership faults in a simulated cluster: lost disks, configuration changes and leadership
-// transfers.
+// transfers. A member is a node as Raft identifies it (ReplicaId): a node ID plus an incarnation,
+// which changes when the node loses its disk.
 
 #include <cstdint>
 #include <map>
@@ -44,7 +45,7 @@ class DiskLosses {
   DiskLosses(const World& world, std::vector<SimNode*> nodes)
       : world_(world), nodes_(std::move(nodes)) {}
 
-  // True if the node of `member` has become another member.
+  // True if the node of `member` has lost its disk, so that `member` is gone for good.
   [[nodiscard]] bool lost(const ReplicaId& member) const;
   // A leader has appended `members` to its group's log at `index`. Must be called for every
   // requested change.
@@ -55,7 +56,7 @@ class DiskLosses {
   [[nodiscard]] bool may_lose(const SimNode& node) const;
   // True if a voter of some group has lost its disk, and was not replaced yet.
   [[nodiscard]] bool any_missing() const;
-  // True if these may become the voters of a group.
+  // True if `voters` may become the voters of a group without breaking the invariant above.
   [[nodiscard]] bool may_become_voters(const std::vector<ReplicaId>& voters) const;
 
  private:
@@ -77,20 +78,22 @@ class DiskLosses {
 //
 // Sends its requests to the leaders, as an operator would. restore() adds every removed node again,
 // which then catches up from the fully retained log. No group is left with a single voter, because
-// that voter would start cleaning its log. A lost member is removed from its groups, and the new
-// member on the same node is added as a voter or first as a learner. Until then, no group is given
-// a voter set of which half are lost (see DiskLosses). Owned by the SimNemesis.
+// that voter would start cleaning (garbage-collecting) its log. A lost member is removed from its
+// groups, and the new member on the same node is added as a voter or first as a learner. Until
+// then, no group is given a voter set of which half are lost (see DiskLosses). Owned by the
+// SimNemesis.
 class MembershipChurn {
  public:
   // All arguments must outlive this object.
   MembershipChurn(World& world, std::vector<SimNode*> nodes, DiskLosses& losses);
 
-  // Changes the voters and learners of one group, and the leader of one group. With `only`, the
-  // first is a group that this node leads. Returns the leader of a group whose members change, or
-  // null. Does nothing if no group has a leader.
+  // Changes the voters and learners of a random group. If `only` is set, the group is one that this
+  // node leads. Returns the leader of the group whose members change, or null. Does nothing if no
+  // group has a leader.
   SimNode* change(Random& random, const SimNode* only = nullptr);
   // Requests an invalid configuration: no voters, or too many members.
   void request_invalid_change(Random& random);
+  // Transfers the leadership of a random group. Does nothing if no group has a leader.
   void transfer(Random& random);
   // Does one step in every group with a leader to replace lost members by the new members on their
   // nodes.
@@ -129,7 +132,7 @@ class LeaderPromoter {
   // World and nodes must outlive this object.
   LeaderPromoter(World& world, std::vector<SimNode*> nodes);
 
-  // Starts, in half of all runs. Runs until end().
+  // Starts promoting nodes until end(). In half of all runs it does nothing.
   void begin();
   void end() { running_ = false; }
 

@@ -1,7 +1,8 @@
 #pragma once
 
-// Corrupts a node's files other than its logs: the identity, the hard state (terms and votes) and
-// the manifests.
+// Corrupts a simulated node's files other than its logs, for the simulator's fault injector
+// (sim_nemesis.h): the identity (the cluster and node IDs), the hard state (terms and votes) and
+// the manifests (the lists of each log's segments).
 //
 // Each of these has two copies. One bad copy is harmless, because the next start or update rewrites
 // it. By default a copy is corrupted only while the other is intact, and hard state only while no
@@ -23,8 +24,8 @@ namespace lignum::jepsen {
 std::string_view corrupt_node_file(SimNode& node, Random& random);
 // Like corrupt_node_file(), but only for files with two copies.
 std::string_view corrupt_mirrored_file(SimNode& node, Random& random);
-// Injects corruption beyond the cluster's fault tolerance. `other` is any other node. Returns as
-// corrupt_node_file() does.
+// Injects corruption beyond the cluster's fault tolerance. `other` is any other node. Returns the
+// kind of corruption, or empty if no suitable file was found.
 std::string_view corrupt_beyond_tolerance(SimNode& node, const SimNode& other, Random& random);
 
 }  // namespace lignum::jepsen

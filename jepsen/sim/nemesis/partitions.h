@@ -1,6 +1,7 @@
 #pragma once
 
-// Network partitions of several shapes.
+// Computes which links to cut for network partitions of several shapes. The simulator's fault
+// injector (sim_nemesis.h) applies the cuts to the SimNetwork.
 
 #include <cstdint>
 #include <string_view>
@@ -32,9 +33,9 @@ inline constexpr std::uint64_t kPartitionShapes = 8;
 
 [[nodiscard]] std::string_view partition_name(PartitionShape shape);
 
-// Returns the links to cut. Nodes are the hosts 0 .. nodes - 1, clients the hosts nodes .. hosts -
-// 1. `node` is the special node of the shape. With kOne its clients are also cut off, or not, by
-// chance.
+// Returns the links to cut. The hosts [0, nodes) are nodes, and the hosts [nodes, hosts) are
+// clients. `node` is the node that the shape singles out, such as the isolated node or the bridge.
+// With kOne, chance decides whether that node is also cut off from the clients.
 [[nodiscard]] std::vector<CutLink> make_partition(PartitionShape shape, Random& random,
                                                   HostNumber node, HostNumber nodes,
                                                   HostNumber hosts);

@@ -1,9 +1,10 @@
 #pragma once
 
-// Recovers a simulated cluster from a lost quorum as an operator would
-// (docs/operating/lost-quorum.md): collects each survivor's recovery report, distributes the
-// reports to all survivors, has each compute the plan, and executes each node's part, starting with
-// the seed node.
+// Recovers a simulated cluster that has permanently lost a majority, as an operator would
+// (docs/operating/lost-quorum.md). The simulator's fault injector (sim_nemesis.h) calls it after
+// removing nodes. Each surviving node writes a report on its replicas; from all reports, each
+// survivor computes the same recovery plan and executes its own part, starting with the seed node,
+// whose copy the recovered group is based on.
 //
 // Power failures interrupt the steps, which are then repeated. No simulated time passes, because no
 // node is serving.

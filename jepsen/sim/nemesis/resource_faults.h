@@ -1,7 +1,7 @@
 #pragma once
 
-// Simulates resource exhaustion on a node: a full disk (SimNemesis::disk_full) and no free file
-// descriptors (SimNemesis::fd_exhaustion).
+// Supports the simulator's resource exhaustion faults (sim_nemesis.h): a full disk
+// (SimNemesis::disk_full) and no free file descriptors (SimNemesis::fd_exhaustion).
 //
 // Neither is a disk failure. The node must refuse what it cannot do and resume by itself
 // afterwards. SimNode::disk_failed() detects a node that mistakes exhaustion for a failed disk.
@@ -22,11 +22,12 @@ namespace lignum::jepsen {
 // Ends all resource faults on the node.
 void end_resource_faults(SimNode& node);
 
-// The state store of one life of a node. Like a database on the node's disk, it cannot be opened or
-// written while the disk is full.
+// The state store (the key-value store for checkpoints, LevelDB in production) of one process of a
+// simulated node. Like a database on the node's disk, it cannot be opened or written while the disk
+// is full.
 class ResourceLimitedStore final : public storage::StateStore {
  public:
-  // `disk` must outlive the store.
+  // `pairs` holds the contents, which survive restarts. `disk` must outlive the store.
   ResourceLimitedStore(std::shared_ptr<storage::MemoryStateStore> pairs, const SimDisk& disk)
       : pairs_(std::move(pairs)), disk_(disk) {}
 

@@ -1,6 +1,8 @@
 #pragma once
 
-// The scenario in which a node's data directory is rolled back to an earlier copy.
+// A simulator scenario in which a node's data directory is rolled back to an earlier copy. It runs
+// after the main simulation if RunPlan::rolls_back is set. A tail is a streaming read of the log,
+// and a cursor is a token from which a later tail resumes.
 
 #include <cstddef>
 #include <cstdint>

@@ -1,6 +1,8 @@
 #pragma once
 
-// The simulator's fault injector (a nemesis, in Jepsen's terms) and its plan.
+// The fault injector (a nemesis, in Jepsen's terms) of the deterministic cluster simulator, and its
+// plan. Each run (jepsen/sim/run.h) has one. A state store is the key-value store (LevelDB in
+// production) in which a node checkpoints the state of its Raft groups.
 
 #include <compare>
 #include <cstddef>
@@ -46,13 +48,13 @@ struct FaultPlan {
   Duration power_cut{};
   Duration power_cut_in_call{};  // in the middle of the next disk calls
   Duration blackout{};           // all nodes at once, most of them during a disk call
-  Duration kill{};
-  Duration stop{};
-  Duration pause{};
+  Duration kill{};               // as kill -9
+  Duration stop{};               // an orderly shutdown
+  Duration pause{};              // the process is frozen, as by SIGSTOP
   // The leader of a group is cut off from the other nodes, but not from the clients. It is
   // connected again at the moment at which the next leader dies.
   Duration depose{};
-  // Groups (membership_churn.h).
+  // Changes of a Raft group's members, and leadership transfers (membership_churn.h).
   Duration members{};
   Duration transfer{};
   // Disks.
@@ -60,14 +62,15 @@ struct FaultPlan {
   DiskLatency pace;
   Duration slow_disk{};
   Duration disk_error{};  // a call fails
-  // Only calls whose paths contain this. Empty: any.
+  // `disk_error` affects only calls whose paths contain this text. Empty: any call.
   std::string_view disk_error_part;
   Duration disk_full{};
   Duration fd_exhaustion{};  // no descriptor is left (resource_faults.h)
   // Corruption at rest, if a majority of the other nodes have intact copies (log_corruption.h).
   Duration corruption{};
-  // Corruption of a node's mirrored files, one copy at a time (node_file_corruption.h). Together
-  // with `corruption`, also of the ends of logs.
+  // Corruption of the files that a node keeps in two copies, one copy at a time
+  // (node_file_corruption.h). If `corruption` is enabled too, this fault also corrupts the ends of
+  // logs.
   Duration files{};
   // Also corrupt the last node's snapshot files. Incompatible with holding nodes down at the end.
   bool snapshot_files = false;
@@ -76,9 +79,9 @@ struct FaultPlan {
   // Also inject corruption that is indistinguishable from a torn write, so that entries are lost
   // silently. For testing the checkers.
   bool unproven = false;
-  // A whole disk is lost, if the groups can survive it (membership_churn.h). Until the end of the
-  // run the new member on that node replaces the lost one. Not with nodes that are held down at the
-  // end.
+  // A whole disk is lost, if the groups can survive it (membership_churn.h). The node returns as a
+  // new Raft member, which replaces the lost member before the run ends. Incompatible with holding
+  // nodes down at the end.
   Duration wipe{};
   // Once, for an even number of nodes and unchanged members: half of the nodes are lost, and the
   // groups are recovered on the others (quorum_loss.h). The lost nodes come back with their old
@@ -87,11 +90,12 @@ struct FaultPlan {
   // The cluster places its own replicas (placement_workload.h). Incompatible with `members`,
   // `wipe`, `quorum` and corruption at rest.
   Duration placement{};
+  // The identity with which a node returns after `wipe`.
   SimNode::RejoinMode rejoin_mode = SimNode::RejoinMode::kAnotherMember;
   // Clocks.
   Duration clock_jump{};
   Duration clock_drift{};
-  // Links.
+  // Network partitions, and clogs, which block one direction of one link for a while.
   Duration partition{};
   Duration clog{};
   // How long a node stays down or paused, a link cut, or a disk slow.
@@ -122,12 +126,14 @@ class SimNemesis {
   // Nodes and network must outlive this object.
   SimNemesis(World& world, SimNetwork& network, std::vector<SimNode*> nodes, const FaultPlan& plan);
 
+  // Starts injecting faults.
   void begin();
   // With some chance, makes one of the disk calls of the coming start fail.
   void fail_while_starting(SimNode& node);
   // Ends all faults and starts the nodes that are down, except for `held` random nodes, which stay
   // disabled in various ways until release().
   void end(std::size_t held);
+  // Brings back the nodes that end() or hold_down() has kept out of service.
   void release();
   // Ends the process of a node, which stays down until release().
   void hold_down(SimNode& node) {

@@ -1,6 +1,7 @@
 #pragma once
 
-// The workload that checks authorization while permissions change.
+// The workload of the cluster simulator that checks authorization while permissions change. A rule
+// grants a user one permission on a set of streams; the rules are replicated to every node.
 
 #include <cstdint>
 #include <optional>
@@ -40,6 +41,7 @@ class AuthWorkload {
 
   // Called after all faults have ended. Revokes all permissions, retrying until it succeeds.
   void settle();
+  // True once the revocation that settle() started has succeeded.
   [[nodiscard]] bool settled() const { return settling_ && rules_.has_value(); }
   // True if every node knows the latest permissions.
   [[nodiscard]] bool known_everywhere() const;

@@ -35,16 +35,19 @@ namespace lignum::jepsen {
 class MemoryStore final : public storage::ObjectStore {
  public:
   std::map<std::string, std::vector<std::byte>> objects;
-  // When each was last written.
+  // When each object was last written.
   std::map<std::string, WallTime> written;
+  // The store's current time. It advances only when the test changes it.
   WallTime clock = wall_time(1);
-  // Objects that were written at the present time are not listed yet.
+  // If true, list() omits objects that were written at the current value of `clock`.
   bool lists_late = false;
 
   enum class Call : std::uint8_t { kList, kRead, kPut, kRemove };
+  // kFails and kRefused fail a call without an effect, with kUnavailable and kPermissionDenied.
+  // With kReplyIsLost the call takes effect and then fails with kUnavailable.
   enum class Fault : std::uint8_t { kNone, kFails, kReplyIsLost, kRefused };
-  // Called at the start of each call, with the name of the object or directory. It may use the
-  // store.
+  // If set, chooses the fault for each call. It is called at the start of the call, with the name
+  // of the object or directory, and may use the store.
   std::function<Fault(Call, const std::string&)> fault;
 
   [[nodiscard]] Result<storage::StoredObjects> list(std::string_view repository) override {
@@ -107,8 +110,8 @@ class MemoryStore final : public storage::ObjectStore {
 // pass on its clock between backups. The power fails during a restore, which is then repeated.
 //
 // A backup holds all records up to one point in time, so each restored shard is added to the
-// history as a linearizable read of the entire shard. The final check then finds missing, changed
-// or duplicated records. Owned by a Run.
+// history (the record of all client operations) as a linearizable read of the entire shard. The
+// final check then finds missing, changed or duplicated records. Owned by a Run.
 class BackupWorkload {
  public:
   // All arguments must outlive this object. `moves`: shards move between groups.
@@ -132,7 +135,8 @@ class BackupWorkload {
                                                          const schema::BackupRecord& backup);
   // The number of groups with which a node starts from this disk.
   [[nodiscard]] Result<std::size_t> groups_on(const SimDisk& disk) const;
-  // What a backup has of each section, by shard.
+  // The offsets that a backup holds, by shard and section number. A section is the contiguous
+  // offset range of a shard that one Raft group stores; moving the shard starts a new section.
   using Extents = std::map<ShardKey, std::map<std::uint32_t, ShardExtent>>;
   [[nodiscard]] Result<void> add_extents(net::BackupRepository& repository,
                                          const schema::GroupBackup& group, Extents& extents) const;

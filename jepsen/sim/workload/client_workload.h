@@ -1,6 +1,8 @@
 #pragma once
 
-// The operations of one simulated user: appends, reads, tails and trims.
+// The operations of one user in the cluster simulator: appends, reads, tails and trims. A tail is a
+// streaming read of one or more shards, merged in the order of append times; a trim deletes a
+// shard's records before an offset.
 
 #include <cstddef>
 #include <cstdint>
@@ -26,10 +28,11 @@
 namespace lignum::jepsen {
 
 // A user of a simulated cluster: draws random operations, runs them with its client, and adds their
-// results to the history.
+// results to the history (the record of all client operations, which is checked at the end of the
+// run).
 //
 // Owned by a Workload. If its client is killed, the user continues with a new one and a new client
-// number in the history. The open appends of the old client stay unknown.
+// number in the history. The outcomes of the old client's pending appends stay unknown.
 class ClientWorkload {
  public:
   // The workload must outlive this object. `host` is its host number in the network.
@@ -41,12 +44,14 @@ class ClientWorkload {
   // Runs operations until quiet().
   void begin();
   void quiet() { running_ = false; }
+  // Simulates a crash of the client process, and starts a new client.
   void kill_client();
   // Appends once to every shard and repeats that until it is acknowledged. Calls `acked` for each
   // shard.
   void probe(const std::function<void()>& acked);
+  // True if no append is pending.
   [[nodiscard]] bool idle() const { return open_.empty(); }
-  // Adds all open appends to the history as unknown.
+  // Adds all pending appends to the history with an unknown outcome.
   void finish();
   [[nodiscard]] SimClient& client() { return *client_; }
 
@@ -71,7 +76,7 @@ class ClientWorkload {
   void read();
   // Searches for an offset by time.
   void ask_for_time();
-  // Reads all records of some levels with a separate tail.
+  // Reads all records of some severity levels with a separate tail.
   void scan_levels();
   void on_scanned(SimTail& tail);
   // Sends a request that every node must refuse.

@@ -1,6 +1,7 @@
 #pragma once
 
-// Record batches that the server must always refuse.
+// Generates malformed record batches. Simulated clients (client_workload.h) send them to check that
+// the server always refuses them.
 
 #include <cstddef>
 #include <vector>

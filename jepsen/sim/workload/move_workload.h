@@ -1,6 +1,9 @@
 #pragma once
 
-// The workload that moves shards between groups and checks their sections.
+// The workload of the cluster simulator that moves shards between Raft groups and checks their
+// sections. A section is the contiguous offset range of a shard that one Raft group stores; moving
+// the shard starts a new section. The move seals the previous section, which then accepts no more
+// appends.
 
 #include <cstdint>
 #include <map>
@@ -27,9 +30,10 @@ namespace lignum::jepsen {
 // Converts a node's reply to the result that a client would see.
 [[nodiscard]] net::CallResult result_of(const server::ServiceReply& service_reply);
 
-// Replaces the nodes' internal clients: routes a request to the node that can serve it, and retries
-// like the real client. Requests and replies are lost on cut links, and some requests are delivered
-// again much later. Owned by MoveWorkload.
+// Simulates the internal client with which a node sends requests to other nodes, for example during
+// a move. Routes a request to the node that can serve it, and retries like the real client.
+// Requests and replies are lost on cut links, and some requests are delivered again much later.
+// Owned by MoveWorkload.
 class SimInternalClient {
  public:
   // All arguments must outlive this object.
@@ -66,17 +70,19 @@ class SimInternalClient {
 // cancels some moves.
 //
 // Checks the sections in every state that a replica has applied: each section is in exactly one
-// group, begins where its predecessor ends, has later append times, and is trimmed only after its
-// predecessor. Owned by a Run.
+// group, begins where its predecessor ends, has later append times (the timestamps that leaders
+// assign), and is trimmed only after its predecessor. Owned by a Run.
 class MoveWorkload {
  public:
-  // All arguments must outlive this object. The nodes have not started yet.
+  // All arguments must outlive this object. The nodes must not have started yet. `every` is the
+  // mean time between two moves.
   MoveWorkload(World& world, SimNetwork& network, const std::vector<SimNode*>& nodes,
                Duration every);
 
   void begin();
   // Starts no further moves, and cancels those that are still only planned.
   void end();
+  // Checks the sections of the node's replicas. Called after events on the node.
   void observe(SimNode& node);
   // Describes where the cluster metadata and the groups still disagree. Empty if they agree.
   [[nodiscard]] std::string unfinished() const;
@@ -94,7 +100,8 @@ class MoveWorkload {
   };
 
   void act();
-  // Runs the balancer, as logd does once per second.
+  // Runs the balancer, which chooses shards to move by load, as the real server does once per
+  // second.
   void balance();
   void move(SimNode& leader, const net::StreamRoute& stream, ShardNumber shard, GroupId to);
   void note(GroupId group, ShardKey stored, const server::Shard& section);
@@ -110,7 +117,7 @@ class MoveWorkload {
   SimInternalClient internal_client_;
   Random random_;
   bool running_ = false;
-  // By stored key.
+  // Indexed by the key under which a group stores the section.
   std::map<ShardKey, Seen> seen_;
   std::map<std::pair<HostNumber, GroupId>, Index> looked_;
 };

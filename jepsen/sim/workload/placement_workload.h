@@ -1,6 +1,8 @@
 #pragma once
 
-// The workload that exercises automatic replica placement.
+// The workload of the cluster simulator that exercises automatic replica placement, in which the
+// cluster itself decides which nodes hold the replicas of each Raft group. The metadata group is
+// the Raft group that stores the cluster metadata, including these decisions.
 
 #include <cstddef>
 #include <map>
@@ -40,8 +42,8 @@ class PlacementWorkload {
   void begin();
   // Sends join requests for an empty node until the cluster admits it.
   void join(SimNode& node);
-  // Adds a group, drains or undrains a node, wipes a disk, or keeps a node down until it is
-  // replaced.
+  // Makes one random change: adds a group, drains a node (moves its replicas away) or undrains it,
+  // wipes a disk, or keeps a node down until it is replaced.
   void change(SimNode& node, Random& random);
   // Describes what remains to be done until all replicas are where the cluster metadata assigns
   // them. Empty if placement has converged.

@@ -1,6 +1,7 @@
 #pragma once
 
-// Encodes the values that simulated clients write, and keeps a registry of all appended records.
+// Encodes the values that simulated clients write, and keeps a registry of all appended records. A
+// Value is a pair of client number and sequence number that identifies a record within a run.
 
 #include <cstddef>
 #include <cstdint>
@@ -17,12 +18,13 @@
 
 namespace lignum::jepsen {
 
-// Client u32, sequence u64 (little-endian).
+// A record's payload starts with its Value: the client as u32, then the sequence number as u64,
+// both little-endian.
 inline constexpr std::size_t kValueBytesMin = 12;
 
-// Returns `bytes` bytes, but at least kValueBytesMin.
+// Returns a payload that encodes `value`. Its size is `bytes`, but at least kValueBytesMin.
 [[nodiscard]] std::vector<std::byte> record_bytes(Value value, std::size_t bytes);
-// Returns Value::unreadable() for bytes that record_bytes() did not make.
+// Decodes a payload. Returns Value::unreadable() for bytes that record_bytes() did not make.
 [[nodiscard]] Value value_of(Bytes bytes);
 
 // The records that the users of a run have appended, and those that were acknowledged. What readers
@@ -36,12 +38,13 @@ class RecordRegistry {
   // Remembers the acknowledgement of `count` records.
   void note(const AppendAck& ack, std::uint32_t count);
 
-  // True if key, level and fields are the ones that were appended with this value.
+  // True if the record's key, severity level and fields are the ones that were appended with this
+  // value.
   [[nodiscard]] bool matches(Value value, const ReadRecord& record) const;
-  // The ends of the acknowledged records.
+  // For each shard, the offset after its last acknowledged record.
   [[nodiscard]] const std::map<ShardKey, Offset>& ends() const { return ends_; }
-  // Returns the append time of a random record, plus or minus a microsecond. Empty before the first
-  // acknowledgement.
+  // Returns the append time (the leader-assigned timestamp) of a random record, plus or minus a
+  // microsecond. Empty before the first acknowledgement.
   [[nodiscard]] std::optional<WallTime> draw_time(Random& random) const;
 
  private:

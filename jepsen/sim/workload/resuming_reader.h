@@ -1,6 +1,8 @@
 #pragma once
 
-// The workload that checks tail cursors.
+// The workload of the cluster simulator that checks tail cursors. A tail is a streaming read of one
+// or more shards, merged in the order of append times. A cursor is a line of text that records a
+// tail's position, so that another tail can resume there.
 
 #include <cstddef>
 #include <cstdint>
@@ -28,8 +30,9 @@ class Workload;
 // A reader that keeps changing its tail: it opens a tail, takes the cursor after any record, and
 // continues from there with another tail, often on another node and with another filter.
 //
-// Owned by a Workload; has its own client and host. tail_order_checker.h adds what it reads to the
-// history. When all faults have ended, it reads everything once more.
+// Owned by a Workload; has its own client and host. A TailOrderChecker adds the delivered records
+// to the history (the record of all client operations, which is checked at the end of the run).
+// When all faults have ended, the reader reads everything once more.
 class ResumingReader {
  public:
   // The workload must outlive this object.
@@ -44,7 +47,9 @@ class ResumingReader {
   // Called after all faults have ended. Reads to the end, first from the last cursor and then from
   // the beginning. Reports a violation if that takes too long.
   void settle();
+  // False while the reads that settle() started are in progress.
   [[nodiscard]] bool idle() const { return !settle_by_; }
+  // Destroys the client at the end of the run.
   void finish() { client_.reset(); }
 
  private:
@@ -83,7 +88,7 @@ class ResumingReader {
 
   // If empty, the next tail starts without a cursor.
   std::optional<ResumeState> resume_state_;
-  // Of the open tail; null if there is none.
+  // The checker of the open tail; null if no tail is open.
   std::unique_ptr<TailOrderChecker> order_checker_;
   std::uint64_t tails_ = 0;
   TailStart::Kind start_ = TailStart::Kind::kEarliest;

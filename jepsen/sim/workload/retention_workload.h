@@ -1,6 +1,8 @@
 #pragma once
 
-// The workload that checks time-based retention under clock skew.
+// The workload of the cluster simulator that checks time-based retention under clock skew. An
+// append time is the timestamp that a leader assigns to a record. A tail is a streaming read of one
+// or more shards, merged in the order of append times.
 
 #include <cstdint>
 #include <functional>
@@ -19,23 +21,25 @@ namespace lignum::jepsen {
 
 // Uses a stream with a retention time of a few seconds while wall clocks are skewed (clock_skew.h).
 //
-// Owned by a Workload; uses the client of its first user. Nothing else uses the stream. It knows
-// the true time of each append, and checks that:
+// Owned by a Workload; uses the client of its first user. Nothing else uses the stream. This
+// workload knows the true time of each append, and checks that:
 //
 // - retention never deletes a record too early, and eventually deletes all;
 // - a tail over all shards makes progress, whatever the records' append times are;
 // - no reader can make a group assign an append time that no clock has shown.
 class RetentionWorkload {
  public:
-  // The world must outlive this object. `client` is called again for every step.
+  // The world must outlive this object. `client` returns the client to use. It is called for every
+  // operation, because a killed client is replaced.
   RetentionWorkload(World& world, Duration retention, std::function<SimClient&()> client);
 
-  // Runs steps until quiet().
+  // Runs random operations until quiet().
   void begin();
   void quiet() { running_ = false; }
   // All faults have ended: a tail must deliver new records, and then retention must delete
   // everything.
   void settle();
+  // False while the checks that settle() started are in progress.
   [[nodiscard]] bool idle() const { return !settle_by_; }
 
  private:

@@ -1,6 +1,6 @@
 #pragma once
 
-// The workload that checks stream deletion and size-based retention.
+// The workload of the cluster simulator that checks stream deletion and size-based retention.
 
 #include <cstdint>
 #include <functional>
@@ -24,14 +24,17 @@ namespace lignum::jepsen {
 // Uses a stream whose records disappear during the run: it is deleted and created again, or its
 // size is limited.
 //
-// Owned by a Workload; uses the client of its first user. Nothing else uses the stream, and its
-// steps run one after the other, so a few values are enough to know what it must contain. It is not
-// in the history of the run. A deletion with an unknown outcome may take effect at any later time,
-// so the next stream then gets another name.
+// Owned by a Workload; uses the client of its first user. Nothing else uses the stream, and the
+// operations on it (steps) run one after the other, so this class can track what the stream must
+// contain. The steps are checked here and are not added to the history of client operations that is
+// checked at the end of the run. A deletion with an unknown outcome may take effect at any later
+// time, so the next stream then gets another name.
 class TrimWorkload {
  public:
+  // kRecreated: the stream is deleted and created again. kRetained: the stream has a size limit.
   enum class Kind : std::uint8_t { kRecreated, kRetained };
-  // The world must outlive this object. `client` is called again for every step.
+  // The world must outlive this object. `client` returns the client to use. It is called for every
+  // step, because a killed client is replaced.
   TrimWorkload(World& world, Kind kind, std::function<SimClient&()> client);
 
   // Runs steps until quiet().
@@ -41,6 +44,7 @@ class TrimWorkload {
   void client_lost();
   // All faults have ended: retention must now delete everything above the limit.
   void settle();
+  // True if no step is running and the check that settle() started, if any, has ended.
   [[nodiscard]] bool idle() const { return !busy_ && !settle_by_; }
   // Streams whose deletion was acknowledged. No shard of them may exist at the end.
   [[nodiscard]] const std::set<StreamId>& deleted() const { return deleted_; }
@@ -103,7 +107,7 @@ class TrimWorkload {
     std::uint64_t bytes = 0;
     bool deleted = false;
   };
-  // Of the first shards, when all faults have ended.
+  // The sizes of the shards that have been measured so far, after all faults have ended.
   std::vector<Size> sizes_;
   // Shards of a new stream that were not read yet.
   std::uint32_t unread_ = 0;

@@ -1,6 +1,9 @@
 #pragma once
 
-// The complete client workload of a simulated run, and its plan.
+// The complete client workload of one run of the cluster simulator (jepsen/sim/run.h), and its
+// plan. A user is a simulated application with its own client. A tail is a streaming read of one or
+// more shards, merged in the order of append times. A trim deletes a shard's records before an
+// offset.
 
 #include <cstddef>
 #include <cstdint>
@@ -26,22 +29,25 @@ namespace lignum::jepsen {
 
 // Operations in percent. The rest are appends.
 struct WorkloadMix {
+  // Appends that succeed only if the shard ends at an expected offset.
   std::uint32_t conditional = 5;
   std::uint32_t read = 15;
   std::uint32_t trim = 0;
 };
 
 struct WorkloadPlan {
-  // Reads from disks may fail, so tails may skip unreadable records.
+  // True if reads from disks may fail, so tails may skip unreadable records.
   bool unreadable = false;
   std::uint32_t users = 3;
   std::uint32_t streams = 1;
+  // Shards per stream.
   std::uint32_t shards = 2;
   // Pause between two operations of a user.
   Duration pause_min = 2 * kMillisecond;
   Duration pause_max = 60 * kMillisecond;
-  // Limit for the open appends of a user.
+  // Limit on the pending appends of a user.
   std::uint32_t in_flight_max = 16;
+  // Limit on the appends that a user issues at once.
   std::uint32_t burst_max = 4;
   std::size_t value_bytes_max = 400;
   WorkloadMix mix;
@@ -54,10 +60,10 @@ struct WorkloadPlan {
   // (trim_workload.h). Empty: in one of four seeds each.
   std::optional<bool> recreates{};
   std::optional<bool> retains{};
-  // Retention time of the stream in retention_workload.h; 0: no such stream. Only if the clocks of
-  // the run count true time.
+  // Retention time of the stream in retention_workload.h; 0: no such stream. Set it only if the
+  // monotonic clocks of the run do not drift.
   Duration retention_time{};
-  // Number of readers that change their tails (resuming_reader.h).
+  // Number of readers that keep resuming their tails from saved positions (resuming_reader.h).
   std::uint32_t resuming_readers = 0;
 };
 
@@ -66,10 +72,14 @@ struct WorkloadCounts {
   std::uint64_t acked = 0;
   // Acknowledged requests. Each one has a batch with the records of one or more calls.
   std::uint64_t requests = 0;
+  // Acknowledged records.
   std::uint64_t records = 0;
+  // Appends whose outcome is unknown, and appends that definitely failed.
   std::uint64_t unknown = 0;
   std::uint64_t failed = 0;
+  // Conditional appends that were refused because the shard ended at another offset.
   std::uint64_t mismatches = 0;
+  // Successful reads, records that tails delivered, and client processes that were killed.
   std::uint64_t reads = 0;
   std::uint64_t tailed = 0;
   std::uint64_t killed = 0;
@@ -85,7 +95,8 @@ struct WorkloadStream {
 class ClientWorkload;
 class ResumingReader;
 
-// The load of a simulated run: runs several users and records what they saw in one History.
+// The load of a simulated run: runs several users and records what they saw in one History, which
+// is checked at the end of the run.
 //
 // Each user has a client process that may be killed and replaced. Users append with an idempotent
 // producer, append conditionally, read linearizably, follow tails, and trim. Owned by a Run.
@@ -100,16 +111,16 @@ class Workload {
 
   // Creates the streams, however long that takes, then starts the users.
   void begin();
-  // The users work with this stream, too.
+  // Adds an existing stream to the streams that the users work with.
   void add(WorkloadStream stream) { streams_.push_back(std::move(stream)); }
   [[nodiscard]] bool running() const { return running_; }
   // Starts no new operations.
   void quiet();
   // Every user appends once to every shard. Calls `done` when all appends are acknowledged.
   void probe(std::function<void()> done);
-  // Every append has its outcome.
+  // True if every append has its outcome.
   [[nodiscard]] bool idle() const;
-  // Ends all open appends as unknown. Called last.
+  // Records all pending appends with an unknown outcome. Called last.
   void finish();
   // Kills the client process of a user.
   void kill_client(std::uint32_t user);

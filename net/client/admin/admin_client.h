@@ -1,6 +1,8 @@
 #pragma once
 
-// The administrative part of the client API, independent of the transport.
+// The administrative part of the client API, independent of the transport. AsioClient derives from
+// AdminClient to send the requests over the network, and the HTTP server's UserClient to send them
+// on behalf of an HTTP caller. net/client/client.h documents the overridden methods.
 
 #include <cstdint>
 #include <functional>
@@ -54,8 +56,10 @@ class AdminClient : public Client {
   Result<void> forget_consumers(std::string_view name) override;
   Result<std::string> set_log_level(std::string_view level) override;
 
-  // Sends a request and blocks until it completes. Also used by nodes, for requests outside the
-  // public API.
+  // Sends a request and blocks until it completes. If `shard` is set, the request goes to the
+  // leader of that shard. `retry` says whether it is repeated after a temporary failure, and
+  // `payload` holds raw bytes that accompany it. Nodes also use this method, for requests outside
+  // the public API.
   [[nodiscard]] Result<wire::Response> send_request(wire::Request request,
                                                     std::optional<ShardKey> shard, Retry retry,
                                                     Payload payload = {});
@@ -64,7 +68,7 @@ class AdminClient : public Client {
                                                                    std::optional<ShardKey> shard,
                                                                    Retry retry,
                                                                    Payload payload) = 0;
-  // Looks up a stream.
+  // Asks the cluster for the metadata of the stream called `name`.
   [[nodiscard]] Result<wire::StreamInfo> resolve(std::string_view name);
 
  protected:

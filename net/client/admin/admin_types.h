@@ -1,6 +1,8 @@
 #pragma once
 
-// Types of the admin API (client.h) that describe nodes, shards, users and consumer groups.
+// Types of the admin API (client.h) that describe nodes, shards, users and consumer groups. A
+// stream and its shards correspond to a Kafka topic and its partitions. An unqualified group is a
+// Raft group, which stores shards of many streams.
 
 #include <chrono>
 #include <cstdint>
@@ -14,10 +16,13 @@
 
 namespace lignum {
 
+// The status of one node's replica of a group.
 struct NodeGroupStat {
   GroupId group;
+  // The Raft role, or "halted" if the replica has stopped, for example on corruption.
   std::string role;
   Term term;
+  // Raft indexes: the last committed, applied and flushed entry, and the bounds of the log.
   Index commit, applied, durable, first, last;
   // The last entry received of an incoming snapshot. 0 if no transfer is in progress.
   Index received;
@@ -30,6 +35,7 @@ struct NodeGroupStat {
   std::uint32_t waiting_segments = 0;
   // Node IDs of the voting and non-voting members.
   std::vector<NodeId> voters, learners;
+  // Why the replica has halted. Empty if it has not.
   std::string corruption;
   // Why the group's log cannot grow now. Empty if it can.
   std::string error;
@@ -37,6 +43,7 @@ struct NodeGroupStat {
 
 // The state of the backup location as last observed by a node.
 struct NodeBackupStat {
+  // The backup location (the setting backup.to), and the interval between backups.
   std::string to;
   std::chrono::milliseconds every{0};
   // True if a complete backup exists. `age` is measured from its start or, if there is none, from
@@ -58,8 +65,9 @@ struct NodeCertificateStat {
   std::string error;
 };
 
-// A resource that the callers of a node share; see docs/limits.md.
+// A limited resource, such as memory, that the callers of a node share; see docs/limits.md.
 struct NodePoolStat {
+  // How much of the resource one caller holds.
   struct Account {
     // A user or an IP address. Empty unless it is the caller, or the caller may list users.
     std::string name;
@@ -74,10 +82,11 @@ struct NodePoolStat {
   std::uint64_t size = 0, used = 0;
   // Requests currently waiting, followed by totals since the node started.
   std::uint64_t waiting = 0, waits = 0, refusals = 0;
-  // At most five, largest first.
+  // The callers that hold the most: at most five, largest first.
   std::vector<Account> largest{};
 };
 
+// The status of one node, as Client::stat() returns it.
 struct NodeStat {
   std::string cluster_id;  // hexadecimal
   NodeId node;
@@ -86,6 +95,7 @@ struct NodeStat {
   std::string data_directory;
   std::uint64_t disk_free_bytes = 0;
   bool disk_full = false;
+  // The resident memory of the process, and the CPU time that it has used.
   std::uint64_t resident_bytes = 0;
   Duration cpu{};
   // How far the node's wall clock is ahead of the other nodes' clocks (negative if behind). Empty
@@ -96,6 +106,7 @@ struct NodeStat {
   std::uint32_t connections_without_login = 0;
   // True if the node serves unauthenticated clients.
   bool insecure = false;
+  // Totals since the node started.
   std::uint64_t appended_records = 0, appended_bytes = 0;
   std::vector<NodeGroupStat> groups;
   // Empty if backup.to is not set on the node.
@@ -122,6 +133,7 @@ struct ReplicaMove {
   NodeId to;
 };
 
+// The placement and the append rate of one shard.
 struct ShardLoad {
   std::string stream;
   ShardNumber shard;
@@ -130,6 +142,7 @@ struct ShardLoad {
   std::optional<NodeId> leader{};
   // The groups that hold the shard's older records, oldest first.
   std::vector<GroupId> older_groups{};
+  // The target of a pending move of the shard, if there is one.
   std::optional<GroupId> planned_group{};
   // Per-second averages over the last ten seconds.
   std::uint64_t bytes = 0;
@@ -145,6 +158,8 @@ struct ShardLoads {
   std::vector<std::string> missing{};
 };
 
+// The result of Client::move_shard(). A move redirects new appends to the target group; the shard's
+// existing records stay where they are.
 struct ShardMoved {
   // False if the shard was already in the target group.
   bool moved = false;
@@ -152,10 +167,12 @@ struct ShardMoved {
   bool withdrawn = false;
   // The shard's first offset in the target group.
   Offset first{};
+  // How long the shard accepted no appends during the move.
   Duration paused{};
 };
 
-// The status of the balancer (docs/operating/rebalancing.md).
+// The status of the balancer, which moves shards between groups to even out the append load
+// (docs/operating/rebalancing.md).
 struct Balance {
   struct Move {
     std::string stream;
@@ -172,6 +189,7 @@ struct Balance {
     // Bytes per second, as computed by the balancer.
     std::uint64_t load = 0;
   };
+  // True if the balancer is enabled.
   bool on = false;
   // Messages that describe what the balancer is doing or waiting for.
   std::vector<std::string> warnings;
@@ -200,6 +218,7 @@ struct User {
   std::uint32_t search_cpu = 0;
   // Maximum total shards in the streams that the user has created. Defaults to 10,000.
   std::optional<std::uint32_t> max_shards = {};
+  // Describes one of the secret keys with which the user authenticates.
   struct Key {
     std::uint32_t number = 0;
     WallTime created{};
@@ -209,7 +228,7 @@ struct User {
   std::vector<Key> keys;
 };
 
-// A newly created key. It cannot be retrieved again.
+// A newly created secret key with which a user authenticates. It cannot be retrieved again.
 struct NewKey {
   std::string key;
   // The cluster's public key, as used in connection strings. Empty if the cluster has none yet.
@@ -256,7 +275,8 @@ struct ConsumerGroup {
 // The consumer groups that could be listed.
 struct ConsumerList {
   std::vector<ConsumerGroup> groups{};
-  // Set if the list is partial. Names the consumer group storage shards that did not respond.
+  // Set if the list is partial. Consumer groups are stored in internal shards, and the error names
+  // the ones that did not respond.
   std::optional<Error> missing{};
 };
 
@@ -270,6 +290,7 @@ struct ConsumerSeek {
   bool dry_run = false;
 };
 
+// The offset to which Client::seek_consumers() sets a consumer group in one shard.
 struct ConsumerOffset {
   ShardNumber shard;
   Offset offset;

@@ -1,6 +1,8 @@
 #pragma once
 
-// Collects the status of all nodes, derives cluster health from it, and renders it as JSON.
+// Collects the status of all nodes, derives cluster health from it, and renders it as JSON, for
+// `logctl` and the HTTP API. A group is a Raft group: data groups store the shards of streams, and
+// the metadata group stores the cluster metadata.
 
 #include <boost/json/object.hpp>
 #include <chrono>
@@ -18,13 +20,13 @@
 namespace lignum {
 
 // One node's reported status. The functions that analyze these views are pure.
-
 struct NodeView {
   ClusterMember member;
   // An error explains why the node did not respond.
   Result<NodeStat> stat;
 };
 
+// The health of one Raft group, derived from the reports of the nodes.
 struct GroupView {
   GroupId group;
   std::optional<NodeId> leader;
@@ -48,8 +50,8 @@ struct GroupView {
 // counts only if the node is a voter in it. 0 for a drained node.
 [[nodiscard]] std::size_t groups_held(const NodeView& node);
 
-// Returns the number of groups that still need the node, according to the responding nodes. A drain
-// is complete when this reaches 0.
+// Returns the number of groups that still need the node, according to the responding nodes. A
+// drain, which moves all replicas off a node, is complete when this reaches 0.
 [[nodiscard]] std::size_t groups_left(const std::vector<NodeView>& nodes,
                                       const std::vector<GroupView>& groups, NodeId node);
 
@@ -99,7 +101,8 @@ struct MemberClient {
   NodeStat stat;
 };
 
-// The functions below take endpoints, name, login, token and insecure from `access`.
+// The functions below use only these members of `access`: endpoints, name, login, token and
+// insecure.
 
 // Connects to a node and fetches its status. If its address is unreachable from here, requests are
 // forwarded through the endpoints of `access`. Blocks for at most a few seconds. kNotFound if a
@@ -118,7 +121,6 @@ struct MemberClient {
                                                     const ClientOptions& access);
 
 // The state of the cluster as a JSON object. docs/cli.md describes the members.
-
 [[nodiscard]] boost::json::object json_cluster(const std::vector<NodeView>& nodes,
                                                const std::vector<GroupView>& groups);
 

@@ -1,6 +1,7 @@
 #pragma once
 
-// Creates one incremental backup of a running cluster.
+// Creates one incremental backup of a running cluster: copies the cluster metadata, and the records
+// of each Raft group, to an object store. runner.h runs it against a real cluster.
 
 #include <cstddef>
 #include <cstdint>
@@ -30,6 +31,8 @@ struct BackupOptions {
   std::function<Result<void>(const BackupProgress&)> progress = [](const BackupProgress&) {
     return Result<void>();
   };
+  // The size at which a bundle is closed. A bundle is a stored object that holds compressed record
+  // batches of one group.
   std::size_t bundle_bytes = kBundleBytes;
   // The first key encrypts the backup. Empty: it is not encrypted.
   std::vector<BackupKey> keys{};
@@ -38,6 +41,7 @@ struct BackupOptions {
 struct BackupResult {
   // The file name in backups/.
   std::string name;
+  // The content of that file: the backup's manifest, which names the objects of each group.
   schema::BackupRecord backup;
   // What this run copied.
   BackupProgress copied;
@@ -54,11 +58,12 @@ struct BackupResult {
 //
 // Copies only what the newest backup in the store is missing. If a group cannot be read, the backup
 // keeps the previous backup's data for it and is incomplete. Fails if no group can be read, if the
-// store fails, or with kCancelled from the cluster. Blocks, and issues one request at a time to the
-// cluster or the store. Concurrent backups to one store are safe but duplicate work.
+// store fails, or if a request to the cluster returns kCancelled. Blocks, and issues one request at
+// a time to the cluster or the store. Concurrent backups to one store are safe but duplicate work.
 //
-// Objects are reused only from a backup with the same signer and the same backup key.
-// kInvalidArgument if the last backup is encrypted and `options` has no key.
+// Objects are reused only from a backup that was signed with the same cluster key and encrypted
+// with the same backup key. kInvalidArgument if the last backup is encrypted and `options` has no
+// key.
 [[nodiscard]] Result<BackupResult> make_backup(ClusterReader& cluster, storage::ObjectStore& store,
                                                const BackupOptions& options);
 

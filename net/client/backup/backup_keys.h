@@ -1,10 +1,12 @@
 #pragma once
 
-// The keys that authenticate and encrypt backups (docs/design/0032-backup-security.md).
+// The cryptography of backups: encrypts stored objects, and checks that a backup comes from a
+// trusted cluster (docs/design/0032-backup-security.md). BackupRepository uses it for its reads and
+// writes.
 //
 // The cluster's key signs every backup, and readers need only its public half. A backup key is
-// optional: it is a secret of the operator, and encrypts the objects. Pure functions of immutable
-// values, so any thread may use them.
+// optional: it is a secret of the operator, and encrypts the objects. The functions here are pure,
+// so any thread may call them.
 
 #include <cstddef>
 #include <string>
@@ -59,7 +61,7 @@ struct BackupKeys {
   // The first one encrypts new objects; all of them decrypt.
   std::vector<BackupKey> encryption{};
 
-  // True if there is no key, so check() cannot tell a forged backup from a genuine one.
+  // True if there is no key, in which case check() cannot tell a forged backup from a genuine one.
   [[nodiscard]] bool empty() const { return clusters.empty() && encryption.empty(); }
   // True if `clusters` is empty or has the key that signed the backup.
   [[nodiscard]] bool accepts_signer(const schema::BackupRecord& backup) const;
@@ -69,9 +71,10 @@ struct BackupKeys {
   // missing; the message begins with "it is encrypted".
   [[nodiscard]] Result<const BackupKey*> find(std::string_view id) const;
 
-  // Checks a backup that a BackupRepository with these keys has returned. kUnauthenticated if none
-  // of `clusters` signed it; or, if there are only backup keys, if it is not encrypted. Errors of
-  // find(). Messages begin with "it is".
+  // Decides whether to trust a backup, which must have been read by a BackupRepository with these
+  // keys. kUnauthenticated if `clusters` is not empty and none of its keys signed the backup, or if
+  // only `encryption` has keys and the backup is not encrypted. Also returns the errors of find().
+  // Messages begin with "it is", so that the caller can put the name of the backup before them.
   [[nodiscard]] Result<void> check(const schema::BackupRecord& backup) const;
 };
 

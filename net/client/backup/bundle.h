@@ -1,6 +1,7 @@
 #pragma once
 
-// The bundle file format: record batches of one group in append time order.
+// Writes and reads bundles. A bundle is an object in a backup that holds the record batches of one
+// Raft group, for any of the group's shards, in append time order. Its format is:
 //
 //     "LGNB" | version u32 | group u32 | chunk | chunk | ... | index | position of the index u64
 //     chunk    length u32 | stored length u32 | CRC-32C of the stored bytes u32 | stored bytes
@@ -27,9 +28,10 @@ inline constexpr std::size_t kBundleChunkBytes = std::size_t{1} << 20;
 // A bundle is closed once its batches reach this size.
 inline constexpr std::size_t kBundleBytes = std::size_t{16} << 20;
 
-// The range of each shard in a bundle, as recorded in the group's bundle list.
+// The offset range of each shard in a bundle, as recorded in the backup's list of the group's
+// bundles.
 using BundleShards = std::map<ShardKey, schema::BundleShard>;
-// Adds a batch, which must follow those added before.
+// Extends the range of the batch's shard by the batch, which must follow those added before.
 void record_batch_range(BundleShards& shards, const EntryHeader& batch);
 
 // Builds one bundle, keeping its compressed chunks in memory.
@@ -48,6 +50,7 @@ class BundleWriter {
   [[nodiscard]] Result<std::vector<std::byte>> finish();
 
  private:
+  // The part of the bundle's index that describes the batches of one shard.
   struct Column {
     schema::BundleBatches batches;
     Offset end;

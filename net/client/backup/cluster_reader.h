@@ -1,6 +1,8 @@
 #pragma once
 
-// The cluster-facing side of a backup.
+// The requests that a backup (backup_job.h) sends to the cluster: they read the state and the
+// record batches of each Raft group. Data groups store the shards of streams, and the metadata
+// group stores the cluster metadata.
 
 #include <cstdint>
 #include <functional>
@@ -30,6 +32,7 @@ class ClusterReader {
     std::vector<GroupId> groups;  // data groups, ascending
     std::string key;              // its public key
   };
+  // Returns the identity of the cluster and its data groups.
   [[nodiscard]] Result<Cluster> cluster();
 
   struct Times {
@@ -38,21 +41,26 @@ class ClusterReader {
     // The wall clock of the node that replied.
     WallTime now{};
   };
+  // Returns the group's closed time, which is the append time of its last applied entry.
   [[nodiscard]] Result<Times> times(GroupId group);
 
   struct State {
     schema::GroupState state;
+    // The version of the replicated command set that the replying node uses
+    // (net/routing/routing_table.h). The state may depend on commands up to this version.
     std::uint32_t command_version = 0;
   };
-  // For a data group, the key-value pairs may be read at different times. For the metadata group,
-  // they form a consistent snapshot.
+  // Reads the contents of the group's state machine, without the records. The key-value pairs of a
+  // data group may be read at different times; those of the metadata group form a consistent
+  // snapshot.
   [[nodiscard]] Result<State> state(GroupId group);
 
   struct Batches {
     std::vector<Entry> batches;  // by append time; headers without index, term and group chain
     WallTime next_after{};       // `until` if there are no more
   };
-  // Returns the next batches appended after `after`, up to and including `until`.
+  // Returns the next batches appended after `after`, up to and including `until`. To continue, the
+  // caller passes Batches::next_after as `after`.
   [[nodiscard]] Result<Batches> batches(GroupId group, WallTime after, WallTime until);
 
   // Requests the cluster's signature for the SHA-256 digest of a backup file

@@ -1,7 +1,9 @@
 #pragma once
 
-// Decides when the next backup is due, and deletes old ones. All times are from the store's clock,
-// which is the node's own only on a local disk. Deterministic; blocks.
+// Decides when the next backup is due, and deletes old ones, for scheduled backups and `logctl
+// backup`. A backup is complete if no records are missing from it. All times come from the object
+// store's clock, which is the node's own clock only if the store is a local disk. The functions are
+// deterministic, and block on the store.
 
 #include <cstdint>
 #include <functional>
@@ -18,7 +20,7 @@ namespace lignum::net {
 struct BackupAges {
   // The start time of the newest backup. Empty if there is no backup.
   std::optional<WallTime> newest;
-  // The same for the newest complete backup.
+  // The start time of the newest complete backup. Empty if there is none.
   std::optional<WallTime> complete;
   // What the newest backup is missing, or why it cannot be read. Empty if it is complete.
   std::string missing;
@@ -27,10 +29,11 @@ struct BackupAges {
   // is retried at most once an hour. Backups dated in the future are ignored.
   [[nodiscard]] WallTime due(WallTime now, Duration every) const;
 };
-// Ignores backups whose signer the repository's keys do not accept, so that a forged backup cannot
-// postpone the next one.
+// Finds the newest backups in the repository. Ignores backups whose signer the repository's keys do
+// not accept, so that a forged backup cannot postpone the next one.
 [[nodiscard]] Result<BackupAges> read_ages(BackupRepository& repository);
 
+// Counts what expire_backups() or remove_backups() has deleted.
 struct Expired {
   std::uint64_t backups = 0;
   std::uint64_t objects = 0;
@@ -40,7 +43,7 @@ struct Expired {
 };
 
 // Called after the complete backup `newest` has been written. Deletes the backups that started more
-// than `keep` before it, then the objects older than kUnfinishedExpiry that no finished or
+// than `keep` before it, then the objects older than kUnfinishedExpiry (3 days) that no finished or
 // unfinished backup references.
 //
 // Deletes no object unless all retained backups could be read. Deletions that the store refuses are

@@ -1,6 +1,9 @@
 #pragma once
 
-// Copies one group into a backup, and verifies that each shard continues the previous backup.
+// Copies one Raft group into a backup for make_backup(), and verifies that each shard continues the
+// previous backup. The records are stored in bundles: objects that hold the group's compressed
+// batches for one range of append times. A backup contains the records appended up to its cutoff
+// time.
 
 #include <cstddef>
 #include <cstdint>
@@ -22,7 +25,7 @@
 namespace lignum::net {
 
 // Tracks the hash chains of a group's shards from the previous backup to the cutoff time of the new
-// one.
+// one. A hash chain is a running hash over all batches of a shard.
 //
 //     last backup          state read before the cutoff           cutoff
 //     offset and chain --- batches --- offset and chain --- batches --- ends()
@@ -44,13 +47,17 @@ class ShardChainTracker {
   [[nodiscard]] const std::optional<ShardKey>& differs() const { return differs_; }
 
  private:
+  // The position that the copy has reached in one shard.
   struct Step {
     Offset next;
     // Empty if unknown.
     std::optional<Hash128> chain = Hash128{};
     WallTime last_append{};
+    // The end of the shard as the group reported it.
     schema::ShardEnd stated{};
   };
+  // If the copy has reached the reported end of the shard, compares the two chains and adopts the
+  // reported one.
   void meet(ShardKey key, Step& step);
 
   std::map<ShardKey, Step> steps_;
@@ -60,8 +67,8 @@ class ShardChainTracker {
 // Copies the records of one group into a backup.
 //
 // Reuses the bundles of the last backup and copies the time ranges that they do not cover. A bundle
-// is copied again if the store has lost it, if less than half of it is still live, or if it is one
-// of many small bundles. Single use.
+// is copied again if the store has lost it, if less than half of it belongs to records that the
+// cluster still retains, or if it is one of many small bundles. Single use.
 class GroupCopy {
  public:
   struct Deps {
@@ -74,7 +81,8 @@ class GroupCopy {
     std::size_t bundle_bytes = 0;
     // Called after each request with the amount read. An error aborts the copy.
     std::function<Result<void>(std::uint64_t records, std::uint64_t bytes)> progress;
-    // Checkpoints the bundle list: called periodically, and at the end of a large copy.
+    // Saves the list of bundles copied so far, so that an interrupted backup can resume. Called
+    // periodically, and at the end of a large copy.
     std::function<Result<void>(const schema::BundleList&)> keep;
   };
   explicit GroupCopy(const Deps& deps) : deps_(deps) {}
@@ -86,7 +94,7 @@ class GroupCopy {
   };
   struct Copied {
     schema::BundleList list;
-    // `now`, with the offsets advanced to the cutoff time.
+    // The state that was passed to copy() as `now`, with the offsets advanced to the cutoff time.
     schema::GroupState state;
     // Describes records that neither the cluster nor the last backup has. Empty if there are none.
     std::string missing;
@@ -95,9 +103,9 @@ class GroupCopy {
     // Messages for the operator.
     std::vector<std::string> warnings;
   };
-  // Copies everything up to the cutoff time `moment`. `now` must have been read from the group
-  // before then. kOtherHistory if the group has diverged from the last backup; the caller then
-  // retries without `last`.
+  // Copies everything up to the cutoff time `moment`. `now` is the group's state, and must have
+  // been read before the cutoff. kOtherHistory if the group has diverged from the last backup; the
+  // caller then retries without `last`.
   [[nodiscard]] Result<Copied> copy(const Last& last, const schema::GroupState& now,
                                     WallTime moment);
   // Set if copy() failed because of the store.

@@ -1,6 +1,10 @@
 #pragma once
 
-// The layout of one cluster's backups in an object store:
+// Reads and writes one cluster's backups in an object store, for backup, restore, verification and
+// expiry. For each Raft group, a backup has a GroupState (the group's state machine), bundles
+// (objects with compressed record batches), and a BundleList that names the bundles. A BackupRecord
+// is the manifest of a finished backup; an OpenBackup protects the objects of an unfinished one
+// from deletion. The layout is:
 //
 //     CLUSTER/data/SHA256            bundles (bundle.h), and messages of net/proto/backup.proto:
 //                                    GroupState and BundleList
@@ -8,14 +12,16 @@
 //     CLUSTER/open/TIME[-GROUP]      OpenBackup
 //
 // CLUSTER is the cluster ID and SHA256 the hash of the object's bytes, both in hexadecimal. TIME is
-// the backup's cutoff time in UTC, adjusted to be later than that of the previous backup.
+// the backup's cutoff time (the append time up to which it has records) in UTC, adjusted to be
+// later than that of the previous backup.
 //
 // With a backup key, the objects in data/ are encrypted (backup_keys.h). The other files end with a
 // seal, encoded as field 15 of their message:
 //
 //     0x7a 0x60 | signature by `cluster_key` (64 bytes) | HMAC by key `key_id`, or zeros (32 bytes)
 //
-// Both cover the SHA-256 of "CLUSTER/backups" or "CLUSTER/open/NAME", a line feed and the message.
+// The signature and the HMAC both cover the SHA-256 of "CLUSTER/backups" or "CLUSTER/open/NAME", a
+// line feed and the message.
 
 #include <cstddef>
 #include <cstdint>
@@ -80,8 +86,10 @@ class BackupRepository {
 
   // Returns the backup names, newest first.
   [[nodiscard]] Result<std::vector<std::string>> backups();
+  // Reads the manifest with this name, which comes from backups().
   [[nodiscard]] Result<schema::BackupRecord> backup(const std::string& name);
-  // Returns its name. kUnavailable if `sign` does not use the key that the record names.
+  // Signs and writes the manifest, and returns its name. kUnavailable if `sign` does not use the
+  // key that the record names.
   [[nodiscard]] Result<std::string> put_backup(const schema::BackupRecord& backup,
                                                const BackupSigner& sign);
 
@@ -93,21 +101,26 @@ class BackupRepository {
 
   // The name of an object within Part::kData.
   [[nodiscard]] static std::string name_of(const schema::ObjectName& object);
+  // Reads an object in data/, and decrypts it if necessary.
   [[nodiscard]] Result<std::vector<std::byte>> get_data(const schema::ObjectName& object);
-  // As ObjectStore::lock().
+  // Asks the store to protect the object from deletion until `until` (ObjectStore::lock()).
   [[nodiscard]] Result<void> lock(const schema::ObjectName& object, WallTime until);
+  // These three write an object to data/ and return its name.
   [[nodiscard]] Result<schema::ObjectName> put_data(Bytes bytes);
   [[nodiscard]] Result<schema::ObjectName> put_state(const schema::GroupState& state);
   [[nodiscard]] Result<schema::ObjectName> put_list(const schema::BundleList& list);
 
+  // Reads the state of a group in a backup.
   [[nodiscard]] Result<schema::GroupState> state(const schema::GroupBackup& group);
-  // Also checks that the bundles' time ranges are contiguous.
+  // Reads the bundle list of a group in a backup, and checks that the bundles' time ranges are
+  // contiguous.
   [[nodiscard]] Result<schema::BundleList> list(const schema::GroupBackup& group);
   // Returns a bundle's batches in append time order, after checking them against the list entry
   // `record`, which must name an object.
   [[nodiscard]] Result<std::vector<Entry>> bundle(GroupId group,
                                                   const schema::BundleRecord& record);
 
+  // Read and write the file in open/ that describes an unfinished backup.
   [[nodiscard]] Result<schema::OpenBackup> open_backup(const std::string& name);
   [[nodiscard]] Result<void> put_open(const std::string& name, const schema::OpenBackup& open,
                                       const BackupSigner& sign);
@@ -130,7 +143,7 @@ struct ShardCoverage {
   bool doubled = false;
 };
 using ListCoverage = std::map<ShardKey, ShardCoverage>;
-// Adds a bundle that follows those added before.
+// Extends `covered` by a bundle, which must follow those added before.
 void cover(ListCoverage& covered, const schema::BundleRecord& bundle);
 [[nodiscard]] ShardKey key_of(const schema::BundleShard& shard);
 [[nodiscard]] ShardKey key_of(const schema::ShardEnd& shard);

@@ -30,7 +30,8 @@ class ProgressMeter {
   static constexpr std::chrono::milliseconds kOnTerminal{200};
   static constexpr std::chrono::milliseconds kInFile{60'000};
 
-  // `show` is called at most once per `every`, starting after the first interval.
+  // `action` is the first word of each line, such as "copied". `show` is called at most once per
+  // `every`, starting after the first interval.
   ProgressMeter(std::string action, std::chrono::milliseconds every,
                 std::function<void(const std::string&)> show)
       : action_(std::move(action)), every_(every), show_(std::move(show)) {}
@@ -47,13 +48,14 @@ class ProgressMeter {
 };
 
 struct BackupRunOptions {
+  // How to connect to the cluster.
   ClientOptions cluster;
   // Rate limit in record bytes per second. 0 means unlimited.
   std::uint64_t rate = kBackupRate;
   ProgressMeter& meter;
   // When it becomes true, the backup ends with kCancelled within a second.
   const std::atomic<bool>& stop;
-  // As BackupOptions::keys.
+  // The first key encrypts the backup. If there is none, the backup is not encrypted.
   std::vector<BackupKey> keys;
 };
 

@@ -1,6 +1,8 @@
 #pragma once
 
-// Checks whether a backup can be restored. Shared by `logctl backup verify` and `logd restore`.
+// Checks whether a backup can be restored. Shared by `logctl backup verify` and `logd restore`. A
+// backup consists of a manifest (BackupRecord) and, for each Raft group, the group's state and a
+// list of bundles, which are objects that hold compressed record batches.
 
 #include <cstdint>
 #include <functional>
@@ -20,14 +22,16 @@
 
 namespace lignum::net {
 
-// kUnsupported if the backup is from a newer version, kCorrupt if it has no cluster metadata.
+// Checks the manifest alone. kUnsupported if the backup is from a newer version, kCorrupt if it has
+// no cluster metadata.
 [[nodiscard]] Result<void> check_record(const schema::BackupRecord& backup);
 
-// Computes a group's shard hash chains from its bundles. For shards backed up from offset 0, this
-// proves that the backup has the same records as the cluster had.
+// Computes a group's shard hash chains from its bundles. A hash chain is a running hash over all
+// batches of a shard. For each bundle, the caller calls before(), after() and pass(). For shards
+// backed up from offset 0, this proves that the backup has the same records as the cluster had.
 class ShardChains {
  public:
-  // The chain before the offset `next`.
+  // The hash of a shard's records below the offset `next`.
   struct Link {
     Offset next;
     Hash128 chain;
@@ -35,7 +39,7 @@ class ShardChains {
   };
   using Links = std::map<ShardKey, Link>;
 
-  // Returns the chains that a bundle continues.
+  // Returns the chains of the bundle's shards as they are before its first batch.
   [[nodiscard]] Links before(const schema::BundleRecord& bundle) const;
   // Returns `links`, continued over the batches of that bundle.
   [[nodiscard]] static Links after(Links links, std::span<const Entry> batches);

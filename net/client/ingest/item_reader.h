@@ -1,6 +1,8 @@
 #pragma once
 
-// Splits a byte stream into items: lines, NUL-separated items or JSON lines.
+// Splits a byte stream into items, the first step of turning text input into records
+// (record_builder.h is the second). An item is the text of one record: a line, a NUL-terminated
+// string or a line of JSON. Used by `logctl append`, the log agent and the HTTP API.
 
 #include <cstddef>
 #include <cstdint>
@@ -16,14 +18,15 @@
 
 namespace lignum::ingest {
 
-// kRecords: JSON as `read -o json` prints it (net/client/ingest/record_json.h).
+// kLines: lines of text. kNull: text separated by NUL bytes. kJson: one JSON object per line.
+// kRecords: one record per line, as `logctl read -o json` prints it (record_json.h).
 enum class InputFormat : unsigned char { kLines, kNull, kJson, kRecords };
 
 // Hints about when a line was written, used if it has no timestamp.
 struct LineAge {
   // True if the reader had just reached the end of a growing file, so the line is recent.
   bool is_new = false;
-  // An upper bound on the time.
+  // The line was written at or before this time.
   std::optional<TimeMs> latest;
   // True if the line continues the previous one, as in a stack trace.
   bool follows = false;
@@ -62,6 +65,7 @@ class ItemReader {
   // record sixfold.
   static constexpr std::size_t kStrictItemBytesMax = std::size_t{1} << 20;
 
+  // The runs of NUL bytes that the reader has dropped.
   struct SkippedInput {
     std::uint64_t nul_bytes = 0;
     // The number of the item with the first skipped byte.
@@ -79,6 +83,7 @@ class ItemReader {
   [[nodiscard]] bool buffered() const {
     return buffer_.find(delimiter_, position_) != std::string::npos;
   }
+  // Returns what has been dropped so far.
   [[nodiscard]] const SkippedInput& left_out() const { return left_out_; }
 
  private:

@@ -1,7 +1,9 @@
 #pragma once
 
-// Turns items into records that the log accepts. An item that cannot be parsed becomes a record
-// with the item as its value; a record over the limit becomes several.
+// Turns items into records that the log accepts, for `logctl append`, the log agent and the HTTP
+// API. An item is one unit of text input, usually a line (item_reader.h). An item that cannot be
+// parsed becomes a record with the item as its value, and a record over the size limit is split
+// into several records.
 
 #include <cstddef>
 #include <cstdint>
@@ -39,7 +41,8 @@ class RecordSplitter {
     // The next call has more of the same value.
     bool continues = false;
   };
-  // Returns a single record if it fits. `record` must have passed check().
+  // Splits the record into parts, or returns it as a single record if it fits. `record` must have
+  // passed check().
   [[nodiscard]] std::vector<Record> cut(Record record, Options options);
 
  private:
@@ -52,9 +55,11 @@ class RecordSplitter {
 // Converts one writer's items to records, in order. Does no I/O. Not thread-safe.
 class RecordBuilder {
  public:
-  // `options` must outlive the builder. See RecordSplitter for `name`.
+  // `options` must outlive the builder. `name` is the prefix of the IDs of split records, and must
+  // be unique among writers.
   RecordBuilder(const InputOptions& options, std::string name);
 
+  // The records made from one item, and what the caller may want to report about the item.
   struct Taken {
     std::vector<Record> records;
     // True if `records` are the parts of one split record.
@@ -65,12 +70,13 @@ class RecordBuilder {
     std::optional<Error> unparsed;
     // Set if an unrecognized level or time was stored as a field.
     std::optional<Error> warning;
-    // Like `warning`, for a numeric level on an unknown scale.
+    // Set if the level is a number, and it is unknown which numbering of levels the input uses.
     std::optional<Error> unscaled;
   };
   // Signals that the next item starts a new file.
   void next_file() { time_.reset(); }
-  // Fails only if the input is strict, with the error of parse_record().
+  // Converts the next item. Fails only if the input is strict (is_strict()), with the error of
+  // parse_record().
   [[nodiscard]] Result<Taken> take(const Item& item);
 
  private:

@@ -1,7 +1,7 @@
 #pragma once
 
-// Converts records to and from JSON objects, for `read -o json` and `append --records`. The schema
-// is in docs/cli.md.
+// Converts records to and from JSON objects, for `logctl read -o json` and `logctl append
+// --records`. The schema is in docs/cli.md.
 
 #include <boost/json/object.hpp>
 

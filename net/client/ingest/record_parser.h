@@ -1,9 +1,10 @@
 #pragma once
 
-// Parses items into records: plain lines, lines with a syslog priority, JSON objects.
+// Parses items into records, for RecordBuilder. An item is one unit of text input (item_reader.h):
+// a plain line, a line with a syslog priority, or a JSON object.
 //
-// Which level and time they have is decided in storage/parse/. The clock is read only to complete
-// dates without a year.
+// The parsers in storage/parse/ find the log level and the timestamp in an item. The clock is read
+// only to complete dates without a year.
 
 #include <optional>
 #include <string>
@@ -24,16 +25,21 @@ struct InputOptions {
   bool strict = false;
   // Do not look for a level and a time in lines.
   bool raw = false;
+  // Each item begins with a syslog priority such as "<13>", which sets the level and the field
+  // "facility".
   bool syslog = false;
   // kRecords only: each record goes to the shard that it names.
   bool keep_shards = false;
   // The input was written earlier: a line without a timestamp inherits that of the previous line,
-  // unless it is new (LineAge). If false, such a line gets the time at which it is appended.
+  // unless the line has just been written (LineAge::is_new). If false, such a line gets the time at
+  // which it is appended.
   bool from_file = false;
+  // The default level and key of a record, and fields that are added to every record.
   std::optional<Level> level;
   std::optional<std::string> key;
   std::vector<Field> fields;
-  // The scale of numeric levels. If unset, it is inferred from the rest of the record.
+  // The numbering that numeric levels use. If unset, the numbering is inferred from the rest of the
+  // record.
   std::optional<storage::LevelScale> scale;
   // JSON only: member names that take precedence over the conventional ones.
   std::optional<std::string> level_field;
@@ -42,7 +48,7 @@ struct InputOptions {
   std::optional<std::string> key_field;
 };
 
-// --records restores records exactly, so it is always strict.
+// The format kRecords restores records exactly, so it is always strict.
 [[nodiscard]] inline bool is_strict(const InputOptions& options) {
   return options.strict || options.format == InputFormat::kRecords;
 }
@@ -51,7 +57,7 @@ struct ParsedRecord {
   Record record;
   // Set if an unrecognized level or time was stored as a field.
   std::optional<Error> warning;
-  // Like `warning`, for a numeric level on an unknown scale.
+  // Set if the level is a number, and it is unknown which numbering of levels the input uses.
   std::optional<Error> unscaled = std::nullopt;
 };
 

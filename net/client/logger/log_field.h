@@ -1,10 +1,11 @@
 #pragma once
 
-// The fields of a logging call: names with values of the usual types.
+// The fields of a call to Logger (logger.h): names with text, numeric or boolean values.
 //
 //     log.info("order paid", {{"order", id}, {"amount", 42.5}, {"express", true}});
 //
-// Nothing is copied: text must be valid until the call returns, as every temporary in it is.
+// Nothing is copied: text must stay valid until the logging call returns. Temporaries in the call's
+// arguments do.
 
 #include <concepts>
 #include <cstdint>

@@ -1,6 +1,7 @@
 #pragma once
 
-// Formats log records as text: short, logfmt or JSON.
+// Formats the records of Logger for stderr: in the short human-readable format, as logfmt or as
+// JSON. LogFormat in logger.h shows an example of each.
 
 #include <string>
 #include <string_view>

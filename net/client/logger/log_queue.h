@@ -1,8 +1,9 @@
 #pragma once
 
 // The logger's in-memory buffer and its overflow policy.
-
-// A bounded queue between the application's threads and a sink's thread.
+//
+// A bounded queue between the application's threads and the thread of a sink, which prints the
+// records or appends them to a stream (sinks.h).
 //
 // A record counts against the limit from push() until it is settled, that is, printed or stored by
 // a node. When the queue is full, records are dropped and counted until a quarter of the capacity
@@ -50,7 +51,8 @@ class LogQueue {
   bool wait(std::chrono::milliseconds timeout) EXCLUDES(mutex_);
   // Blocks for `duration` or until close().
   void pause(std::chrono::milliseconds duration) EXCLUDES(mutex_);
-  // Returns the records as chunks for next_encoded().
+  // Removes all queued records, and returns them in chunks of several records each. Split a chunk
+  // with next_encoded().
   [[nodiscard]] std::vector<std::string> take() EXCLUDES(mutex_);
   // Removes the first record from the rest of a chunk, and returns it. Empty at the end.
   [[nodiscard]] static std::string_view next_encoded(std::string_view& chunk);
@@ -63,6 +65,7 @@ class LogQueue {
     // True if the records could not be written. They count as dropped.
     bool failed = false;
   };
+  // Reports that taken records were written or have failed, which frees their space.
   void settle(const Settled& settled) EXCLUDES(mutex_);
 
   // Wakes the sink's thread and makes later waits return immediately. push() must not be called

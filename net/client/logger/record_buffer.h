@@ -1,6 +1,7 @@
 #pragma once
 
-// The encoding in which a log record passes from the calling thread to the sinks.
+// The in-memory encoding in which a record of Logger passes from the calling thread to the sinks,
+// the background threads that print it or append it to a stream.
 
 #include <fmt/format.h>
 
@@ -21,7 +22,7 @@ struct LogRecordView {
   TimeMs time = 0;
   Level level = Level::kInfo;
   std::string_view text;
-  // The logger's bound fields, followed by those of the call.
+  // The fields from Logger::with(). They precede `fields`, which are those of the logging call.
   std::span<const LogField> bound;
   std::span<const LogField> fields;
 };
@@ -38,7 +39,7 @@ struct DecodedLogRecord {
   Level level = Level::kInfo;
   std::string_view text;
   std::vector<FieldView> fields;
-  // For each field: whether its value is a number or a boolean.
+  // For each field: true if its value is a number or a boolean, which JSON prints without quotes.
   std::vector<bool> bare;
 };
 

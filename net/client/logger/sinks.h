@@ -1,6 +1,7 @@
 #pragma once
 
-// The logger's two sinks: stderr and a stream. Each has its own queue and thread.
+// The two destinations of Logger's records, called sinks: stderr, and a stream in the cluster. Each
+// sink has its own queue and thread.
 
 #include <atomic>
 #include <chrono>

@@ -33,8 +33,9 @@ namespace lignum::net {
 // records awaiting an outcome.
 //
 // The owner calls turn() and then take_output() when wants_turn() is true after an append, after
-// every reply, and at next_wakeup(). One turn serves any number of appends, so a burst needs only
-// one lock and one wake-up.
+// every reply, and at next_wakeup(). A turn does all work that is due, such as sending batches and
+// expiring records. One turn serves any number of appends, so a burst needs only one lock and one
+// wake-up.
 class Producer {
  public:
   struct Options {
@@ -68,8 +69,8 @@ class Producer {
 
   explicit Producer(Options options);
 
-  // Accepts one record, which then has exactly one outcome. On an error it was not accepted:
-  // kOverloaded (the buffer is full), kTooLarge or kInvalidArgument.
+  // Accepts one record. `waiter` then receives exactly one outcome: ok, failed or unknown. On an
+  // error it was not accepted: kOverloaded (the buffer is full), kTooLarge or kInvalidArgument.
   [[nodiscard]] Result<void> append(std::string_view stream, const BorrowedRecord& record,
                                     AppendWaiter waiter, Now now);
   // Appends the records only if `expected` is the shard's next offset. `waiter` gets the single
@@ -82,17 +83,20 @@ class Producer {
   void flush();
 
   // ---- Events.
+  // Reports the shards of a stream that Output::resolve asked for.
   void on_stream(const wire::StreamInfo& stream, Now now);
   // Another part of the client has looked up this stream. Ignored if nothing is appended to it.
   void on_stream_changed(const wire::StreamInfo& stream, Now now);
-  // kNotFound: the stream does not exist, and its records fail with this error. kTimeout: the name
-  // is resolved again for records whose deadline has not passed.
+  // Reports a failed lookup. kNotFound: the stream does not exist, and its records fail with this
+  // error. kTimeout: the name is resolved again for records whose deadline has not passed.
   void on_stream_failed(std::string_view name, const Error& error);
+  // Report the result of the request for a producer ID (Output::init_producer).
   void on_identity(ProducerId id, std::int16_t epoch);
   void on_identity_failed(MonotonicTime now);
   // A request for a stream or a producer id failed and is repeated. Records that expire while they
   // wait for it report this error as the cause.
   void on_setup_retry(const Error& error) { setup_error_ = error; }
+  // Reports the result of the SendBatch with this shard and attempt number.
   void on_reply(ShardKey shard, std::uint64_t attempt, const CallResult& result, MonotonicTime now);
 
   void turn(MonotonicTime now);
@@ -105,11 +109,12 @@ class Producer {
   void stop();
   // Prepares for stop(): batches that are pending now are not sent again.
   void stop_retrying();
-  // True while a batch that a halted group or a full disk rejected is in flight again. Calling
-  // stop() now would turn its definite failure into an unknown outcome.
+  // True while a batch is in flight again after it was rejected because a disk is full or because
+  // its Raft group has halted on corruption. Calling stop() now would turn its definite failure
+  // into an unknown outcome.
   [[nodiscard]] bool retrying_rejected_batch() const;
 
-  // The error of the last attempt of a batch without an outcome.
+  // Returns why a pending batch failed its last attempt. Empty if none has failed.
   [[nodiscard]] std::optional<Error> error() const;
   [[nodiscard]] std::size_t buffered_bytes() const { return buffered_bytes_; }
   [[nodiscard]] bool idle() const { return buffered_bytes_ == 0; }
@@ -152,6 +157,7 @@ class Producer {
   void forget_unused(const Stream& stream);
   void want_stream(Stream& stream);
   [[nodiscard]] Result<void> check_capacity(std::size_t bytes) const;
+  // True if a record can go straight to its shard, without being staged.
   [[nodiscard]] bool direct(const Stream& stream) const;
   [[nodiscard]] Result<void> add(Stream& stream, const BorrowedRecord& record, AppendWaiter waiter,
                                  std::size_t bytes, Now now);

@@ -1,6 +1,8 @@
 #pragma once
 
-// The producer's batches, and the callbacks that wait for their outcomes.
+// The record batches of the client's idempotent producer (producer.h), and the callbacks that wait
+// for their outcomes. An outcome is the result of an append: ok, failed (definitely not in the log)
+// or unknown.
 
 #include <cstddef>
 #include <cstdint>
@@ -67,6 +69,7 @@ class AppendWaiters {
 // The outcome of one batch and its receivers.
 struct AppendOutcome {
   AppendWaiters waiters;
+  // The position of the batch's first record, or the error of the whole batch.
   Result<AppendAck> first;
   // The batch's share of the append buffer.
   std::size_t accounted_bytes = 0;
@@ -99,7 +102,8 @@ struct ProducerBatch {
   MonotonicTime created{};
   MonotonicTime deadline = MonotonicTime::max();
   bool open = true;
-  // Set for a conditional append. No other batch may be in flight with it.
+  // Set for a conditional append, which succeeds only if this is the shard's next offset. No other
+  // batch may be in flight with it.
   std::optional<Offset> expected;
 
   // The encoded batch. Set when the batch is first assigned a sequence number.
@@ -108,14 +112,16 @@ struct ProducerBatch {
   std::int32_t base_sequence = 0;
   // Number of later batches that were acknowledged before this one.
   std::size_t acknowledged_after = 0;
-  // The attempt that is in flight.
+  // The number of the attempt (one send of the batch) that is in flight.
   std::optional<std::uint64_t> attempt;
   // An attempt ended without a reply, so the batch may be in the log now or later.
   bool unresolved = false;
   // Attempts for which no connection was accepted (is_refusal()).
   std::size_t refused = 0;
+  // Why the last attempt failed.
   std::optional<Error> error;
 
+  // True if the leader may have accepted the batch, or may still accept it.
   [[nodiscard]] bool maybe_admitted() const { return unresolved || attempt.has_value(); }
 };
 

@@ -24,6 +24,7 @@ namespace lignum::net {
 
 // Settings that all shards of a producer share.
 struct ProducerSettings {
+  // A batch is sent when it reaches `batch_bytes`, or when it has waited for `linger`.
   std::size_t batch_bytes = std::size_t{256} << 10;
   Duration linger{};
   Duration append_deadline = 30 * kSecond;
@@ -32,11 +33,12 @@ struct ProducerSettings {
   Codec codec = Codec::kNone;
   BatchLimits limits;
   Backoff::Options backoff;
-  // ClientOptions::stop_at_failure.
+  // After the first append that ends without an acknowledgement, fail all further records.
   bool stop_at_failure = false;
-  // ClientOptions::stop_at_lost_session.
+  // If a shard no longer knows this producer's last batch, fail the next append instead of
+  // resetting the producer state.
   bool stop_at_lost_session = false;
-  // ClientOptions::wait_while_halted.
+  // Keep retrying appends to a Raft group that has halted on corruption, instead of failing them.
   bool wait_while_halted = false;
 };
 
@@ -48,17 +50,20 @@ struct ProducerIdentity {
   std::uint64_t generation = 0;
 };
 
-// A request to send a batch.
+// Asks the owner to send a batch, and to pass the result to on_reply() with the same `attempt`.
 struct SendBatch {
   std::uint64_t attempt;
   ShardKey shard;
+  // If set, the append succeeds only if this is the shard's next offset.
   std::optional<Offset> expected;
   Payload batch;
   MonotonicTime deadline;
 };
+// Collects the work that all shards of a producer hand back to it.
 struct ProducerOutput {
   std::vector<SendBatch> sends;
   std::vector<AppendOutcome> outcomes;
+  // Bytes of the append buffer that finished batches have freed.
   std::size_t released_bytes = 0;
   std::uint64_t next_attempt = 1;
   // True after any append has failed.
@@ -67,8 +72,9 @@ struct ProducerOutput {
 
 // One producer's state for one shard. It collects records into batches, assigns them a producer ID,
 // epoch and sequence number, and keeps at most five unacknowledged. It retries each batch unchanged
-// until the batch is acknowledged, permanently refused, or expired. Follows KIP-98 and the
-// admission invariants (docs/ARCHITECTURE.md). The outcome is always exact: ok, failed or unknown.
+// until the batch is acknowledged, permanently refused, or expired. The protocol follows KIP-98. A
+// batch is *admitted* when it passes the leader's check of its sequence number and enters the log
+// (docs/ARCHITECTURE.md). The outcome is always exact: ok, failed or unknown.
 //
 // Owned by Producer and called under its owner's lock; does no I/O. A record gets a new sequence
 // number or ID only if every earlier attempt was definitely refused, so no record is ever
@@ -127,8 +133,9 @@ class ProducerShard {
 
   // Ends all batches with `error`, or with kUnknownOutcome if they may have been admitted.
   void fail_all(const Error& error, ProducerOutput& output);
-  // See Producer::stop_retrying() and Producer::retrying_rejected_batch().
+  // Prepares for shutdown: pending batches are not sent again.
   void stop_retrying() { retries_stopped_ = true; }
+  // True while a batch is in flight again after a halted group or a full disk rejected it.
   [[nodiscard]] bool retrying_rejected_batch() const;
 
   // If batches are waiting for a new producer id: the generation that the new one must exceed.

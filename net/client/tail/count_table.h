@@ -1,6 +1,8 @@
 #pragma once
 
-// The client's side of a count: merges the groups that the nodes send, and prints the result.
+// The client's side of a counting query, for `logctl count` and the HTTP API. Each node counts its
+// records grouped by the keys in a CountBy, like SQL's GROUP BY; this file merges those partial
+// counts and prints the result.
 
 #include <cstddef>
 #include <cstdint>
@@ -24,9 +26,9 @@ namespace lignum {
 
 // Adds up counts of records by time, level and the values of fields, and prints them.
 //
-// Counts are exact while the groups with values fit into `bytes_max`. Beyond that the rarest values
-// are evicted into a row of "others", and error_max() bounds the error: a Misra-Gries summary that
-// keeps each value's own error, as in lossy counting (Manku and Motwani, VLDB 2002).
+// Counts are exact while the rows for distinct field values fit into `bytes_max`. Beyond that the
+// rarest values are evicted into a row of "others", and error_max() bounds the error: a Misra-Gries
+// summary that keeps each value's own error, as in lossy counting (Manku and Motwani, VLDB 2002).
 //
 // Used by one thread.
 class CountTable {
@@ -39,16 +41,16 @@ class CountTable {
   // (docs/query.md). kInvalidArgument if it is malformed.
   [[nodiscard]] static Result<CountBy> parse_by(std::string_view text);
 
-  // If nothing is set in `by`, only the total is counted. Intervals follow the clock of `zone`;
-  // `by.origin` is 0.
+  // If nothing is set in `by`, only the total is counted. Intervals are aligned to local time in
+  // `zone`. `by.origin` must be 0.
   CountTable(CountBy by, TimeZone zone, std::size_t bytes_max = kBytesMax);
 
   // The grouping to request from the nodes. Its interval may be shorter than that of `by`.
   [[nodiscard]] const CountBy& request() const { return request_; }
   // Returns the start of the row that a time belongs to.
   [[nodiscard]] WallTime start_of(WallTime time) const { return buckets_.start_of(time); }
-  // Adds counts grouped by request(). kTooLarge if the rows without values, which cannot be
-  // evicted, exceed twice `bytes_max`.
+  // Adds counts grouped by request(). kTooLarge if the rows that have no field value, which cannot
+  // be evicted, exceed twice `bytes_max`.
   [[nodiscard]] Result<void> add(const Counts& counts);
   // An upper bound on the records of any one value that eviction has moved to "others". 0 if the
   // counts are exact.
@@ -64,7 +66,7 @@ class CountTable {
 
   // Returns a grouping field that none of the counted records has, if any were counted.
   [[nodiscard]] std::optional<std::string> missing_field() const;
-  // Names of some fields that records without the first field have.
+  // Returns some field names seen in records that lack CountBy::field, to suggest to the user.
   [[nodiscard]] const std::set<std::string, std::less<>>& other_fields() const { return names_; }
 
   struct Row {
@@ -74,6 +76,7 @@ class CountTable {
     std::uint64_t records = 0;
     // The maximum undercount of `records`. For the "others" row, this is error_max().
     std::uint64_t error_max = 0;
+    // The aggregate of the numeric field CountBy::of.
     Numbers numbers = {};
   };
   // Returns the rows ordered by time, then by descending severity, then by descending frequency.

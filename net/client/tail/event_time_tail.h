@@ -1,6 +1,9 @@
 #pragma once
 
-// Reads streams in the order of the records' own timestamps (docs/design/0026-loki-api.md).
+// Reads streams in the order of event time, the timestamp that the producer gave each record. An
+// ordinary Tail (the reader interface in client.h) orders records by append time, the time at which
+// the leader accepted them. Used by `logctl read` and the HTTP and Loki APIs
+// (docs/design/0026-loki-api.md).
 
 #include <chrono>
 #include <cstddef>
@@ -22,16 +25,17 @@
 
 namespace lignum {
 
-// The records that exist now, ordered by event time. Records with equal times keep the merged order
-// of appends. Used by one thread.
+// Returns the records that exist now, ordered by event time. Records with equal event times are
+// ordered by (append time, stream, shard, offset). Used by one thread.
 //
 // The tail works through slices of event time, beginning at the end that is wanted first. The nodes
-// count the records of a slice, mostly from their index, and the counts divide it into shorter
-// slices. One *pass* reads just enough of these, sorts their records and returns them. So the nodes
-// send about as many records as the caller takes, however large the range is.
+// count the records of a slice, mostly from their search index, and the counts divide it into
+// shorter slices. One *pass* reads just enough of these, sorts their records and returns them. So
+// the nodes send about as many records as the caller takes, however large the range is.
 //
-// A record that is appended while the tail runs may be missing. Each gap is returned once, when it
-// is found: the event times of its records are unknown.
+// A record that is appended while the tail runs may be missing. Each gap (a range of records that
+// no longer exist) is returned once, when it is found, because the event times of its records are
+// unknown.
 class EventTimeTail final : public Tail {
  public:
   struct Order {
@@ -39,7 +43,8 @@ class EventTimeTail final : public Tail {
     // The tail ends after this many records, and never keeps more than that in memory.
     std::optional<std::uint64_t> limit = std::nullopt;
     // Returns the position of a record within its millisecond, or nothing to leave the record out.
-    // Called in next(), possibly more than once for a record. Empty: ReadRecord::event_nanos.
+    // Called in next(), possibly more than once for a record. If this function is empty,
+    // ReadRecord::event_nanos is used.
     std::function<std::optional<std::uint32_t>(const ReadRecord&)> nanos = {};
     // Limit for the records of one pass. A pass that exceeds it is repeated with a shorter slice.
     // At most a quarter of the limit of `memory` is used.

@@ -1,6 +1,7 @@
 #pragma once
 
-// An owning copy of a record, for readers that reorder records.
+// An owning copy of a record that a Tail has returned. The original only points into the tail's
+// buffer, so readers that reorder records (ReverseTail, EventTimeTail) keep these copies.
 
 #include <cstddef>
 #include <string>
@@ -15,7 +16,8 @@ class OwnedRecord {
  public:
   explicit OwnedRecord(const ReadRecord& record);
 
-  // The result is valid until this object or `fields` is changed or moved.
+  // Returns the record, using `fields` as storage for its field list. The result is valid until
+  // this object or `fields` is changed or moved.
   [[nodiscard]] ReadRecord view(std::vector<FieldView>& fields) const;
   // The approximate memory that the copy takes.
   [[nodiscard]] std::size_t bytes() const { return bytes_; }

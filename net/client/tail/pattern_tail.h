@@ -1,6 +1,8 @@
 #pragma once
 
-// Follows all streams that match a pattern, including those created later.
+// Follows all streams whose names match a shell pattern such as 'app-*', including streams created
+// later. Used by `logctl read` and the HTTP APIs. A tail is a reader that merges the records of
+// several shards into one sequence.
 
 #include <chrono>
 #include <functional>
@@ -58,7 +60,8 @@ class PatternTail final : public Tail {
   // The metadata epoch of the last stream listing.
   std::optional<Epoch> epoch_;
   std::chrono::steady_clock::time_point polled_at_;
-  // The short cursor when the tail was last closed, if that was a time cursor.
+  // The short cursor when the tail was last closed, if that cursor held an append time instead of
+  // offsets (tail_cursor.h).
   std::string time_cursor_;
   // Null while no stream matches.
   std::unique_ptr<Tail> tail_;

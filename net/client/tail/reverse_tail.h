@@ -1,6 +1,7 @@
 #pragma once
 
-// Reads streams from the newest record to the oldest.
+// Reads streams from the newest record to the oldest, for `logctl read` and the HTTP API. It
+// implements Tail, the reader interface in client.h, on top of ordinary forward tails.
 
 #include <chrono>
 #include <cstddef>
@@ -21,11 +22,12 @@
 
 namespace lignum {
 
-// Returns the existing records in reverse merged order.
+// Returns the existing records in descending order of (append time, stream, shard, offset). The
+// append time is the time at which the leader accepted a record.
 //
 // Reads one time window at a time forwards, and returns its records backwards. The window grows
 // while it has few records, and is read again at a quarter of its length if its records exceed
-// kWindowBytesMax. The shortest window, one microsecond, holds at most one batch per group.
+// kWindowBytesMax. The shortest window, one microsecond, holds at most one batch per Raft group.
 //
 // TailStart::kLast also searches by windows, but needs the record count in advance and keeps only
 // positions. A reverse reader may stop anywhere, and needs the records themselves.
@@ -36,7 +38,7 @@ class ReverseTail final : public Tail {
   struct Range {
     // Returns only records appended at or after this time.
     WallTime since{};
-    // Offsets of one shard; the second one is exclusive.
+    // When a single shard is read, returns only the offsets [from, to).
     std::optional<Offset> from;
     std::optional<Offset> to;
   };

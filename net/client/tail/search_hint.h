@@ -1,6 +1,7 @@
 #pragma once
 
-// Hints for users whose search or count refers to fields that the records do not have.
+// Hints for users whose search or count refers to fields that the records do not have. `logctl` and
+// the HTTP API show them with the result.
 
 #include <functional>
 #include <optional>
@@ -14,7 +15,7 @@
 
 namespace lignum {
 
-// Returns a hint that no counted record has the field given to `count --by`, with suggested
+// Returns a hint that no counted record has the field given to `logctl count --by`, with suggested
 // alternatives. `others` are the fields that the count has seen. Samples records like search_hint()
 // to discover the members of structured messages.
 [[nodiscard]] std::string count_by_hint(Client& client, const TailOptions& where,

@@ -1,6 +1,8 @@
 #pragma once
 
-// User-facing stream selection and display: shard names, patterns, time ranges and JSON output.
+// Turns the stream names and patterns that a user gives to `logctl` or the HTTP API into the
+// options of a tail, the merged reader in client.h. Also builds query conditions for time ranges,
+// and describes streams as JSON.
 
 #include <boost/json/object.hpp>
 #include <map>
@@ -16,8 +18,7 @@
 
 namespace lignum {
 
-// Parses STREAM or STREAM/SHARD.
-
+// A stream or one of its shards, which users write as STREAM or STREAM/SHARD, such as "app/2".
 struct ShardName {
   std::string stream;
   std::optional<ShardNumber> shard;
@@ -25,7 +26,8 @@ struct ShardName {
 
 [[nodiscard]] Result<ShardName> parse_shard_name(std::string_view text);
 
-// True if `pattern`, such as 'app-*', matches the whole name. A name matches itself.
+// True if the shell pattern (fnmatch), such as 'app-*', matches the whole name. A name matches
+// itself.
 [[nodiscard]] bool matches_pattern(const std::string& pattern, const std::string& name);
 
 // True if one of the names is a pattern such as 'app-*'.
@@ -48,8 +50,9 @@ using SelectedStreams = std::map<std::string, StreamId>;
 [[nodiscard]] Result<WallTime> first_creation(Client& client,
                                               const std::vector<std::string>& streams);
 
-// Returns the start of a tail of `streams` that continues after `cursor`, which may be empty. Other
-// streams in the cursor are left out. Streams that it does not name are read from their beginning.
+// Returns the start of a tail of `streams` that continues after `cursor`, which is a saved position
+// from Tail::cursor() or is empty. Other streams in the cursor are left out. Streams that the
+// cursor does not name are read from their beginning.
 [[nodiscard]] TailStart start_after(const std::string& cursor, const SelectedStreams& streams);
 
 // Return query conditions for event times at or after `time`, and before `time`.
@@ -57,7 +60,6 @@ using SelectedStreams = std::map<std::string, StreamId>;
 [[nodiscard]] std::string until_text(WallTime time);
 
 // Streams and their shards as JSON objects. docs/cli.md describes the members.
-
 [[nodiscard]] boost::json::object json_stream(const StreamDescription& stream);
 // A shard as describe_stream() returns it.
 [[nodiscard]] boost::json::object json_shard(const StreamDescription::Shard& shard);

@@ -1,6 +1,8 @@
 #pragma once
 
-// Cursors: the text encodings of a tail's position.
+// Formats and parses cursors. A cursor is a line of text from which a tail, the merged reader of
+// several shards, resumes. It holds either an offset for each shard ("v2:") or append times
+// ("t1:"). All numbers are decimal, and times are microseconds since 1970.
 
 #include <map>
 #include <optional>
@@ -27,7 +29,8 @@ using TailPositions = std::map<ShardKey, TailPosition>;
 
 // Prints "v2:<stream id>:<shard>=<offset>@<append time>,<shard>=<offset>;<stream id>:...": one line
 // without spaces, with streams and shards in ascending order. "@<append time>" is missing if the
-// time is unknown. Other versions begin with another number.
+// time is unknown. For example, "v2:7:0=120@1766400000000000,1=0;9:0=5" continues shards 0 and 1 of
+// stream 7, and shard 0 of stream 9.
 [[nodiscard]] std::string format_cursor(const TailPositions& positions);
 
 // Parses a cursor. kInvalidArgument describes the problem and its 0-based byte offset; kUnsupported
@@ -36,7 +39,8 @@ using TailPositions = std::map<ShardKey, TailPosition>;
 
 // The position of a tail in append time. Its size does not depend on the number of shards.
 struct TimeCursor {
-  // A shard continues with its first record after this time, or after that of its group.
+  // A shard continues with its first record appended after `time`. If `groups` has an entry for the
+  // Raft group that stores the shard, that entry's time applies instead.
   WallTime time{};
   std::map<GroupId, WallTime> groups = {};
   // These shards continue at an offset instead.

@@ -1,6 +1,13 @@
 #pragma once
 
-// Reads the shards of a wide tail group by group (docs/design/0029-many-streams.md).
+// Reads the shards of a wide tail with one request per Raft group instead of one per shard
+// (docs/design/0029-many-streams.md). A tail is a reader that merges several shards in append time
+// order; it is wide if it has many shards (TailReader::Options::narrow_shards_max).
+//
+// The closed time of a Raft group is the append time of its last applied entry; all later records
+// of the group have later append times. A *watch* is a long-polling request that returns the closed
+// time and the shards that have changed. A shard's *bound* is the append time up to which all its
+// batches have been fetched; the merge cannot pass the bound of a shard that has no batch queued.
 
 #include <cstddef>
 #include <cstdint>
@@ -31,7 +38,8 @@ namespace lignum::net {
 // declines (it has moved, was trimmed, is forbidden ...) sends one read of its own.
 class TailGroups {
  public:
-  // The upper half of the tokens of its requests.
+  // A token is the 64-bit ID that matches a reply to its request. These upper 32 bits mark the
+  // tokens of this class.
   static constexpr std::uint32_t kTokenBase = 0xFFFFFFFFU;
 
   struct Options {
@@ -54,7 +62,8 @@ class TailGroups {
     std::optional<Error> error;
   };
 
-  // Both references must outlive this object. It keeps `merge` up to date with what it changes.
+  // Both references must outlive this object. This object updates `merge` whenever it changes a
+  // shard.
   TailGroups(TailShards& shards, TailMerge& merge, const Options& options);
 
   // Drops all state and schedules every shard. Replies to earlier requests are ignored.
@@ -66,8 +75,9 @@ class TailGroups {
 
   // Sends the fetches and polls that are due.
   void turn(MonotonicTime now, std::vector<TailRequest>& requests);
-  // Asks the groups with quiet shards to close the time up to `target`. Call after turn().
+  // Asks the groups with quiet shards to advance their closed time to `target`. Call after turn().
   void request_close(WallTime target, MonotonicTime now, std::vector<TailRequest>& requests);
+  // Handles the reply to a request of this class, and adds any follow-up requests to `requests`.
   [[nodiscard]] Outcome on_reply(std::uint64_t token, const CallResult& result, MonotonicTime now,
                                  std::vector<TailRequest>& requests);
   [[nodiscard]] MonotonicTime next_wakeup() const { return wakeup_; }
@@ -101,6 +111,7 @@ class TailGroups {
     // The shards that watches have named, each with the closed time of the last such watch. An
     // older fetch does not show that the shard has caught up.
     std::map<std::uint32_t, WallTime> changed = {};
+    // The checksum of the user's access rules, from the last reply.
     std::uint32_t access_version = 0;
     Channel fetch = {};
     Channel poll = {};
@@ -142,7 +153,7 @@ class TailGroups {
   TailShards& shards_;
   TailMerge& merge_;
   Options options_;
-  // WatchRequest.stream_ranges.
+  // The stream IDs that watches ask about, as returned by covering_ranges().
   std::vector<std::uint64_t> stream_ranges_;
   std::map<GroupId, Group> groups_;
   std::map<std::uint64_t, GroupId> in_flight_;

@@ -1,6 +1,12 @@
 #pragma once
 
-// The merged order of several shards, and the search for its last N records.
+// The k-way merge of a tail, which is a reader that returns several shards as one sequence, and the
+// search for the last N records of that sequence. Both are parts of TailReader.
+//
+// The closed time of a Raft group is the append time of its last applied entry; all later records
+// of the group have later append times. A shard's *bound* is the append time up to which all its
+// batches have been fetched. A *quiet* shard has caught up and is not polled on its own
+// (tail_groups.h).
 
 #include <cstddef>
 #include <cstdint>
@@ -22,7 +28,8 @@ namespace lignum::net {
 //
 // All records of a batch have the same append time, so whole batches are merged. A batch is
 // returned only when no shard without a batch can still get an earlier one. The closed times of the
-// groups show that. So the order depends only on the logs, not on the order of the replies.
+// groups provide that guarantee, so the order depends only on the logs, not on the order of the
+// replies.
 struct MergeStep {
   enum class Kind : std::uint8_t {
     kBatch,    // return the first batch of `shard`
@@ -45,19 +52,22 @@ class TailMerge {
   // `shards` must outlive the merge.
   explicit TailMerge(TailShards& shards) : shards_(shards) {}
 
-  // Indexes all shards. Call after they have begun.
+  // Indexes all shards. Call after TailShard::begin() of each shard. The merge ends before the
+  // append time `until`.
   void begin(std::optional<WallTime> until);
-  // Call after every change of a shard. Also ends it if its first batch is not before `until`.
+  // Call after every change of a shard. Also finishes the shard if its first batch was appended at
+  // or after `until`.
   void update(TailShard& shard);
 
+  // Returns what the reader must do next. Does not change any shard.
   [[nodiscard]] MergeStep next_step(std::optional<WallTime> quiet_bound) const;
-  // Every batch with an append time up to this has been taken.
+  // Returns the append time up to which every batch has been taken from the shards.
   [[nodiscard]] WallTime frontier(std::optional<WallTime> quiet_bound) const;
   // Of the unfinished shards without batches, the one with the lowest bound. May be null.
   [[nodiscard]] const TailShard* awaited() const;
   // True if no batch can be returned until `shard` advances.
   [[nodiscard]] bool waits_for(const TailShard& shard) const;
-  // A shard that has counts from its node, or null.
+  // For a tail that counts records on the nodes: returns a shard with counts to take, or null.
   [[nodiscard]] TailShard* counted() const;
   [[nodiscard]] std::size_t counted_shards() const { return counted_.size(); }
   // The indexes of the shards that are blocked by an error.
@@ -90,18 +100,21 @@ class TailMerge {
   std::size_t buffered_bytes_ = 0;
 };
 
-// The reply of a node about one shard.
+// A node's reply to a request for the offsets of one shard. `start` is the first retained offset,
+// and `watermark` the first uncommitted one.
 struct TailBounds {
   Offset start;
   Offset watermark;
   // First offset at or after the requested time. The watermark if all records are older.
   Offset at;
+  // The closed time of the shard's group.
   WallTime closed{};
   // Append time of the record before the watermark.
   std::optional<WallTime> last_append = std::nullopt;
   // Append time of the record at `at`, if it is known.
   std::optional<WallTime> at_time = std::nullopt;
-  // The maximum amount by which an event time has exceeded its append time.
+  // The maximum amount by which a record's event time (the producer's timestamp) has exceeded its
+  // append time.
   Duration event_time_lead{};
 };
 
@@ -141,9 +154,9 @@ class LastRecordsSearch {
 
   // Receives a record that passes the filter, in the merged order.
   void on_record(std::size_t shard, Offset offset, WallTime append_time);
-  // Receives the first offset of unreadable records, after the shard's earlier records. They may be
-  // among the last N, so the tail starts before them, unless a later record of their shard is the
-  // oldest of the N or older.
+  // Receives the first offset of unreadable records, after the shard's earlier records. The
+  // unreadable records may be among the last N, so the tail starts before them. The exception is
+  // when a later record of the same shard shows that they precede all of the last N.
   void on_unreadable(std::size_t shard, Offset from) { unreadable_.emplace(shard, from); }
   // After on_scanned(): the append time of the first record found. Empty if there is none.
   [[nodiscard]] std::optional<WallTime> first_time() const;

@@ -1,6 +1,7 @@
 #pragma once
 
-// Connects the query language to tails: filters a tail by a query, and counts the items it returns.
+// Connects the query language (docs/query.md) to tails, the record readers of client.h: filters a
+// tail by a query, and counts the items that a tail returns. Used by `logctl` and the HTTP APIs.
 
 #include <variant>
 
@@ -19,8 +20,9 @@ inline void apply_query(const query::Query& wanted, TailOptions& options) {
   options.filter = [wanted](const ReadRecord& record) { return wanted.matches(record); };
 }
 
-// Returns what an item of a tail with TailOptions::count adds to the counts: nothing for a gap. A
-// record that the node did not count is counted here.
+// Converts an item of a counting tail (TailOptions::count) to counts. The nodes' counts are
+// returned unchanged, a record that the node did not count is counted here, and any other item
+// yields empty counts.
 [[nodiscard]] inline Counts counts_in(const CountBy& by, const Tail::Item& item) {
   if (const auto* const counts = std::get_if<Counts>(&item)) return *counts;
   const auto* const record = std::get_if<ReadRecord>(&item);

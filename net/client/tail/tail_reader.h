@@ -1,6 +1,13 @@
 #pragma once
 
-// The I/O-free core of a tail.
+// The logic of a tail, as an I/O-free state machine that AsioClient or the simulator drives. A tail
+// is a reader that merges the shards of one or more streams in the order (append time, stream,
+// shard, offset), and may follow them as they grow. A cursor is a line of text from which a tail
+// resumes.
+//
+// The closed time of a Raft group is the append time of its last applied entry; all later records
+// of the group have later append times. The merge waits for closed times to be sure that no earlier
+// record can still arrive.
 
 #include <cstddef>
 #include <cstdint>
@@ -35,8 +42,8 @@ namespace lignum::net {
 // Gap or an error. The shards share buffer_bytes_max, but each may always hold one batch. Starting
 // at the last N records also needs one position per requested record.
 //
-// A narrow tail sends requests per shard, which gives the lowest latency. A wide tail sends them
-// per group (tail_groups.h), and uses about 700 bytes per shard.
+// A narrow tail, one with few shards, sends requests per shard, which gives the lowest latency. A
+// wide tail sends them per group (tail_groups.h), and uses about 700 bytes per shard.
 //
 //     kResolving --names--> kLocating --bounds--> kReading
 //                              |   ^                 ^
@@ -68,12 +75,14 @@ class TailReader {
   TailReader(const TailReader&) = delete;
   TailReader& operator=(const TailReader&) = delete;
 
-  // Events. Call turn() after every event, and whenever wants_turn() is true.
+  // on_reply() delivers the result of the TailRequest with this token. turn() does the work that is
+  // due and queues requests for take_requests(). Call turn() after every event, at next_wakeup(),
+  // and whenever wants_turn() is true.
   void on_reply(std::uint64_t token, const CallResult& result, MonotonicTime now);
   void turn(MonotonicTime now);
-  // Until the tail has settled, call this before each turn(). It applies the filter to the records
-  // that have arrived for a start at the last records, so it can be slow. Events may be delivered
-  // while the filter runs.
+  // Until settled() is true, call this before each turn(). If the tail starts at the last N
+  // records, this function applies the filter to the candidates that have arrived, so it can be
+  // slow. Events may be delivered while the filter runs.
   void scan(MonotonicTime now);
   [[nodiscard]] MonotonicTime next_wakeup() const { return next_wakeup_; }
   [[nodiscard]] std::vector<TailRequest> take_requests() { return std::exchange(requests_, {}); }
@@ -88,8 +97,10 @@ class TailReader {
   // the next call. After an error every call returns it.
   [[nodiscard]] Result<std::optional<Tail::Item>> next();
 
+  // Returns the position after the last returned record, with one offset per shard.
   [[nodiscard]] std::string cursor() const;
-  // See Tail::short_cursor().
+  // Like cursor(), but holds append times instead of offsets if the tail has more than
+  // Options::offset_cursor_shards_max shards.
   [[nodiscard]] std::string short_cursor() const;
   // Returns the error that is blocking the tail, if any.
   [[nodiscard]] std::optional<Error> stalled() const;

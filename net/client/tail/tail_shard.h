@@ -1,6 +1,9 @@
 #pragma once
 
-// Per-shard prefetching for a tail.
+// Per-shard prefetching for a tail, which is a reader that merges several shards in append time
+// order. The closed time of a Raft group is the append time of its last applied entry; all later
+// records of the group have later append times. A *wide* tail has so many shards that it reads them
+// with *bulk reads*, each of which covers many shards of one group.
 
 #include <cstddef>
 #include <cstdint>
@@ -37,9 +40,9 @@ struct TailRequest {
 // up to which it has fetched everything.
 //
 // Owned by TailReader, which merges the shards; does no I/O. At most two reads are in flight. The
-// *poll* fetches batches, and waits at the watermark while following. The *close* asks the group to
-// advance its closed time, because records of other shards are waiting for it. In a wide tail,
-// TailGroups sends both for many shards at once.
+// *poll* fetches batches, and waits at the shard's committed end while following. The *close* asks
+// the group to advance its closed time, because records of other shards are waiting for it. In a
+// wide tail, TailGroups sends both for many shards at once.
 //
 //     returned | current and queued batches | fetched up to here | not fetched
 //              position()                                fetch_  : appended later than bound()
@@ -48,17 +51,21 @@ class TailShard {
   struct Settings {
     // This shard's share of the tail's memory. One batch is always fetched, however large.
     std::size_t buffer_bytes = std::size_t{1} << 20;
+    // The wanted log levels, one bit each. The nodes skip batches without any of them.
     std::uint32_t level_mask = 0xFFFFFFFFU;
-    // TailOptions::query.
+    // A query (docs/query.md). The nodes skip batches without a match.
     std::string query = {};
     // If set, the nodes count the records, appended at or after `since`, and return the counts.
     std::optional<CountBy> count = {};
     std::optional<WallTime> since = {};
+    // Wait for new records at the end of the shard.
     bool follow = false;
+    // Read only records appended before this time.
     std::optional<WallTime> until;
     Backoff::Options backoff;
   };
 
+  // A fetched record batch, still encoded. `base` is the offset of its first record.
   struct Batch {
     Payload bytes;
     Offset base;
@@ -82,7 +89,8 @@ class TailShard {
   static constexpr std::uint32_t kReadBytesMax = 4U << 20;
   static constexpr std::uint32_t kReadBytesMin = 64U << 10;
 
-  // `token_base`: the upper half of all tokens; one more than index().
+  // `token_base` is index() + 1. It becomes the upper 32 bits of every request token, so that the
+  // owner can route each reply to its shard.
   TailShard(const Settings& settings, ShardKey key, std::string stream, std::uint32_t token_base,
             std::uint64_t seed);
 
@@ -92,7 +100,7 @@ class TailShard {
 
   // Sends the poll if it is due and there is memory for its reply.
   void turn(MonotonicTime now, std::vector<TailRequest>& requests);
-  // Asks the group to close the time up to `target`, because the merge waits for this shard.
+  // Asks the group to advance its closed time to `target`, because the merge waits for this shard.
   void request_close(WallTime target, MonotonicTime now, std::vector<TailRequest>& requests);
   [[nodiscard]] Effect on_reply(std::uint64_t token, const CallResult& result, MonotonicTime now);
   [[nodiscard]] MonotonicTime next_wakeup() const { return wakeup_; }
@@ -103,25 +111,29 @@ class TailShard {
   [[nodiscard]] std::optional<MonotonicTime> pause_end() const { return poll_at_; }
   // Sets the parts of a read that all shards of the tail share.
   void describe_read(wire::ReadRequest& request) const;
-  // Makes the bulk read with this token its poll. Precondition: wants_read().
+  // Adds this shard to the bulk read with this token, which then counts as the shard's poll.
+  // Precondition: wants_read().
   void begin_bulk_read(std::uint64_t token, MonotonicTime now, wire::BulkShard& request);
   // The bulk read has ended. False if the shard does not wait for it any more.
   [[nodiscard]] bool end_bulk_read(std::optional<std::uint64_t> token);
-  // Call after end_bulk_read() with a result that is not declined. `closed` is that of the reply.
+  // Call after end_bulk_read() unless the node declined to read this shard. `closed` is the closed
+  // time in the reply.
   [[nodiscard]] Effect on_bulk_result(const wire::BulkResult& result, const Payload& payload,
                                       WallTime closed, MonotonicTime now);
-  // No unfetched batch has an append time up to `time`.
+  // Records that every unfetched batch has an append time after `time`.
   void raise_bound(WallTime time);
-  // A quiet shard has caught up and is not polled. Its bound is that of its group (TailGroups).
+  // A quiet shard has caught up and is not polled. The merge uses the closed time of its group
+  // instead of its bound() (TailGroups).
   [[nodiscard]] bool quiet() const { return quiet_; }
   void set_quiet(bool quiet) {
     quiet_ = quiet;
     poll_at_.reset();
   }
-  // The group of its newest section, as far as the tail knows.
+  // The Raft group that stores the shard's newest records, as far as the tail knows. If the shard
+  // was moved, older records are in other groups.
   [[nodiscard]] GroupId group() const { return group_; }
   void set_group(GroupId group) { group_ = group; }
-  // Its position in TailShards.
+  // The position of this shard in TailShards.
   [[nodiscard]] std::uint32_t index() const { return index_; }
   // The memory of its batches and counts.
   [[nodiscard]] std::size_t queued_bytes() const {
@@ -167,10 +179,12 @@ class TailShard {
   // The position for a cursor. Skipped batches count as returned. Not valid while the records of a
   // batch of this shard are being returned.
   [[nodiscard]] TailPosition resume_from() const;
+  // The offset before which reading stops. Empty if the shard is read indefinitely.
   [[nodiscard]] std::optional<Offset> end() const { return end_; }
 
   [[nodiscard]] ShardKey key() const { return key_; }
   [[nodiscard]] const std::string& stream() const { return stream_; }
+  // The error that ends the tail. Only valid after Effect::kFailed.
   [[nodiscard]] const Error& error() const {
     CHECK(error_.has_value());
     return *error_;

@@ -1,6 +1,7 @@
 #pragma once
 
-// Time-zone-aware intervals for counts (docs/query.md, "Intervals of counts").
+// Divides time into the buckets of a histogram of record counts, such as hours or days, aligned to
+// a local time zone. Used by CountTable (docs/query.md, "Intervals of counts").
 //
 // Nodes are unaware of time zones. They count by a fixed interval, the resolution, chosen so that
 // each interval lies within one bucket. The client then sums the intervals of each bucket.
@@ -21,7 +22,7 @@ class TimeBuckets {
   [[nodiscard]] Duration resolution() const;
   // Returns the start of the bucket that contains `time`.
   [[nodiscard]] WallTime start_of(WallTime time) const;
-  // Returns the start of the bucket after the one that starts at `start`. The length is not 0.
+  // Returns the start of the bucket after the one that starts at `start`. The length must not be 0.
   [[nodiscard]] WallTime next_start(WallTime start) const;
 
  private:

@@ -2,6 +2,10 @@
 
 // Notifies readers of many shards which shards of a group have changed, so that they need no long
 // poll per shard (docs/design/0029-many-streams.md).
+//
+// A data group is a Raft group that stores shards (Kafka's partitions) of many streams. A group's
+// closed time is the append time (the leader's timestamp) of its last applied entry; all later
+// entries have later times. A watch is one long poll for changes after such a time.
 
 #include <cstddef>
 #include <deque>
@@ -23,8 +27,8 @@ struct WatchRequest {
   WallTime since{};
   // Selects the streams whose changes are reported. Called on the group's reactor.
   std::function<bool(StreamId)> wanted;
-  // Also replies once the closed time has reached this; the leader commits a closed-time entry if
-  // necessary.
+  // Also replies once the closed time has reached this; the leader commits an entry just to advance
+  // the closed time if necessary.
   std::optional<WallTime> close;
   // Waits for a change until this time. Does not wait if it is in the past.
   MonotonicTime deadline{};
@@ -33,7 +37,9 @@ struct WatchRequest {
 struct WatchOutcome {
   WallTime closed_time{};
   // The shards that were appended to, trimmed, sealed or dropped after `since` and up to
-  // `closed_time`, in ascending order. These are shard numbers, not stored numbers of sections.
+  // `closed_time`, in ascending order. Sealed means that the shard has moved to another group. The
+  // keys have the shard numbers that clients use, not the numbers under which a group stores a
+  // moved shard.
   std::vector<ShardKey> changed;
   // The journal does not contain `since`, so any shard may have changed. `changed` is empty.
   bool reset = false;
@@ -41,9 +47,10 @@ struct WatchOutcome {
 
 // A journal of the last applied entries of a data group, and the watches that wait on it.
 //
-// Owned by a data group; called on its reactor. It keeps no state for a reader between requests:
-// the position in the journal is an append time, which is the same on all replicas. A time that is
-// not in the journal is too old or belongs to another history of the log; both give a reset.
+// Owned by a data group; called on its reactor (event-loop thread). It keeps no state for a reader
+// between requests: the position in the journal is an append time, which is the same on all
+// replicas. A time that is not in the journal is too old or belongs to another history of the log;
+// both give a reset.
 class ChangeFeed {
  public:
   // Maximum journal length, at 32 bytes per entry. Older entries are dropped.
@@ -59,11 +66,12 @@ class ChangeFeed {
 
   // Returns the closed time, and starts the journal so that a watch can continue from there.
   WallTime position();
-  // Replies when a wanted shard has changed, `close` is reached, or at the deadline. Fails like a
-  // read at the watermark: kNotLeader, kHalted, kSkew.
+  // Replies when a wanted shard has changed, `close` is reached, or at the deadline. Fails with
+  // kNotLeader, kHalted (the replica is corrupt) or kSkew (`close` is too far in the future).
   void watch(WatchRequest request, Reply<WatchOutcome> reply);
 
-  // An entry was applied. `changed` is the stored key of the section that it affects, if any.
+  // An entry was applied. `changed` is the shard that it affects, if any, under the key by which
+  // this group stores it (net/routing/sections.h).
   void on_applied(WallTime append_time, std::optional<ShardKey> changed);
   // A snapshot has replaced the state. All watches get a reset.
   void on_restored();
@@ -71,6 +79,7 @@ class ChangeFeed {
   std::optional<MonotonicTime> on_timer(const Now& now);
   // Replies to all watches.
   void stop();
+  // The number of waiting watches.
   [[nodiscard]] std::size_t parked() const { return parked_.size(); }
 
  private:

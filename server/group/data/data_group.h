@@ -1,6 +1,12 @@
 #pragma once
 
-// A data group: the Raft group that stores stream shards and serves appends, reads and trims.
+// A data group: a Raft group that stores shards (Kafka's partitions) of many streams, and serves
+// their appends, reads and trims. The services reach it through the Router.
+//
+// A section is the contiguous offset range of a shard that one group stores; moving the shard seals
+// its section and starts a new one. Admission is the leader's check of a batch for duplicates,
+// sequence numbers and limits. A replica admits (accepts proposals) once it leads and has applied
+// the no-op entry of its term. A reactor is an event-loop thread; each group runs on one.
 
 #include <cstddef>
 #include <cstdint>
@@ -40,12 +46,14 @@
 
 namespace lignum::server {
 
-// Callbacks from a data group to its HostedGroup. Called on the group's reactor.
+// Callbacks from a data group to its HostedGroup, the object that owns it on this node. Called on
+// the group's reactor.
 struct DataGroupHooks {
   // This replica has started admitting, so its shards must be reconciled with the cluster metadata.
   std::function<void()> leads = [] {};
   // The replica was halted because its log cannot be read.
   std::function<void()> on_corruption = [] {};
+  // Tells the group which members the cluster metadata assigns to it.
   MembershipReconciler::ClusterMetadata metadata{};
   // Fails if any node of the cluster does not support commands of this version. Nodes without a
   // replica count too, because they may receive this log later.
@@ -72,19 +80,22 @@ struct DataGroupHooks {
 //
 // A busy group never refuses an append, because a later one could overtake it. While a segment is
 // being prepared or too much data is uncommitted, appends wait in order until their deadlines.
-// Accounts share the queue by bytes (start-time fair queueing; Goyal, Vin and Cheng, 1996), and
-// each keeps its order. The queue has no limit of its own, because every batch holds a grant from
-// the memory pool (docs/design/0023-back-pressure.md). If the disk is full, appends are refused
-// with kNoSpace, and all other requests are still served.
+// Accounts (the users or clients that are charged) share the queue by bytes (start-time fair
+// queueing; Goyal, Vin and Cheng, 1996), and each keeps its order. The queue has no limit of its
+// own, because every batch holds a reservation in the node's bounded memory pool
+// (docs/design/0023-back-pressure.md). If the disk is full, appends are refused with kNoSpace, and
+// all other requests are still served.
 //
-// Every ShardKey here is the stored key of a section (net/routing/sections.h).
+// Every ShardKey here identifies a section: its shard number also encodes the section number
+// (net/routing/sections.h).
 class DataGroup final : public Group {
  public:
   // How often the group checks whether a segment is ready for queued appends.
   static constexpr Duration kSpacePoll = Duration(500);
   // How often the queue is scanned for expired or abandoned appends.
   static constexpr Duration kSweep = 50 * kMillisecond;
-  // Appends leave this much of the uncommitted window to commands, which do not queue.
+  // Appends leave this much of the limit on uncommitted bytes to commands such as trims, which do
+  // not queue.
   static constexpr std::size_t kCommandReserveBytes = std::size_t{8} << 10;
 
   // `state` contains all entries up to `applied`.
@@ -95,13 +106,14 @@ class DataGroup final : public Group {
   // Removes this group's shards from the node's size accounting. Called when the node deletes its
   // replica.
   void forget_sizes();
-  // Replies to all waiting and parked requests first.
+  // Replies to all waiting requests, then stops the replica.
   void stop(Task done) override;
 
   void append(AppendRequest request, Reply<AppendOutcome> reply);
   void read(const ReadRequest& request, Reply<ReadOutcome> reply);
-  // Replies to the canceled reads that are parked on a shard (ReadRequest::canceled).
+  // Replies to the canceled reads that wait for new records of a shard (ReadRequest::canceled).
   void wake_reads(ShardKey shard) { reader_.wake(shard); }
+  // Replies with the bounds of a shard, and looks up the offset that the request asks for.
   void offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply);
   // Like offsets(), but uses the applied state without confirming leadership. `shard` is the shard
   // named by the request.
@@ -113,7 +125,8 @@ class DataGroup final : public Group {
   // The feed that notifies readers of changed shards.
   [[nodiscard]] ChangeFeed& changes() { return changes_; }
   [[nodiscard]] std::expected<ShardStatusOutcome, Refusal> shard_status(ShardKey shard) const;
-  // Deletes the records below `before`. kOffsetOutOfRange if that is above the watermark.
+  // Deletes the records below `before`. kOffsetOutOfRange if `before` is above the watermark, the
+  // first uncommitted offset.
   void trim(ShardKey shard, Offset before, MonotonicTime deadline, Reply<TrimOutcome> reply);
 
   // Makes the shards of this group match the routing table `table`, which assigns `wanted` to it:

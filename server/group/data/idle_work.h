@@ -1,6 +1,7 @@
 #pragma once
 
-// Schedules low-priority log maintenance: search indexing and segment compression.
+// Schedules low-priority maintenance of a Raft group's log: search indexing and segment
+// compression.
 
 #include <memory>
 
@@ -16,7 +17,8 @@ namespace lignum::server {
 // Pool::kIdle, and the short step that publishes its result on Pool::kBackground.
 //
 // A busy machine may starve the idle thread of CPU time, so nothing ever waits for a job, not even
-// stop(). Owned by a data group; called on its reactor. The references must outlive this object.
+// stop(). Owned by a DataGroup; called on its reactor (event-loop thread). The references must
+// outlive this object.
 class IdleWork {
  public:
   static constexpr Duration kPollInterval = kSecond;

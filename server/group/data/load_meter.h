@@ -1,6 +1,7 @@
 #pragma once
 
-// Per-shard append rates.
+// Measures the append rate of each shard (partition) of a Raft group, so that busy shards can be
+// moved to other groups.
 
 #include <deque>
 #include <map>
@@ -28,18 +29,22 @@ struct AppendRate {
 // Measures the append rate of each shard of a group over the last ten seconds, while this replica
 // led.
 //
-// Owned by a data group; called on its reactor. A shard without appends costs nothing.
+// Owned by a DataGroup; called on its reactor (event-loop thread). A shard without appends costs
+// nothing.
 class LoadMeter {
  public:
   static constexpr Duration kWindow = 10 * kSecond;
+  // The window advances in steps of this length.
   static constexpr Duration kStep = kSecond;
 
   explicit LoadMeter(MonotonicTime now) : steps_{{.start = now, .sums = {}}} {}
 
+  // Counts a log entry that holds a record batch.
   void add(const Entry& batch);
   // Call this at least once a second.
   void on_tick(MonotonicTime now);
-  // Returns the rate of each shard, summed over its sections.
+  // Returns the rate of each shard, summed over its sections in this group. A section is an offset
+  // range of a shard; each move of the shard starts a new one.
   [[nodiscard]] std::map<ShardKey, AppendRate> rates(MonotonicTime now) const;
 
  private:

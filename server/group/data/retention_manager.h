@@ -2,6 +2,13 @@
 
 // Retention in a data group: finds records that exceed the age or size limit, proposes the trims
 // that delete them, and logs the deletions.
+//
+// A data group is a Raft group that stores shards (Kafka's partitions) of many streams. A trim
+// deletes the records of a shard below an offset. Ages are measured in confirmed time: the age of
+// the group according to monotonic clocks, which a wrong wall clock cannot advance. A section is
+// the contiguous offset range of a shard that one group stores; moving the shard seals its section
+// and starts a new one. A replica admits (accepts proposals) once it leads and has applied the
+// no-op entry of its term. A reactor is an event-loop thread; each group runs on one.
 
 #include <cstddef>
 #include <cstdint>
@@ -24,8 +31,9 @@ namespace lignum::server {
 // Records the age of a data group's records in its log (server/state/shard/append_ages.h).
 //
 // Owned by the group's RetentionManager; called on its reactor on every replica, but only the
-// leader proposes. After new records it writes a note with the confirmed time: at most once a
-// minute, or more often if the retention time is less than an hour. An idle group writes nothing.
+// leader proposes. After new records the leader writes a note, a log entry with the current
+// confirmed time: at most once a minute, or more often if the retention time is less than an hour.
+// An idle group writes nothing.
 class AgeTracker {
  public:
   static constexpr Duration kNoteIntervalMax = 60 * kSecond;
@@ -56,6 +64,7 @@ class AgeTracker {
 
 enum class RetentionReason : std::uint8_t { kAge, kSize };
 
+// The records [from, to) that retention deletes from a shard.
 struct RetentionTrim {
   ShardKey shard;
   Offset from;
@@ -63,7 +72,7 @@ struct RetentionTrim {
   RetentionReason reason = RetentionReason::kAge;
 };
 
-// Logs which offsets retention deletes, and why.
+// Tells the operator, in the server's log, which offsets retention deletes and why.
 //
 // Owned by a data group; called on its reactor. The first deletion is logged immediately, with a
 // notice that more may follow. Retention deletes small amounts continuously, so later deletions are
@@ -98,9 +107,9 @@ class RetentionLog {
 //
 // Owned by a data group; called on its reactor. Once a second it checks some of the group's shards
 // and proposes trims by age or size (the policy is in server/state/shard/retention.h). AgeTracker
-// provides the age of records. Trimmed segments can be deleted only below the older of two snapshot
-// files (invariant D2). After a trim the manager therefore requests checkpoints, at most once every
-// kCleanInterval, until the log has freed what it can.
+// provides the age of records. Trimmed segments can be deleted only once the older of the group's
+// two snapshot files covers them (invariant D2). After a trim the manager therefore requests
+// checkpoints, at most once every kCleanInterval, until the log has freed what it can.
 class RetentionManager {
  public:
   static constexpr Duration kTick = kSecond;

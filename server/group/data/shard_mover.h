@@ -1,6 +1,13 @@
 #pragma once
 
-// Moves shards between data groups (invariant H, docs/design/0022-moves.md).
+// Moves shards (Kafka's partitions) between data groups, the Raft groups that store them (invariant
+// H, docs/design/0022-moves.md).
+//
+// A section is the contiguous offset range of a shard that one group stores. A move copies no
+// records: the old group seals its section against further appends, and the new group opens the
+// next section. A ShardKey named `stored` identifies one section. The metadata group is the Raft
+// group that stores the cluster metadata. A closed-time entry has no records and only advances a
+// group's append time; committing one shows that the new group is working.
 
 #include <cstdint>
 #include <functional>
@@ -35,15 +42,16 @@ namespace lignum::server {
 //
 // Each step is derived only from the applied state and the cluster metadata, and is retried every
 // second until its effect is visible there. Any leader can therefore continue a move. After the
-// seal a move cannot be rolled back. Owned by a data group; called on its reactor. Only the leader
-// acts.
+// seal a move cannot be rolled back. Owned by a data group; called on its reactor (event-loop
+// thread). Only the leader acts.
 class ShardMover {
  public:
   static constexpr Duration kTick = kSecond;
-  // Timeout for an offer. A slower group would make appends pause too long.
+  // Timeout for an offer, which asks the new group whether it can take the shard. A slower group
+  // would make appends pause too long.
   static constexpr Duration kOffer = 200 * kMillisecond;
-  // After a recovery, the metadata group must have been reachable for this many ticks. Until then
-  // the other groups may not have reported their sections.
+  // After a recovery from a lost quorum, the metadata group must have been reachable for this many
+  // ticks. Until then the other groups may not have reported their sections.
   static constexpr int kCompareTicks = 10;
 
   struct Deps {
@@ -53,11 +61,13 @@ class ShardMover {
     const ShardState& state;
     Admission& admission;
     Router& router;
-    // Proposes a command with an append time of at least this time.
+    // Proposes a command whose append time is at least the given time. EntryUse says whether the
+    // entry takes or frees disk space; a full disk still accepts the latter.
     std::function<Result<LogId>(Payload, EntryUse, WallTime)> propose;
-    // As in MembershipReconciler::ClusterMetadata.
+    // Runs the task once the local cluster metadata contains everything committed before the call.
+    // Never runs it if that cannot be confirmed.
     std::function<void(Task)> when_current;
-    // Requests a new reconciliation round.
+    // Requests that the group's shards be compared with the cluster metadata again.
     std::function<void()> reconcile;
   };
   explicit ShardMover(Deps deps);
@@ -74,16 +84,16 @@ class ShardMover {
   // Call this at least once a second.
   void on_tick(const Now& now);
 
-  // True after a recovery from a lost quorum, until the sections were compared with the cluster
-  // metadata: the group may have forgotten a seal.
+  // True while appends must wait. After a recovery from a lost quorum the group may have forgotten
+  // a seal, so its sections must first be compared with the cluster metadata.
   [[nodiscard]] bool holds_appends() const {
     return deps_.replica.core().membership().recovery > deps_.state.compared() && !released_;
   }
   // True if no older section of the shard has records, as far as is known here.
   [[nodiscard]] bool is_oldest(ShardKey stored) const;
 
-  // Replies once this group has committed a closed-time entry, or refuses if it should not accept a
-  // shard whose append times have reached `append_time`.
+  // Handles an offer in the new group. Replies once this group has committed a closed-time entry.
+  // Refuses if the group is full, or if `append_time`, the old group's latest, is too far ahead.
   void offer(WallTime append_time, MonotonicTime deadline, Reply<Done> reply);
   // Proposes a TakeShard command. Replies when its section is open, or if it was opened earlier.
   void take(Payload command, MonotonicTime deadline, Reply<Done> reply);

@@ -1,6 +1,13 @@
 #pragma once
 
 // The read path of a data group: reads, long polls and searches of its shards.
+//
+// A data group is a Raft group that stores shards (Kafka's partitions) of many streams. A shard's
+// watermark is its first uncommitted offset, and a parked read is a long poll that waits there. A
+// group's closed time is the append time (the leader's timestamp) of its last applied entry; all
+// later entries have later times. A closed-time entry has no records and only advances that time. A
+// section is the contiguous offset range of a shard that one group stores; moving the shard seals
+// its section and starts a new one.
 
 #include <cstddef>
 #include <cstdint>
@@ -23,6 +30,7 @@
 
 namespace lignum::server {
 
+// Returns the range of offsets that `shard` holds.
 [[nodiscard]] ShardBounds bounds_of(const Shard& shard);
 
 // Returns the latest closed time that readers may request: slightly ahead of the clock, or the
@@ -31,12 +39,11 @@ namespace lignum::server {
 
 // Serves reads of a group's shards.
 //
-// Owned by a data group; called on its reactor. Serves only applied entries (invariant C3), from
-// memory or through the read pool. A read at the watermark is parked until its shard has new
-// records, the requested closed time is reached, or its deadline passes. The closed time is the
-// append time of the group's last applied entry. If a reader needs a later one, the leader commits
-// a closed-time entry. Such entries are committed only on demand, at most
-// kClosedTimeEntriesPerSecond per second (invariant F2).
+// Owned by a data group; called on its reactor (event-loop thread). Serves only applied entries
+// (invariant C3), from memory or through the read pool. A read at the watermark is parked until its
+// shard has new records, the requested closed time is reached, or its deadline passes. If a reader
+// needs a later closed time, the leader commits a closed-time entry. Such entries are committed
+// only on demand, at most kClosedTimeEntriesPerSecond per second (invariant F2).
 class ShardReader {
  public:
   static constexpr std::size_t kParkedMax = 16384;
@@ -47,6 +54,7 @@ class ShardReader {
   static constexpr std::int64_t kClosedTimeEntriesPerSecond = 20;
   // Number of closed-time entries that may be proposed without a pause.
   static constexpr std::int64_t kClosedTimeEntryBurst = 10;
+  // How far a requested closed time may be ahead of this node's clock.
   static constexpr Duration kSkewMax = 500 * kMillisecond;
 
   // Returns the bounds of a shard as applied, or nothing if it is not open here.
@@ -74,7 +82,8 @@ class ShardReader {
   // kHalted or kSkew. Empty if it can.
   [[nodiscard]] std::optional<Refusal> refuse_wait(std::optional<WallTime> close,
                                                    const Now& now) const;
-  // Commits a closed-time entry that closes `time`, as soon as the rate limit allows.
+  // Commits a closed-time entry that advances the closed time to `time`, as soon as the rate limit
+  // allows.
   void request_closed_time(WallTime time);
 
   // Repeats all reads parked on `shard`. Those that must still wait are parked again.
@@ -115,7 +124,7 @@ class ShardReader {
     bool has_hole = false;
     // Searches only: the last batch that was examined.
     std::optional<storage::SearchResult::Last> last;
-    // Bytes added to the request's grant before the read.
+    // Bytes of memory that were reserved for the request before the read.
     std::size_t reserved = 0;
   };
   // Runs the plan and checks for missing entries. May be called on any thread.
@@ -124,9 +133,9 @@ class ShardReader {
   // `planned` are the bounds with which the read was planned.
   void finish(const ReadRequest& request, const ShardBounds& planned, Fetched fetched,
               Reply<ReadOutcome> reply);
-  // Grows the request's grant to cover the fetched batches, of which `fetched.reserved` bytes are
-  // already covered. Drops trailing batches of a plain read if necessary. Fails with kOverloaded if
-  // none is left.
+  // Grows the request's grant (its memory reservation) to cover the fetched batches, of which
+  // `fetched.reserved` bytes are already covered. Drops trailing batches of a plain read if
+  // necessary. Fails with kOverloaded if none is left.
   [[nodiscard]] static Result<void> charge(const ReadRequest& request, Fetched& fetched);
   // If an entry is missing in the result, removes the entries after the gap.
   static void check_for_holes(const ReadRequest& request, Offset below, Fetched& fetched);

@@ -24,6 +24,10 @@
 // with neither file has lost its identity. It is refused, because it may contain records.
 //
 // Called at startup from one thread.
+//
+// An incarnation is an ID that distinguishes a recreated data directory or group from its
+// predecessor. The metadata group is the Raft group that stores the cluster metadata; data groups
+// store the records. Used by GroupHost, which runs the groups of a node.
 
 #include <cstddef>
 #include <cstdint>
@@ -49,6 +53,7 @@ using storage::kBootstrapFileName;
 using storage::kGroupsDirectoryName;
 using storage::kSnapshotFilesDirectoryName;
 
+// What a new data directory is created with.
 struct BootstrapOptions {
   // Number of data groups, without the metadata group.
   std::uint32_t groups = 8;
@@ -66,6 +71,7 @@ struct OpenDirectory {
   std::unique_ptr<storage::HardStateFile> hard_state;
   // Ascending by group, so the metadata group comes first.
   std::vector<storage::LocalReplica> replicas;
+  // True if the directory was created by this call.
   bool made = false;
 };
 

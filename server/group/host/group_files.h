@@ -1,6 +1,11 @@
 #pragma once
 
-// The files of one group on a node: its log, its snapshot files and its hard state.
+// Opens the files of one Raft group on a node: its log, its snapshot files and its hard state. Used
+// by HostedGroup, which manages the group's lifecycle on the node.
+//
+// Data groups store records, and the metadata group stores the cluster metadata. An incarnation is
+// an ID that distinguishes a recreated data directory or group from its predecessor. A reactor is
+// an event-loop thread; each group runs on one.
 
 #include <cstddef>
 #include <functional>
@@ -33,20 +38,27 @@ namespace lignum::server {
 //
 // The logs are deterministic: file I/O goes through storage::Directory, and background work through
 // the group's Env.
-
 struct SegmentStoreOptions {
+  // The size of a log's first segment, and the limit to which later segments grow.
   std::size_t segment_bytes_min = storage::kSegmentBytesMin;
   std::size_t segment_bytes_max = storage::kSegmentBytesMax;
+  // A second flush starts during a running one once this much is waiting.
   std::size_t early_flush_bytes = storage::kEarlyFlushBytes;
+  // Size of each group's cache of recent entries.
   std::size_t tail_cache_bytes = storage::kTailCacheBytes;
-  // As in storage::SegmentedLogOptions. The log of the metadata group is neither indexed nor
-  // compressed.
+  // Describes a batch for the search index. If unset, no search indexes are built. The log of the
+  // metadata group is neither indexed nor compressed.
   storage::DescribeBatch describe{};
+  // An in-memory search index is built once this much of the active segment is unindexed.
   std::size_t in_memory_index_bytes = storage::kInMemoryIndexBytes;
+  // Memory for writing one search index.
   std::size_t search_index_memory_bytes = storage::SearchIndexWriter::kMemoryBytes;
+  // Called before a compressed segment is installed; an error prevents the installation. If unset,
+  // no segments are compressed.
   std::function<Result<void>()> before_compression{};
 };
 
+// These three return the functions that create, open and repair a log with `options`.
 [[nodiscard]] MakeLog make_segmented_log(const SegmentStoreOptions& options);
 // The warnings of the opened log describe what recovery truncated or corrected.
 [[nodiscard]] OpenLog open_segmented_log(const SegmentStoreOptions& options);
@@ -60,15 +72,19 @@ struct OpenedGroup {
   std::optional<Error> error;
   // The error came from the log.
   bool in_log = false;
-  // The first index of the log, if the log is intact but no state on this node reaches it.
+  // The first index of the log, if the log is intact but no checkpoint or snapshot file on this
+  // node is recent enough to continue from it.
   std::optional<Index> state_from;
   std::unique_ptr<storage::Log> log;
   std::unique_ptr<Checkpoints> checkpoints;
   // `meta` for the metadata group, `shards` for a data group.
   std::unique_ptr<MetaState> meta;
   std::unique_ptr<ShardState> shards;
+  // The state with which the Raft core starts.
   raft::InitialState boot;
+  // The last entry that `meta` or `shards` contains.
   AppliedPosition applied;
+  // The LevelDB database with the checkpoints is corrupt and must be recreated.
   bool store_corrupt = false;
 
   // The files could not be read this time, but are not known to be corrupt.
@@ -93,7 +109,8 @@ class GroupFiles {
       : group_(replica.group), replica_(std::move(replica)), shared_(shared), env_(env) {}
 
   [[nodiscard]] OpenedGroup open();
-  // Scans an entire corrupt log. For `flushed`, see storage::LogEvidence.
+  // Scans an entire corrupt log. `flushed` is how far the log was durable when it was last open in
+  // this process.
   [[nodiscard]] Result<std::unique_ptr<storage::LogRepair>> begin_repair(Index flushed);
   // The directory of the snapshot files. Always the same object, because it remembers a failed
   // sync.

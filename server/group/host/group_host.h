@@ -1,6 +1,10 @@
 #pragma once
 
-// The container of all Raft groups on a node.
+// The group host: the object that owns and runs this node's replicas of all Raft groups.
+//
+// Data groups store records, and the metadata group stores the cluster metadata. A reactor is an
+// event-loop thread; each group runs on one. A halted group has stopped on this node, for example
+// on corruption, while the node keeps running.
 
 #include <cstdint>
 #include <map>
@@ -26,6 +30,7 @@ class ReplicaReconciler;
 
 // The results of open(), for the log line that announces that the node is ready.
 struct BootReport {
+  // True if the data directory was created by this start.
   bool made = false;
   std::uint32_t groups = 0;
   std::uint32_t halted = 0;
@@ -38,11 +43,11 @@ struct BootReport {
 
 // Opens, starts and stops the groups of a node, and dispatches peer messages to them.
 //
-// Owned by App (or by a test), which provides the data directory, the state store, and an Env for
-// each group. The host uses neither sockets nor threads directly. Each group has a HostedGroup
-// (hosted_group.h) that owns its resources; the host owns only what the groups share. open() runs
-// on the startup thread before any reactor runs. start() and stop() are also called there, and post
-// to the reactors.
+// Owned by App (or by a test), which provides the data directory, the state store (LevelDB), and an
+// Env (clocks, threads and network) for each group. The host uses neither sockets nor threads
+// directly. Each group has a HostedGroup (hosted_group.h) that owns its resources; the host owns
+// only what the groups share. open() runs on the startup thread before any reactor runs. start()
+// and stop() are also called there, and post to the reactors.
 //
 // A group whose log cannot be opened is reported and skipped, and the others serve. If the group
 // has other members, its log is repaired from them and the group starts later. Nothing is served
@@ -58,8 +63,9 @@ class GroupHost {
   // its hard state or the metadata group.
   Result<BootReport> open();
   // Starts every group. If this node is alone, `serving` is posted to the metadata group's reactor
-  // when every group that is not halted accepts appends and the metadata group has reconciled once.
-  // With other members, `serving` is posted as soon as every group was started.
+  // when every group that is not halted accepts appends and the metadata group has once matched the
+  // data groups' shards to the cluster metadata. With other members, `serving` is posted as soon as
+  // every group was started.
   void start(Task serving);
   // Stops every group. Then calls `stopped`, on some reactor.
   void stop(Task stopped);
@@ -76,7 +82,7 @@ class GroupHost {
   // The replicas that are open, the metadata group's first. For observers such as the simulator,
   // where all groups share one reactor. Call on that reactor.
   [[nodiscard]] std::vector<Replica*> replicas();
-  // The pending counts of the same groups. Call on the same reactor.
+  // The requests in progress in each open group. Call on the same reactor.
   [[nodiscard]] std::map<GroupId, PendingCounts> pending_counts() const;
   [[nodiscard]] const storage::NodeIdentity& identity() const { return shared_.directory.identity; }
   // Replaces the hard state of a group that will not be started any more (offline_node.h). Call

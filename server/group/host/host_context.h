@@ -1,6 +1,11 @@
 #pragma once
 
-// The dependencies of the group host, and the objects that its hosted groups share.
+// The dependencies of the group host, which runs all Raft groups of a node (group_host.h), and the
+// objects that its groups share. A hosted group is the host's container for one group.
+//
+// The metadata group is the Raft group that stores the cluster metadata. An incarnation is an ID
+// that distinguishes a recreated data directory or group from its predecessor. A reactor is an
+// event-loop thread; each group runs on one.
 
 #include <cstddef>
 #include <cstdint>
@@ -43,7 +48,7 @@ struct OpenLogRequest {
   GroupId group;
   GroupIncarnation incarnation;
   NodeIncarnation node;
-  // The log is corrupt if it does not reach this.
+  // How far the log is known to have been flushed. A log that ends earlier is corrupt.
   storage::LogEvidence evidence;
   // For the log's background work. Must outlive the log.
   Env& env;
@@ -57,33 +62,40 @@ using BeginRepair = std::function<Result<std::unique_ptr<storage::LogRepair>>(
     storage::Directory& directory, const OpenLogRequest& request)>;
 
 struct GroupHostDeps {
+  // The data directory, and what to create it with if it is new.
   storage::Directory& root;
   BootstrapOptions bootstrap;
   MakeLog make_log;
   OpenLog open_log;
-  // The state store. `reset_store` drops it and creates it again.
+  // The LevelDB database with the groups' checkpoints. `reset_store` drops it and creates it again.
   storage::StateStore& store;
   std::function<Result<void>()> reset_store;
+  // Creates the Env (clocks, threads and network) of a group.
   std::function<std::unique_ptr<Env>(GroupId)> make_env;
+  // Logs messages for the operator while the groups are being opened.
   Env& boot_env;
+  // The default settings of new streams.
   MetaDefaults defaults;
-  // The public key that is derived from this node's token. If empty, this node records none.
+  // The public key that is derived from this node's token (the cluster's shared secret). If empty,
+  // this node records no key in the cluster metadata.
   std::string cluster_key{};
   // Number of producers that a shard remembers. Must be the same on all nodes of a cluster and must
   // never change.
   std::size_t producer_sessions_max = ProducerTable::kSessionsMax;
   ConsumerLimits consumer_limits{};
-  // For every group. Node and group are mixed into the seed. Use a new seed at every start.
+  // The Raft options of every group. Node and group are mixed into the seed. Use a new seed at
+  // every start.
   raft::Options raft;
   // Duration of a tick of the consensus cores.
   Duration tick = 50 * kMillisecond;
   // Duration of a tick of log repair.
   Duration repair_tick = 50 * kMillisecond;
-  // See ConfirmedClock.
+  // How long a wall clock must run without a jump before retention trusts it to tell how long the
+  // group was down (ConfirmedClock). Only tests change it.
   Duration clock_proof = ConfirmedClock::kProof;
-  // See ReplicaAllocator.
+  // The replicas of a node that has been unresponsive for this long are replaced on other nodes.
   Duration replace_after = 10 * kMinute;
-  // See ReplicaDeps.
+  // Size of the chunks in which a snapshot is sent; at most the default.
   std::size_t snapshot_chunk_bytes = net::kSnapshotChunkBytes;
   // Combined rate limit for all snapshots that this node sends. 0 means no limit.
   std::uint64_t snapshot_bytes_per_second = TransferRateLimiter::kBytesPerSecond;
@@ -104,18 +116,22 @@ struct HostContext {
   }
 
   GroupHostDeps host;
+  // Limits the rate at which this node sends snapshots.
   TransferRateLimiter pace;
+  // Detects a disk that has stopped responding.
   DiskWatchdog disk;
+  // The highest append time (a leader's timestamp of an entry) that this node has seen.
   MaxAppendTime max_append_time;
   // Filled in when the host opens.
   OpenDirectory directory;
-  // True if other nodes have joined this one, or it has joined them. A corrupt log may no longer
-  // show that.
+  // True if other nodes have joined this one, or it has joined them. It lets a group try a repair
+  // from other nodes even if its corrupt log no longer lists the members.
   bool has_joined_peers = false;
   // The directories of logs and snapshot files. Each group has its own directory in both.
   std::unique_ptr<storage::Directory> groups;
   std::unique_ptr<storage::Directory> snapshot_files;
   Router router;
+  // Shard sizes, for size-based retention.
   StreamSizes sizes;
   // Called on the metadata group's reactor after it has published new metadata.
   std::function<void()> metadata_changed = [] {};

@@ -1,6 +1,11 @@
 #pragma once
 
-// The lifecycle of one group on a node: open, start, repair and stop.
+// A hosted group manages the lifecycle of one Raft group on this node: open, start, repair and
+// stop. The group host (group_host.h) has one for each local replica.
+//
+// A reactor is an event-loop thread; each group runs on one. A halted replica has stopped on
+// corruption while its node keeps running. The metadata group is the Raft group that stores the
+// cluster metadata.
 
 #include <atomic>
 #include <cstdint>
@@ -46,7 +51,8 @@ class HostedGroup {
   HostedGroup& operator=(const HostedGroup&) = delete;
 
   // Opens the group's files. Call on the startup thread, or on any thread for a new replica. Fails
-  // if the cause is not in the group itself; then the node must not start.
+  // only for a problem of the whole node, which must then not start. A problem of this group alone
+  // is returned in OpenedGroup::error.
   [[nodiscard]] Result<OpenedGroup> open();
   // Creates the group. Call on the startup thread, or on the reactor for a new replica. Fails only
   // if the metadata group can neither be opened nor repaired.
@@ -58,16 +64,20 @@ class HostedGroup {
   //
   // Starts the repair that install() found necessary.
   void start_repair();
-  // See Group::start. If there is no group yet, it is started after the repair has created it.
+  // Starts the group; `settled` is called when startup need not wait for it any more
+  // (Group::start). If there is no group yet, it is started after the repair has created it.
   void start(Task settled);
   // `stopped` is called on the reactor.
   void stop(Task stopped);
   void receive(net::PeerMessage message);
+  // The connection to `node` was lost.
   void unreachable(NodeId node);
+  // The process of `node` has ended.
   void gone(NodeId node);
   // Asks all other nodes whether the group has removed this replica. If so, removed() becomes true
-  // and HostContext::removed is called. The leader knows the answer, but may be on a node that
-  // should not have the group.
+  // and HostContext::removed is called. All nodes are asked because only the leader knows the
+  // answer, and the leader may be on a node to which the cluster metadata does not assign the
+  // group.
   void send_leave_requests(std::span<const net::NodeRoute> nodes);
   // Closes the files, after stop(). `done` is called on the reactor.
   void release(Task done);
@@ -96,7 +106,8 @@ class HostedGroup {
     std::uint32_t after_ticks = 0;
     // The log is not known to be corrupt. It is only opened again.
     bool reopen_only = false;
-    // See LogRepairer::Deps.
+    // The first index of an intact log whose state must be fetched from another member. With
+    // `rebuild_log` the log is rebuilt from that state.
     std::optional<Index> state_from{};
     bool rebuild_log = false;
   };

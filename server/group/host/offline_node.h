@@ -1,6 +1,8 @@
 #pragma once
 
-// Offline access to a data directory, for recovery from a lost quorum.
+// Offline access to a data directory, with which `logd recover-group` recovers Raft groups that
+// have lost their quorum. A survivor is a remaining replica of such a group. The seed is the
+// survivor whose log is kept; it appends an entry that makes the survivors the only voters.
 
 #include <cstdint>
 #include <deque>
@@ -36,6 +38,7 @@ class OfflineNode {
  public:
   struct Deps {
     storage::Directory& root;
+    // The LevelDB database with the checkpoints. `reset_store` drops it and creates it again.
     storage::StateStore& store;
     std::function<Result<void>()> reset_store;
     SegmentStoreOptions segments;
@@ -50,7 +53,8 @@ class OfflineNode {
   OfflineNode(const OfflineNode&) = delete;
   OfflineNode& operator=(const OfflineNode&) = delete;
 
-  // The replicas of all groups that could be opened. Corrupt ones were reported and cannot survive.
+  // The replicas of all groups that could be opened. Corrupt replicas are omitted; open() has
+  // reported them.
   [[nodiscard]] std::vector<GroupSurvivor> survivors();
   // Groups that could not be read this time. Their replicas may have more entries than any other.
   [[nodiscard]] const std::vector<GroupId>& unread() const { return unread_; }

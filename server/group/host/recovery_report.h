@@ -1,11 +1,22 @@
 #pragma once
 
-// Prints and parses the replica report that a recovery from a lost quorum needs. The operator
-// copies the lines from each surviving node to all the others, so that every node computes the same
-// plan.
+// Prints and parses the report of `logd recover-group`, which has one line for each survivor: a
+// remaining replica of a Raft group that has lost its quorum. The operator copies the lines from
+// each surviving node to all the others, so that every node computes the same plan.
 //
 //     survivor group=3 incarnation=... replica=1.... term=7 vote=- recovery=0 last=6/120 commit=100
 //              members=... crc=...                                            (one line)
+//
+// The fields have this order and are separated by one space. Numbers are decimal unless noted.
+//
+//     incarnation  the ID that distinguishes the group from an earlier one, in 16 hex digits
+//     replica      the node id, a dot, and the replica's incarnation in 16 hex digits
+//     term, vote   the Raft hard state; the vote is written like `replica`, or "-" for none
+//     recovery     the number of the newest recovery that the replica knows
+//     last         term/index of the last log entry
+//     commit       the highest index known to be committed
+//     members      the newest configuration in the log (raft::encode()), in hex
+//     crc          CRC-32C of the text before " crc=", in 8 hex digits
 //
 // All functions are pure.
 

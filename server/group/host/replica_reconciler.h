@@ -1,6 +1,11 @@
 #pragma once
 
-// Creates and deletes local replicas at run time, so that they match the cluster metadata.
+// Creates and deletes this node's replicas of Raft groups at run time, so that they match the
+// cluster metadata.
+//
+// The group host owns all groups of the node, each in a HostedGroup. The metadata group is the Raft
+// group that stores the cluster metadata. A reactor is an event-loop thread; each group runs on
+// one.
 
 #include <memory>
 #include <string>
@@ -20,14 +25,13 @@ namespace lignum::server {
 
 // Creates and deletes the files of replicas while the node runs.
 //
-// A replica consists of a log, snapshot files, its part of the state store, and its term and vote.
-// The replica list (storage/node/replica_list.h) is authoritative: a replica is listed after its
-// files are created, and removed from the list before they are deleted. Orphan files left by a
-// crash are deleted at the next start.
+// A replica consists of a log, snapshot files, its part of the state store (LevelDB), and its term
+// and vote. The replica list (storage/node/replica_list.h) is authoritative: a replica is listed
+// after its files are created, and removed from the list before they are deleted. Orphan files left
+// by a crash are deleted at the next start.
 //
 // Owned by the group host. Called by one thread at a time: first the startup thread, then the
 // background pool.
-
 class LocalReplicas {
  public:
   // `shared` outlives the object.
@@ -77,7 +81,7 @@ class ReplicaReconciler {
   // startup thread.
   ReplicaReconciler(HostContext& shared, LocalReplicas& local);
 
-  // The cluster metadata may have changed.
+  // Compares the local replicas with the cluster metadata. Call it when that may have changed.
   void reconcile();
   // A group has removed its replica here (HostedGroup::removed()). May be called from any thread.
   void on_removed();

@@ -1,6 +1,12 @@
 #pragma once
 
-// The metadata group (group ID 0), which stores the cluster metadata and serves all changes to it.
+// The metadata group: Raft group 0, which stores the cluster metadata and serves all changes to it,
+// like Kafka's controller.
+//
+// Streams and shards are Kafka's topics and partitions, and data groups are the Raft groups that
+// store the shards. The routing table is the snapshot of the metadata that request handlers read.
+// The token is the cluster's shared secret. A reactor is an event-loop thread; each group runs on
+// one.
 
 #include <cstddef>
 #include <cstdint>
@@ -39,7 +45,7 @@
 
 namespace lignum::server {
 
-// Default settings for new streams.
+// Default settings for new streams. A retention of -1 means no limit.
 struct MetaDefaults {
   std::uint32_t shards = 4;
   std::int64_t retention_ms = -1;
@@ -56,7 +62,7 @@ struct CreateStreamRequest {
   bool internal = false;
   // Topic settings. They take precedence over the retention above.
   ConfigChanges config{};
-  // As in net::StreamRoute.
+  // The user against whose shard quota the stream counts. Empty if no user creates it.
   std::string creator{};
 };
 
@@ -84,10 +90,11 @@ struct DrainNodeRequest {
 };
 
 struct AddNodeRequest {
+  // The random ID of the new node's data directory.
   NodeIncarnation incarnation;
   // host:port, if known.
   std::string address;
-  // See net::kCommandVersion.
+  // The newest version of log commands that the node understands (net::kCommandVersion).
   std::uint32_t command_version = 0;
   MonotonicTime deadline{};
 };
@@ -107,8 +114,9 @@ struct JoinOutcome {
 // command and decided when the command is applied. The reply reflects the metadata immediately
 // after that. After each change the router gets the new routing table.
 //
-// The metadata group starts after the data groups have settled. Without other members, it has
-// settled when the cluster is initialized and the data groups have been reconciled once.
+// The metadata group starts after the data groups have settled, that is, finished starting. Without
+// other members, it has itself settled when the cluster is initialized and the data groups have
+// been reconciled once.
 //
 // A stream is created in two steps before the reply is sent: the command is applied here, then the
 // shards are opened in their groups. A crash or a full disk may prevent the second step, so the
@@ -126,6 +134,7 @@ class MetaGroup final : public Group {
   static constexpr Duration kReconcileInterval = kSecond;
   // Metadata changes within this time are reconciled together.
   static constexpr Duration kReconcileSoon = 20 * kMillisecond;
+  // Delay before a failed begin() is repeated.
   static constexpr Duration kBeginRetry = kSecond;
   // Number of producer ids reserved at a time. Ids that remain at a restart are never used.
   static constexpr std::uint32_t kProducerBlock = 1000;
@@ -140,9 +149,9 @@ class MetaGroup final : public Group {
     // The data groups in the data directory, for the first command of a cluster.
     std::vector<GroupId> data_groups;
     MetaDefaults defaults;
-    // See ReplicaAllocator.
+    // The replicas of a node that has been unresponsive for this long are replaced.
     Duration replace_after{};
-    // See GroupHostDeps.
+    // The public key derived from this node's token. If empty, this node records no key.
     std::string cluster_key;
     // The sizes of the shards on this node.
     StreamSizes& sizes;
@@ -184,8 +193,8 @@ class MetaGroup final : public Group {
   void note_stalled(GroupId group, NodeId node);
   // Adds data groups. Replies with the new number of data groups.
   void add_groups(std::uint32_t count, MonotonicTime deadline, Reply<std::uint32_t> reply);
-  // Handles the hello of a node. If it is a member and the cluster metadata differs, the leader
-  // updates it, and retries until that succeeds.
+  // Handles the hello in which a connecting node describes itself. If the node is a member and the
+  // cluster metadata differs, the leader updates the metadata, and retries until that succeeds.
   void note_node(const net::NodeRoute& hello_route);
   // Executes a command of server/state/meta/user_table.h, and replies with the resulting users. The
   // errors are those of UserTable::apply().
@@ -193,11 +202,12 @@ class MetaGroup final : public Group {
   // Executes a command of server/state/meta/move_table.h. The errors are those of
   // MoveTable::apply().
   void change_moves(Payload command, MonotonicTime deadline, Reply<Done> reply);
+  // The moves of shards between data groups.
   [[nodiscard]] const MoveTable& moves() const { return state_->moves(); }
   // Decides replica placement. The balancer supplies it with disk usage.
   [[nodiscard]] ReplicaAllocator& allocator() { return allocator_; }
-  // Records the hour in which a key was used, unless it is already recorded. Followers forward this
-  // to the leader.
+  // Records that the user's login key `number` was used in this hour, unless that is already
+  // recorded. Followers forward this to the leader.
   void note_key_use(const std::string& user, std::uint32_t number);
   // Replies with an id that no producer ever had, not even in a history that was rolled back.
   void new_producer(MonotonicTime deadline, Reply<ProducerId> reply);

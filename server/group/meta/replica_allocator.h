@@ -1,6 +1,8 @@
 #pragma once
 
-// Replica placement on the metadata leader.
+// Decides on which nodes the replicas of each Raft group belong. It runs on the leader of the
+// metadata group, the Raft group that stores the cluster metadata. A drained node is one that the
+// operator has asked to give up all its replicas.
 
 #include <cstdint>
 #include <map>
@@ -41,7 +43,7 @@ struct DiskUsage {
 //
 // The algorithm is in placement.h. This class tracks the nodes: which are draining, and which have
 // been unresponsive for so long that their replicas are replaced. Owned by the metadata group;
-// called on its reactor.
+// called on its reactor (event-loop thread).
 class ReplicaAllocator {
  public:
   static constexpr Duration kTick = kSecond;
@@ -66,12 +68,13 @@ class ReplicaAllocator {
   void set_disks(DiskUsage disks) { disks_ = std::move(disks); }
   // The leader of `group` waits for a learner on `node` that does not reply.
   void note_stalled(GroupId group, NodeId node) { stalled_.insert_or_assign(group, node); }
-  // There are several nodes, or a removed one still has replicas, and the address of every node
-  // with replicas is known.
+  // True if placement is needed and possible: there are several nodes, or a removed one still has
+  // replicas, and the address of every node with replicas is known.
   [[nodiscard]] bool active() const;
   // Returns the groups whose replicas should move now, with their new nodes. A leader calls this
-  // every kTick while active(). If only one node is not drained, it gets the only replica of
-  // every group. GroupReplicas::stalled is set where that node is replaced.
+  // every kTick while active(). If only one node is not drained, it gets the only replica of every
+  // group. GroupReplicas::stalled is set for a group whose unresponsive learner (note_stalled()) is
+  // replaced.
   [[nodiscard]] std::vector<GroupReplicas> next(const Now& now);
   // The nodes for `count` new groups: three responsive nodes, or one if there are fewer.
   [[nodiscard]] std::vector<GroupReplicas> place_new_groups(std::size_t count) const;

@@ -1,6 +1,8 @@
 #pragma once
 
-// Connects local shards to cluster-wide size-based retention.
+// Exchanges the messages of size-based retention. A size limit applies to a whole stream, whose
+// shards may be led by different nodes. So the metadata leader (the leader of the Raft group that
+// stores the cluster metadata) adds up the sizes and decides what each shard deletes.
 
 #include <optional>
 
@@ -18,7 +20,8 @@ namespace lignum::server {
 // retention.
 //
 // The metadata leader decides for all nodes (server/state/meta/stream_limits.h), so size-based
-// retention pauses while there is none. Owned by MetaGroup; called on its reactor.
+// retention pauses while there is no such leader. Owned by MetaGroup; called on its reactor
+// (event-loop thread).
 class SizeReporter {
  public:
   static constexpr Duration kTick = 500 * kMillisecond;
@@ -27,9 +30,12 @@ class SizeReporter {
   SizeReporter(const Replica& replica, StreamSizes& sizes, Env& env)
       : replica_(replica), sizes_(sizes), env_(env) {}
 
-  // Returns when it must be called next.
+  // Reports the sizes and, on the metadata leader, decides the trim points. `limit_of` returns the
+  // size limit of a stream. Returns when it must be called next.
   MonotonicTime on_timer(const Now& now, const StreamLimits::LimitOf& limit_of);
+  // Handles the shard sizes that another node reports to the metadata leader.
   void receive(const net::SizeReport& report);
+  // Handles the metadata leader's trim points.
   void receive(const net::SizeCuts& cuts);
 
  private:

@@ -1,6 +1,7 @@
 #pragma once
 
-// Appends the records of one HTTP request, either pipelined or as a single idempotent batch.
+// Appends the records of one HTTP request through the node's cluster client, either pipelined
+// (AppendRun) or as a single idempotent batch. Used by the HTTP handlers that write.
 
 #include <chrono>
 #include <cstddef>
@@ -21,8 +22,8 @@
 
 namespace lignum::server::http {
 
-// Returns a name that is unique across requests and nodes. It prefixes the IDs of records that are
-// stored in parts.
+// Returns a name that is unique across requests and nodes. An oversized record is split into
+// several records, its parts, which share an ID; this name is the prefix of such IDs.
 [[nodiscard]] std::string writer_name();
 
 // Appends the records of one request, and waits for their outcomes.
@@ -39,6 +40,7 @@ class AppendRun final : public AppendListener {
   };
   struct Outcome {
     std::vector<Position> positions;
+    // The number of records that were appended.
     std::uint64_t appended = 0;
     // The first error, if a record was not appended or its outcome is unknown.
     std::optional<Error> error;
@@ -50,7 +52,7 @@ class AppendRun final : public AppendListener {
   AppendRun(const AppendRun&) = delete;
   AppendRun& operator=(const AppendRun&) = delete;
 
-  // Blocks while the client's buffer is full, at most for kBufferWait.
+  // Starts to append a record. Blocks while the client's buffer is full, at most for kBufferWait.
   void add(std::string_view stream, const Record& record) EXCLUDES(mutex_);
   // Blocks until every record has its outcome.
   [[nodiscard]] Outcome wait() EXCLUDES(mutex_);
@@ -76,7 +78,7 @@ struct IdempotencyKey {
   ProducerId producer;
   // Number of records that the producer has appended to the stream before.
   std::uint64_t sequence = 0;
-  // Selects the shard. Without a key, the producer ID does.
+  // The partitioning key, which selects the shard. If it is absent, the producer ID selects it.
   std::optional<std::string> key;
 };
 
@@ -100,7 +102,8 @@ struct IdempotentAck {
 // The bytes that a record counts against a write quota: about its size in an uncompressed batch.
 [[nodiscard]] std::size_t quota_bytes_of(const Record& record);
 
-// Adds a record to a batch. The event time defaults to now. Fails like BatchBuilder::add().
+// Adds a record to a batch. The event time (the record's own timestamp) defaults to now. Fails like
+// BatchBuilder::add().
 [[nodiscard]] Result<void> add_record(BatchBuilder& batch, const Record& record);
 
 }  // namespace lignum::server::http

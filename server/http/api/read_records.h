@@ -1,6 +1,11 @@
 #pragma once
 
-// Reads and counts the records of streams for HTTP requests.
+// Turns the parameters of an HTTP read request into a tail, and sends the tail's records as the
+// reply.
+//
+// A tail reads several shards as one ordered sequence, and a cursor is a line of text from which it
+// resumes. A gap is a range of requested records that no longer exist. A record's event time is set
+// by its producer, and its append time by the leader.
 
 #include <chrono>
 #include <cstdint>
@@ -22,7 +27,6 @@
 namespace lignum::server::http {
 
 // The records that a request's parameters select.
-
 struct RecordSelection {
   // Stream names and patterns.
   std::vector<std::string> names;
@@ -38,7 +42,8 @@ struct RecordSelection {
 enum class TimeOf : std::uint8_t { kEvent, kAppend };
 
 // Reads the names in the path, and the parameters query, since, until, shard, from, last, after,
-// reverse and follow. `now` is the wall clock. The query is charged to `memory`.
+// reverse and follow. `now` is the wall clock, and `by` the timestamp that since and until refer
+// to. The query is charged to `memory`.
 [[nodiscard]] Result<RecordSelection> parse_record_selection(const Request& request, WallTime now,
                                                              TimeOf by, net::MemoryMeter& memory);
 
@@ -51,9 +56,11 @@ enum class TimeOf : std::uint8_t { kEvent, kAppend };
 class RecordSender {
  public:
   struct Options {
+    // True for server-sent events, false for lines.
     bool events = false;
     // Line format only: send the cursor as the last line.
     bool cursor = false;
+    // The maximum number of records to send.
     std::optional<std::uint64_t> limit;
     // Charged for the JSON of each record.
     net::MemoryMeter* memory = &net::MemoryMeter::unlimited();

@@ -1,6 +1,7 @@
 #pragma once
 
-// Executes LogQL metric queries against the cluster.
+// Executes LogQL metric queries, such as sum(rate({app="shop"}[5m])), against the cluster. The
+// handler of Loki's query and query_range endpoints (query_api.cc) calls it.
 
 #include <set>
 #include <string>
@@ -18,9 +19,9 @@
 namespace lignum::server::http {
 
 // Returns the series of a metric query, with a point every `step` from range.start up to and
-// including range.end. Blocks until the query completes or `exchange` is closed. Fails like
-// evaluate_metric() and like a tail, or with kUnavailable if `exchange` is closed. Adds to
-// `warnings` if records are unreadable.
+// including range.end. Blocks until the query completes. Fails with kUnavailable if the HTTP
+// connection of `exchange` closes first, and passes on the errors of reading records and of
+// evaluate_metric(). Adds to `warnings` if records are unreadable.
 [[nodiscard]] Result<std::vector<LokiSeries>> loki_metric(const Backend& backend,
                                                           Exchange& exchange,
                                                           const LokiQuery& query,

@@ -33,10 +33,12 @@ struct TimestampRange {
 [[nodiscard]] Result<void> take_loki_parameters(Request& request, net::MemoryMeter& memory,
                                                 std::initializer_list<std::string_view> known);
 
-// Nanoseconds, seconds (up to ten digits, or with a fraction) or RFC 3339. The default is now.
+// Reads the parameter `name` as a time: nanoseconds since the epoch, seconds (up to ten digits, or
+// with a fraction) or RFC 3339. The default is the current time.
 [[nodiscard]] Result<TimeNs> loki_time(const Request& request, std::string_view name);
 
-// The parameters start, end and since. `lookback` is the default of since.
+// Reads the time range from the parameters `start`, `end` and `since`. `lookback` is the default of
+// `since`, which is the length of the range if `start` is missing.
 [[nodiscard]] Result<TimestampRange> loki_bounds(
     const Request& request, std::chrono::nanoseconds lookback = std::chrono::hours(1));
 
@@ -57,7 +59,8 @@ struct TimestampRange {
 // True for direction=backward, which is the default.
 [[nodiscard]] Result<bool> loki_is_backward(const Request& request);
 
-// From the header X-Loki-Response-Encoding-Flags. The reply lists the flags that were applied.
+// Returns where the client wants a line's metadata in the reply, according to the header
+// X-Loki-Response-Encoding-Flags.
 [[nodiscard]] LabelStyle label_style(const Request& request);
 
 }  // namespace lignum::server::http

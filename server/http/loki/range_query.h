@@ -1,6 +1,10 @@
 #pragma once
 
 // Reads the records that a Loki query selects, and converts them into result lines.
+//
+// The handlers of Loki's query, label and tail endpoints share it. Records are read through a Tail,
+// the client's reader over the shards of several streams. The nodes apply the query's filter
+// (LokiQuery::query); the query's pipeline stages, such as `| json`, run here.
 
 #include <cstdint>
 #include <functional>
@@ -23,17 +27,18 @@
 
 namespace lignum::server::http {
 
-// A range of event times. Records store them with millisecond precision.
+// A range of event times, the timestamps that producers assign. Records store them with millisecond
+// precision.
 struct LokiRange {
   WallTime start{};
   // Exclusive.
   WallTime end{};
 };
 
-// Returns the event times of all lines with these timestamps.
+// Converts a range of Loki's nanosecond timestamps into the event times that cover it.
 [[nodiscard]] LokiRange event_times_of(const TimestampRange& range);
 
-// read_logql(), for the streams that exist now.
+// Parses a LogQL query, and resolves its `stream` conditions against the streams that exist now.
 [[nodiscard]] Result<LokiQuery> loki_query(Client& client, std::string_view text,
                                            net::MemoryMeter& memory);
 
@@ -43,8 +48,10 @@ struct LokiRange {
 // A field that no record has. Counting by it lists all fields (Counts::other_fields).
 inline constexpr std::string_view kNoField = "__name__";
 
+// Options of open_loki_tail().
 struct LokiReading {
-  // As TailOptions::count.
+  // If set, the nodes count the records in this way, and the tail returns Counts. It still returns
+  // the records that a node cannot count.
   std::optional<CountBy> count = std::nullopt;
 };
 // Opens a tail of the matching records in append order, without running the query's stages. Returns
@@ -66,6 +73,7 @@ class LokiReader {
   LokiReader(Client& client, Exchange& exchange, net::MemoryMeter& memory)
       : client_(client), exchange_(exchange), memory_(memory) {}
 
+  // Which lines to return, and in which order.
   struct Selection {
     TimestampRange range;
     // Newest first.
@@ -86,7 +94,7 @@ class LokiReader {
                                         const CountBy& by,
                                         const std::function<void(const Counts&)>& visit);
 
-  // The reply with the warnings, or with the error.
+  // Returns the HTTP reply: `body` with warnings() added, or the error in Loki's format.
   [[nodiscard]] Reply reply(Result<std::string> body);
 
   [[nodiscard]] Client& client() { return client_; }

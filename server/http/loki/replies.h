@@ -32,11 +32,12 @@ struct DetectedField {
   std::string parser;
 };
 
-// All labels, and those that `| json` or `| logfmt` find. They are charged to `memory` until the
-// request ends; fails as MemoryMeter::add().
+// Returns the labels of `rows`, and the labels that `| json` or `| logfmt` would extract from their
+// lines. The result is charged to `memory` until the request ends; fails if that is refused.
 [[nodiscard]] Result<std::vector<DetectedField>> detected_fields(std::span<const LokiRow> rows,
                                                                  net::MemoryMeter& memory);
 
+// One line of a query result, with its labels.
 struct LokiLine {
   // In nanoseconds since 1970.
   std::int64_t time = 0;
@@ -54,10 +55,11 @@ enum class LabelStyle : std::uint8_t {
 [[nodiscard]] std::string loki_lines(std::span<const LokiLine> lines, LabelStyle style);
 // A message of `tail`, which has the new lines in the same form.
 [[nodiscard]] std::string loki_live_lines(std::span<const LokiLine> lines, LabelStyle style);
-// A message of `tail` about records that cannot be sent. Their timestamps are unknown, so it has
-// `now`, in nanoseconds since 1970.
+// A message of `tail` about a gap: records that were trimmed or lost and cannot be sent. Their
+// timestamps are unknown, so the message carries `now`, in nanoseconds since 1970.
 [[nodiscard]] std::string loki_live_gap(const Gap& gap, std::int64_t now);
 
+// One value of a metric series. The time is in milliseconds since 1970.
 struct LokiPoint {
   TimeMs time = 0;
   double value = 0;
@@ -85,6 +87,7 @@ struct LokiSeries {
 // The reply to `series`: the labels of each.
 [[nodiscard]] std::string loki_series(std::span<const std::vector<Field>> series);
 
+// The amount of data that a selector matches. Lignum has no chunks and reports one per stream.
 struct LokiStats {
   std::uint64_t streams = 0;
   std::uint64_t chunks = 0;

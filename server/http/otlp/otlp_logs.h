@@ -16,16 +16,17 @@
 
 namespace lignum::server::http {
 
-// Decodes a request. `stream`, if set, must be a valid name and applies to all records; otherwise
-// each resource's service.name names the stream. Fails with kInvalidArgument if the body is in
-// another format. Charges `memory` and fails like PushBatchBuilder. A malformed attribute is kept
-// as it was sent.
+// Decodes a request into records, each with the name of the stream (Lignum's topic) to append it
+// to. If `stream` is set, it must be a valid name and applies to all records; otherwise each
+// resource's service.name names the stream. A malformed attribute is kept as it was sent. Fails
+// with kInvalidArgument if the body is in another format. The records are charged to `memory`, and
+// the call fails if a charge is refused.
 [[nodiscard]] Result<PushBatch> read_otlp_logs(
     std::string_view body, Encoding encoding, std::optional<std::string_view> stream,
     net::MemoryMeter& memory = net::MemoryMeter::unlimited());
 
-// The body of a reply with status 200. It has a partial_success if part of the request was rejected
-// (PushBatch).
+// Returns the body of a reply with status 200. If part of the request was rejected, the body has a
+// partial_success with the number of `refused` records and `error_message`.
 [[nodiscard]] std::string otlp_success(Encoding encoding, std::uint64_t refused,
                                        std::string_view error_message);
 // The body of any other reply: a google.rpc.Status.

@@ -38,7 +38,8 @@ struct OtlpLogRecord {
 // attributes of its scope and its resource. If a name occurs twice, both fields are kept.
 class OtlpRecords {
  public:
-  // `stream` is used for all records. Without it, the resource's service.name is.
+  // `stream` names the stream (Lignum's topic) for all records. If it is empty, each resource's
+  // service.name names the stream.
   OtlpRecords(std::optional<std::string_view> stream, net::MemoryMeter& memory)
       : chosen_stream_(stream), records_(memory) {}
 
@@ -47,13 +48,16 @@ class OtlpRecords {
   void begin_scope(std::string name, std::string version, std::vector<Field> attributes);
   void add(OtlpLogRecord log);
 
+  // Appends an attribute to a list that the decoder is building, and charges its memory.
   void add_attribute(std::string_view name, std::string value, std::vector<Field>& attributes) {
     records_.add_field(name, std::move(value), attributes);
   }
-  // See PushBatchBuilder.
+  // Reports a part of the request that could not be decoded, and how many records it may have held.
   void refuse(std::string why, std::uint64_t records) { records_.refuse(std::move(why), records); }
+  // True once the request's memory limit has refused a charge. Nothing is added after that.
   [[nodiscard]] bool full() const { return records_.full(); }
   [[nodiscard]] net::MemoryMeter& memory() const { return records_.memory(); }
+  // Returns the records. Fails if full(), or if a part was refused and no record was decoded.
   [[nodiscard]] Result<PushBatch> take() &&;
 
  private:

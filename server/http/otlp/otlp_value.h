@@ -14,8 +14,9 @@
 
 namespace lignum::server::http {
 
-// `value` is a protobuf message. Its text may be 40 times as long, and counts as scratch memory;
-// it is incomplete if that is refused.
+// `value` is an encoded protobuf AnyValue. The text may be 40 times as long, so it is charged to
+// `memory` as temporary memory. If the charge is refused, the text is incomplete and memory.check()
+// fails.
 [[nodiscard]] std::string otlp_text(std::string_view value, net::MemoryMeter& memory);
 // `value` is an object such as {"stringValue":"web1"}.
 [[nodiscard]] std::string otlp_text(const boost::json::value& value);

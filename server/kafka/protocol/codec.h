@@ -100,7 +100,8 @@ template <class Self>
 class Fields {
  public:
   [[nodiscard]] std::int16_t version() const { return version_; }
-  // A field of the versions from `first` on, and one of those from `first` to `last`.
+  // since() visits a field that exists from version `first` on. between() visits a field that
+  // exists in the versions from `first` to `last`, inclusive.
   void since(std::int16_t first, auto& field) {
     if (version_ >= first) static_cast<Self&>(*this)(field);
   }
@@ -199,7 +200,7 @@ class Writer : public Fields<Writer> {
  public:
   explicit Writer(std::int16_t version) : Fields(version) {}
 
-  // Returns everything that was written, after its length as 32 bits. Call it once.
+  // Returns everything that was written, preceded by its length as 32 bits. Call it once.
   [[nodiscard]] std::vector<Payload> frame();
 
   template <std::signed_integral Number>
@@ -248,9 +249,10 @@ class Writer : public Fields<Writer> {
 
 // The header of every request, after the length prefix.
 struct RequestHeader {
+  // The API key, which identifies the request type.
   std::int16_t key = 0;
   std::int16_t version = 0;
-  // The reply begins with it.
+  // The correlation ID, which the reply repeats at its beginning.
   std::int32_t correlation = 0;
   std::string client;
   void fields(auto& f) { f(key), f(version), f(correlation), f(client); }

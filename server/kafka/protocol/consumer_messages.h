@@ -1,6 +1,12 @@
 #pragma once
 
-// The messages of Kafka's consumer groups, in the classic protocol (codec.h).
+// The requests and responses of Kafka's consumer groups, in the classic protocol. Each struct is
+// the request of that name in Kafka's protocol guide, and fields() lists its fields in wire order
+// for the Reader and Writer of codec.h.
+//
+// Field names are shortened: `member` is member_id, `instance` is group_instance_id (KIP-345),
+// `data` is a member's protocol metadata, `text` is the metadata string of a committed offset, and
+// `operations` is authorized_operations.
 
 #include <cstdint>
 #include <optional>
@@ -177,7 +183,7 @@ struct OffsetCommit {
 
 struct OffsetFetch {
   std::string group;
-  // Null: all that have an offset.
+  // Null requests all partitions that have a committed offset.
   std::optional<std::vector<TopicOf<std::int32_t>>> topics;
   void fields(auto& f) { f(group), f(topics); }
 

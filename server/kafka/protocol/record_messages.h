@@ -1,7 +1,8 @@
 #pragma once
 
-// The messages by which Kafka clients connect, write and read (codec.h). Each request names its
-// response. The fields are those of Kafka's protocol guide, in the versions that apis.cc lists.
+// The messages by which Kafka clients connect, write and read. Each struct is the request of that
+// name in Kafka's protocol guide, in the versions that apis.cc lists, and contains its Response.
+// fields() lists the fields in wire order for the Reader and Writer of codec.h.
 
 #include <cstddef>
 #include <cstdint>
@@ -73,7 +74,7 @@ struct SaslAuthenticate {
 };
 
 struct Metadata {
-  // Null: all. In version 0 an empty list means that.
+  // Null requests all topics. In version 0, an empty list does.
   std::optional<std::vector<std::string>> topics;
   bool may_create = true;
   bool wants_cluster_operations = false, wants_topic_operations = false;
@@ -189,6 +190,7 @@ struct Fetch {
   std::int8_t isolation = 0;
   std::int32_t session = 0, session_epoch = -1;
   std::vector<TopicOf<Partition>> topics;
+  // The partitions to remove from an incremental fetch session (KIP-227).
   std::vector<TopicOf<std::int32_t>> forgotten;
   std::string rack;
   void fields(auto& f) {
@@ -205,6 +207,7 @@ struct Fetch {
     struct Partition {
       std::int32_t partition = 0;
       Code error = Code::kNone;
+      // Kafka's high watermark, last stable offset and log start offset.
       std::int64_t watermark = -1, stable_offset = -1, start_offset = -1;
       std::vector<Aborted> aborted{};
       std::int32_t preferred_replica = -1;
@@ -229,7 +232,7 @@ struct ListOffsets {
 
   struct Partition {
     std::int32_t partition = 0, leader_epoch = -1;
-    // Or one of the two above.
+    // The timestamp to look up, or kLatest or kEarliest.
     std::int64_t time_ms = 0;
     void fields(auto& f) { f(partition), f.since(4, leader_epoch), f(time_ms); }
   };

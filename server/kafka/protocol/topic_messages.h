@@ -1,6 +1,9 @@
 #pragma once
 
-// The messages by which Kafka clients manage topics (codec.h).
+// The messages by which Kafka clients manage topics. Each request struct has its name from Kafka's
+// protocol guide and contains its Response. fields() lists the fields in wire order for the Reader
+// and Writer of codec.h. A setting is what Kafka calls a config, and a placement is a replica
+// assignment.
 
 #include <cstdint>
 #include <optional>
@@ -105,7 +108,7 @@ struct CreatePartitions {
 struct DeleteRecords {
   struct Partition {
     std::int32_t partition = 0;
-    // The first one to keep. -1: the end.
+    // The first offset to keep. -1 deletes all records.
     std::int64_t offset = 0;
     void fields(auto& f) { f(partition), f(offset); }
   };

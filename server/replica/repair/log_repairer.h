@@ -1,6 +1,12 @@
 #pragma once
 
-// Repairs a corrupt log from the other members of its group (the I invariants).
+// Repairs a corrupt log with entries from the other members of its Raft group
+// (docs/design/0007-log-repair.md, the I invariants). The group host, which opens and runs the
+// groups of a node, runs a LogRepairer in place of the Replica until the log is complete.
+//
+// Below, "a state" is the content of the group's state machine at one index; members transfer it as
+// a snapshot file. A state "reaches" a log if replay can continue from it without a gap. A round is
+// one request to each member in turn.
 
 #include <cstddef>
 #include <cstdint>
@@ -38,8 +44,8 @@ namespace lignum::server {
 // During the repair the replica does not vote, acknowledge or campaign. It still supplies the
 // intact parts of its log to other members.
 //
-// If the log does not show how far it reached, only a leader can determine its end
-// (repair_source.h).
+// If the corruption hides which entry was the last one of the log, only a leader can determine
+// where the repaired log must end (repair_source.h).
 //
 // If no member has the missing entries any more, because they were cleaned everywhere or never
 // committed, the log is rebuilt from the state of a healthy member and the log up to that state. A
@@ -50,7 +56,8 @@ namespace lignum::server {
 // If the disk failed to read part of the log, the log is also rescanned periodically, because the
 // error may be transient.
 //
-// Owned by the group host; runs on the group's reactor. I/O runs on the pools, one task at a time.
+// Owned by the group host; runs on the group's reactor (event-loop thread). I/O runs on the thread
+// pools, one task at a time.
 class LogRepairer {
  public:
   // Maximum number of members to query. Further ones are ignored.
@@ -76,25 +83,31 @@ class LogRepairer {
 
   struct Deps {
     GroupId group;
+    // Distinguishes this group from an earlier one that had the same id.
     GroupIncarnation incarnation;
     ReplicaId self;
-    // The newest recovery from a lost quorum that this replica knows.
+    // The number of the newest forced recovery from a lost quorum (raft/recovery.h) that this
+    // replica knows.
     std::uint64_t recovery = 0;
     // Set if the log is intact and begins at this entry, but no local state reaches it. The state
-    // of another member is fetched and used when the log is opened. With `rebuild_log` the log is
-    // rebuilt from that state, because an earlier state did not help.
+    // of another member is fetched and used when the log is opened.
     std::optional<Index> state_from{};
+    // With `state_from`: also rebuilds the log from the fetched state, because fetching a state
+    // alone did not help in an earlier attempt.
     bool rebuild_log = false;
     // The known members of the group. Members that send messages are added.
     std::vector<ReplicaId> peers;
     Env& env;
-    // Checks the log. Runs on the background pool. Empty: the log only has to be opened again.
+    // Scans the log for corruption and returns the repair to carry out. Runs on the background
+    // pool. If this function is empty, the log only has to be opened again.
     std::function<Result<std::unique_ptr<storage::LogRepair>>()> begin;
     // Opens the directory of the group's snapshot files. Runs on the background pool.
     std::function<Result<std::shared_ptr<storage::Directory>>()> snapshot_files;
     // Returns the error if a sync of one of the group's directories failed.
     std::function<std::optional<Error>()> sync_error;
+    // The unit of the k...Ticks constants.
     Duration tick = 50 * kMillisecond;
+    // The size limit for the entries in one reply.
     std::size_t chunk_bytes = net::kRepairChunkBytes;
     // Called once, from a posted task on the reactor, when the log is complete. `repaired` is true
     // if anything was repaired.

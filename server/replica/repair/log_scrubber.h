@@ -30,7 +30,7 @@ struct ScrubRate {
 // verifies every checksum. A read error counts as corruption after kTriesMax attempts, because
 // otherwise the rest of the log would never be checked.
 //
-// Part of a replica in a group with several members; called on its reactor.
+// Part of a replica in a group with several members; called on its reactor (event-loop thread).
 class LogScrubber {
  public:
   // Failed reads of one position before it counts as corrupt.
@@ -49,6 +49,7 @@ class LogScrubber {
   void tick(MonotonicTime now);
   // A chunk is being read.
   [[nodiscard]] bool busy() const { return busy_; }
+  // The number of completed passes over the log.
   [[nodiscard]] std::uint64_t passes() const { return passes_; }
 
  private:

@@ -1,6 +1,8 @@
 #pragma once
 
-// The serving side of log repair (net/peer/repair_messages.h, the I invariants).
+// The serving side of log repair: answers the requests (net/peer/repair_messages.h) that a
+// LogRepairer sends from a member whose log is corrupt (the I invariants). A snapshot file holds a
+// group's whole state at one index.
 
 #include <cstddef>
 #include <cstdint>
@@ -23,17 +25,18 @@ namespace lignum::server {
 // Sends entries from a healthy replica's log, or its newest snapshot file, to a member with a
 // corrupt log.
 //
-// Any replica sends entries. If the corrupt member does not know how far its own log reached, only
-// a leader replies, after a majority has confirmed its leadership since the request. Its log
-// contains everything that was committed, or can still be committed, with the help of the lost
-// entries (docs/design/0007-log-repair.md).
+// Any replica sends entries. If the corrupt member does not know which entry was its last one, it
+// also asks where the log ends. Only a leader answers that question, after a majority has confirmed
+// its leadership since the request. Such a leader's log contains every entry that was committed, or
+// can still be committed, because the corrupt member once acknowledged it
+// (docs/design/0007-log-repair.md).
 //
 // Snapshots (snapshot_sender.h) are read in the same way but have their own messages, because only
 // a leader sends one, within a Raft session, and it replaces the log instead of filling its gaps.
 //
 // At most one log chunk per member and one snapshot file chunk are read at a time. The snapshot
 // file stays open while it is requested, so it cannot disappear. Part of a replica; called on its
-// reactor.
+// reactor (event-loop thread).
 class RepairSource {
  public:
   // A snapshot file is closed after this time without a request.
@@ -41,17 +44,19 @@ class RepairSource {
 
   struct Deps {
     GroupId group;
+    // Distinguishes this group from an earlier one that had the same id.
     GroupIncarnation incarnation;
     Env& env;
     storage::Log& log;
     storage::Directory& snapshot_files;
     const raft::Core& core;
     std::size_t chunk_bytes = net::kRepairChunkBytes;
-    // See Replica::confirm_read.
+    // Confirms with a majority that this replica still leads, then calls the callback (ReadIndex).
     std::function<void(ReadWaiters::Callback)> confirm;
-    // This log cannot be read either.
+    // Called if this replica's own log turns out to be unreadable.
     std::function<void(const Error&)> on_corruption;
-    // No snapshot file reaches this entry. Requests a new one if the entry has been applied.
+    // Called if a member needs a snapshot file at this index or later and there is none. The
+    // replica writes a new one if it has applied the entry.
     std::function<void(Index)> need_snapshot_file;
   };
   explicit RepairSource(Deps deps);

@@ -2,6 +2,8 @@
 
 // Downloads a snapshot file during log repair (net/peer/repair_messages.h,
 // docs/design/0007-log-repair.md).
+//
+// A snapshot file holds a group's whole state at one index.
 
 #include <cstddef>
 #include <cstdint>
@@ -21,16 +23,17 @@
 namespace lignum::server {
 
 // Fetches a snapshot file of the group's state from a healthy member. This is needed if no member
-// still has the lost entries of a log, or if no local state reaches the beginning of the log.
+// still has the lost entries of a log, or if every local copy of the state is so old that the log
+// no longer has the entries that follow it.
 //
 //     begin ─► request ─► chunk ─► staged ─┐     complete and verified ─► done(its position)
 //               ▲   ▲                      │
 //               │   └──────────────────────┘     no member has a file ─► done(nothing)
 //               └── no file, or no reply: try the next member
 //
-// The data is written to image.part. It becomes a real snapshot file when the log has reached its
-// entry (storage/node/snapshot_file_transfer.h), and has no effect until then. Owned by a
-// LogRepairer; runs on the group's reactor.
+// The data is staged in the temporary file image.part. It becomes a real snapshot file when the log
+// has reached its entry (storage/node/snapshot_file_transfer.h), and has no effect until then.
+// Owned by a LogRepairer; runs on the group's reactor (event-loop thread).
 class SnapshotFetcher {
  public:
   // How long to wait for a reply, and the number of attempts per member.
@@ -39,18 +42,21 @@ class SnapshotFetcher {
 
   struct Deps {
     GroupId group;
+    // Distinguishes this group from an earlier one that had the same id.
     GroupIncarnation incarnation;
     ReplicaId self;
-    // The newest recovery from a lost quorum that this replica knows.
+    // The number of the newest forced recovery from a lost quorum (raft/recovery.h) that this
+    // replica knows.
     std::uint64_t recovery = 0;
     Env& env;
     // Opens the directory of the group's snapshot files. Runs on the background pool.
     std::function<Result<std::shared_ptr<storage::Directory>>()> directory;
     // Runs work on that pool, one task at a time. `then` is not called if the owner stops first.
     std::function<void(Work, std::function<void(const Result<void>&)> then)> run;
-    // One of these is called once for each begin(), never during it. `failed`: the snapshot file
-    // cannot be stored on this node (kNoSpace, kIo).
+    // Either `done` or `failed` is called once for each begin(), never during it. `done` receives
+    // the position of the fetched file, or nothing if no member has one.
     std::function<void(const std::optional<storage::LogPosition>&)> done;
+    // The snapshot file cannot be stored on this node (kNoSpace, kIo).
     std::function<void(const Error&)> failed;
   };
   explicit SnapshotFetcher(Deps deps);

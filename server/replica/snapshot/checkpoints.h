@@ -1,6 +1,11 @@
 #pragma once
 
-// Durable copies of a group's state: checkpoints in the state store, and snapshot files.
+// Durable copies of a group's state, from which a Replica restarts: checkpoints in the state store,
+// and snapshot files.
+//
+// A state machine exposes its state as key-value pairs ("pairs" below). The state store is the
+// LevelDB database that all groups of a node share. A snapshot, which a leader sends to a follower,
+// is a snapshot file together with the retained log.
 
 #include <cstddef>
 #include <cstdint>
@@ -24,8 +29,8 @@
 
 namespace lignum::server {
 
-// The position of a state: the last applied entry, its append time, and the group's hash chain
-// after it.
+// The position of a state: the last applied entry, its append time, and the group's hash chain (a
+// running hash over all entries) after it.
 struct AppliedPosition {
   LogId id;
   WallTime append_time{};
@@ -47,10 +52,12 @@ struct AppliedPosition {
 // A snapshot file alone is sufficient for a start. If the disk has no space for the batch, a
 // snapshot file is written instead, and the next checkpoint writes every pair.
 //
-// Owned by a replica; called on its reactor. Writes run on the background pool, one at a time. A
-// failed write is reported, and the next checkpoint writes every pair. Until then the log is kept.
+// Owned by a replica; called on its reactor (event-loop thread). Writes run on the background pool,
+// one at a time. A failed write is reported, and the next checkpoint writes every pair. Until then
+// the log is kept.
 class Checkpoints {
  public:
+  // `incarnation` distinguishes the group from an earlier one that had the same id.
   // `snapshot_files` is the group's own directory. References must outlive this object.
   Checkpoints(GroupId group, GroupIncarnation incarnation, storage::StateStore& store,
               std::shared_ptr<storage::Directory> snapshot_files, Env& env);
@@ -75,11 +82,12 @@ class Checkpoints {
     // group that shares it.
     bool store_corrupt = false;
   };
-  // Restores `machine` to the newest intact state within (log_floor - 1 .. log_last), from the
-  // state store if possible, otherwise from a snapshot file. If log_floor is 1, an empty machine at
-  // index 0 is valid, too. A snapshot file that is newer than the store may belong to a snapshot,
-  // together with the log; then the log need not have the records that the older state shows to
-  // readers.
+  // `log_floor` and `log_last` are the first and last index of the log. Restores `machine` to the
+  // newest intact state at an index from log_floor - 1 to log_last, from the state store if
+  // possible, otherwise from a snapshot file. If log_floor is 1, an empty machine at index 0 is
+  // valid, too. A snapshot file that is newer than the store may have been installed from a leader,
+  // together with the log. That log may lack records that the store's older state still lists as
+  // readable.
   //
   // Fails with kCorrupt if there is no such state, or if the checkpoint is above log_last, which
   // means that records are missing. Called once, before begin(). Blocks; only called at startup.
@@ -87,9 +95,10 @@ class Checkpoints {
   // restore() failed because the log begins after every stored state.
   [[nodiscard]] bool out_of_reach() const { return out_of_reach_; }
 
-  // Completes the installation of a snapshot that a crash interrupted after the switch, or removes
-  // its staged files. Returns a message for the operator, or an empty text if there was nothing to
-  // do. Called at startup, after the log is opened and before restore().
+  // Completes the installation of a snapshot that a crash interrupted after the new log had
+  // replaced the old one. If the crash came earlier, removes the snapshot's temporary files.
+  // `id_at` looks up entries of the log. Returns a message for the operator, or an empty text if
+  // there was nothing to do. Called at startup, after the log is opened and before restore().
   Result<std::string> settle_snapshot(const storage::EntryLookup& id_at);
 
   // A snapshot at `index` was installed; all older snapshot files are gone. The next checkpoint
@@ -101,6 +110,7 @@ class Checkpoints {
   // The state store was deleted and is empty. The next checkpoint writes every pair.
   void store_was_replaced();
 
+  // True while a checkpoint is being written.
   [[nodiscard]] bool busy() const { return busy_; }
   enum class SnapshotFile : std::uint8_t { kNotNeeded, kNeeded };
   // Writes a checkpoint of `machine`, whose state is at `position`, and a snapshot file if

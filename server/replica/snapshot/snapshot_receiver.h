@@ -1,6 +1,11 @@
 #pragma once
 
-// The receiving side of snapshots.
+// The receiving side of Raft snapshots; snapshot_sender.h is the leader's side.
+//
+// A snapshot consists of a snapshot file, which holds the group's state at one index, and the
+// retained log up to that index, which holds the records. The leader offers the snapshot, and the
+// follower pulls it. Received data is staged: written to temporary files next to the live ones. The
+// hash chain is a running hash over a group's entries, by which replicas compare their logs.
 
 #include <cstddef>
 #include <cstdint>
@@ -40,7 +45,8 @@ namespace lignum::server {
 //
 //     accept ── restore_work, as one flush ── finish: the state is that of the snapshot
 //
-// Owned by a replica; called on its reactor. A failed write to the staged files ends the transfer.
+// Owned by a replica; called on its reactor (event-loop thread). A failed write to the staged files
+// ends the transfer.
 class SnapshotReceiver {
  public:
   // A chunk that has not arrived after this time is requested again.
@@ -51,6 +57,7 @@ class SnapshotReceiver {
 
   struct Deps {
     GroupId group;
+    // Distinguishes this group from an earlier one that had the same id.
     GroupIncarnation incarnation;
     Env& env;
     storage::Log& log;
@@ -65,6 +72,7 @@ class SnapshotReceiver {
   // replica. If a snapshot is not above `commit`, no chunk is needed and `ready` is called
   // immediately.
   void receive(net::PeerMessage message, Term term, Index commit);
+  // Called every Raft tick with the replica's commit index. Drives retries and timeouts.
   void tick(Index commit);
 
   // A snapshot that this replica needs is being received.

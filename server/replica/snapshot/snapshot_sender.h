@@ -2,6 +2,9 @@
 
 // The sending side of snapshots: SnapshotSender, and the rate limit that all senders of a node
 // share.
+//
+// A snapshot consists of a snapshot file, which holds the group's state at one index, and the
+// retained log up to that index, which holds the records.
 
 #include <atomic>
 #include <cstddef>
@@ -58,8 +61,8 @@ class TransferRateLimiter {
 // A transfer has succeeded when the core has left the state kSnapshot for the follower. It fails
 // after kIdleTicks without a pull; the core then requests it again.
 //
-// During a transfer the log after the snapshot file is not cleaned (pinned()), because the follower
-// needs it next. Owned by a replica; called on its reactor.
+// During a transfer the log after the snapshot file is not deleted (pinned()), because the follower
+// needs it next. Owned by a replica; called on its reactor (event-loop thread).
 class SnapshotSender {
  public:
   // A transfer fails after this time without a message from the follower.
@@ -69,6 +72,7 @@ class SnapshotSender {
 
   struct Deps {
     GroupId group;
+    // Distinguishes this group from an earlier one that had the same id.
     GroupIncarnation incarnation;
     Env& env;
     storage::Log& log;
@@ -85,7 +89,9 @@ class SnapshotSender {
   };
   explicit SnapshotSender(Deps deps);
 
+  // Starts the transfer that the Raft core has requested for a follower.
   void want(const raft::SendSnapshot& request);
+  // Handles a follower's request for the next chunk.
   void on_pull(net::SnapshotPull pull);
   // `core` is that of the leader that requested the transfers.
   void tick(const raft::Core& core);
@@ -99,6 +105,7 @@ class SnapshotSender {
   [[nodiscard]] std::uint64_t sent() const { return sent_; }
   // A read is running, perhaps for a transfer that has ended.
   [[nodiscard]] bool reading() const { return reads_started_ != reads_done_; }
+  // The number of completed disk reads, by which the replica detects a stuck disk.
   [[nodiscard]] std::uint64_t reads_done() const { return reads_done_; }
 
  private:

@@ -2,6 +2,11 @@
 
 // The nodes of the cluster, and which of them should hold the replicas of each group.
 //
+// A group is a Raft group; data groups store shards. An incarnation is an id that distinguishes a
+// recreated data directory or replica from its predecessor. The epoch is the version number of the
+// cluster metadata. A command version numbers the set of log commands that a build understands;
+// each node reports its version in its hello, the first message on a connection.
+//
 // Part of the cluster metadata (meta_state.h) and changed only by its commands, so every node has
 // the same map. It describes the desired state, toward which the groups
 // (server/group/membership_reconciler.h) and the nodes (server/group/host/replica_reconciler.h)
@@ -29,7 +34,7 @@ namespace lignum::server {
 [[nodiscard]] Result<void> check_command_supported(std::span<const net::NodeRoute> members,
                                                    std::uint32_t command_version);
 // Fails with kUnsupported if the logs may contain commands that a new member does not understand.
-// It must understand as much as the oldest member.
+// The new member's `command_version` must be at least the lowest one among `members`.
 [[nodiscard]] Result<void> check_joining_node(std::span<const net::NodeRoute> members,
                                               std::uint32_t command_version);
 
@@ -47,11 +52,14 @@ class ClusterMap {
   Result<NodeId> add_node(NodeIncarnation incarnation, std::optional<NodeId> replaces);
   // The following methods return kNotFound for a node that is not a member.
   Result<void> remove_node(NodeId node);
-  // Takes the address, start number and zone from `hello_route`.
+  // Updates a node's address, start number (how often it has started) and zone (failure domain) to
+  // the values in `hello_route`, which the node has reported.
   Result<void> set_address(const net::NodeRoute& hello_route);
+  // The replicas of a draining node are moved to other nodes.
   Result<void> set_draining(NodeId node, bool draining);
-  // A new replica gets a new incarnation, derived from `epoch`, so that it is not mistaken for an
-  // earlier replica on the same node. Fails with kInvalidArgument if there is no such group.
+  // Sets the nodes that should hold a group. A new replica gets a new incarnation, derived from
+  // `epoch`, so that it is not mistaken for an earlier replica on the same node. Fails with
+  // kInvalidArgument if there is no such group.
   Result<void> set_replicas(const GroupReplicas& wanted, Epoch epoch);
   // Adds a group, whose first voters are these replicas.
   Result<void> add_group(const GroupReplicas& wanted, Epoch epoch);
@@ -59,6 +67,7 @@ class ClusterMap {
   // In the order in which they joined.
   [[nodiscard]] const std::vector<net::NodeRoute>& nodes() const { return nodes_; }
   [[nodiscard]] const net::GroupRoutes& groups() const { return groups_; }
+  // The id that the next new node gets.
   [[nodiscard]] NodeId next_node() const { return next_node_; }
 
   // Groups that have changed since the last call.

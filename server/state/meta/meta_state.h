@@ -1,15 +1,22 @@
 #pragma once
 
-// The state machine of the metadata group. It holds the cluster's identity and nodes, the streams
-// and the placement of their shards, the next producer id, and the users.
+// The state machine of the metadata group, the Raft group that stores the cluster metadata. It
+// holds the cluster's identity and nodes, the streams and the placement of their shards, the next
+// producer id, and the users.
 //
-// Owned by a MetaGroup; called on its reactor. All its decisions (stream ids, placements, the
-// epoch) are a function of the log, so all replicas agree. A rejected command is not an error of
-// apply(); last_outcome() returns its result. After the metadata changes, table() returns a new
-// snapshot with a higher epoch.
+// A data group is a Raft group that stores shards of many streams. A section is the contiguous
+// offset range of a shard that one Raft group stores; moving the shard to another group seals the
+// section and starts a new one. The token is the cluster's shared secret; only the public key
+// derived from it (`cluster_key`) is stored here. The epoch is the version number of the metadata.
 //
-// Key-value pairs: "c" -> ClusterRecord, "g" group (big-endian u32) -> GroupRecord, "m" ->
-// BalanceRecord, "t" stream id (big-endian u64) -> StreamRecord, "u" name -> UserRecord.
+// Owned by a MetaGroup; called on its reactor (event-loop thread). All its decisions (stream ids,
+// placements, the epoch) are a function of the log, so all replicas agree. A rejected command is
+// not an error of apply(); last_outcome() returns its result. After the metadata changes, table()
+// returns a new snapshot with a higher epoch.
+//
+// The state is saved as these key-value pairs, with protobuf values: "c" -> ClusterRecord, "g"
+// group (big-endian u32) -> GroupRecord, "m" -> BalanceRecord, "t" stream id (big-endian u64) ->
+// StreamRecord, "u" name -> UserRecord.
 
 #include <array>
 #include <cstddef>
@@ -57,11 +64,14 @@ namespace lignum::server {
 
 using ClusterId = std::array<std::byte, 16>;
 
-// Ids reserved for each producer, which gets one of them; see kIdsPerStream.
+// The number of ids reserved for each producer, which gets one of them at random. If a data
+// directory is rolled back and the same range is reserved again, an id is thus very unlikely to
+// repeat.
 inline constexpr std::int64_t kIdsPerProducer = std::int64_t{1} << 28;
 
 struct InitClusterCommand {
   ClusterId cluster{};
+  // The node that creates the cluster.
   ReplicaId node;
   std::vector<GroupId> data_groups;  // ascending, not empty
   // Additional initial members.
@@ -71,12 +81,13 @@ struct InitClusterCommand {
 struct CreateStreamCommand {
   std::string name;
   std::uint32_t shards = 0;
+  // The age limit, and the size limit of the whole stream. -1: no limit.
   std::int64_t retention_ms = -1;
   std::int64_t retention_bytes = -1;
   // A random number that selects one of the reserved ids for the stream.
   std::uint64_t pick = 0;
   ConfigChanges config{};
-  // As in net::StreamRoute.
+  // The user whose shard quota the stream counts against. Empty if no user has created it.
   std::string creator{};
 };
 
@@ -106,11 +117,14 @@ struct ChangeStreamCommand {
 inline constexpr std::size_t kPlacementsPerCommandMax = 1000;
 [[nodiscard]] Payload encode_set_token(std::string_view cluster_key);
 
+// Serializes a command as the payload of a log entry.
 [[nodiscard]] Payload payload_of(const schema::MetaCommand& command);
 
-// The lowest command version of a replica that understands the command.
+// Returns the lowest command version (net::kCommandVersion) that a replica needs to apply the
+// command. The version rises whenever a release adds commands.
 [[nodiscard]] std::uint32_t command_version_of(const Payload& command);
 
+// The results of the commands; see MetaState::last_outcome().
 struct ClusterInitialized {};
 struct StreamCreated {
   StreamId id;
@@ -162,7 +176,7 @@ class MetaState final : public StateMachine {
   [[nodiscard]] const std::optional<ClusterId>& cluster() const { return cluster_; }
   [[nodiscard]] const std::vector<GroupId>& data_groups() const { return data_groups_; }
   [[nodiscard]] const ClusterMap& map() const { return map_; }
-  // The state of the token from which this public key is derived.
+  // Returns whether the token from which this public key is derived is current, retired or unknown.
   [[nodiscard]] TokenState token_state(std::string_view cluster_key) const;
   [[nodiscard]] const UserTable& users() const { return users_; }
   [[nodiscard]] const MoveTable& moves() const { return moves_; }

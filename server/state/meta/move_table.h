@@ -1,6 +1,12 @@
 #pragma once
 
 // The metadata commands and state for moving shards between groups.
+//
+// A section is the contiguous offset range of a shard that one Raft group stores; moving the shard
+// to another group seals the section and starts a new one. The groups that store shards are called
+// data groups. A move is first planned in the metadata (PlanMove). The data groups then carry it
+// out and report the new section (NoteSection). When a sealed section has no records left, they
+// report that, too (ForgetSection).
 
 #include <cstddef>
 #include <cstdint>
@@ -25,12 +31,13 @@ class StreamRecord;
 
 namespace lignum::server {
 
-// Payloads of the metadata group's kCommand entries; see net/proto/commands.proto. The plan is for
-// the section after the newest one of `stream`.
+// Payloads of the metadata group's kCommand entries; see net/proto/commands.proto.
+// encode_plan_move() plans that the shard's next section begins in the group `to`.
 [[nodiscard]] Payload encode_plan_move(const net::StreamRoute& stream, ShardNumber shard,
                                        GroupId to, std::string_view reason);
 [[nodiscard]] Payload encode_note_section(ShardKey shard, const net::Section& section);
 [[nodiscard]] Payload encode_forget_section(ShardKey shard, std::uint32_t number);
+// Turns automatic rebalancing on or off.
 [[nodiscard]] Payload encode_balance(bool on);
 // True for a NoteSection or ForgetSection, which data groups send.
 [[nodiscard]] bool is_section_report(Bytes payload);
@@ -40,8 +47,8 @@ namespace lignum::server {
 [[nodiscard]] Result<void> check_move(const net::StreamRoute& stream, ShardNumber shard, GroupId to,
                                       std::span<const GroupId> groups);
 
-// Encode and decode StreamRoute::moved as part of the stream's record. Decoding fails with kCorrupt
-// if the result is inconsistent with `stream`.
+// Encode and decode StreamRoute::moved, the sections and plans of the stream's shards, as part of
+// the stream's record. Decoding fails with kCorrupt if the result is inconsistent with `stream`.
 void encode_moved(const net::StreamRoute& stream, schema::StreamRecord& record);
 [[nodiscard]] Result<void> decode_moved(const schema::StreamRecord& record,
                                         net::StreamRoute& stream);
@@ -57,6 +64,7 @@ class MoveTable {
   static constexpr std::string_view kKey = "m";
   static constexpr std::size_t kMovesRetained = 100;
 
+  // A completed move, kept to be shown to operators.
   struct Move {
     std::string stream;
     ShardNumber shard;
@@ -76,7 +84,8 @@ class MoveTable {
   // The oldest first.
   [[nodiscard]] const std::deque<Move>& moves() const { return moves_; }
 
-  // The value of the pair. Empty while there is nothing to store, which older versions expect.
+  // Returns the value to store under kKey. Empty while there is nothing to store, because older
+  // versions do not know the key.
   [[nodiscard]] std::optional<std::string> record() const;
   [[nodiscard]] Result<void> restore(std::string_view value);
   // True if the pair has changed since the last call.

@@ -1,6 +1,8 @@
 #pragma once
 
-// Decides which group gets a shard, and which nodes get the replicas of a group. Pure functions.
+// Decides which Raft group gets a shard, and which nodes get the replicas of a group. The metadata
+// state machine uses the former for new streams; the metadata leader uses the latter to plan
+// replica moves. Pure functions.
 
 #include <cstddef>
 #include <cstdint>
@@ -26,6 +28,7 @@ inline constexpr std::uint64_t kIdsPerStream = std::uint64_t{1} << 20;
 // Replica placement. The functions are deterministic: the same arguments give the same result on
 // every node and in every build.
 
+// A node, as an input of place_replicas().
 struct PlacementNode {
   NodeId node;
   // Nodes that may fail together, such as those of a rack, have the same zone. A node without one
@@ -40,6 +43,7 @@ struct PlacementNode {
   bool silent = false;
 };
 
+// The nodes that hold, or should hold, the replicas of one group.
 struct GroupReplicas {
   GroupId group;
   // Distinct. The first one is the preferred leader.
@@ -56,15 +60,17 @@ inline constexpr double kDiskLow = 0.75;
 
 // Selects the moves that are made only for rebalancing.
 struct RebalanceOptions {
+  // Move replicas off disks that are fuller than kDiskHigh.
   bool disks = true;
+  // Even out the number of replicas per node.
   bool counts = true;
 };
 
 inline constexpr std::size_t kReplicasPerGroup = 3;
 
-// Returns the groups whose replicas should move, with their new nodes. `now` is in ascending order
-// of group, and so is the result; `nodes` may have any order. A node that is missing from `nodes`
-// counts as leaving.
+// Returns the groups whose replicas should move, with their new nodes. `now` is the current
+// placement. It is in ascending order of group, and so is the result; `nodes` may have any order. A
+// node that is missing from `nodes` counts as leaving.
 //
 // One result moves at most one replica per group, except that it adds all missing replicas. No
 // replica moves for rebalancing while others are being replaced. The caller therefore repeats the

@@ -1,7 +1,8 @@
 #pragma once
 
-// Decides which shards move, so that all groups carry about the same load. Pure functions; see
-// docs/design/0022-moves.md for the thresholds.
+// Decides which shards move between Raft groups, so that all groups carry about the same load.
+// Called by the Balancer (server/service/balancer.h). Pure functions; see docs/design/0022-moves.md
+// for the thresholds.
 
 #include <cstddef>
 #include <string>
@@ -18,18 +19,21 @@ inline constexpr double kLoadMin = 1 << 20;
 
 struct GroupWeight {
   GroupId group;
-  // The total load of its shards, listed or not.
+  // The total load of its shards, including those that are not movable.
   double load = 0;
+  // Whether shards may move out of the group, and into it.
   bool may_give = true;
   bool may_take = true;
 };
 
+// A shard that may move, with its current group and its load.
 struct ShardWeight {
   ShardKey shard;
   GroupId group;
   double load = 0;
 };
 
+// One proposed move.
 struct BalanceStep {
   ShardKey shard;
   GroupId from;
@@ -38,7 +42,8 @@ struct BalanceStep {
   std::string reason;
 };
 
-// Returns true if rebalancing would not start at any scale of the load. `groups` must not be empty.
+// Returns true if the load of every group is within the thresholds of plan_balance(), regardless of
+// kLoadMin. `groups` must not be empty.
 [[nodiscard]] bool is_even(const std::vector<GroupWeight>& groups);
 
 // Returns up to `steps_max` moves of the shards in `movable`, in order. No shard moves twice.

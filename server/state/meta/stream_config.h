@@ -1,11 +1,12 @@
 #pragma once
 
-// The topic configuration of a stream: Kafka's topic-level settings, their validation, and their
-// effect on the stream's retention (docs/design/0024-topic-configuration.md).
+// The topic configuration of a stream (Lignum's name for a topic; a shard is a partition): Kafka's
+// topic-level settings, their validation, and their effect on the stream's retention
+// (docs/design/0024-topic-configuration.md).
 //
 // A stream stores only the settings that were set explicitly (net::StreamRoute::config). All
-// functions are pure. The metadata state machine calls update_stream(), so accepting a new setting
-// or value needs a new net::kCommandVersion.
+// functions are pure. The metadata state machine calls update_stream(), and all its replicas must
+// reach the same result, so accepting a new setting or value needs a new net::kCommandVersion.
 
 #include <cstdint>
 #include <functional>
@@ -88,7 +89,8 @@ void encode_config(const Config& config, Entries& entries) {
 
 // A change of a stream's settings. What is absent stays unchanged.
 struct StreamUpdate {
-  // As in net::StreamRoute. Each replaces the corresponding topic setting, unless `config` sets it.
+  // The age limit, and the size limit of the whole stream; -1 means no limit. Each replaces the
+  // corresponding topic setting, unless `config` sets it.
   std::optional<std::int64_t> retention_ms{};
   std::optional<std::int64_t> retention_bytes{};
   ConfigChanges config{};
@@ -98,8 +100,8 @@ struct StreamUpdate {
 // never has a retention, whatever its topic settings say.
 //
 // kInvalidArgument, naming the setting, if a name or value is invalid, if a compacted stream would
-// stop being compacted or is given only a retention, or if a stream with a moved shard would become
-// compacted.
+// stop being compacted or is given only a retention, or if a stream with a shard that has moved to
+// another Raft group would become compacted.
 [[nodiscard]] Result<net::StreamRoute> update_stream(net::StreamRoute stream,
                                                      const StreamUpdate& update);
 

@@ -1,6 +1,12 @@
 #pragma once
 
 // Size-based retention for a whole stream, across all its shards.
+//
+// The shards of a stream are spread over several Raft groups (data groups), so no single one knows
+// the stream's size. The leader of the metadata group therefore collects the sizes and gives each
+// shard a trim point, the position below which its records are deleted. A shard that has moved
+// consists of sections, one offset range for each group that has stored it; each is reported
+// separately.
 
 #include <cstdint>
 #include <functional>
@@ -18,11 +24,11 @@ namespace lignum::server {
 // Decides which records to delete when a stream exceeds its size limit: the oldest of the whole
 // stream, on any node, and no more than necessary.
 //
-// Owned by the metadata group and used on its reactor while it leads. Does no I/O: the data group
-// leaders report the sizes of their shards and receive trim points (net/peer/peer_message.h). A
-// stream gets its next decision only after the reports show that the last one was applied, so a
-// record is never counted after its deletion was decided. An unreported shard counts as empty,
-// which errs toward deleting less.
+// Owned by the metadata group and used on its reactor (event-loop thread) while it leads. Does no
+// I/O: the data group leaders report the sizes of their shards and receive trim points
+// (net/peer/peer_message.h). A stream gets its next decision only after the reports show that the
+// last one was applied, so a record is never counted after its deletion was decided. An unreported
+// shard counts as empty, which errs toward deleting less.
 class StreamLimits {
  public:
   // A shard whose leader has not reported for this long counts as empty.
@@ -32,9 +38,10 @@ class StreamLimits {
   // For each node, the oversized streams of which it leads a shard.
   using Decisions = std::map<ReplicaId, std::vector<net::StreamExcess>>;
 
+  // Records the shard sizes that the data group leader `from` has reported.
   void observe(const ReplicaId& from, std::span<const net::SizeReport::Shard> shards,
                MonotonicTime now);
-  // Call this once a second.
+  // Returns the trim points to send to the data group leaders. Call this once a second.
   [[nodiscard]] Decisions decide(const LimitOf& limit_of, MonotonicTime now);
   // Discards all state. Called when this node loses the leadership.
   void clear() { streams_.clear(); }

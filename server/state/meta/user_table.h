@@ -1,13 +1,14 @@
 #pragma once
 
-// The users of the cluster, with their access rules and key hashes.
+// The users of the cluster, with their access rules and key hashes. A key is a secret with which a
+// user logs in; a user may have several, identified by number.
 //
 // Part of the cluster metadata (meta_state.h) and changed only by its commands, so every node has
 // the same users. Each change is validated again when it is applied, because administrators may
 // change users concurrently.
 //
 // If there are any users, at least one is an administrator with a key. Otherwise only holders of
-// the cluster token could change anything.
+// the cluster token, the nodes' shared secret, could change anything.
 
 #include <cstddef>
 #include <cstdint>
@@ -36,7 +37,7 @@ inline constexpr std::size_t kUsersMax = 1000;
 // Maximum total size of a user's name and rules.
 inline constexpr std::size_t kUserBytesMax = 4096;
 inline constexpr std::size_t kKeysPerUserMax = 10;
-// The granularity of last-use times.
+// The granularity with which the time of a key's last use is recorded.
 inline constexpr Duration kKeyUseStep = kHour;
 
 // Validates the name, the rules and their size. User names follow the syntax of new stream names. A
@@ -61,7 +62,8 @@ class UserTable {
   // The newest snapshot; never null.
   [[nodiscard]] std::shared_ptr<const AccessTable> table() const;
 
-  // Key-value pairs: "u" name -> UserRecord.
+  // The table is saved as key-value pairs: "u" name -> UserRecord. take_changes() appends the pairs
+  // that changed since its last call, for_each() visits all pairs, and restore() loads one.
   void take_changes(std::vector<storage::StateWrite>& writes);
   void for_each(
       const std::function<void(std::string_view key, std::string_view value)>& visit) const;

@@ -1,6 +1,10 @@
 #pragma once
 
 // Admission of appends on the leader: deduplication, sequence checks and offset assignment.
+//
+// An entry is in flight from its proposal to Raft until it is applied. A DropShard command deletes
+// a shard. A SealShard command ends appends to a shard in this Raft group, because the shard moves
+// to another group.
 
 #include <cstddef>
 #include <cstdint>
@@ -21,11 +25,14 @@
 
 namespace lignum::server {
 
+// The properties of a batch that admission needs.
 struct AdmissionRequest {
   ShardKey shard;
   std::uint32_t record_count = 0;
   std::optional<ProducerInfo> producer;
+  // If set, the batch is appended only if its first record gets this offset.
   std::optional<Offset> expected_offset;
+  // How the producer continues if the shard has evicted its state.
   EvictionRecovery eviction_recovery = EvictionRecovery::kNewId;
   // For a shard that has moved: the records below this offset are known to be deleted.
   Offset retained_from{};
@@ -55,9 +62,9 @@ using AdmissionVerdict = std::variant<Admitted, DuplicateApplied, DuplicateInFli
 // Decides whether an append is a duplicate, whether it is in sequence, and which offset it gets.
 // The decision considers the applied state and the entries in flight (invariant A).
 //
-// Owned by a DataGroup; called on its reactor. Active from begin() to end(). For each append, the
-// owner calls decide(), which changes nothing; accepted(), immediately after the Raft core has
-// taken the entry; and applied(), after the entry is committed and applied.
+// Owned by a DataGroup; called on its reactor (event-loop thread). Active from begin() to end().
+// For each append, the owner calls decide(), which changes nothing; accepted(), immediately after
+// the Raft core has taken the entry; and applied(), after the entry is committed and applied.
 class Admission {
  public:
   // `state` must outlive this object.

@@ -23,20 +23,23 @@ struct AgeNote {
 
 // The age of a group's records in confirmed time.
 //
-// Append times order records, but come from wall clocks, which may be wrong by years. Confirmed
-// time is measured by monotonic clocks (server/replica/clocks.h) and starts at 0 in every group.
-// The leader periodically commits a note: "all records with append times up to S were appended by
-// the confirmed time C". The first note that covers a record determines its age. The record may be
-// older than that, so retention may be late by the interval between two notes, but is never early.
+// A record's append time is the leader's wall clock when it accepted the record. Append times order
+// records, but wall clocks may be wrong by years. Confirmed time is the time for which a Raft group
+// has been running, as measured by monotonic clocks (server/replica/clocks.h). It starts at 0 in
+// every group. The leader periodically commits a note: "all records with append times up to S were
+// appended by the confirmed time C". The first note that covers a record determines its age. The
+// record may be older than that, so retention may be late by the interval between two notes, but is
+// never early.
 //
-// Confirmed time stops while all replicas are down. The first leader after the outage records the
-// gap. The wall clocks may later prove its length, by being further ahead of confirmed time than
-// before. All records noted before the gap then age by that length. Records that no note covered
-// count as appended after the outage. A wall clock that jumps while a replica is running has been
-// set, and ages no records.
+// Confirmed time stops while all replicas are down. The first leader after the outage records a
+// gap: an outage of unknown length. The distance between wall clocks and confirmed time counts as
+// proven once it has been stable for an hour on a majority of the voters. The growth of that
+// distance across the outage is the length of the gap. All records noted before the gap then age by
+// that length. Records that no note covered count as appended after the outage. A wall clock that
+// jumps while a replica is running has been set, and ages no records.
 //
-// Part of the replicated state of a data group (shard_state.h), so only committed entries change
-// it.
+// Part of the replicated state of a group that stores shards (shard_state.h), so only committed
+// entries change it.
 class AppendAges {
  public:
   // If there are more notes, the one with the smallest effect on ages is dropped.
@@ -45,7 +48,8 @@ class AppendAges {
   void add(AgeNote note);
   // Confirmed time was not counted between the records covered by `note` and the later ones.
   void add_gap(AgeNote note);
-  // While confirmed time was counted, a wall clock was `ahead` ahead of it.
+  // Records that a wall clock was ahead of confirmed time by `ahead` while the group was running,
+  // so that this distance is not attributed to a later outage.
   void observe_wall(Duration ahead);
   // Records that the wall clocks are proven to be `wall_ahead` ahead of confirmed time. This
   // determines the length of an open gap, and is the baseline for the next one.
@@ -55,6 +59,7 @@ class AppendAges {
   // appended by `confirmed`. Empty if unknown.
   [[nodiscard]] std::optional<WallTime> appended_by(WallTime confirmed) const;
   [[nodiscard]] std::optional<AgeNote> newest() const;
+  // True if an outage was recorded whose length is not proven yet.
   [[nodiscard]] bool has_gap() const { return gap_.has_value(); }
   // How far the wall clocks are ahead of confirmed time: the largest value since the last proof.
   // Empty before the first proof.

@@ -1,6 +1,10 @@
 #pragma once
 
 // The replicated state of consumer groups: committed offsets and members.
+//
+// As with Kafka's __consumer_offsets, each consumer group belongs to one shard of an internal
+// stream (kConsumersStream), its home shard. The Raft group that stores that shard (a data group)
+// holds the consumer group in its state machine.
 
 #include <cstddef>
 #include <cstdint>
@@ -74,11 +78,13 @@ struct StoredConsumers {
 [[nodiscard]] Payload encode_set_members(const ConsumerKey& key, const std::string& members,
                                          const std::string& user = {},
                                          std::size_t shard_bytes_max = 0);
+// Deletes a consumer group; with `idle_since`, only if it has not been active since that time.
 [[nodiscard]] Payload encode_forget_consumers(const ConsumerKey& key,
                                               std::optional<WallTime> idle_since);
+// Deletes the consumer group's offsets for these streams.
 [[nodiscard]] Payload encode_forget_streams(const ConsumerKey& key,
                                             const std::set<StreamId>& streams);
-// `shards` must not be empty.
+// Deletes the consumer group's offsets for these shards. `shards` must not be empty.
 [[nodiscard]] Payload encode_forget_shards(const ConsumerKey& key,
                                            const std::set<ShardKey>& shards);
 
@@ -87,7 +93,9 @@ struct StoredConsumers {
 // Owned by ShardState. Offsets are state, not records, so nothing has to be compacted and a new
 // leader has nothing to load. A command that would exceed a limit has no effect, on all replicas.
 //
-// Pairs: 't' stream u64 shard u32 name -> ConsumersRecord. They sort after those of the shards.
+// Each consumer group is saved as one key-value pair. The key is 't', the stream (u64) and number
+// (u32) of the home shard, and the name; the value is a ConsumersRecord. These keys sort after
+// those of the shards.
 class ConsumerTable {
  public:
   // Size limit for the offsets of one consumer group, and separately for its members, so that its
@@ -95,7 +103,8 @@ class ConsumerTable {
   static constexpr std::size_t kPartBytesMax = std::size_t{4} << 20;
   // Default memory limit for all consumer groups of one shard. The leader puts its own limit into
   // each command, so all replicas agree. The consumer groups of one creator may grow only while
-  // they use no more than remains free (see net/wire/budget.h).
+  // they use no more of this limit than remains free, so that one user cannot take all of it (see
+  // net/wire/budget.h).
   static constexpr std::size_t kShardBytesMax = std::size_t{16} << 20;
   // The accounted size of an offset, excluding its metadata.
   static constexpr std::size_t kOffsetBytes = 48;
@@ -117,7 +126,8 @@ class ConsumerTable {
   // The approximate memory of all consumer groups, in bytes.
   [[nodiscard]] std::size_t bytes() const;
 
-  // As in StateMachine. restore() returns the consumer group that it has added.
+  // take_changes() appends the pairs that changed since its last call, and for_each() visits all
+  // pairs. restore() loads one pair and returns the consumer group that it has added.
   void take_changes(std::vector<storage::StateWrite>& writes);
   void for_each(const std::function<void(std::string_view, std::string_view)>& visit) const;
   [[nodiscard]] Result<const Groups::value_type*> restore(std::string_view key,

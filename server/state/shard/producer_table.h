@@ -1,6 +1,11 @@
 #pragma once
 
-// Producer state for idempotent appends (KIP-98).
+// Producer state for idempotent appends (KIP-98). Each shard of a ShardState has a ProducerTable,
+// and the leader checks new batches against it (admission.h).
+//
+// A session is the state of one producer. A content id is a producer id that is derived from the
+// records of one batch instead of being allocated, so that a repeated request is recognized even if
+// its sender keeps no state.
 
 #include <algorithm>
 #include <array>
@@ -26,6 +31,7 @@ struct ProducedBatch {
   std::int32_t last_sequence = 0;
   Offset base_offset;
   WallTime append_time{};
+  // The shard's hash chain is a running hash over all its batches.
   Hash128 chain;  // of the shard, after the batch
   friend bool operator==(const ProducedBatch&, const ProducedBatch&) = default;
 };
@@ -56,6 +62,7 @@ using ProducerVerdict = std::variant<ProducerAccepts, ProducerDuplicate, Error>;
 
 // How a producer recovers after a shard has evicted its state.
 enum class EvictionRecovery : std::uint8_t {
+  // The producer requests a new id. Lignum's own clients do this.
   kNewId,
   // Kafka clients keep the id, raise the epoch and restart at sequence 0. A batch is stored twice
   // if its reply is lost and the producer is evicted before the retry.
@@ -63,8 +70,9 @@ enum class EvictionRecovery : std::uint8_t {
 };
 
 // Checks a batch of `records` records against the producer's state. `session` is null if there is
-// none; the id must then be higher than `evicted`, unless `eviction_recovery` allows its epoch. A
-// batch with a content id is accepted if there is no state, and is a duplicate otherwise.
+// none; the id must then be higher than `evicted`, the highest id that the shard has evicted,
+// unless `eviction_recovery` allows its epoch. A batch with a content id is accepted if there is no
+// state, and is a duplicate otherwise.
 [[nodiscard]] ProducerVerdict check_producer_batch(
     const ProducerState* session, std::optional<ProducerId> evicted,
     const ProducerInfo& producer_info, std::uint32_t records,

@@ -1,6 +1,8 @@
 #pragma once
 
-// Computes a shard's trim point for time-based and size-based retention. Pure functions.
+// Computes a shard's trim point, the offset below which records are deleted, for time-based and
+// size-based retention. The leader of the shard's Raft group calls these pure functions and
+// proposes the trim. A record's append time is the time at which the leader accepted it.
 
 #include <cstdint>
 #include <functional>
@@ -44,10 +46,12 @@ struct SizeView {
   std::function<std::optional<WallTime>(Offset)> time_at;
 };
 
-// Measures a range of a shard. ShardSize::oldest covers all but the newest `retained` bytes, and at
-// most one batch more, in at most net::kOldChunksMax chunks. Each chunk is at most an eighth of
-// what follows, down to single batches, so chunks can be chosen that add up to any amount that must
-// be deleted. An unknown size counts as 0, so that nothing is deleted because of a guess.
+// Measures a range of a shard for the metadata leader, which enforces the size limit of the whole
+// stream. ShardSize::oldest lists the candidates for deletion as chunks (runs of consecutive
+// batches). It covers all but the newest `retained` bytes, and at most one batch more, in at most
+// net::kOldChunksMax chunks. Each chunk is at most an eighth of the bytes that follow it, down to
+// single batches, so chunks can be chosen that add up to any amount that must be deleted. An
+// unknown size counts as 0, so that nothing is deleted because of a guess.
 [[nodiscard]] net::ShardSize measure_shard(std::uint64_t retained, const SizeView& view);
 
 }  // namespace lignum::server

@@ -1,6 +1,8 @@
 #pragma once
 
-// Encodes and decodes the key-value pairs of ShardState. Values are protobuf messages.
+// Encodes and decodes the key-value pairs in which ShardState saves shards and their producers in
+// checkpoints and snapshot files. Values are protobuf messages; "record" in this file means such a
+// value, not a record of a stream.
 //
 // Key: 's' stream u64 shard u32, followed by producer i64 for producer state. All numbers are
 // big-endian, so keys sort numerically and a shard precedes its producers. The decoders return
@@ -25,11 +27,13 @@ namespace lignum::server {
 
 inline constexpr std::size_t kShardKeyBytes = 13;
 
+// A decoded key. `producer` is empty in the key of the shard itself.
 struct StateKey {
   ShardKey shard;
   std::optional<ProducerId> producer;
 };
 
+// These two return binary keys in the format above.
 [[nodiscard]] std::string shard_key_text(ShardKey key);
 [[nodiscard]] std::string producer_key_text(ShardKey key, ProducerId producer);
 [[nodiscard]] Result<StateKey> parse_state_key(std::string_view text);
@@ -38,6 +42,7 @@ struct StateKey {
 // Fills in everything except producer state.
 [[nodiscard]] Result<void> decode_shard_record(std::string_view bytes, Shard& shard);
 
+// A section is the contiguous offset range of a shard that one Raft group stores.
 void encode_section(const net::Section& section, schema::SectionRecord& record);
 [[nodiscard]] net::Section decode_section(const schema::SectionRecord& record);
 

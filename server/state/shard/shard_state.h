@@ -1,6 +1,13 @@
 #pragma once
 
-// The commands and the replicated state machine of a data group.
+// The commands and the replicated state machine of a data group, a Raft group that stores shards of
+// many streams. The records stay in the log; this state holds each shard's offsets, retention and
+// producers.
+//
+// A section is the contiguous offset range of a shard that one Raft group stores; moving the shard
+// to another group seals the section and starts a new one. The old group applies SealShard, and the
+// new one TakeShard. An append time is the time at which the leader accepted an entry. A shard's
+// hash chain is a running hash over its batches.
 
 #include <cstddef>
 #include <cstdint>
@@ -34,35 +41,38 @@ class TakeShard;
 
 namespace lignum::server {
 
-// The arguments of OpenShard.
+// The arguments of OpenShard, which creates a shard in the group, or changes its retention if it
+// exists. `start` is the first offset, and `chain` the hash chain before that offset.
 struct ShardSettings {
   ShardKey key;
   Offset start;
   Hash128 chain;
   std::int64_t retention_ms = -1;     // -1: forever
   std::int64_t retention_bytes = -1;  // -1: unlimited; of the whole stream
-  // Only for a later section; as in net::Section.
+  // Only for a section other than the first: its records are appended after this time.
   WallTime after{};
 };
 
 // The applied state of one shard, or of one section of a shard that has moved.
 struct Shard {
   Offset start;  // first offset kept
-  Offset next;   // watermark
+  Offset next;   // offset of the next record (the watermark)
   Hash128 chain;
   WallTime last_append{};
   std::int64_t retention_ms = -1;
   std::int64_t retention_bytes = -1;
   ProducerTable producers;
-  // As in net::Section.
+  // The first offset of the section, even if that record was deleted. The section's records were
+  // appended after the time `after`, and those of older sections before it.
   Offset first{};
   WallTime after{};
   // Append time of the record before `first`; 0 if there is none, or it is unknown.
   WallTime before_first{};
-  // The largest event_time_lead() of any batch so far, also in older sections.
+  // The most by which a producer's timestamp has been ahead of its batch's append time, in this
+  // section or an older one.
   Duration event_time_lead{};
-  // Set once this section is sealed. The successor begins at `next`, unless a recovery has lost the
-  // records in between.
+  // Set once this section is sealed. The successor begins at `next`, unless a forced recovery from
+  // a lost quorum has lost the records in between.
   std::optional<net::Section> successor{};
   friend bool operator==(const Shard&, const Shard&) = default;
 };
@@ -73,12 +83,15 @@ struct Shard {
 [[nodiscard]] Payload encode_trim_shard(ShardKey shard, Offset start);
 [[nodiscard]] Payload encode_seal_shard(ShardKey shard, GroupId to);
 [[nodiscard]] Payload encode_seal_shard(ShardKey shard, const net::Section& known_successor);
-// Opens `shard` where `before` ends, with its retention and its producers. `after` is the append
-// time of the seal. At most 3 MB.
+// Opens `shard` where the sealed section `before` ends, with that section's retention and
+// producers. `after` is the append time of the seal. The payload has at most 3 MB.
 [[nodiscard]] Payload encode_take_shard(ShardKey shard, const Shard& before, WallTime after);
+// Deletes the producers of a sealed section, once the next section has taken them over.
 [[nodiscard]] Payload encode_forget_producers(ShardKey shard);
+// Sets ShardState::compared().
 [[nodiscard]] Payload encode_compared(std::uint64_t recovery);
-// See AppendAges: add() and observe_wall(), add_gap(), close_gap().
+// These update AppendAges, which tracks the age of records for retention. They record, in this
+// order: how old the records so far are, that the group had an outage, and how long the outage was.
 [[nodiscard]] Payload encode_note_age(const AgeNote& note, Duration wall_ahead);
 [[nodiscard]] Payload encode_note_gap(const AgeNote& note);
 [[nodiscard]] Payload encode_close_gap(Duration wall_ahead);
@@ -89,11 +102,11 @@ struct Shard {
 
 // The state machine of a data group: the applied state of its shards.
 //
-// Owned by a DataGroup; called on its reactor. A shard exists from its OpenShard entry to its
-// DropShard entry in this group's log, regardless of the routing table (invariant G2). Applying a
-// batch does not parse its records; it only advances the shard's next offset by the record count.
-// If a batch does not start at the shard's next offset, apply() fails with kCorrupt and the replica
-// halts (invariant A1).
+// Owned by a DataGroup; called on its reactor (event-loop thread). A shard exists from its
+// OpenShard entry to its DropShard entry in this group's log, regardless of the routing table
+// (invariant G2). Applying a batch does not parse its records; it only advances the shard's next
+// offset by the record count. If a batch does not start at the shard's next offset, apply() fails
+// with kCorrupt and the replica halts (invariant A1).
 //
 // Key-value pairs (server/base/state_machine.h): "ages" -> AgeRecord, "compared" -> decimal number,
 // "s" stream shard -> ShardRecord, "s" stream shard producer -> ProducerRecord (shard_records.h),
@@ -104,7 +117,7 @@ class ShardState final : public StateMachine {
   // proposed.
   static constexpr std::size_t kShardsMax = 100'000;
 
-  // `sessions_max` as in ProducerTable.
+  // `sessions_max` is the number of producers that each shard remembers.
   explicit ShardState(std::size_t sessions_max = ProducerTable::kSessionsMax)
       : sessions_max_(sessions_max) {}
 

@@ -1,7 +1,8 @@
 #pragma once
 
-// Evaluates a LogQL metric query: aggregations, binary operators and label_replace, over the range
-// aggregations of range_aggregation.h. Does no I/O.
+// Evaluates a metric query of LogQL, the query language of Grafana Loki, for the Loki-compatible
+// HTTP API. It applies aggregations, binary operators and label_replace to the results of range
+// aggregations such as rate(...[5m]) (range_aggregation.h). Does no I/O.
 
 #include <functional>
 #include <vector>
@@ -13,11 +14,13 @@
 
 namespace lignum::server::http {
 
-// Adds the lines of one range aggregation to its samples. Called once for each in the query.
+// Reads the log lines that a range aggregation selects, and adds them to the samples. Called once
+// for each range aggregation in the query.
 using SampleSource = std::function<Result<void>(const RangeAggregation&, RangeSamples&)>;
 
-// Returns the series that have at least one point, sorted by their labels. With a single point,
-// `sort` and `sort_desc` decide the order instead. A scalar is one series without labels.
+// Evaluates `expression` at each time in `steps`. Returns the series that have at least one point,
+// sorted by their labels. If `steps` has only one time, `sort` and `sort_desc` decide the order
+// instead. A scalar is one series without labels.
 //
 // Fails like `source`. kInvalidArgument if a limit is exceeded, if the two sides of an operator do
 // not match as its modifiers require, or if two series of the result have the same labels.

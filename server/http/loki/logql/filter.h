@@ -1,7 +1,9 @@
 #pragma once
 
-// LogQL selectors, line filters and label filters: parsing, evaluation on one line, and translation
-// into the native query language (docs/query.md).
+// The selectors, line filters and label filters of LogQL, the query language of Grafana Loki:
+// parsing, evaluation on one line, and translation into Lignum's native query language
+// (docs/query.md). A filter is one stage of a query's pipeline. Its translation, the pushdown, lets
+// the nodes that store the records discard most non-matching ones.
 
 #include <cstdint>
 #include <memory>
@@ -42,7 +44,8 @@ struct Pushdown {
   bool exact = false;
 };
 
-// |= "a" or "b", !~ "c", |> "<_> d", != ip("10.0.0.0/8"). Sees the line, never the labels.
+// A filter on the text of a line, such as |= "a" or "b", !~ "c", |> "<_> d", != ip("10.0.0.0/8").
+// Sees the line, never the labels.
 class LineFilter {
  public:
   // Parses the operands of `symbol`, which is one of |= != |~ !~ |> !>. Fails with kInvalidArgument
@@ -50,7 +53,7 @@ class LineFilter {
   [[nodiscard]] static Result<LineFilter> read(LogqlLexer& in, std::string_view symbol);
 
   [[nodiscard]] bool passes(std::string_view line) const;
-  // Valid only if no earlier stage has changed the line.
+  // Returns the filter as a native condition. Valid only if no earlier stage has changed the line.
   [[nodiscard]] Pushdown pushdown() const;
 
  private:
@@ -68,8 +71,10 @@ class LineFilter {
   bool excludes_ = false;
 };
 
-// status >= 500 and (host="web1" or duration > 10s)
+// A filter on the labels of a line, such as: status >= 500 and (host="web1" or duration > 10s)
 struct LabelFilter {
+  // kText, kPattern, kNumber and kAddress compare a label with `text`, `pattern`, `number` or
+  // `addresses`. kAll and kAny are the AND and the OR of `parts`.
   enum class Kind : std::uint8_t { kText, kPattern, kNumber, kAddress, kAll, kAny };
   Kind kind = Kind::kAll;
 
@@ -83,7 +88,7 @@ struct LabelFilter {
   LogqlUnit unit = LogqlUnit::kNone;
   std::optional<AddressRange> addresses = std::nullopt;
 
-  // kAll and kAny: at least two.
+  // The operands of kAll and kAny; at least two.
   std::vector<LabelFilter> parts = {};
 
   [[nodiscard]] bool excludes() const { return comparison.starts_with('!'); }
@@ -94,7 +99,8 @@ struct LabelFilter {
   // A missing label is an empty text, and fails every other comparison. A value that is not a
   // number of the right unit passes a numeric comparison, which then sets __error__.
   [[nodiscard]] bool passes(LokiLabels& labels) const;
-  // Valid only if no earlier stage has changed the labels.
+  // Returns the filter as a native condition. Valid only if no earlier stage has changed the
+  // labels.
   [[nodiscard]] Pushdown pushdown() const;
 };
 

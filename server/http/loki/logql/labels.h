@@ -1,6 +1,8 @@
 #pragma once
 
-// The labels of one line, as Grafana sees them.
+// The labels of one log line in the Loki-compatible API. They start as the stream, level and fields
+// of a record. The stages of a LogQL query (Loki's query language), such as `| json`, then read and
+// change them.
 
 #include <cstddef>
 #include <cstdint>
@@ -46,8 +48,9 @@ struct LokiLabel {
 // The labels of a record: `stream`, `level` if the record has one, `detected_level`, and the
 // fields. A name that is already in use gets the suffix "_extracted".
 //
-// The labels and their line count as scratch memory. A label whose charge is refused is not set, so
-// the caller must call MemoryMeter::check().
+// The labels and their line are charged to the request's memory meter as temporary memory. If the
+// meter refuses the charge for a label, the label is not set, so the caller must call
+// MemoryMeter::check().
 class LokiLabels {
  public:
   LokiLabels() = default;
@@ -56,14 +59,16 @@ class LokiLabels {
                       net::MemoryMeter& memory = net::MemoryMeter::unlimited());
 
   [[nodiscard]] const std::vector<LokiLabel>& all() const { return labels_; }
-  // Null if there is no such label. The results of both are valid until a label changes.
+  // Null if there is no such label. The results of find() and get() are valid until a label
+  // changes.
   [[nodiscard]] const LokiLabel* find(std::string_view name) const;
   // Empty if there is no such label.
   [[nodiscard]] std::string_view get(std::string_view name) const;
   // Adds a label, or replaces the one with this name.
   void set(std::string_view name, std::string value);
-  // Returns the name for a label that a parser found in the line. The stream and the fields of the
-  // record keep their names: they include the labels that a client of Loki sent.
+  // Returns the name for a label that a parser found in the line. If the stream label or a field of
+  // the record has that name, the result has kExtractedSuffix, except for the level labels. The
+  // fields take precedence because they include the labels that a Loki client sent.
   [[nodiscard]] std::string extracted_name(std::string name) const;
   // Sets a label under its extracted_name(), unless a stage has set it before.
   void set_found(std::string name, std::string value);

@@ -1,6 +1,7 @@
 #pragma once
 
-// The LogQL lexer: names, strings, numbers, durations and sizes.
+// The lexer of LogQL, Loki's query language: names, strings, numbers, durations and sizes. The
+// query parsers in this directory read their input through it.
 
 #include <cstddef>
 #include <cstdint>
@@ -40,7 +41,7 @@ class LogqlLexer {
                       net::MemoryMeter& memory = net::MemoryMeter::unlimited())
       : text_(text), memory_(memory) {}
 
-  // Parsers charge it for the regular expressions in the text.
+  // The request's memory accounting. Parsers charge it for the regular expressions in the text.
   [[nodiscard]] net::MemoryMeter& memory() const { return memory_; }
 
   [[nodiscard]] bool at_end();
@@ -64,7 +65,8 @@ class LogqlLexer {
   // A number, with its sign and the unit that may follow it: 500, -1.5e-3 or 1h30m.
   [[nodiscard]] std::string_view take_number();
 
-  // An error such as: LogQL, character 7 ('| foo'): <why>
+  // Returns a syntax error at the current position, such as: LogQL, character 7 ('
+  //  foo'): <why>
   [[nodiscard]] std::unexpected<Error> refuse(std::string_view why);
   // Fails if a string so far had an escape that Go does not know, such as "\d".
   [[nodiscard]] Result<void> check_escapes();
@@ -78,7 +80,7 @@ class LogqlLexer {
   const std::string_view text_;
   net::MemoryMeter& memory_;
   std::size_t at_ = 0;
-  // The position of the first such backslash.
+  // The position of the backslash of the first unknown escape, for check_escapes().
   std::optional<std::size_t> invalid_escape_;
 };
 

@@ -1,6 +1,8 @@
 #pragma once
 
 // Parses the part of LogQL that selects lines: {stream="app"} |= "text" | json | status >= 500
+//
+// read_logql() in logql.h uses it for a plain log query and for each leaf of a metric query.
 
 #include <string>
 #include <string_view>
@@ -13,7 +15,10 @@
 
 namespace lignum::server::http {
 
-// Reads one log query, and decides for each filter whether the nodes or the pipeline apply it.
+// Reads one log query, and decides where each filter runs. A filter that sees the unmodified record
+// is pushed down: it is translated into Lignum's own query language, and the nodes that store the
+// records apply it. Any other filter joins the pipeline, the stages that the HTTP handler runs on
+// each line that the nodes return.
 class LogQueryParser {
  public:
   // `in` and `found` must outlive this object.
@@ -35,6 +40,7 @@ class LogQueryParser {
 
   LogqlLexer& in_;
   LogRange& found_;
+  // The conditions that were pushed down, in the language of docs/query.md.
   std::vector<std::string> conditions_;
   // Whether an earlier stage has modified the record's labels or line.
   bool labels_changed_ = false;

@@ -27,30 +27,36 @@ namespace lignum::server::http {
 
 struct MetricExpression;
 
-// One condition for the label `stream`.
+// One selector condition on the label `stream`, such as {stream=~"app.*"}. The label holds the name
+// of a Lignum stream, which is a named log like a Kafka topic.
 struct StreamCondition {
   std::shared_ptr<const re2::RE2> pattern;
+  // True for != and !~: the streams that match `pattern` are left out.
   bool excludes = false;
 
+  // True if `pattern` matches the whole stream name, regardless of `excludes`.
   [[nodiscard]] bool names(std::string_view stream) const;
 };
 
+// A parsed query: which streams to read, what the nodes filter, and what the handler does next.
 struct LokiQuery {
-  // Names, and patterns for fnmatch(3). Empty: all streams. They may include streams that selects()
-  // excludes.
+  // The streams to read, as names and fnmatch(3) patterns; empty means all streams. The list may
+  // cover too many streams, so the caller also checks each one with selects().
   std::vector<std::string> streams;
   std::vector<StreamCondition> stream_conditions;
-  // In the language of docs/query.md. Empty: all records. The stages may reject more.
+  // The filter that the nodes apply, in the language of docs/query.md; empty means all records. The
+  // stages may reject more records.
   std::string query;
   // The pipeline stages to run on each matching line.
   std::vector<std::function<bool(LokiRow&)>> stages;
   // Set for a metric query. The other members are then empty.
   std::shared_ptr<const MetricExpression> metric;
 
+  // True if the stream satisfies all `stream_conditions`.
   [[nodiscard]] bool selects(std::string_view stream) const;
   // Kubernetes and Docker agents send their own `stream` label (stdout or stderr), which is stored
   // as a field. A condition that names no existing stream is therefore matched against that field
-  // too.
+  // too. `existing` lists the names of the existing streams.
   void fall_back_to_fields(std::span<const std::string> existing);
   // Returns false if the line does not belong to the result.
   [[nodiscard]] bool run_stages(LokiRow& row) const;

@@ -38,11 +38,13 @@ struct LokiGrouping {
   [[nodiscard]] bool keeps(std::string_view label) const;
 };
 
+// A log query with its time range, the argument of a range aggregation:
 // {app="shop"} | logfmt | unwrap took [5m] offset 1h
 struct LogRange {
+  // The selector and the pipeline, which choose the lines.
   LokiQuery lines;
-  // A point at time t covers the event times in (t - offset - range, t - offset]. The range is 0 if
-  // the text has none; the offset may be negative.
+  // A point at time t covers the lines with timestamps in (t - offset - range, t - offset]. The
+  // range is 0 if the text has none; the offset may be negative.
   Duration range{};
   Duration offset{};
   // The label that the stages convert into LokiRow::number. Empty without `unwrap`.
@@ -54,6 +56,7 @@ struct LogRange {
   bool filters_errors = false;
 };
 
+// A function over the lines of a time range, such as rate({app="shop"}[5m]).
 struct RangeAggregation {
   // kSum and all later functions require `unwrap`.
   enum class Function : std::uint8_t {
@@ -75,8 +78,10 @@ struct RangeAggregation {
   };
   Function function = Function::kCount;
   LogRange source;
+  // The first argument of quantile_over_time.
   double quantile = 0;
-  // Its own grouping, or that of a `sum` around it. Nothing: one series for each set of labels.
+  // The function's own grouping, or that of a `sum` around it. If empty, there is one series for
+  // each set of labels.
   std::optional<LokiGrouping> by;
 };
 
@@ -87,6 +92,7 @@ struct MetricConstant {
   bool is_vector = false;
 };
 
+// An aggregation across series, such as sum by (app) (...) or topk(5, ...).
 struct VectorAggregation {
   enum class Kind : std::uint8_t {
     kSum,
@@ -108,6 +114,7 @@ struct VectorAggregation {
   std::size_t series_max = 0;
 };
 
+// An arithmetic, comparison or set operator between two expressions.
 struct BinaryOperation {
   enum class Operator : std::uint8_t {
     kOr,
@@ -142,7 +149,8 @@ struct BinaryOperation {
   [[nodiscard]] bool is_comparison() const {
     return !is_set_operation() && op <= Operator::kLessOrEqual;
   }
-  // Not for a set operation. A comparison yields 0 or 1, and a division by 0 NaN, as in Loki.
+  // Applies `op`, which must not be a set operation. A comparison yields 0 or 1, and a division by
+  // 0 yields NaN, as in Loki.
   [[nodiscard]] double apply(double left, double right) const;
 };
 
@@ -154,6 +162,7 @@ struct LabelReplacement {
   std::shared_ptr<const re2::RE2> pattern;
 };
 
+// One node of the tree.
 struct MetricExpression {
   std::variant<MetricConstant, RangeAggregation, VectorAggregation, BinaryOperation,
                LabelReplacement>

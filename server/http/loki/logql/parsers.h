@@ -2,6 +2,9 @@
 
 // LogQL parser stages, which extract labels from a line. If a label is extracted twice, the first
 // value wins, unless the query names the label, as in `| json code="status"`.
+//
+// A stage is one step of a query's pipeline, such as `| json`. read_stage() in stages.h calls these
+// functions to build the stages.
 
 #include <string>
 #include <string_view>
@@ -28,28 +31,33 @@ using Wanted = std::vector<std::pair<std::string, std::string>>;
 struct LogfmtRules {
   // Stop at the first malformed pair and set __error__, instead of skipping it.
   bool strict = false;
+  // Also extract keys whose value is empty.
   bool keep_empty = false;
 };
+// Extracts all key=value pairs of a line, or only the wanted ones.
 [[nodiscard]] LokiStage logfmt_stage(Wanted wanted, LogfmtRules rules);
 
 // Literal text, and the name of the capture that follows it.
 struct PatternPart {
   std::string text;
   std::string name;
+  // True if the capture sets a label; <_> only skips text.
   [[nodiscard]] bool finds_label() const { return !name.empty() && name != "_"; }
 };
 // Splits "<ip> - <_>" into its parts. The last part, and only that, has no name. kInvalidArgument
 // if two captures have no text between them.
 [[nodiscard]] Result<std::vector<PatternPart>> split_pattern(std::string_view pattern);
 
-// kInvalidArgument as for split_pattern(), and if the pattern has no name, or one twice.
+// Builds `| pattern`, which sets a label for each named capture. Fails with kInvalidArgument if
+// split_pattern() fails, or if the pattern has no named capture or repeats a name.
 [[nodiscard]] Result<LokiStage> pattern_stage(std::string_view pattern);
-// kInvalidArgument if it is not a regular expression, or has no group name, or one twice.
+// Builds `| regexp`, which sets a label for each named group. Fails with kInvalidArgument if the
+// expression is invalid, has no named group or repeats a name.
 [[nodiscard]] Result<LokiStage> regexp_stage(std::string_view expression, net::MemoryMeter& memory);
 // Extracts the labels and the line from the JSON object made by Promtail's `pack` stage.
 [[nodiscard]] LokiStage unpack_stage();
 
-// The text of __error_details__ for a label that measure() rejects.
+// Returns the text of __error_details__ for a label whose value is not a number in `unit`.
 [[nodiscard]] std::string not_measurable(const LokiLabel& label, LogqlUnit unit);
 
 }  // namespace lignum::server::http

@@ -1,6 +1,10 @@
 #pragma once
 
 // Computes one range aggregation of LogQL, such as rate(...[5m]), from lines in any order.
+//
+// The query's handler (loki/metric_query.h) feeds in the matching lines, and evaluation.h combines
+// the results. A point is one of the times at which the query is evaluated; a series is the
+// sequence of values for one set of labels.
 
 #include <cstddef>
 #include <cstdint>
@@ -41,7 +45,8 @@ struct MetricLimits {
   std::size_t points_max = 11'000;
   // Charged for the labels, samples and points of all parts of the query, until the request ends.
   net::MemoryMeter* memory = &net::MemoryMeter::unlimited();
-  // A sample is visited once for each point whose range has it. Counts and bytes need no visits.
+  // Limits CPU time. Reading one sample to compute one point is a visit, so a sample is visited
+  // once for each point whose range includes it. Counts of lines and bytes need no visits.
   std::uint64_t visits_max = 2'000'000'000;
 };
 
@@ -52,7 +57,7 @@ struct MetricSample {
 };
 // The series that have a value at one point.
 using MetricVector = std::vector<MetricSample>;
-// One for each point.
+// The result of a query: one vector for each point.
 using MetricMatrix = std::vector<MetricVector>;
 
 // Owns the label sets of one query, and enforces its limits. Used by one thread. Its methods fail
@@ -63,6 +68,7 @@ class MetricArena {
 
   // Returns the only copy of these labels, which lives as long as the arena.
   [[nodiscard]] Result<const SeriesLabels*> intern(SeriesLabels labels);
+  // These two count towards MetricLimits::memory and MetricLimits::visits_max.
   [[nodiscard]] Result<void> charge_memory(std::size_t bytes);
   [[nodiscard]] Result<void> charge_visits(std::size_t samples);
   [[nodiscard]] net::MemoryMeter& memory() const { return *limits_.memory; }
@@ -77,7 +83,7 @@ class MetricArena {
 struct NumberSummary {
   double count = 0;
   double sum = 0;
-  // NaN only if all numbers are.
+  // The minimum and the maximum. They are NaN only if all numbers are NaN.
   double least = 0;
   double most = 0;
   // The sum of the squared distances from the mean.
@@ -99,13 +105,14 @@ class RangeSamples {
   // `aggregation` and `arena` outlive this object.
   RangeSamples(const RangeAggregation& aggregation, const MetricSteps& steps, MetricArena& arena);
 
-  // Adds a record that matches the `query` of the aggregation, after running the stages of `lines`.
-  // kInvalidArgument if the line ends up with an error that the query does not handle, or if a
-  // limit is exceeded.
+  // Runs the stages of `lines` on a record that has passed the nodes' filter (LokiQuery::query),
+  // and adds the result. Fails with kInvalidArgument if the line ends up with an __error__ label
+  // that the query does not handle, or if a limit is exceeded.
   [[nodiscard]] Result<void> add(const LokiQuery& lines, const ReadRecord& record);
   // Adds a number of lines with these labels. Only for functions that count lines.
   [[nodiscard]] Result<void> add(WallTime time, const LokiLabels& labels, std::uint64_t lines);
-  // A series has no value at a point whose range has none of its lines. Call it once.
+  // Computes all points. A series has no value at a point whose range has none of its lines. Call
+  // it once.
   [[nodiscard]] Result<MetricMatrix> finish();
 
  private:

@@ -1,6 +1,7 @@
 #pragma once
 
-// What a LogQL pipeline does with a line: it finds labels in it, or changes it.
+// Parses the stages of a LogQL pipeline for the log query parser (log_query.h). A stage is one step
+// after a '|' that extracts labels from a line, or changes the line or its labels:
 //
 //   | json                | json user="request.user.id", first="hosts[0]"
 //   | logfmt              | logfmt status, code="status"
@@ -21,6 +22,7 @@
 
 namespace lignum::server::http {
 
+// A log line and its labels on their way through the pipeline.
 struct LokiRow {
   std::string line;
   LokiLabels labels;
@@ -31,9 +33,13 @@ struct LokiRow {
   double number = 0;
 };
 
+// One parsed stage.
 struct LokiStage {
-  // Returns false if the line does not belong to the result. Empty if there is no such stage.
+  // Applies the stage to a row. Returns false if the line does not belong to the result. Null in an
+  // empty stage; see read_stage().
   std::function<bool(LokiRow&)> run = nullptr;
+  // True if the stage may rewrite LokiRow::line, so later line filters cannot use the stored
+  // record.
   bool changes_line = false;
   // True for `drop __error__`, which has no effect unless an earlier stage can fail.
   bool only_drops_errors = false;

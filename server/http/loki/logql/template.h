@@ -31,9 +31,9 @@ class LogqlTemplate {
   // kInvalidArgument names the function or action that is not supported.
   [[nodiscard]] static Result<LogqlTemplate> parse(std::string_view text, net::MemoryMeter& memory);
 
-  // Adds the size of the result to `formatted_bytes`. kInvalidArgument if that then exceeds
-  // kFormattedBytesMax, or if a function fails for these labels. Also fails as
-  // LokiLabels::reserve().
+  // Returns the template's output for one log line and its labels, and adds the output's size to
+  // `formatted_bytes`. Fails with kInvalidArgument if that sum exceeds kFormattedBytesMax or a
+  // template function fails, and with the error of LokiLabels::reserve() if memory is refused.
   [[nodiscard]] Result<std::string> render(std::string_view line, const LokiLabels& labels,
                                            std::size_t& formatted_bytes) const;
 
