@@ -16,7 +16,7 @@ lignum_library(lignum_cli FRONT_END
     config/global_flags.cc
     program.cc
     agent/agent.cc
-    agent/directory_watcher.cc
+    agent/file_discovery.cc
     agent/file_set.cc
     agent/follow_state.cc
     agent/followed_file.cc

@@ -232,7 +232,7 @@ namespace {
 constexpr std::size_t kKillerColumns = 60;
 constexpr std::size_t kOtherColumns = 150;
 
-std::string expected_of(const MutantLine& line) {
+std::string expected_of(const MutantDescription& line) {
   std::string all;
   for (const std::string_view killer : line.killers) {
     if (killer.empty()) break;
@@ -250,7 +250,7 @@ struct MutantResult {
   std::size_t others = 0;
 };
 
-void print_row(const MutantLine& line, const MutantResult& run_mutant) {
+void print_row(const MutantDescription& line, const MutantResult& run_mutant) {
   fmt::print("{:<33} {:>7} {:>6.1f} {:>8}  {:<{}}  {}\n", line.name, run_mutant.report.seeds,
              run_mutant.report.seconds,
              run_mutant.shown == nullptr ? "" : std::to_string(run_mutant.shown->seed),
@@ -272,7 +272,7 @@ int report_interruption(std::size_t shown) {
 
 }  // namespace
 
-std::string_view detected_by(const MutantLine& line, const FailedSeed& failed) {
+std::string_view detected_by(const MutantDescription& line, const FailedSeed& failed) {
   const std::string reason = reason_of(failed.what);
   for (const std::string_view killer : line.killers) {
     if (!killer.empty() && reason.contains(killer)) return killer;
@@ -285,7 +285,7 @@ int kill_mutants(const std::vector<std::uint64_t>& seeds, const SeedRunnerOption
   std::size_t used = 0;
   fmt::print("{:<33} {:>7} {:>6} {:>8}  {:<{}}  {}\n", "bug", "seeds", "s", "at seed", "noticed by",
              kKillerColumns, "expected: one of");
-  for (const MutantLine& line : kMutantList) {
+  for (const MutantDescription& line : kMutantList) {
     const auto shows = [&line](const FailedSeed& failed) {
       return !detected_by(line, failed).empty();
     };

@@ -46,7 +46,7 @@ struct SeedRunnerOptions {
 // Returns the element of `line.killers` (the checks that should detect the mutant) that matches the
 // failure message. Empty if the seed failed for another reason, such as an unrelated crash, which
 // does not show that the check works.
-[[nodiscard]] std::string_view detected_by(const MutantLine& line, const FailedSeed& failed);
+[[nodiscard]] std::string_view detected_by(const MutantDescription& line, const FailedSeed& failed);
 
 // For each mutant, runs the seeds in order until one of its expected checks fails or
 // `options.seconds_max` has passed. Then runs the same seeds without a mutant, which must be clean.

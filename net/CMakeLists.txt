@@ -59,7 +59,7 @@ lignum_library(lignum_peer
   SOURCES
     peer/peer_fields.cc
     peer/raft_codec.cc
-    peer/snapshot_codec.cc
+    peer/non_raft_codec.cc
   PUBLIC lignum_wire lignum_raft
   PRIVATE lignum_peer_schema lignum_formats)
 
@@ -88,7 +88,7 @@ lignum_library(lignum_client
     client/logger/log_formatter.cc
     client/logger/log_queue.cc
     client/logger/logger.cc
-    client/logger/record_buffer.cc
+    client/logger/log_record_encoding.cc
     client/logger/sinks.cc
     client/producer/producer.cc
     client/producer/producer_batch.cc
@@ -97,7 +97,7 @@ lignum_library(lignum_client
     client/routing_cache.cc
     client/tail/client_tail.cc
     client/tail/tail_cursor.cc
-    client/tail/tail_groups.cc
+    client/tail/tail_group_reads.cc
     client/tail/tail_merge.cc
     client/tail/tail_reader.cc
     client/tail/tail_shard.cc
@@ -153,7 +153,7 @@ lignum_library(lignum_backup
     client/backup/verify.cc
     client/backup/expiry.cc
     client/backup/repository.cc
-    client/backup/backup_keys.cc
+    client/backup/backup_crypto.cc
     client/backup/backup_job.cc
     client/backup/bundle.cc
     client/backup/cluster_reader.cc
@@ -164,7 +164,7 @@ lignum_library(lignum_backup
 # Runs backups with real sockets, clocks and key files.
 lignum_library(lignum_backup_runner
   SOURCES
-    client/backup/key_file.cc
+    client/backup/encryption_key_file.cc
     client/backup/runner.cc
   PUBLIC lignum_backup lignum_client lignum_object
   PRIVATE lignum_files lignum_tail lignum_text Boost::headers fmt::fmt OpenSSL::Crypto)

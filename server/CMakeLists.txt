@@ -12,21 +12,21 @@ lignum_library(lignum_state
     state/meta/placement.cc
     state/meta/shard_balance.cc
     state/meta/stream_config.cc
-    state/meta/stream_limits.cc
-    base/stream_settings.cc
+    state/meta/stream_size_retention.cc
+    base/stream_validation.cc
     state/meta/user_table.cc
     state/shard/admission.cc
     state/shard/append_ages.cc
     state/shard/consumer_table.cc
     state/shard/producer_table.cc
     state/shard/retention.cc
-    state/shard/shard_records.cc
+    state/shard/shard_state_codec.cc
     state/shard/shard_state.cc
   PUBLIC lignum_base lignum_raft lignum_formats lignum_routing lignum_schema lignum_tls fmt::fmt)
 
 lignum_library(lignum_group
   SOURCES
-    base/halted.cc
+    base/halted_error.cc
     base/pending_counts.cc
     base/state_machine.cc
     base/waiters.cc
@@ -99,7 +99,7 @@ lignum_library(lignum_service
     service/read.cc
     service/authorization.cc
     service/search.cc
-    service/sections.cc
+    service/shard_section_routing.cc
     service/shards.cc
     service/streams.cc
     service/users.cc
@@ -168,13 +168,13 @@ lignum_library(lignum_peers
 lignum_library(lignum_http FRONT_END
   SOURCES
     http/api/append_records.cc
-    http/api/append_run.cc
+    http/api/request_appender.cc
     http/api/count_records.cc
     http/exchange.cc
     http/authenticator.cc
     http/http_service.cc
     http/loki/parameters.cc
-    http/loki/range_query.cc
+    http/loki/loki_reader.cc
     http/api/read_records.cc
     http/backend.cc
     http/push.cc

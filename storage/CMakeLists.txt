@@ -48,7 +48,7 @@ lignum_library(lignum_log
   SOURCES
     log/sparse_reader.cc
     log/log_cleaner.cc
-    log/log_reads.cc
+    log/log_contents.cc
     log/log_recovery.cc
     log/log_repair.cc
     log/log_replacement.cc

@@ -346,7 +346,7 @@ Outcome Agent::run() {
     }
     const bool busy = read(now);
     const bool at_ends =
-        !busy && records_.empty() && !files_.is_crowded() && !files_.is_undecided();
+        !busy && records_.empty() && !files_.is_short_of_descriptors() && !files_.is_undecided();
     if (failed_ || (options_.once && at_ends)) break;
     monitor_outage(now);
     store_if_due(now);
@@ -656,7 +656,8 @@ void Agent::store() {
 
 void Agent::close_quiet_files(Clock::time_point now) {
   // Their last lines may have no newline.
-  if (options_.once && files_.is_crowded()) files_.end_records({.last_line = true}, records_);
+  if (options_.once && files_.is_short_of_descriptors())
+    files_.end_records({.last_line = true}, records_);
   const Delivery::Positions positions = delivery_.positions();
   for (const std::uint32_t number : files_.close_quiet(now, position_in(positions))) {
     delivery_.forget(number);
@@ -665,7 +666,7 @@ void Agent::close_quiet_files(Clock::time_point now) {
 
 void Agent::store_if_due(Clock::time_point now) {
   const bool is_due = now - stored_at_ >= kStoreEvery;
-  if (is_due || files_.is_crowded()) close_quiet_files(now);
+  if (is_due || files_.is_short_of_descriptors()) close_quiet_files(now);
   if (is_due && (delivery_.state().acknowledged != stored_acknowledged_ || store_failed_)) store();
 }
 

@@ -21,7 +21,7 @@
 #include <utility>
 #include <vector>
 
-#include "cli/agent/directory_watcher.h"
+#include "cli/agent/file_discovery.h"
 #include "cli/agent/follow_state.h"
 #include "cli/agent/followed_file.h"
 #include "cli/agent/log_file.h"
@@ -685,7 +685,7 @@ void FileSet::tell_if_foreign(const FollowedFile& file) {
 }
 
 void FileSet::tell_if_other_text(const FollowedFile& file) {
-  if (!file.has_other_text()) return;
+  if (!file.has_non_utf8_text()) return;
   tell_once(
       fmt::format("'{}' has text that is not UTF-8; it is stored unchanged, but searches do not "
                   "match words with such characters",

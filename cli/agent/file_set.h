@@ -22,7 +22,7 @@
 #include <unordered_set>
 #include <vector>
 
-#include "cli/agent/directory_watcher.h"
+#include "cli/agent/file_discovery.h"
 #include "cli/agent/follow_state.h"
 #include "cli/agent/followed_file.h"
 #include "cli/agent/log_file.h"
@@ -98,7 +98,7 @@ class FileSet {
   // Returns true if some paths were reported as missing or unreadable.
   [[nodiscard]] bool has_unread() const { return has_unread_; }
   // Returns true if some files are waiting for a descriptor.
-  [[nodiscard]] bool is_crowded() const { return crowded_; }
+  [[nodiscard]] bool is_short_of_descriptors() const { return crowded_; }
   // Returns true if more scans are needed to decide whether a new file is a copy.
   [[nodiscard]] bool is_undecided() const { return undecided_; }
   // Returns the state of all files, open or closed.

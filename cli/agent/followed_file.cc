@@ -315,7 +315,7 @@ void FollowedFile::add_record(const ingest::Item& item, const FilePosition& next
   auto taken = record_builder_.take(item);
   // Only strict mode rejects input.
   CHECK(taken.has_value());
-  has_other_text_ = has_other_text_ || taken->invalid_utf8;
+  has_non_utf8_text_ = has_non_utf8_text_ || taken->invalid_utf8;
   std::size_t left = taken->records.size();
   for (Record& record : taken->records) {
     // A record in parts is in the log once its last part is.

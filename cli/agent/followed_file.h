@@ -148,7 +148,7 @@ class FollowedFile {
   // Returns the detected type of the file. Only text files are read.
   [[nodiscard]] FileContent content() const { return content_; }
   // Some records have text that is not UTF-8.
-  [[nodiscard]] bool has_other_text() const { return has_other_text_; }
+  [[nodiscard]] bool has_non_utf8_text() const { return has_non_utf8_text_; }
 
   enum class Progress : std::uint8_t {
     kAtEnd,
@@ -227,7 +227,7 @@ class FollowedFile {
   // The last time at which everything in the file was read.
   std::optional<Clock::time_point> caught_up_at_;
   // The age of the most recently read lines.
-  ingest::LineAge age_;
+  ingest::LineTimeHint age_;
   // Where the record begins that is added next.
   std::uint64_t record_begin_;
   // The last line was a chunk that the next one continues.
@@ -238,7 +238,7 @@ class FollowedFile {
   std::optional<Clock::time_point> first_read_at_;
   bool at_end_ = false;
   FileContent content_;
-  bool has_other_text_ = false;
+  bool has_non_utf8_text_ = false;
 };
 
 }  // namespace lignum::cli

@@ -331,7 +331,7 @@ std::string InputNotes::Kind::text(std::string_view what) const {
 void InputNotes::note(const ingest::RecordBuilder::Taken& taken, const InputPosition& position) {
   if (taken.unparsed) unparsed_.add(position, taken.unparsed->message());
   if (taken.warning) odd_.add(position, taken.warning->message());
-  if (taken.unscaled) unscaled_.add(position, taken.unscaled->message());
+  if (taken.unknown_level_scale) unscaled_.add(position, taken.unknown_level_scale->message());
   if (taken.invalid_utf8) {
     other_text_.add(
         position, "searches do not match words with such characters; convert the input with iconv");

@@ -95,7 +95,7 @@ Result<std::size_t> open_stream(Session& session, const AppendOptions& options,
 Result<std::size_t> await_stream(Session& session, const AppendOptions& options,
                                  const ShardName& name, ReadAhead& ahead) {
   constexpr std::chrono::milliseconds kCheckInterval{100};
-  const Alarm answered;
+  const ReadCanceler answered;
   std::atomic<bool> give_up{false};
   auto asking = std::async(std::launch::async, [&] {
     auto shards = ask_for_stream(session, options, name, give_up);

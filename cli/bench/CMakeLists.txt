@@ -4,7 +4,7 @@ lignum_library(lignum_bench
     baseline_disk.cc
     baseline_rig.cc
     baseline_server.cc
-    node_load.cc
+    load_generator.cc
     workload.cc
   PUBLIC lignum_client lignum_wire lignum_files Threads::Threads
   PRIVATE fmt::fmt)

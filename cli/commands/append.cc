@@ -735,7 +735,7 @@ class Appender final : AppendListener {
   bool typed_ = false;
   AppendStats stats_;
   // Wakes the reader after a failure, which an idle input would otherwise delay.
-  Alarm failure_;
+  ReadCanceler failure_;
   std::unique_ptr<OutageMonitor> watch_;
 };
 

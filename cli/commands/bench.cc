@@ -27,7 +27,7 @@
 
 #include "cli/bench/baseline_disk.h"
 #include "cli/bench/baseline_rig.h"
-#include "cli/bench/node_load.h"
+#include "cli/bench/load_generator.h"
 #include "cli/bench/workload.h"
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"

@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-#include "cli/bench/node_load.h"
+#include "cli/bench/load_generator.h"
 #include "cli/bench/workload.h"
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"

@@ -43,13 +43,13 @@ mode_t mode_of(const std::string& file) {
 
 }  // namespace
 
-Alarm::Alarm() : descriptor_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {}
+ReadCanceler::ReadCanceler() : descriptor_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {}
 
-Alarm::~Alarm() {
+ReadCanceler::~ReadCanceler() {
   if (descriptor_ >= 0) ::close(descriptor_);
 }
 
-void Alarm::ring() const { static_cast<void>(::eventfd_write(descriptor_, 1)); }
+void ReadCanceler::ring() const { static_cast<void>(::eventfd_write(descriptor_, 1)); }
 
 InputFile::~InputFile() {
   if (descriptor_ > STDIN_FILENO) ::close(descriptor_);
@@ -126,7 +126,7 @@ std::string InputPosition::resume_hint(std::string_view stream) const {
                      shell_quote(file), stream);
 }
 
-void ReadAhead::read_until(const Alarm& alarm) {
+void ReadAhead::read_until(const ReadCanceler& alarm) {
   constexpr std::size_t kReadBytes = std::size_t{64} << 10;
   input_.stop_at(&alarm);
   bool more = true;

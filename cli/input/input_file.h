@@ -14,12 +14,12 @@
 namespace lignum::cli {
 
 // Cancels blocked reads of an InputFile from any thread. After ring(), all later reads fail too.
-class Alarm {
+class ReadCanceler {
  public:
-  Alarm();
-  ~Alarm();
-  Alarm(const Alarm&) = delete;
-  Alarm& operator=(const Alarm&) = delete;
+  ReadCanceler();
+  ~ReadCanceler();
+  ReadCanceler(const ReadCanceler&) = delete;
+  ReadCanceler& operator=(const ReadCanceler&) = delete;
 
   void ring() const;
   // Becomes readable after ring().
@@ -40,7 +40,7 @@ class InputFile {
   // kIo names the file.
   [[nodiscard]] Result<void> open();
   // Reads at most `bytes` and returns the number read, or 0 at the end. Blocks until input is
-  // available. Returns kCancelled after Alarm::ring().
+  // available. Returns kCancelled after ReadCanceler::ring().
   [[nodiscard]] Result<std::size_t> read(char* buffer, std::size_t bytes) const;
   [[nodiscard]] bool is_terminal() const;
   // Makes a waiting read() return as at the end of the input once `interrupted` becomes true.
@@ -49,13 +49,13 @@ class InputFile {
   // called again.
   void report_silence(bool reports) { reports_silence_ = reports; }
   // Sets the alarm that cancels read(); null removes it. `alarm` must outlive its use here.
-  void stop_at(const Alarm* alarm) { alarm_ = alarm; }
+  void stop_at(const ReadCanceler* alarm) { alarm_ = alarm; }
 
  private:
   std::string name_;
   int descriptor_ = -1;
   const std::atomic<bool>* interrupted_ = nullptr;
-  const Alarm* alarm_ = nullptr;
+  const ReadCanceler* alarm_ = nullptr;
   bool reports_silence_ = false;
 };
 
@@ -94,7 +94,7 @@ class ReadAhead {
   explicit ReadAhead(InputFile& input) : input_(input) {}
 
   // Reads until `alarm` rings, the input ends or fails, or the buffer is full.
-  void read_until(const Alarm& alarm);
+  void read_until(const ReadCanceler& alarm);
   // The input has ended or failed.
   [[nodiscard]] bool ended() const { return ended_; }
 

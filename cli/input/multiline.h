@@ -91,7 +91,7 @@ struct JoinedLines {
   // What a container runtime's prefix said about the first line, if the line had such a prefix.
   std::optional<storage::ContainerPrefix> container = std::nullopt;
   // What is known about when the first line was written.
-  ingest::LineAge age = {};
+  ingest::LineTimeHint age = {};
 };
 
 // Joins the lines of one program into records.

@@ -87,7 +87,7 @@ Nodes cut_power(FaultContext& fault_context, const Nodes& nodes) {
 Nodes fail_writes(FaultContext& fault_context, const Nodes& nodes) {
   for (const std::uint32_t node : nodes) {
     // The node is expected to exit by itself.
-    fault_context.live_cluster.allow_end(node);
+    fault_context.live_cluster.allow_exit(node);
     fault_context.live_cluster.page(node).write_error = EIO;
   }
   return nodes;

@@ -23,7 +23,7 @@ struct FaultContext {
   Random& random;
   Recorder& recorder;
   // True while a stream deletion has an unknown outcome and may still take effect.
-  bool deletion_open = false;
+  bool deletion_pending = false;
 };
 
 // A kind of fault that a run can inject. The table of all kinds is in fault.cc.

@@ -54,7 +54,7 @@ class LiveCluster {
   // Stops the node with SIGTERM.
   void terminate(std::uint32_t number);
   // From now on it is not an error if the node exits by itself.
-  void allow_end(std::uint32_t number) { slots_.at(number - 1).must_run = false; }
+  void allow_exit(std::uint32_t number) { slots_.at(number - 1).must_run = false; }
   // Starts all stopped nodes concurrently. Those that are not serving after a minute are reported
   // in node_errors().
   void start();

@@ -79,15 +79,15 @@ void delete_streams(FaultContext& fault_context, const Nodes& nodes) {
   const auto client = connect(fault_context.live_cluster);
   const auto described = client->describe_stream(kStream);
   // If `nodes` is empty, it is unknown whether the stream was created.
-  const bool created = !nodes.empty() && !fault_context.deletion_open;
+  const bool created = !nodes.empty() && !fault_context.deletion_pending;
   if (created && !described && described.error().code() == Errc::kNotFound) {
     fault_context.recorder.violate("a stream that was created does not exist any more");
   }
   const auto deleted = client->delete_stream(kStream);
   // A request with a known outcome follows all earlier requests in the log.
   const bool settled = deleted || deleted.error().code() == Errc::kNotFound;
-  fault_context.deletion_open =
-      !settled && (fault_context.deletion_open || deleted.error().outcome_unknown());
+  fault_context.deletion_pending =
+      !settled && (fault_context.deletion_pending || deleted.error().outcome_unknown());
 }
 
 Nodes drain(FaultContext& fault_context, const Nodes& nodes) {

@@ -32,7 +32,7 @@ Outcome outcome_of(const Result<AppendAck>& outcome) {
 }
 
 // Computes the quantiles of the current second's latencies, which it sorts.
-void close_second(Second& second, std::vector<double>& latencies) {
+void close_second(SecondStats& second, std::vector<double>& latencies) {
   if (latencies.empty()) return;
   std::ranges::sort(latencies);
   second.p50_ms = latencies[latencies.size() / 2];
@@ -54,7 +54,7 @@ std::uint32_t Recorder::new_client() {
   return clients_++;
 }
 
-Second& Recorder::this_second() {
+SecondStats& Recorder::this_second() {
   const auto number = static_cast<std::size_t>(seconds());
   while (seconds_.size() <= number) {
     if (!seconds_.empty()) close_second(seconds_.back(), latencies_);

@@ -67,7 +67,7 @@ class Recorder {
 
  private:
   // Returns the statistics of the current second, finalizing earlier ones.
-  Second& this_second() REQUIRES(mutex_);
+  SecondStats& this_second() REQUIRES(mutex_);
   void note_ack(ShardKey shard, const Append& append, Offset offset) REQUIRES(mutex_);
 
   const std::chrono::steady_clock::time_point begun_;
@@ -82,7 +82,7 @@ class Recorder {
     Moment last_ack = 0;
   };
   std::map<ShardKey, Progress> shards_ GUARDED_BY(mutex_);
-  std::vector<Second> seconds_ GUARDED_BY(mutex_);
+  std::vector<SecondStats> seconds_ GUARDED_BY(mutex_);
   // Latencies in the current second, in milliseconds.
   std::vector<double> latencies_ GUARDED_BY(mutex_);
   std::vector<Pause> pauses_ GUARDED_BY(mutex_);

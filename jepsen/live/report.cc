@@ -159,8 +159,8 @@ std::string recovery(const Timeline& timeline) {
 }
 
 std::string summary(const Timeline& timeline) {
-  Second sum;
-  for (const Second& second : timeline.seconds) {
+  SecondStats sum;
+  for (const SecondStats& second : timeline.seconds) {
     sum.acked += second.acked;
     sum.failed += second.failed;
     sum.unknown += second.unknown;

@@ -113,7 +113,7 @@ std::string legend_entry(std::string_view css_class, std::string_view meaning) {
                      css_class, escaped(meaning));
 }
 
-bool Covered::hides(double from, double to) {
+bool OverdrawFilter::hides(double from, double to) {
   if (to <= until_) return true;
   until_ = std::max(to, from + grain_);
   return false;

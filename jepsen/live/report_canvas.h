@@ -79,10 +79,10 @@ class Canvas {
 [[nodiscard]] std::string legend_entry(std::string_view css_class, std::string_view meaning);
 
 // Detects spans that would only redraw covered pixels. Spans must be passed in time order.
-class Covered {
+class OverdrawFilter {
  public:
   // `grain` is the number of seconds per pixel (Canvas::grain()).
-  explicit Covered(double grain) : grain_(grain) {}
+  explicit OverdrawFilter(double grain) : grain_(grain) {}
 
   // True if the span adds nothing to the spans before it. Otherwise it counts as drawn.
   bool hides(double from, double to);

@@ -100,7 +100,7 @@ void draw_fault(const FaultInterval& fault, double next, Canvas& canvas) {
 
 // With `crowded` there are too many bars for names between them.
 void draw_fault_row(const FaultRow& row, bool crowded, Canvas& canvas) {
-  Covered covered(canvas.grain());
+  OverdrawFilter covered(canvas.grain());
   for (std::size_t i = 0; i < row.size(); ++i) {
     if (covered.hides(row[i]->from, row[i]->to)) continue;
     const double next = i + 1 < row.size() ? canvas.x(row[i + 1]->from) : Canvas::kWidth;
@@ -135,7 +135,7 @@ void draw_pauses(const Timeline& timeline, Canvas& canvas) {
   std::vector<Pause> pauses = timeline.pauses;
   std::ranges::sort(pauses, {}, &Pause::from);
   canvas.heading("Pauses", legend_entry("pause", "a shard had no acknowledgement for over 1 s"));
-  Covered covered(canvas.grain());
+  OverdrawFilter covered(canvas.grain());
   for (const Pause& pause : pauses) {
     if (covered.hides(pause.from, pause.to)) continue;
     const double left = canvas.x(pause.from);
@@ -171,7 +171,7 @@ void draw_leaders(const Timeline& timeline, Canvas& canvas) {
   for (auto& [group, spans] : groups | std::views::take(kGroupsMax)) {
     std::ranges::sort(spans, {}, &LeaderSpan::from);
     canvas.track_name("group " + std::to_string(group), canvas.y() + kLeaderHeight / 2);
-    Covered covered(grain);
+    OverdrawFilter covered(grain);
     for (const LeaderSpan& span : spans) {
       if (!covered.hides(span.from, span.to)) draw_leader(span, canvas);
     }
@@ -190,18 +190,18 @@ constexpr double kLatencyHeight = 130;
 struct Column {
   double from = 0;
   double to = 0;
-  Second sum;
+  SecondStats sum;
 
   [[nodiscard]] double acked_rate() const { return static_cast<double>(sum.acked) / (to - from); }
   [[nodiscard]] double read_rate() const { return static_cast<double>(sum.read) / (to - from); }
 };
 
-Column merge(std::span<const Second> seconds, std::size_t first) {
+Column merge(std::span<const SecondStats> seconds, std::size_t first) {
   Column column{.from = static_cast<double>(first),
                 .to = static_cast<double>(first + seconds.size()),
                 .sum = {}};
   double weighted = 0;
-  for (const Second& second : seconds) {
+  for (const SecondStats& second : seconds) {
     column.sum.acked += second.acked;
     column.sum.failed += second.failed;
     column.sum.unknown += second.unknown;
@@ -214,7 +214,7 @@ Column merge(std::span<const Second> seconds, std::size_t first) {
   return column;
 }
 
-std::vector<Column> merge_columns(std::span<const Second> seconds) {
+std::vector<Column> merge_columns(std::span<const SecondStats> seconds) {
   const std::size_t length =
       std::max<std::size_t>(1, (seconds.size() + kColumnsMax - 1) / kColumnsMax);
   std::vector<Column> columns;
@@ -325,7 +325,7 @@ void draw_names(const std::vector<Column>& columns, double top, Canvas& canvas) 
     canvas.add(R"(<path d="M{:.1f},{}V{}H{:.1f}V{}"><title>{}: )", left, top, canvas.y(),
                canvas.x(column.to), top, clock_text(column.from));
     canvas.add("{:.0f} acknowledged/s, {:.0f} read/s", column.acked_rate(), column.read_rate());
-    const Second& sum = column.sum;
+    const SecondStats& sum = column.sum;
     if (sum.failed + sum.unknown > 0) {
       canvas.add("\n{} failed, {} with unknown outcome", sum.failed, sum.unknown);
     }
@@ -391,7 +391,7 @@ void draw_times(Canvas& canvas) {
 std::string draw_pause_bands(const Timeline& timeline, const Canvas& canvas) {
   std::vector<Pause> pauses = timeline.pauses;
   std::ranges::sort(pauses, {}, &Pause::from);
-  Covered covered(canvas.grain());
+  OverdrawFilter covered(canvas.grain());
   std::string path;
   for (const Pause& pause : pauses) {
     if (covered.hides(pause.from, pause.to)) continue;

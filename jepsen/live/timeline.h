@@ -27,7 +27,7 @@ struct LeaderSpan {
 };
 
 // One second of the workload.
-struct Second {
+struct SecondStats {
   // Appends by outcome: acknowledged, definitely failed, or unknown.
   std::uint64_t acked = 0;
   std::uint64_t failed = 0;
@@ -61,7 +61,7 @@ struct Timeline {
   double healed_at = 0;
   double recovered_at = 0;
   // One element for each second of the run.
-  std::vector<Second> seconds;
+  std::vector<SecondStats> seconds;
   std::vector<FaultInterval> faults;
   std::vector<LeaderSpan> leaders;
   std::vector<Pause> pauses;

@@ -23,7 +23,7 @@ static_assert([] {
 }());
 
 [[nodiscard]] constexpr std::optional<Mutant> find_mutant(std::string_view name) {
-  const auto* const found = std::ranges::find(kMutantList, name, &MutantLine::name);
+  const auto* const found = std::ranges::find(kMutantList, name, &MutantDescription::name);
   return found == kMutantList.end() ? std::nullopt : std::optional(found->mutant);
 }
 

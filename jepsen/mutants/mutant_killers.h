@@ -13,7 +13,7 @@
 namespace lignum {
 
 // The description of one mutant.
-struct MutantLine {
+struct MutantDescription {
   Mutant mutant = Mutant::kNone;
   std::string_view name;
   std::string_view place;  // file and function that contain it

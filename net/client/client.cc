@@ -192,7 +192,7 @@ Result<std::unique_ptr<Tail>> AsioClient::tail_for(const std::string& user, Tail
   auto tail = std::make_unique<ClientTail>(state, [this, io = io_, state] {
     boost::asio::post(*io, [this, state] { on_tail_turn_requested(state); });
   });
-  TRY(tail->wait_until_settled(check));
+  TRY(tail->wait_for_start_position(check));
   return tail;
 }
 

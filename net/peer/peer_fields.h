@@ -1,7 +1,7 @@
 #pragma once
 
 // Converts the fields that several node-to-node messages share to and from protobuf. The codecs
-// (raft_codec.cc, snapshot_codec.cc) use these pure functions: put() encodes a value, and the
+// (raft_codec.cc, non_raft_codec.cc) use these pure functions: put() encodes a value, and the
 // functions named *_of() decode one.
 
 #include <cstddef>
@@ -30,7 +30,7 @@ void put(const raft::Membership& membership, peer::Membership& out);
 [[nodiscard]] constexpr bool bounded(std::uint64_t number) { return number <= UINT64_MAX / 2; }
 
 // True if a time in microseconds is small enough that adding two such times cannot overflow.
-[[nodiscard]] constexpr bool is_time(std::int64_t us) {
+[[nodiscard]] constexpr bool is_time_in_range(std::int64_t us) {
   constexpr std::int64_t kFarthest = std::int64_t{1} << 60U;
   return us >= -kFarthest && us <= kFarthest;
 }

@@ -7,9 +7,9 @@
 #include <variant>
 #include <vector>
 
+#include "net/peer/non_raft_codec.h"
 #include "net/peer/peer_fields.h"
 #include "net/peer/peer_message.h"
-#include "net/peer/snapshot_codec.h"
 #include "net/proto/peer.pb.h"
 #include "net/wire/message.h"
 #include "raft/base/check.h"
@@ -155,7 +155,7 @@ Result<raft::AppendEntries> decode(const peer::AppendEntries& in, GroupIncarnati
 Result<NodeGossip> decode(const peer::PeerHeader& header) {
   const peer::NodeGossip& in = header.node_gossip();
   for (const std::int64_t time : {in.wall_us(), in.monotonic_us(), in.echo_us(), in.held_us()}) {
-    if (!is_time(time)) return broken("a time out of bounds");
+    if (!is_time_in_range(time)) return broken("a time out of bounds");
   }
   if (static_cast<std::size_t>(in.addresses_size()) > NodeGossip::kAddressesMax) {
     return broken("too many addresses");
@@ -274,7 +274,7 @@ EncodedPeerMessage encode_peer_message(const PeerMessage& message) {
   } else if (const auto* const gossip = std::get_if<NodeGossip>(&message.body)) {
     put_gossip(*gossip, *header.mutable_node_gossip());
   } else {
-    encode_snapshot(message, header, encoded.payload);
+    encode_non_raft_message(message, header, encoded.payload);
   }
   append_message(encoded.head, header, encoded.payload);
   return encoded;
@@ -286,8 +286,8 @@ Result<PeerMessage> decode_peer_message(Bytes bytes, const Payload& payload) {
     return broken("cannot parse the header");
   }
   if (!bounded(header.recovery())) return broken("a recovery out of bounds");
-  if (!is_time(header.max_append_time_us()) || !is_time(header.confirmed_us()) ||
-      !is_time(header.wall_ahead_us())) {
+  if (!is_time_in_range(header.max_append_time_us()) || !is_time_in_range(header.confirmed_us()) ||
+      !is_time_in_range(header.wall_ahead_us())) {
     return broken("a time out of bounds");
   }
   PeerMessage message{.group = GroupId(header.group()),
@@ -296,8 +296,8 @@ Result<PeerMessage> decode_peer_message(Bytes bytes, const Payload& payload) {
                       .body = {}};
   if (header.has_confirmed_us()) message.confirmed = wall_time(header.confirmed_us());
   if (header.has_wall_ahead_us()) message.wall_ahead = Duration(header.wall_ahead_us());
-  if (holds_snapshot(header)) {
-    TRY(decode_snapshot(header, payload, message));
+  if (is_non_raft_message(header)) {
+    TRY(decode_non_raft_message(header, payload, message));
     return message;
   }
   if (header.has_node_gossip()) {

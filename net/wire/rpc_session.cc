@@ -32,7 +32,7 @@ void charge_response(wire::Response& response, Grant& memory) {
   const std::size_t bytes = response.ByteSizeLong();
   if (kMessageFactor * bytes <= memory.units()) return;
   const std::size_t missing = kMessageFactor * bytes - memory.units();
-  if (bytes <= ServerSession::kGatedReplyBytes) return memory.overdraw(missing);
+  if (bytes <= ServerSession::kUngatedReplyBytesMax) return memory.overdraw(missing);
   const auto grown = memory.grow(missing);
   if (grown) return;
   response = {};

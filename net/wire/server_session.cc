@@ -239,7 +239,7 @@ void ServerSession::reply(std::uint64_t id, wire::Response response, std::vector
   }
   std::size_t bytes = header;
   for (const Payload& slice : payload) bytes += slice.size();
-  if (bytes <= kGatedReplyBytes || broken_) return send(response, std::move(payload));
+  if (bytes <= kUngatedReplyBytesMax || broken_) return send(response, std::move(payload));
   const std::size_t held = memory->units();
   if (held >= bytes) {
     memory->shrink(held - bytes);

@@ -52,7 +52,7 @@ class ServerSession {
  public:
   // Replies up to this size need no grant, so they are never replaced by kOverloaded: such a reply
   // may report a write that has already happened. They count in buffer_bytes().
-  static constexpr std::size_t kGatedReplyBytes = std::size_t{16} << 10;
+  static constexpr std::size_t kUngatedReplyBytesMax = std::size_t{16} << 10;
 
   struct Options {
     MessageLimits limits;

@@ -13,7 +13,7 @@
 #include "net/wire/login.h"
 #include "raft/base/error.h"
 #include "server/access/caller.h"
-#include "server/base/stream_settings.h"
+#include "server/base/stream_validation.h"
 
 namespace lignum::server {
 

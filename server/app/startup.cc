@@ -302,7 +302,7 @@ Result<Joined> find_cluster(storage::Directory& root, const Options& options, To
 
 Result<void> NodeStorage::raise_format(std::uint32_t version) {
   const MutexLock lock(format_mutex_);
-  return storage::raise_identity(*root_, version);
+  return storage::raise_data_format_version(*root_, version);
 }
 
 bool raise_format(NodeStorage& storage, const net::RoutingTable* table) {

@@ -17,10 +17,10 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
+#include "net/client/backup/backup_crypto.h"
 #include "net/client/backup/backup_job.h"
-#include "net/client/backup/backup_keys.h"
+#include "net/client/backup/encryption_key_file.h"
 #include "net/client/backup/expiry.h"
-#include "net/client/backup/key_file.h"
 #include "net/client/backup/repository.h"
 #include "net/client/backup/runner.h"
 #include "net/client/client.h"

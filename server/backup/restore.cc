@@ -34,8 +34,8 @@
 #include "server/group/host/group_files.h"
 #include "server/state/meta/meta_state.h"
 #include "server/state/shard/consumer_table.h"
-#include "server/state/shard/shard_records.h"
 #include "server/state/shard/shard_state.h"
+#include "server/state/shard/shard_state_codec.h"
 #include "storage/format/checksums.h"
 #include "storage/io/data_layout.h"
 #include "storage/io/file.h"
@@ -249,7 +249,7 @@ class Restore {
  private:
   Result<void> finish() {
     TRY(root_.sync());
-    TRY(options_.keep_token());
+    TRY(options_.write_token_file());
     TRY(storage::store_identity(root_, {.cluster = options_.cluster,
                                         .node = self_.node,
                                         .incarnation = self_.incarnation,
@@ -444,7 +444,7 @@ class Restore {
         shard.successor = part.successor;
         // Surviving producers are ahead of the backup, so all of them count as evicted.
         shard.producers.restore_evicted(ProducerId(metadata_.next_producer().value() - 1));
-        TRY(shards->restore(shard_key_text(net::stored_key(key, number)),
+        TRY(shards->restore(encode_shard_state_key(net::stored_key(key, number)),
                             encode_shard_record(shard)));
       }
     }

@@ -36,7 +36,7 @@ struct RestoreOptions {
   storage::ClusterId cluster;
   NodeIncarnation incarnation;
   // Writes the token of the new cluster into the directory.
-  std::function<Result<void>()> keep_token = [] { return Result<void>(); };
+  std::function<Result<void>()> write_token_file = [] { return Result<void>(); };
   // Called with the bytes of batches read so far. An error ends the restore.
   std::function<Result<void>(std::uint64_t bytes)> progress = [](std::uint64_t) {
     return Result<void>();

@@ -18,8 +18,8 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
-#include "net/client/backup/backup_keys.h"
-#include "net/client/backup/key_file.h"
+#include "net/client/backup/backup_crypto.h"
+#include "net/client/backup/encryption_key_file.h"
 #include "net/client/backup/repository.h"
 #include "net/client/backup/runner.h"
 #include "net/client/backup/verify.h"
@@ -346,7 +346,7 @@ Result<void> run_restore(const RestoreRequest& request, const RestoreDeps& deps)
   const auto outcome = restore_backup(*root, repository, backup,
                                       {.cluster = cluster,
                                        .incarnation = NodeIncarnation(deps.make_number()),
-                                       .keep_token = [&] { return token_file.store(token); },
+                                       .write_token_file = [&] { return token_file.store(token); },
                                        .progress = progress,
                                        .segments = {},
                                        // choose_token() has matched the token with the signer.

@@ -23,7 +23,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
-#include "server/base/stream_settings.h"
+#include "server/base/stream_validation.h"
 #include "server/base/waiters.h"
 #include "server/consumers/consumer_membership.h"
 #include "server/replica/housekeeper.h"

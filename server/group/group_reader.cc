@@ -26,8 +26,8 @@
 #include "server/replica/housekeeper.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/consumer_table.h"
-#include "server/state/shard/shard_records.h"
 #include "server/state/shard/shard_state.h"
+#include "server/state/shard/shard_state_codec.h"
 #include "storage/log/log.h"
 #include "storage/log/log_position.h"
 

@@ -20,7 +20,7 @@
 #include "raft/base/types.h"
 #include "server/access/caller.h"
 #include "server/base/env.h"
-#include "server/base/halted.h"
+#include "server/base/halted_error.h"
 #include "server/group/group.h"
 #include "server/group/host/hosted_group.h"
 #include "server/group/requests.h"

@@ -19,7 +19,7 @@
 namespace lignum::server {
 
 // The sizes of the shards that this node leads, and the metadata leader's decisions on what to
-// delete from them (server/state/meta/stream_limits.h).
+// delete from them (server/state/meta/stream_size_retention.h).
 //
 // Owned by GroupHost and shared by all Raft groups of the node; thread-safe. Once a second the
 // leader of each group that stores shards reports its shards and trims them as cut() specifies. The

@@ -18,7 +18,7 @@
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
-#include "server/base/stream_settings.h"
+#include "server/base/stream_validation.h"
 #include "server/http/user_client.h"
 #include "server/process/access_log.h"
 #include "server/state/shard/consumer_table.h"

@@ -27,8 +27,8 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "server/base/stream_settings.h"
-#include "server/http/api/append_run.h"
+#include "server/base/stream_validation.h"
+#include "server/http/api/request_appender.h"
 #include "server/http/backend.h"
 #include "server/http/exchange.h"
 #include "server/http/http_server.h"
@@ -219,8 +219,8 @@ void reserve_capacity(Record& record) {
 
 using Streams = std::map<std::string, KnownStream, std::less<>>;
 
-AppendRun::Outcome append_new(const Backend& backend, std::vector<PushRecord> records) {
-  AppendRun run(backend.client);
+RequestAppender::Outcome append_new(const Backend& backend, std::vector<PushRecord> records) {
+  RequestAppender run(backend.client);
   ingest::RecordSplitter parts(writer_name());
   for (PushRecord& sent : records) {
     for (const Record& part : parts.cut(std::move(sent.record), {})) run.add(sent.stream, part);
@@ -248,8 +248,8 @@ Result<void> append_together(UserClient& client, std::span<ContentAppend> stream
   return {};
 }
 
-AppendRun::Outcome append_repeatable(const Backend& backend, const Streams& streams,
-                                     std::vector<PushRecord> records, RecentLines* recent) {
+RequestAppender::Outcome append_repeatable(const Backend& backend, const Streams& streams,
+                                           std::vector<PushRecord> records, RecentLines* recent) {
   constexpr std::size_t kTogetherMax = 16;
   std::vector<ContentAppend> appends;
   std::map<std::string, std::size_t, std::less<>> numbers;
@@ -262,7 +262,7 @@ AppendRun::Outcome append_repeatable(const Backend& backend, const Streams& stre
     const auto skipped = appends[number].skip_known(backend.client, name);
     if (!skipped) return {.positions = {}, .error = skipped.error()};
   }
-  AppendRun::Outcome outcome;
+  RequestAppender::Outcome outcome;
   for (std::size_t i = 0; i < appends.size() && !outcome.error; i += kTogetherMax) {
     const std::size_t count = std::min(kTogetherMax, appends.size() - i);
     const auto appended = append_together(backend.client, std::span(appends).subspan(i, count));
@@ -275,10 +275,10 @@ AppendRun::Outcome append_repeatable(const Backend& backend, const Streams& stre
 // Appends the records of a request to their streams. Records over the size limit are stored in
 // parts. A repeatable batch is appended once, however often it is sent; with `recent`, so is each
 // of its lines, as far as this node remembers them.
-AppendRun::Outcome append_sent(const Backend& backend, const Streams& streams, PushBatch batch,
-                               RecentLines* recent) {
+RequestAppender::Outcome append_sent(const Backend& backend, const Streams& streams,
+                                     PushBatch batch, RecentLines* recent) {
   for (PushRecord& sent : batch.records) reserve_capacity(sent.record);
-  AppendRun::Outcome outcome =
+  RequestAppender::Outcome outcome =
       batch.repeatable ? append_repeatable(backend, streams, std::move(batch.records), recent)
                        : append_new(backend, std::move(batch.records));
   if (outcome.error && outcome.error->code() == Errc::kNotFound) {
@@ -409,7 +409,8 @@ PushOutcome append_push(const Backend& backend, Exchange& exchange, Encoding enc
   for (const PushRecord& sent : batch->records) bytes += quota_bytes_of(sent.record);
   if (auto refusal = backend.admit_write(bytes)) return {.refusal = std::move(refusal)};
   PushOutcome outcome{.rejected = batch->refused, .error_message = batch->error_message};
-  const AppendRun::Outcome appended = append_sent(backend, *streams, *std::move(batch), recent);
+  const RequestAppender::Outcome appended =
+      append_sent(backend, *streams, *std::move(batch), recent);
   outcome.error = appended.error;
   outcome.appended = appended.appended;
   return outcome;

@@ -12,7 +12,7 @@
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
-#include "server/base/stream_settings.h"
+#include "server/base/stream_validation.h"
 #include "storage/format/level.h"
 #include "storage/format/record_batch.h"
 #include "storage/parse/line_parser.h"
@@ -63,7 +63,7 @@ void PushBatchBuilder::refuse(std::string why, std::uint64_t records) {
 
 std::optional<Level> PushBatchBuilder::level_in(std::string_view line) {
   if (!memory().scratch(storage::parser_bytes(line))) return std::nullopt;
-  return storage::read_line(line, {}).level;
+  return storage::parse_level_and_time(line, {}).level;
 }
 
 Result<PushBatch> PushBatchBuilder::take() && {

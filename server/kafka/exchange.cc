@@ -26,7 +26,7 @@
 #include "server/access/access_table.h"
 #include "server/access/rate_limits.h"
 #include "server/base/env.h"
-#include "server/base/stream_settings.h"
+#include "server/base/stream_validation.h"
 #include "server/kafka/broker.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/service/authorization.h"

@@ -31,7 +31,7 @@
 #include "server/kafka/protocol/record_messages.h"
 #include "server/service/call.h"
 #include "server/service/quota.h"
-#include "server/service/sections.h"
+#include "server/service/shard_section_routing.h"
 #include "storage/format/compression.h"
 #include "storage/format/record_batch.h"
 

@@ -24,7 +24,7 @@
 #include "server/kafka/protocol/record_messages.h"
 #include "server/service/call.h"
 #include "server/service/search.h"
-#include "server/service/sections.h"
+#include "server/service/shard_section_routing.h"
 #include "storage/format/record_batch_reader.h"
 
 namespace lignum::server::kafka {

@@ -10,7 +10,7 @@
 #include "raft/base/error.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
-#include "server/base/stream_settings.h"
+#include "server/base/stream_validation.h"
 #include "server/kafka/exchange.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/protocol/codec.h"

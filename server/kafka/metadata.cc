@@ -22,7 +22,7 @@
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/base/env.h"
-#include "server/base/stream_settings.h"
+#include "server/base/stream_validation.h"
 #include "server/consumers/coordinator.h"
 #include "server/group/group.h"
 #include "server/group/host/hosted_group.h"

@@ -17,7 +17,7 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
-#include "server/base/stream_settings.h"
+#include "server/base/stream_validation.h"
 #include "server/group/meta/meta_group.h"
 #include "server/kafka/exchange.h"
 #include "server/kafka/handlers.h"
@@ -114,7 +114,7 @@ void confirm_afterwards(Exchange& exchange) {
 
 template <class Resource>
 Checked<void> alter(Exchange& exchange, const Resource& resource, bool validate_only,
-                    Altered::Resource& response) {
+                    AlterConfigsResponse::Resource& response) {
   if (response.type != kTopicResource) {
     return kafka_error(
         Code::kInvalidRequest,
@@ -139,7 +139,7 @@ void alter_all(Job<Request>& job) {
   job.response.resources.resize(job.request.resources.size());
   for (std::size_t i = 0; i < job.request.resources.size(); ++i) {
     const auto& resource = job.request.resources[i];
-    Altered::Resource& response = job.response.resources[i];
+    AlterConfigsResponse::Resource& response = job.response.resources[i];
     response = {.type = resource.type, .name = resource.name};
     const auto started =
         i < kChangesMax ? alter(job, resource, job.request.validate_only, response) : too_many();

@@ -74,7 +74,7 @@ Result<void> read_configs(storage::Log& log, Index applied, std::vector<raft::Co
 
 }  // namespace
 
-Result<raft::InitialState> read_boot(storage::Log& log, const BootInfo& info) {
+Result<raft::InitialState> read_initial_state(storage::Log& log, const BootInfo& info) {
   const Index first = log.first_index();
   CHECK(first > Index(0) && info.applied.index.next() >= first);
   TRY_ASSIGN(base, id_at(log, Index(first.value() - 1)));

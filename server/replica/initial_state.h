@@ -3,8 +3,8 @@
 // Reads the initial state of the Raft core from the log: its first and last entry, the term of each
 // entry, and the configurations in its tail.
 //
-// The group host, which opens and runs the Raft groups of a node, calls read_boot() before it
-// creates a Replica. The call blocks. Terms are found by binary search, because even a log with
+// The group host, which opens and runs the Raft groups of a node, calls read_initial_state() before
+// it creates a Replica. The call blocks. Terms are found by binary search, because even a log with
 // millions of entries has few terms. Only unapplied entries are read.
 
 #include "raft/base/error.h"
@@ -31,6 +31,7 @@ struct BootInfo {
 
 // Fails with kCorrupt if the log cannot be read, or if its entry at the index of `applied` is a
 // different one.
-[[nodiscard]] Result<raft::InitialState> read_boot(storage::Log& log, const BootInfo& info);
+[[nodiscard]] Result<raft::InitialState> read_initial_state(storage::Log& log,
+                                                            const BootInfo& info);
 
 }  // namespace lignum::server

@@ -35,7 +35,7 @@ Leadership::Leadership(const Deps& deps, Host& host)
 void Leadership::begin_hand_over() {
   if (core_.role() != raft::Role::kLeader || core_.alone()) return;
   hand_overs_tried_ = 0;
-  hand_over_until_ = env_.now().monotonic + kHandOver;
+  hand_over_until_ = env_.now().monotonic + kHandOverTimeout;
   host_.wake_by(*hand_over_until_);
 }
 

@@ -30,7 +30,7 @@ namespace lignum::server {
 class Leadership {
  public:
   // How long a stop may spend on handing leadership over: enough for two attempts.
-  static constexpr Duration kHandOver = kSecond;
+  static constexpr Duration kHandOverTimeout = kSecond;
   // How many other voters a leader with a stuck disk asks to take over before it steps down. Each
   // one gets an election timeout.
   static constexpr std::size_t kStuckHandOversMax = 2;
@@ -94,7 +94,7 @@ class Leadership {
   // Starts a leadership transfer, if this replica leads a group with other members.
   void begin_hand_over();
   [[nodiscard]] bool handing_over() const { return hand_over_until_.has_value(); }
-  // Tries the next candidate if the last one has failed. Gives up after kHandOver.
+  // Tries the next candidate if the last one has failed. Gives up after kHandOverTimeout.
   void continue_hand_over();
   void end_hand_over() { hand_over_until_.reset(); }
 

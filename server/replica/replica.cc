@@ -30,7 +30,7 @@
 #include "raft/messages.h"
 #include "raft/output.h"
 #include "server/base/env.h"
-#include "server/base/halted.h"
+#include "server/base/halted_error.h"
 #include "server/base/pending_counts.h"
 #include "server/base/state_machine.h"
 #include "server/base/waiters.h"

@@ -74,7 +74,7 @@ class ReplicaOwner {
 // The dependencies and settings of a replica.
 struct ReplicaDeps {
   GroupId group;
-  // The result of read_boot() (initial_state.h).
+  // The result of read_initial_state() (initial_state.h).
   raft::InitialState boot;
   std::unique_ptr<storage::Log> log;
   // Makes a hard state durable. Called from a flush worker.

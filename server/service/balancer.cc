@@ -82,7 +82,8 @@ bool may_move(const net::RoutingTable& table, ShardKey shard, WallTime now) {
 std::string rate_text(double load) { return human_bytes(static_cast<std::uint64_t>(load)) + "/s"; }
 
 std::string span_text(int measurements) {
-  return human_duration(std::chrono::milliseconds(to_millis(measurements * Balancer::kMeasure)));
+  return human_duration(
+      std::chrono::milliseconds(to_millis(measurements * Balancer::kMeasureInterval)));
 }
 
 void add_disk_warnings(const ClusterLoad& load, bool on, wire::BalanceState& state) {
@@ -112,7 +113,7 @@ void Balancer::tick(const ServiceContext& context, MetaGroup& meta) {
   const auto table = context.router.table();
   if (now.monotonic >= state_.next_measure) {
     // Ticks may come a little early.
-    state_.next_measure = now.monotonic + kMeasure - kMeasure / 20;
+    state_.next_measure = now.monotonic + kMeasureInterval - kMeasureInterval / 20;
     measure_cluster(context, {}, [this, &context, term](ClusterLoad load) {
       context.router.on_meta([this, term, load = std::move(load)](MetaGroup& leader) {
         if (term == state_.term) note(load, leader);
@@ -143,7 +144,7 @@ bool Balancer::expire_plans(const net::RoutingTable& table, const Now& now, Meta
     for (const auto& [shard, moved] : stream->moved) {
       if (!moved.plan) continue;
       planned = true;
-      if (std::chrono::abs(now.wall - moved.plan->since) < kPlan) continue;
+      if (std::chrono::abs(now.wall - moved.plan->since) < kPlanTimeout) continue;
       propose_move(meta, *stream, shard, moved.sections.back().group, {}, now);
     }
   }
@@ -158,7 +159,7 @@ void Balancer::note(const ClusterLoad& load, MetaGroup& meta) {
 }
 
 void Balancer::average(const ClusterLoad& load) {
-  const double retained = std::exp2(-to_seconds(kMeasure) / to_seconds(kHalfLife));
+  const double retained = std::exp2(-to_seconds(kMeasureInterval) / to_seconds(kHalfLife));
   for (auto& [shard, sum] : state_.shards) sum *= retained;
   for (auto& [group, sum] : state_.others) sum *= retained;
   state_.weight = state_.weight * retained + 1;

@@ -28,14 +28,14 @@ struct ServiceContext;
 
 // Balances the cluster's load while this node is the metadata leader.
 //
-// It measures all nodes every kMeasure and keeps a moving average per shard. It plans one move at a
-// time, using shard_balance.h, and reports disk usage to the ReplicaAllocator, which assigns the
-// replicas of groups to nodes. A new leader starts with no measurements. Part of the
+// It measures all nodes every kMeasureInterval and keeps a moving average per shard. It plans one
+// move at a time, using shard_balance.h, and reports disk usage to the ReplicaAllocator, which
+// assigns the replicas of groups to nodes. A new leader starts with no measurements. Part of the
 // ServiceContext; its state is confined to the metadata group's reactor (event-loop thread).
 class Balancer {
  public:
   // The interval between two measurements.
-  static constexpr Duration kMeasure = 10 * kSecond;
+  static constexpr Duration kMeasureInterval = 10 * kSecond;
   // The half-life of the moving average.
   static constexpr Duration kHalfLife = 10 * kMinute;
   // Number of measurements in which all nodes replied that must precede the first move.
@@ -43,7 +43,7 @@ class Balancer {
   // Pause between the end of a move and the start of the next.
   static constexpr Duration kPause = 2 * kSecond;
   // A planned move that has not happened is withdrawn after this time.
-  static constexpr Duration kPlan = kMinute;
+  static constexpr Duration kPlanTimeout = kMinute;
   // A shard is not moved again for this long after a move, and twice as long for each older section
   // that it has.
   static constexpr Duration kCooldown = kHour;

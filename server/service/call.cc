@@ -16,7 +16,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/options.h"
-#include "server/base/stream_settings.h"
+#include "server/base/stream_validation.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/service/authorization.h"

@@ -25,7 +25,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
-#include "server/base/stream_settings.h"
+#include "server/base/stream_validation.h"
 #include "server/consumers/consumer_membership.h"
 #include "server/consumers/coordinator.h"
 #include "server/group/data/data_group.h"

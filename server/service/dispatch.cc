@@ -24,8 +24,8 @@
 #include "server/service/node.h"
 #include "server/service/quota.h"
 #include "server/service/search.h"
-#include "server/service/sections.h"
 #include "server/service/services.h"
+#include "server/service/shard_section_routing.h"
 #include "storage/query/query.h"
 
 namespace lignum::server {

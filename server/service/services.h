@@ -33,7 +33,7 @@ namespace lignum::server {
 void serve_append(const ServiceContext& context, Call call, Respond respond);
 
 // The read services: read a section's batches from an offset, and get its first and next offsets.
-// These and serve_trim() use this node's replica of `group`; sections.h locates the sections.
+// These and serve_trim() use this node's replica of `group` (see shard_section_routing.h).
 
 // `search` holds the query of a filtering or counting read, and is otherwise null. `memory`, unless
 // null, is the request's memory reservation, which is enlarged to cover the reply.

@@ -20,15 +20,15 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
-#include "server/base/stream_settings.h"
+#include "server/base/stream_validation.h"
 #include "server/group/data/data_group.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/service/authorization.h"
 #include "server/service/call.h"
-#include "server/service/sections.h"
 #include "server/service/services.h"
+#include "server/service/shard_section_routing.h"
 #include "server/state/meta/stream_config.h"
 
 namespace lignum::server {

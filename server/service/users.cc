@@ -16,7 +16,7 @@
 #include "raft/base/time.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
-#include "server/base/stream_settings.h"
+#include "server/base/stream_validation.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"

@@ -87,7 +87,8 @@ struct Options {
 
   // Where backups are written: a directory or an S3 URL. Empty: the node makes no backups.
   std::string backup_to;
-  // The file of backup keys (net/client/backup/key_file.h). Empty: backups are not encrypted.
+  // The file of backup keys (net/client/backup/encryption_key_file.h). Empty: backups are not
+  // encrypted.
   std::string backup_key_file;
   std::chrono::milliseconds backup_every = std::chrono::days(1);
   // How long backups are kept. Empty: backups are never deleted.

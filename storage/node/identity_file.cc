@@ -167,7 +167,7 @@ Result<void> store_identity(Directory& directory, const NodeIdentity& identity) 
   return write_both_copies(directory, identity);
 }
 
-Result<void> raise_identity(Directory& directory, std::uint32_t format_version) {
+Result<void> raise_data_format_version(Directory& directory, std::uint32_t format_version) {
   TRY_ASSIGN(read, read_identity(directory));
   if (!read || read->identity.format_version >= format_version) return {};
   read->identity.format_version = format_version;

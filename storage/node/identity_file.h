@@ -95,6 +95,7 @@ struct IdentityRead {
 // Raises the format version durably, so that builds which do not know it refuse the directory. Does
 // nothing if the version is as high already. If it fails, the identity stays as it was; the errors
 // are those of read_identity() and store_identity().
-[[nodiscard]] Result<void> raise_identity(Directory& directory, std::uint32_t format_version);
+[[nodiscard]] Result<void> raise_data_format_version(Directory& directory,
+                                                     std::uint32_t format_version);
 
 }  // namespace lignum::storage

@@ -44,7 +44,7 @@ Result<void> write_again(Directory& directory) {
 
 Result<std::unique_ptr<SnapshotFileSource>> SnapshotFileSource::open_newest(
     Directory& directory, GroupIncarnation incarnation, const std::function<void()>& begin,
-    const PairVisit& visit) {
+    const SnapshotPairVisitor& visit) {
   TRY_ASSIGN(names, list_snapshot_files(directory));
   for (const std::string& name : names) {
     begin();
@@ -80,13 +80,14 @@ Result<void> StagedSnapshotFile::append(Bytes bytes) {
   return {};
 }
 
-Result<SnapshotFileInfo> StagedSnapshotFile::finish(const PairVisit& visit) {
+Result<SnapshotFileInfo> StagedSnapshotFile::finish(const SnapshotPairVisitor& visit) {
   TRY(file_->sync());
   TRY(directory_.sync());
   return read_staged_snapshot_file(directory_, visit);
 }
 
-Result<SnapshotFileInfo> read_staged_snapshot_file(Directory& directory, const PairVisit& visit) {
+Result<SnapshotFileInfo> read_staged_snapshot_file(Directory& directory,
+                                                   const SnapshotPairVisitor& visit) {
   return read_snapshot_file(directory, kSnapshotFilePartName, visit);
 }
 

@@ -31,7 +31,8 @@ namespace lignum::storage {
 
 inline constexpr const char* kSnapshotFilePartName = "image.part";
 
-using PairVisit = std::function<Result<void>(std::string_view key, std::string_view value)>;
+using SnapshotPairVisitor =
+    std::function<Result<void>(std::string_view key, std::string_view value)>;
 // Returns the log entry at an index, or nothing if the log has none. Fails if the log cannot be
 // read.
 using EntryLookup = std::function<Result<std::optional<LogId>>(Index)>;
@@ -45,7 +46,7 @@ class SnapshotFileSource {
   // can discard the pairs of a previous, corrupt file.
   [[nodiscard]] static Result<std::unique_ptr<SnapshotFileSource>> open_newest(
       Directory& directory, GroupIncarnation incarnation, const std::function<void()>& begin,
-      const PairVisit& visit);
+      const SnapshotPairVisitor& visit);
 
   [[nodiscard]] const SnapshotFileInfo& info() const { return info_; }
   [[nodiscard]] std::uint64_t bytes() const { return bytes_; }
@@ -69,7 +70,7 @@ class StagedSnapshotFile {
   [[nodiscard]] static Result<std::unique_ptr<StagedSnapshotFile>> create(Directory& directory);
   [[nodiscard]] Result<void> append(Bytes bytes);
   // Makes the file durable, then reads it back and verifies every checksum.
-  [[nodiscard]] Result<SnapshotFileInfo> finish(const PairVisit& visit);
+  [[nodiscard]] Result<SnapshotFileInfo> finish(const SnapshotPairVisitor& visit);
 
  private:
   StagedSnapshotFile(Directory& directory, std::unique_ptr<File> file)
@@ -82,7 +83,7 @@ class StagedSnapshotFile {
 
 // Rereads the staged snapshot file after finish() has verified it.
 [[nodiscard]] Result<SnapshotFileInfo> read_staged_snapshot_file(Directory& directory,
-                                                                 const PairVisit& visit);
+                                                                 const SnapshotPairVisitor& visit);
 // Durably renames the staged file to the snapshot file for `index` and removes all other snapshot
 // files. Called after the log has been switched.
 [[nodiscard]] Result<void> install_staged_snapshot_file(Directory& directory, Index index);

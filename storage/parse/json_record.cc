@@ -82,7 +82,7 @@ class Reader {
 
 }  // namespace
 
-JsonRecord read_members(std::span<const JsonMember> members, const FieldMappingOptions& options) {
+JsonRecord to_json_record(std::span<const JsonMember> members, const FieldMappingOptions& options) {
   const Reader reader(members);
   FieldMapping roles = map_fields(members, options);
   JsonRecord record{.level = roles.level,
@@ -101,7 +101,7 @@ JsonRecord read_members(std::span<const JsonMember> members, const FieldMappingO
   const bool unknown_level =
       record.mapping_warning && record.mapping_warning->kind != MappingWarning::Kind::kTime;
   if (!record.message || record.level || unknown_level) return record;
-  const LineInfo info = read_line(*record.message, options);
+  const LineInfo info = parse_level_and_time(*record.message, options);
   record.level = info.level;
   if (!record.time) record.time = info.time;
   return record;

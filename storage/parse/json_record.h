@@ -34,7 +34,7 @@ struct JsonRecord {
 };
 // Converts the members of one object (json_members.h). If no member is the level, the level is
 // parsed from the start of the message.
-[[nodiscard]] JsonRecord read_members(std::span<const JsonMember> members,
-                                      const FieldMappingOptions& options);
+[[nodiscard]] JsonRecord to_json_record(std::span<const JsonMember> members,
+                                        const FieldMappingOptions& options);
 
 }  // namespace lignum::storage

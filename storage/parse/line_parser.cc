@@ -201,7 +201,7 @@ class LineReader {
 
   LineInfo read(std::string_view line) {
     read_priority(line);
-    if (!read_members(line)) {
+    if (!to_json_record(line)) {
       const std::string_view head = line.substr(0, std::min(line.find('\n'), kHeadBytes));
       if (!read_special(head) && !read_timed(head)) read_untimed(head);
     }
@@ -233,7 +233,7 @@ class LineReader {
     line = text;
   }
 
-  bool read_members(std::string_view line) {
+  bool to_json_record(std::string_view line) {
     std::vector<JsonMember> members;
     if (line.starts_with('{') && parse_object(line, {})) {
       members = json_members(line);
@@ -256,7 +256,7 @@ class LineReader {
       const auto written = special.time_format == nullptr ? leading_time(text)
                                                           : leading_time(text, special.time_format);
       if (special.time != 0 && !written) continue;
-      if (written) set(moment_of(*written, options_.now));
+      if (written) set(to_timestamp(*written, options_.now));
       if (special.level != 0) set(level_of(match->group(special.level)));
       return true;
     }
@@ -269,7 +269,7 @@ class LineReader {
     std::string_view rest = head.substr(bracket);
     const auto written = leading_time(rest);
     if (written && written->has_time_of_day) {
-      set(moment_of(*written, options_.now));
+      set(to_timestamp(*written, options_.now));
       rest.remove_prefix(written->length);
       read_after_time(rest, written->microsecond != 0);
       return true;
@@ -295,7 +295,7 @@ class LineReader {
       return;
     }
     const std::size_t text = std::min(rest.find_first_not_of(" :]"), rest.size());
-    if (text > 0) read_members(rest.substr(text));
+    if (text > 0) to_json_record(rest.substr(text));
   }
 
   // 10.0.0.1 - ada [19/Dec/2026:10:00:00 +0000] "GET / HTTP/1.1" 200 12
@@ -303,7 +303,7 @@ class LineReader {
     const std::size_t bracket = head.find(" [");
     if (bracket == std::string_view::npos) return false;
     const auto written = leading_time(head.substr(bracket + 2), "d/b/Y:c");
-    if (written) set(moment_of(*written, options_.now));
+    if (written) set(to_timestamp(*written, options_.now));
     return written.has_value();
   }
 
@@ -317,7 +317,7 @@ class LineReader {
       rest.remove_prefix(between->length);
     }
     const auto written = leading_time(rest);
-    if (written && written->has_time_of_day) set(moment_of(*written, options_.now));
+    if (written && written->has_time_of_day) set(to_timestamp(*written, options_.now));
   }
 
   const FieldMappingOptions& options_;
@@ -326,7 +326,7 @@ class LineReader {
 
 }  // namespace
 
-LineInfo read_line(std::string_view line, const FieldMappingOptions& options) {
+LineInfo parse_level_and_time(std::string_view line, const FieldMappingOptions& options) {
   constexpr std::size_t kColoredBytes = 4 * kHeadBytes;
   if (!may_have_colors(line.substr(0, kColoredBytes))) return LineReader(options).read(line);
   const std::string plain = without_colors(line);

@@ -31,7 +31,8 @@ struct LineInfo {
 
 // Returns the level and time that `line` states. Only the first line of multiline text is parsed.
 // The line may also be a JSON object or name=value pairs (logfmt), to which `options` apply.
-[[nodiscard]] LineInfo read_line(std::string_view line, const FieldMappingOptions& options);
+[[nodiscard]] LineInfo parse_level_and_time(std::string_view line,
+                                            const FieldMappingOptions& options);
 
 // An upper bound for the temporary memory that is needed to parse a line as JSON or logfmt, here or
 // with json_members.h.

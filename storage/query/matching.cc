@@ -25,8 +25,8 @@
 #include "storage/parse/line_parser.h"
 #include "storage/query/condition.h"
 #include "storage/query/json_text.h"
-#include "storage/query/labels.h"
 #include "storage/query/logfmt.h"
+#include "storage/query/loki_names.h"
 #include "storage/query/match_guard.h"
 
 namespace lignum::query {

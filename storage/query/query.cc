@@ -12,7 +12,7 @@
 #include "raft/base/error.h"
 #include "storage/format/read_record.h"
 #include "storage/query/condition.h"
-#include "storage/query/labels.h"
+#include "storage/query/loki_names.h"
 #include "storage/query/matching.h"
 #include "storage/query/parser.h"
 #include "storage/query/tokenizer.h"

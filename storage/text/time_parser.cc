@@ -345,7 +345,7 @@ std::optional<ParsedTime> leading_time(std::string_view text) {
   return std::nullopt;
 }
 
-std::optional<WallTime> moment_of(const ParsedTime& written, WallTime now) {
+std::optional<WallTime> to_timestamp(const ParsedTime& written, WallTime now) {
   if (written.year) return moment_in(written, *written.year);
   constexpr Duration kAhead = kDay;
   // 29 February may be up to eight years ago.
@@ -382,7 +382,7 @@ std::optional<WallTime> read_time(std::string_view text, WallTime now) {
   if (const auto time = unix_time(text)) return time;
   const auto written = leading_time(text);
   if (!written || written->length != text.size() || !written->has_time_of_day) return std::nullopt;
-  return moment_of(*written, now);
+  return to_timestamp(*written, now);
 }
 
 }  // namespace lignum::storage

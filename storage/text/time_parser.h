@@ -43,7 +43,7 @@ struct ParsedTime {
 
 // Converts to a timestamp. Without a year, returns the latest such time up to one day after `now`.
 // Returns nothing if the date does not exist or the zone is unknown.
-[[nodiscard]] std::optional<WallTime> moment_of(const ParsedTime& written, WallTime now);
+[[nodiscard]] std::optional<WallTime> to_timestamp(const ParsedTime& written, WallTime now);
 
 // Parses seconds, milliseconds, microseconds or nanoseconds since 1970, inferring the unit from the
 // magnitude. Returns nothing for values before 1973, which could be durations.

@@ -160,9 +160,9 @@ std::optional<WallTime> time_ago(std::string_view text, WallTime now) {
 
 // A time without a zone of its own is in `zone`.
 std::optional<WallTime> moment_in(const TimeZone& zone, storage::ParsedTime written, WallTime now) {
-  if (written.offset || !written.zone.empty()) return storage::moment_of(written, now);
+  if (written.offset || !written.zone.empty()) return storage::to_timestamp(written, now);
   written.offset = 0;
-  const auto clock = storage::moment_of(written, now + zone.offset_at(now));
+  const auto clock = storage::to_timestamp(written, now + zone.offset_at(now));
   return clock ? std::optional(zone.first_moment_of(*clock)) : std::nullopt;
 }
 

@@ -279,8 +279,8 @@ class DirectoryVerifier {
         if (const auto group = group_of(name)) {
           groups_.push_back(*group);
         } else {
-          list_file(accounting_, *groups_directory_, name, kGroupsDirectoryName + ("/" + name),
-                    ByteUse::kUnused, kUnknownName);
+          account_unread_file(accounting_, *groups_directory_, name,
+                              kGroupsDirectoryName + ("/" + name), ByteUse::kUnused, kUnknownName);
         }
       }
     }
@@ -323,8 +323,8 @@ class DirectoryVerifier {
       const std::string path = kSnapshotFilesDirectoryName + ("/" + name);
       const auto number = group_of(name);
       if (!number) {
-        list_file(accounting_, *snapshot_files_directory_, name, path, ByteUse::kUnused,
-                  kUnknownName);
+        account_unread_file(accounting_, *snapshot_files_directory_, name, path, ByteUse::kUnused,
+                            kUnknownName);
         continue;
       }
       if (std::ranges::find(groups_, *number) != groups_.end()) continue;
@@ -377,8 +377,8 @@ class DirectoryVerifier {
     TRY_ASSIGN(names, state->list());
     for (const std::string& name : names) {
       const bool note = std::ranges::find(kDatabaseNotes, name) != kDatabaseNotes.end();
-      list_file(accounting_, *state, name, kStateDirectoryName + ("/" + name),
-                note ? ByteUse::kUnused : ByteUse::kDatabase, "");
+      account_unread_file(accounting_, *state, name, kStateDirectoryName + ("/" + name),
+                          note ? ByteUse::kUnused : ByteUse::kDatabase, "");
     }
     return {};
   }
@@ -396,7 +396,8 @@ class DirectoryVerifier {
           kLockFileName,     kReserveFileName,  kStartsFileName, kStartsCopyName,
           kReplicasFileName, kReplicasCopyName, kTokenFileName,  kAddressesFileName};
       const bool known = std::ranges::find(kNotPartOfLog, name) != kNotPartOfLog.end();
-      list_file(accounting_, root_, name, name, ByteUse::kUnused, known ? "" : kUnknownName);
+      account_unread_file(accounting_, root_, name, name, ByteUse::kUnused,
+                          known ? "" : kUnknownName);
     }
   }
 

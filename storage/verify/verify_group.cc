@@ -192,10 +192,11 @@ class GroupLogVerifier {
     if (is_orphan_file(name, manifest)) {
       list_leftover(accounting_, directory_, name, path_ + "/" + name);
     } else if (name.ends_with(kSearchIndexSuffix)) {
-      list_file(accounting_, directory_, name, path_ + "/" + name, ByteUse::kSearchIndex, "");
+      account_unread_file(accounting_, directory_, name, path_ + "/" + name, ByteUse::kSearchIndex,
+                          "");
     } else {
-      list_file(accounting_, directory_, name, path_ + "/" + name, ByteUse::kUnused,
-                "unknown file; logd ignores it");
+      account_unread_file(accounting_, directory_, name, path_ + "/" + name, ByteUse::kUnused,
+                          "unknown file; logd ignores it");
     }
   }
 
@@ -284,8 +285,8 @@ Result<Index> newest_snapshot_file(ByteAccounting& accounting, Directory& direct
                                 part->info.applied.index.value()),
                     "the next start installs it if the log has that entry: do not remove it");
     } else {
-      list_file(accounting, directory, name, whole, ByteUse::kUnused,
-                "unknown file; logd ignores it");
+      account_unread_file(accounting, directory, name, whole, ByteUse::kUnused,
+                          "unknown file; logd ignores it");
     }
   }
   return newest;

@@ -224,8 +224,8 @@ void end_unchecked(ByteAccounting& accounting, std::uint64_t bytes, const Error&
   accounting.end_file();
 }
 
-void list_file(ByteAccounting& accounting, Directory& directory, std::string_view name,
-               const std::string& path, ByteUse use, std::string_view meaning) {
+void account_unread_file(ByteAccounting& accounting, Directory& directory, std::string_view name,
+                         const std::string& path, ByteUse use, std::string_view meaning) {
   accounting.begin(path);
   const auto opened = open_sized(directory, name);
   const std::uint64_t bytes = opened ? opened->bytes : 0;

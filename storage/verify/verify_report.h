@@ -169,8 +169,8 @@ void end_unchecked(ByteAccounting& accounting, std::uint64_t bytes, const Error&
 
 // Records a file that is not read; only its length counts. Adds a finding if `meaning` is not
 // empty.
-void list_file(ByteAccounting& accounting, Directory& directory, std::string_view name,
-               const std::string& path, ByteUse use, std::string_view meaning);
+void account_unread_file(ByteAccounting& accounting, Directory& directory, std::string_view name,
+                         const std::string& path, ByteUse use, std::string_view meaning);
 
 // Records a file that the next start removes. If it contains only zeros, it was prepared for later
 // use. Otherwise it is left from unfinished work, and a finding is added with `what` it is and its

@@ -10,7 +10,7 @@
 #include "net/client/client.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
-#include "server/base/stream_settings.h"
+#include "server/base/stream_validation.h"
 #include "server/http/loki/push_decoder.h"
 #include "server/http/push_batch.h"
 #include "storage/format/compression.h"

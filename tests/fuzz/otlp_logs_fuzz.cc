@@ -8,7 +8,7 @@
 #include "net/client/client.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
-#include "server/base/stream_settings.h"
+#include "server/base/stream_validation.h"
 #include "server/http/otlp/otlp_logs.h"
 #include "server/http/push_batch.h"
 #include "storage/format/level.h"

@@ -117,11 +117,11 @@ TEST(SeedRunnerTest, ReportsPartialResultsWhenInterrupted) {
 }
 
 TEST(MutantHunt, OnlyListedKillersDetectMutant) {
-  const MutantLine line{.mutant = Mutant::kNone,
-                        .name = "none",
-                        .place = "nowhere",
-                        .bug = "none",
-                        .killers = {"leads term #, which", "LogView::restore"}};
+  const MutantDescription line{.mutant = Mutant::kNone,
+                               .name = "none",
+                               .place = "nowhere",
+                               .bug = "none",
+                               .killers = {"leads term #, which", "LogView::restore"}};
   const auto by = [&line](Verdict verdict, const char* what) {
     return detected_by(line, {.seed = 1, .verdict = verdict, .what = what});
   };

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "net/client/backup/backup_keys.h"
+#include "net/client/backup/backup_crypto.h"
 #include "net/client/backup/bundle.h"
 #include "net/client/backup/cluster_reader.h"
 #include "net/proto/backup.pb.h"

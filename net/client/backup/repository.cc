@@ -16,7 +16,7 @@
 #include <vector>
 
 #include <fmt/format.h>
-#include "net/client/backup/backup_keys.h"
+#include "net/client/backup/backup_crypto.h"
 #include "net/client/backup/bundle.h"
 #include "net/proto/backup.pb.h"
 #include "net/tls/cluster_keys.h"

@@ -15,8 +15,8 @@
 // the backup's cutoff time (the append time up to which it has records) in UTC, adjusted to be
 // later than that of the previous backup.
 //
-// With a backup key, the objects in data/ are encrypted (backup_keys.h). The other files end with a
-// seal, encoded as field 15 of their message:
+// With a backup key, the objects in data/ are encrypted (backup_crypto.h). The other files end with
+// a seal, encoded as field 15 of their message:
 //
 //     0x7a 0x60 | signature by `cluster_key` (64 bytes) | HMAC by key `key_id`, or zeros (32 bytes)
 //
@@ -32,7 +32,7 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/backup/backup_keys.h"
+#include "net/client/backup/backup_crypto.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"

@@ -11,8 +11,8 @@
 #include <utility>
 #include <vector>
 
+#include "net/client/backup/backup_crypto.h"
 #include "net/client/backup/backup_job.h"
-#include "net/client/backup/backup_keys.h"
 #include "net/client/backup/expiry.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"

@@ -9,7 +9,7 @@
 #include <utility>
 
 #include <fmt/format.h>
-#include "net/client/backup/backup_keys.h"
+#include "net/client/backup/backup_crypto.h"
 #include "net/client/backup/repository.h"
 #include "net/proto/backup.pb.h"
 #include "net/routing/routing_table.h"

@@ -23,7 +23,7 @@ namespace lignum::ingest {
 enum class InputFormat : unsigned char { kLines, kNull, kJson, kRecords };
 
 // Hints about when a line was written, used if it has no timestamp.
-struct LineAge {
+struct LineTimeHint {
   // True if the reader had just reached the end of a growing file, so the line is recent.
   bool is_new = false;
   // The line was written at or before this time.
@@ -39,7 +39,7 @@ struct Item {
   bool continues = false;
   // Set if the text came from a container runtime's log file.
   std::optional<storage::ContainerPrefix> container = std::nullopt;
-  LineAge age = {};
+  LineTimeHint age = {};
 };
 
 // Reads items from `source`, which fills a buffer and returns the byte count, 0 at end of input, or

@@ -126,7 +126,7 @@ Result<ParsedRecord> RecordBuilder::parse_fitting(const Item& item) const {
   return parsed;
 }
 
-void RecordBuilder::complete(Record& record, const LineAge& age) {
+void RecordBuilder::complete(Record& record, const LineTimeHint& age) {
   if (in_fragments_) {
     record.level = level_;
     record.time = time_;
@@ -151,7 +151,7 @@ Result<RecordBuilder::Taken> RecordBuilder::take(const Item& item) {
   if (auto parsed = parse_fitting(item)) {
     record = std::move(parsed->record);
     taken.warning = std::move(parsed->warning);
-    taken.unscaled = std::move(parsed->unscaled);
+    taken.unknown_level_scale = std::move(parsed->unknown_level_scale);
   } else {
     record = unparsed_record(item.text, options_, parsed.error());
     if (item.container) add_container(*item.container, record);

@@ -71,7 +71,7 @@ class RecordBuilder {
     // Set if an unrecognized level or time was stored as a field.
     std::optional<Error> warning;
     // Set if the level is a number, and it is unknown which numbering of levels the input uses.
-    std::optional<Error> unscaled;
+    std::optional<Error> unknown_level_scale;
   };
   // Signals that the next item starts a new file.
   void next_file() { time_.reset(); }
@@ -85,7 +85,7 @@ class RecordBuilder {
   [[nodiscard]] Result<ParsedRecord> parse_fitting(const Item& item) const;
   void add_container(const storage::ContainerPrefix& prefix, Record& record) const;
   // Fills in the missing level and time of a continuation line or a line without a timestamp.
-  void complete(Record& record, const LineAge& age);
+  void complete(Record& record, const LineTimeHint& age);
 
   const InputOptions& options_;
   // For non-JSON lines in a container log that is otherwise JSON.

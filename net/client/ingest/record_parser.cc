@@ -76,7 +76,7 @@ Result<ParsedRecord> parse_json(std::string_view item, const InputOptions& optio
     const auto key = std::ranges::find(members, *options.key_field, &storage::JsonMember::name);
     if (key != members.end()) record.key = to_bytes(key->text());
   }
-  storage::JsonRecord read = storage::read_members(members, mapping_options(options));
+  storage::JsonRecord read = storage::to_json_record(members, mapping_options(options));
   if (read.mapping_warning && options.strict)
     return std::unexpected(explain(*read.mapping_warning));
   record.value = to_bytes(read.message ? std::string_view(*read.message) : item);
@@ -87,8 +87,10 @@ Result<ParsedRecord> parse_json(std::string_view item, const InputOptions& optio
   }
   ParsedRecord parsed{.record = std::move(record), .warning = std::nullopt};
   if (read.mapping_warning) {
-    const bool unscaled = read.mapping_warning->kind == storage::MappingWarning::Kind::kScale;
-    (unscaled ? parsed.unscaled : parsed.warning) = explain(*read.mapping_warning);
+    const bool unknown_level_scale =
+        read.mapping_warning->kind == storage::MappingWarning::Kind::kScale;
+    (unknown_level_scale ? parsed.unknown_level_scale : parsed.warning) =
+        explain(*read.mapping_warning);
   }
   return parsed;
 }
@@ -111,7 +113,7 @@ Result<std::string_view> strip_priority(std::string_view item, Record& record) {
 
 void apply_line_info(std::string_view line, const InputOptions& options, Record& record) {
   if (options.raw) return;
-  const storage::LineInfo info = storage::read_line(line, mapping_options(options));
+  const storage::LineInfo info = storage::parse_level_and_time(line, mapping_options(options));
   if (info.level) record.level = info.level;
   if (info.time) record.time = whole_milliseconds(*info.time);
 }

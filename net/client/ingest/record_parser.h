@@ -31,8 +31,8 @@ struct InputOptions {
   // kRecords only: each record goes to the shard that it names.
   bool keep_shards = false;
   // The input was written earlier: a line without a timestamp inherits that of the previous line,
-  // unless the line has just been written (LineAge::is_new). If false, such a line gets the time at
-  // which it is appended.
+  // unless the line has just been written (LineTimeHint::is_new). If false, such a line gets the
+  // time at which it is appended.
   bool from_file = false;
   // The default level and key of a record, and fields that are added to every record.
   std::optional<Level> level;
@@ -58,7 +58,7 @@ struct ParsedRecord {
   // Set if an unrecognized level or time was stored as a field.
   std::optional<Error> warning;
   // Set if the level is a number, and it is unknown which numbering of levels the input uses.
-  std::optional<Error> unscaled = std::nullopt;
+  std::optional<Error> unknown_level_scale = std::nullopt;
 };
 
 // Parses one item. kInvalidArgument if it is malformed.

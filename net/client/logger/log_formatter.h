@@ -6,8 +6,8 @@
 #include <string>
 #include <string_view>
 
+#include "net/client/logger/log_record_encoding.h"
 #include "net/client/logger/logger.h"
-#include "net/client/logger/record_buffer.h"
 
 namespace lignum::net {
 

@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "net/client/logger/log_field.h"
-#include "net/client/logger/record_buffer.h"
+#include "net/client/logger/log_record_encoding.h"
 #include "raft/base/check.h"
 #include "raft/base/mutex.h"
 #include "storage/format/level.h"

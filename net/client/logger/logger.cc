@@ -21,7 +21,7 @@
 #include "net/client/client.h"
 #include "net/client/logger/log_field.h"
 #include "net/client/logger/log_queue.h"
-#include "net/client/logger/record_buffer.h"
+#include "net/client/logger/log_record_encoding.h"
 #include "net/client/logger/sinks.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"

@@ -17,8 +17,8 @@
 
 #include "net/client/client.h"
 #include "net/client/logger/log_queue.h"
+#include "net/client/logger/log_record_encoding.h"
 #include "net/client/logger/logger.h"
-#include "net/client/logger/record_buffer.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 

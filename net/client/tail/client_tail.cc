@@ -52,7 +52,7 @@ void ClientTail::wake_if_needed() {
   }
 }
 
-Result<void> ClientTail::wait_until_settled(const std::function<Result<void>()>& check) {
+Result<void> ClientTail::wait_for_start_position(const std::function<Result<void>()>& check) {
   constexpr std::chrono::milliseconds kCheckEvery{100};
   while (true) {
     if (check) TRY(check());

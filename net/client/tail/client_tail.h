@@ -46,7 +46,7 @@ class ClientTail final : public Tail {
 
   // Blocks until the tail has found its start position, or has failed to. Calls `check`, if there
   // is one, at least ten times a second, and fails if it does.
-  [[nodiscard]] Result<void> wait_until_settled(const std::function<Result<void>()>& check);
+  [[nodiscard]] Result<void> wait_for_start_position(const std::function<Result<void>()>& check);
 
   Result<Item> next(std::chrono::milliseconds wait) override;
   [[nodiscard]] std::string cursor() const override;

@@ -6,7 +6,7 @@
 // The closed time of a Raft group is the append time of its last applied entry; all later records
 // of the group have later append times. A shard's *bound* is the append time up to which all its
 // batches have been fetched. A *quiet* shard has caught up and is not polled on its own
-// (tail_groups.h).
+// (tail_group_reads.h).
 
 #include <cstddef>
 #include <cstdint>

@@ -24,7 +24,7 @@
 #include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/tail/tail_cursor.h"
-#include "net/client/tail/tail_groups.h"
+#include "net/client/tail/tail_group_reads.h"
 #include "net/client/tail/tail_merge.h"
 #include "net/client/tail/tail_shard.h"
 #include "net/proto/client.pb.h"
@@ -43,7 +43,7 @@ namespace lignum::net {
 // at the last N records also needs one position per requested record.
 //
 // A narrow tail, one with few shards, sends requests per shard, which gives the lowest latency. A
-// wide tail sends them per group (tail_groups.h), and uses about 700 bytes per shard.
+// wide tail sends them per group (tail_group_reads.h), and uses about 700 bytes per shard.
 //
 //     kResolving --names--> kLocating --bounds--> kReading
 //                              |   ^                 ^

@@ -14,7 +14,7 @@
 #include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/tail/tail_cursor.h"
-#include "net/client/tail/tail_groups.h"
+#include "net/client/tail/tail_group_reads.h"
 #include "net/client/tail/tail_merge.h"
 #include "net/client/tail/tail_reader.h"
 #include "net/client/tail/tail_shard.h"

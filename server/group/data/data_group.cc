@@ -200,7 +200,7 @@ bool DataGroup::is_in_transition(ShardKey shard) const {
            replica_.refusal().code() != Errc::kShuttingDown;
   }
   // A leadership transfer may be aborted.
-  if (replica_.core().transferring() || mover_.holds_appends()) return true;
+  if (replica_.core().transferring() || mover_.pauses_appends()) return true;
   return state_->find(shard) == nullptr ? !hooks_.is_deleted(shard.stream)
                                         : admission_.is_sealing(shard);
 }
@@ -245,7 +245,7 @@ bool DataGroup::serve_first() {
     }
   }
   if (!replica_.admitting()) return reject(not_admitting());
-  if (mover_.holds_appends()) {
+  if (mover_.pauses_appends()) {
     return reject({.error = Error(Errc::kUnavailable,
                                   "the group was recovered from a lost quorum and accepts appends "
                                   "once the metadata group has been reachable for 10 s; retry")});

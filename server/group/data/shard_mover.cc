@@ -171,7 +171,7 @@ bool ShardMover::step(ShardKey stored, const Shard& section) {
     return true;
   }
   const net::PlannedMove* const plan = plan_of(*table, stored);
-  if (plan != nullptr && !holds_appends()) make_offer(stored, plan->to);
+  if (plan != nullptr && !pauses_appends()) make_offer(stored, plan->to);
   return plan != nullptr;
 }
 
@@ -205,7 +205,7 @@ void ShardMover::make_offer(ShardKey stored, GroupId to) {
     if (deps_.env.now().monotonic > by) return;
     // The plan may have been withdrawn.
     deps_.when_current(lifetime_.guard([this, stored, to] {
-      if (!deps_.replica.admitting() || holds_appends()) return;
+      if (!deps_.replica.admitting() || pauses_appends()) return;
       const auto table = deps_.router.table();
       const net::PlannedMove* const plan = plan_of(*table, stored);
       if (plan == nullptr || plan->to != to) return;
@@ -264,7 +264,7 @@ void ShardMover::offer(WallTime append_time, MonotonicTime deadline, Reply<Done>
   };
   if (!replica.admitting())
     return reply_when_applied(fail(Errc::kNotLeader, ""), MonotonicTime(), std::move(reply));
-  if (holds_appends()) return refuse_for(Errc::kUnavailable, "it was just recovered");
+  if (pauses_appends()) return refuse_for(Errc::kUnavailable, "it was just recovered");
   if (deps_.state.shards().size() >= ShardState::kShardsMax) {
     return refuse_for(Errc::kInvalidArgument, "it has reached its shard limit");
   }

@@ -86,7 +86,7 @@ class ShardMover {
 
   // True while appends must wait. After a recovery from a lost quorum the group may have forgotten
   // a seal, so its sections must first be compared with the cluster metadata.
-  [[nodiscard]] bool holds_appends() const {
+  [[nodiscard]] bool pauses_appends() const {
     return deps_.replica.core().membership().recovery > deps_.state.compared() && !released_;
   }
   // True if no older section of the shard has records, as far as is known here.

@@ -208,11 +208,12 @@ Result<void> GroupFiles::restore(const std::optional<raft::HardState>& hard_stat
   if (!restored.warning.empty()) opened.warnings.emplace_back(Severity::kWarn, restored.warning);
   opened.store_corrupt = restored.store_corrupt;
   opened.applied = restored.position;
-  TRY_ASSIGN(boot, read_boot(*opened.log, {.self = self(),
-                                           .group = incarnation(),
-                                           .hard_state = at_boot(hard_state, log.last().term),
-                                           .applied = restored.position.id,
-                                           .config = machine.config()}));
+  TRY_ASSIGN(boot,
+             read_initial_state(*opened.log, {.self = self(),
+                                              .group = incarnation(),
+                                              .hard_state = at_boot(hard_state, log.last().term),
+                                              .applied = restored.position.id,
+                                              .config = machine.config()}));
   opened.boot = std::move(boot);
   return {};
 }

@@ -31,7 +31,7 @@
 #include "server/access/access_table.h"
 #include "server/base/env.h"
 #include "server/base/pending_counts.h"
-#include "server/base/stream_settings.h"
+#include "server/base/stream_validation.h"
 #include "server/base/waiters.h"
 #include "server/group/data/data_group.h"
 #include "server/group/group.h"

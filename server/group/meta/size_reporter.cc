@@ -11,7 +11,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
-#include "server/state/meta/stream_limits.h"
+#include "server/state/meta/stream_size_retention.h"
 
 namespace lignum::server {
 

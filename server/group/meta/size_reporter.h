@@ -12,16 +12,16 @@
 #include "server/base/env.h"
 #include "server/group/stream_sizes.h"
 #include "server/replica/replica.h"
-#include "server/state/meta/stream_limits.h"
+#include "server/state/meta/stream_size_retention.h"
 
 namespace lignum::server {
 
 // Reports local shard sizes to the metadata leader and receives the trim points for size-based
 // retention.
 //
-// The metadata leader decides for all nodes (server/state/meta/stream_limits.h), so size-based
-// retention pauses while there is no such leader. Owned by MetaGroup; called on its reactor
-// (event-loop thread).
+// The metadata leader decides for all nodes (server/state/meta/stream_size_retention.h), so
+// size-based retention pauses while there is no such leader. Owned by MetaGroup; called on its
+// reactor (event-loop thread).
 class SizeReporter {
  public:
   static constexpr Duration kTick = 500 * kMillisecond;

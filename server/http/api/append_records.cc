@@ -27,7 +27,7 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "server/http/api/append_run.h"
+#include "server/http/api/request_appender.h"
 #include "server/http/backend.h"
 #include "server/http/exchange.h"
 #include "server/http/http_server.h"
@@ -294,15 +294,15 @@ HandlerResult append_records(const Backend& backend, Exchange& exchange) {
     return acknowledged(records.size(), {position(ack.shard, ack.offset, records.size())},
                         ack.duplicate);
   }
-  AppendRun run(backend.client);
+  RequestAppender run(backend.client);
   for (const Record& record : records) run.add(stream, record);
-  const AppendRun::Outcome outcome = run.wait();
+  const RequestAppender::Outcome outcome = run.wait();
   if (outcome.error) {
     if (outcome.error->code() == Errc::kNotFound) backend.streams.forget(stream);
     return failed_append(*outcome.error, outcome.appended);
   }
   json::array positions;
-  for (const AppendRun::Position& location : outcome.positions) {
+  for (const RequestAppender::Position& location : outcome.positions) {
     positions.push_back(position(location.shard, location.offset, location.records));
   }
   return acknowledged(outcome.appended, std::move(positions), false);

@@ -27,9 +27,9 @@
 #include "server/http/loki/logql/logql.h"
 #include "server/http/loki/logql/metric_expr.h"
 #include "server/http/loki/logql/range_aggregation.h"
-#include "server/http/loki/range_query.h"
+#include "server/http/loki/loki_reader.h"
 #include "server/http/loki/replies.h"
-#include "storage/query/labels.h"
+#include "storage/query/loki_names.h"
 
 namespace lignum::server::http {
 

@@ -13,7 +13,7 @@
 #include "server/http/backend.h"
 #include "server/http/exchange.h"
 #include "server/http/loki/logql/logql.h"
-#include "server/http/loki/range_query.h"
+#include "server/http/loki/loki_reader.h"
 #include "server/http/loki/replies.h"
 
 namespace lignum::server::http {

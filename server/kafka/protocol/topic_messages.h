@@ -184,7 +184,7 @@ struct DescribeConfigs {
 };
 
 // The response to AlterConfigs and IncrementalAlterConfigs.
-struct Altered {
+struct AlterConfigsResponse {
   struct Resource {
     Code error = Code::kNone;
     std::optional<std::string> message{};
@@ -209,7 +209,7 @@ struct AlterConfigs {
   bool validate_only = false;
   void fields(auto& f) { f(resources), f(validate_only); }
 
-  using Response = Altered;
+  using Response = AlterConfigsResponse;
 };
 
 struct IncrementalAlterConfigs {
@@ -234,7 +234,7 @@ struct IncrementalAlterConfigs {
   bool validate_only = false;
   void fields(auto& f) { f(resources), f(validate_only); }
 
-  using Response = Altered;
+  using Response = AlterConfigsResponse;
 };
 
 struct DescribeLogDirs {

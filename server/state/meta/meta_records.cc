@@ -23,7 +23,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "server/base/stream_settings.h"
+#include "server/base/stream_validation.h"
 #include "server/state/meta/cluster_map.h"
 #include "server/state/meta/meta_state.h"
 #include "server/state/meta/move_table.h"

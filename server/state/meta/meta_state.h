@@ -99,8 +99,8 @@ struct ChangeStreamCommand {
   ConfigChanges config{};
 };
 
-// Payloads of kCommand entries. The caller has checked names and counts (stream_settings.h); apply
-// checks them again.
+// Payloads of kCommand entries. The caller has checked names and counts (stream_validation.h);
+// apply checks them again.
 [[nodiscard]] Payload encode_init_cluster(const InitClusterCommand& command);
 [[nodiscard]] Payload encode_create_stream(const CreateStreamCommand& command);
 [[nodiscard]] Payload encode_change_stream(const ChangeStreamCommand& command);

@@ -20,10 +20,10 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "server/base/stream_settings.h"
+#include "server/base/stream_validation.h"
 #include "server/state/meta/meta_state.h"
 #include "server/state/meta/stream_config.h"
-#include "server/state/shard/shard_records.h"
+#include "server/state/shard/shard_state_codec.h"
 
 namespace lignum::server {
 

@@ -18,7 +18,7 @@
 
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
-#include "server/base/stream_settings.h"
+#include "server/base/stream_validation.h"
 #include "storage/format/record_batch.h"
 #include "storage/text/encoding.h"
 

@@ -20,7 +20,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "server/access/access_table.h"
-#include "server/base/stream_settings.h"
+#include "server/base/stream_validation.h"
 #include "server/state/meta/meta_state.h"
 #include "storage/node/state_store.h"
 

@@ -21,7 +21,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "server/state/shard/shard_records.h"
+#include "server/state/shard/shard_state_codec.h"
 #include "storage/node/state_store.h"
 
 namespace lignum::server {
@@ -36,7 +36,7 @@ using OffsetList = google::protobuf::RepeatedPtrField<schema::CommittedOffset>;
 
 // Returns the shard's key with a different prefix, followed by the name.
 std::string consumers_key_text(const ConsumerKey& key) {
-  std::string text = shard_key_text(key.home);
+  std::string text = encode_shard_state_key(key.home);
   text.front() = kConsumersKeyPrefix;
   return text + key.name;
 }

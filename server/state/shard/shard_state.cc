@@ -24,7 +24,7 @@
 #include "server/state/shard/append_ages.h"
 #include "server/state/shard/consumer_table.h"
 #include "server/state/shard/producer_table.h"
-#include "server/state/shard/shard_records.h"
+#include "server/state/shard/shard_state_codec.h"
 #include "storage/format/checksums.h"
 #include "storage/format/event_time_lead.h"
 #include "storage/format/record_batch.h"
@@ -314,13 +314,13 @@ std::vector<storage::StateWrite> ShardState::take_changes() {
   for (const ShardKey& key : std::exchange(changed_shards_, {})) {
     const Shard* shard = find(key);
     writes.push_back(
-        {.key = shard_key_text(key),
+        {.key = encode_shard_state_key(key),
          .value = shard == nullptr ? std::nullopt : std::optional(encode_shard_record(*shard))});
   }
   for (const auto& [key, producer] : std::exchange(changed_producers_, {})) {
     const Shard* shard = find(key);
     const ProducerState* session = shard == nullptr ? nullptr : shard->producers.find(producer);
-    writes.push_back({.key = producer_key_text(key, producer),
+    writes.push_back({.key = encode_producer_state_key(key, producer),
                       .value = session == nullptr
                                    ? std::nullopt
                                    : std::optional(encode_producer_record(*session))});
@@ -334,9 +334,9 @@ void ShardState::for_each(
   if (ages_ != AppendAges()) visit(kAgesKey, ages_.encode());
   if (compared_ != 0) visit(kComparedKey, std::to_string(compared_));
   for (const auto& [key, shard] : shards_) {
-    visit(shard_key_text(key), encode_shard_record(shard));
+    visit(encode_shard_state_key(key), encode_shard_record(shard));
     for (const auto& [producer, session] : shard.producers.sessions()) {
-      visit(producer_key_text(key, producer), encode_producer_record(session));
+      visit(encode_producer_state_key(key, producer), encode_producer_record(session));
     }
   }
   consumers_.for_each(visit);

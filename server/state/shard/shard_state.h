@@ -109,8 +109,8 @@ struct Shard {
 // with kCorrupt and the replica halts (invariant A1).
 //
 // Key-value pairs (server/base/state_machine.h): "ages" -> AgeRecord, "compared" -> decimal number,
-// "s" stream shard -> ShardRecord, "s" stream shard producer -> ProducerRecord (shard_records.h),
-// and those of consumer_table.h.
+// "s" stream shard -> ShardRecord, "s" stream shard producer -> ProducerRecord
+// (shard_state_codec.h), and those of consumer_table.h.
 class ShardState final : public StateMachine {
  public:
   // Limit for the shards of one group. Further OpenShard commands are refused before they are

@@ -24,7 +24,7 @@
 #include <utility>
 #include <vector>
 
-#include "cli/agent/directory_watcher.h"
+#include "cli/agent/file_discovery.h"
 #include "cli/agent/file_set.h"
 #include "cli/agent/follow_state.h"
 #include "cli/agent/followed_file.h"
@@ -247,7 +247,7 @@ class FollowTest : public testing::Test {
         positions_.erase(number);
       }
       clock_ += std::chrono::milliseconds(100);
-    } while (files_->is_crowded());
+    } while (files_->is_short_of_descriptors());
     return values;
   }
 

@@ -19,7 +19,7 @@
 #include <utility>
 #include <vector>
 
-#include "cli/agent/directory_watcher.h"
+#include "cli/agent/file_discovery.h"
 #include "cli/agent/follow_state.h"
 #include "cli/agent/followed_file.h"
 #include "cli/agent/log_file.h"

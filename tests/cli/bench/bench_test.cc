@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "cli/bench/baseline_rig.h"
-#include "cli/bench/node_load.h"
+#include "cli/bench/load_generator.h"
 #include "cli/bench/workload.h"
 #include "cli/commands/bench.h"
 #include "net/client/client.h"

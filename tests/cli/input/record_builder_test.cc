@@ -137,8 +137,9 @@ TEST(RecordBuilderTest, LevelNumbersOfAnUnknownScaleAreReported) {
   EXPECT_EQ(taken->records.front().level, std::nullopt);
   EXPECT_THAT(fields_of(taken->records.front()), ElementsAre("level_=3"));
   EXPECT_EQ(taken->warning, std::nullopt);
-  ASSERT_TRUE(taken->unscaled);
-  EXPECT_THAT(taken->unscaled->message(), HasSubstr("--levels pino, python, syslog or otel"));
+  ASSERT_TRUE(taken->unknown_level_scale);
+  EXPECT_THAT(taken->unknown_level_scale->message(),
+              HasSubstr("--levels pino, python, syslog or otel"));
 }
 
 // A stack trace gets the time of its error, not the time of the import.

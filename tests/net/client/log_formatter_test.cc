@@ -16,8 +16,8 @@
 
 #include "net/client/client.h"
 #include "net/client/logger/log_field.h"
+#include "net/client/logger/log_record_encoding.h"
 #include "net/client/logger/logger.h"
-#include "net/client/logger/record_buffer.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "storage/format/record_batch.h"

@@ -12,7 +12,7 @@
 #include <thread>
 #include <vector>
 
-#include "net/client/logger/record_buffer.h"
+#include "net/client/logger/log_record_encoding.h"
 
 namespace lignum::net {
 namespace {

@@ -25,7 +25,7 @@
 
 #include <spdlog/logger.h>
 #include "net/client/client.h"
-#include "net/client/logger/record_buffer.h"
+#include "net/client/logger/log_record_encoding.h"
 #include "net/client/logger/sinks.h"
 #include "net/client/logger/spdlog_sink.h"
 #include "raft/base/mutex.h"

@@ -11,7 +11,7 @@
 
 #include "net/client/call.h"
 #include "net/client/tail/tail_cursor.h"
-#include "net/client/tail/tail_groups.h"
+#include "net/client/tail/tail_group_reads.h"
 #include "net/client/tail/tail_shard.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"

@@ -20,7 +20,7 @@
 
 #include "jepsen/sim/env/sim_disk.h"
 #include "jepsen/sim/workload/backup_workload.h"
-#include "net/client/backup/backup_keys.h"
+#include "net/client/backup/backup_crypto.h"
 #include "net/client/backup/cluster_reader.h"
 #include "net/client/backup/expiry.h"
 #include "net/client/backup/repository.h"

@@ -417,7 +417,7 @@ TEST_F(ClusterTest, IsolatedLeaderStopsWithoutTransfer) {
   const std::size_t old = *cluster.leader(kData);
   cluster.cut_off(old);
   const auto stopped = cluster.node(old).begin_stop();
-  cluster.advance(2 * Leadership::kHandOver);
+  cluster.advance(2 * Leadership::kHandOverTimeout);
   EXPECT_TRUE(*stopped);
 }
 

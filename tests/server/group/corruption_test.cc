@@ -20,7 +20,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "server/base/halted.h"
+#include "server/base/halted_error.h"
 #include "server/group/data/data_group.h"
 #include "server/group/host/group_files.h"
 #include "server/replica/replica.h"

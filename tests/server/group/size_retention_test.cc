@@ -17,7 +17,7 @@
 #include "raft/base/types.h"
 #include "server/group/host/group_files.h"
 #include "server/group/stream_sizes.h"
-#include "server/state/meta/stream_limits.h"
+#include "server/state/meta/stream_size_retention.h"
 #include "server/state/shard/retention.h"
 #include "tests/server/batches.h"
 #include "tests/server/sim_node.h"

@@ -368,11 +368,11 @@ TEST(KafkaCodec, ConfigRequests) {
                       .type = type,
                       .name = "ResourceName",
                       .settings = {entry}}}});
-  const Altered altered{.throttle_ms = throttle(),
-                        .resources = {{.error = error_code(),
-                                       .message = "ErrorMessage",
-                                       .type = type,
-                                       .name = "ResourceName"}}};
+  const AlterConfigsResponse altered{.throttle_ms = throttle(),
+                                     .resources = {{.error = error_code(),
+                                                    .message = "ErrorMessage",
+                                                    .type = type,
+                                                    .name = "ResourceName"}}};
   expect_recorded<AlterConfigs>({.resources = {{.type = type,
                                                 .name = "ResourceName",
                                                 .settings = {{.name = "Name", .value = "Value"}}}},

@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/base/stream_settings.h"
+#include "server/base/stream_validation.h"
 #include "server/kafka/apis.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/consumer_messages.h"

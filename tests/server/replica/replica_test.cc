@@ -116,12 +116,12 @@ class ReplicaTest : public ::testing::Test {
     ASSERT_TRUE(restored) << restored.error().message();
     warning = restored->warning;
     restored_to = restored->position.id.index;
-    auto boot =
-        read_boot(*memory_log, {.self = kSelf,
-                                .group = kGroup,
-                                .hard_state = votes.empty() ? raft::HardState{} : votes.back(),
-                                .applied = restored->position.id,
-                                .config = configured.config()});
+    auto boot = read_initial_state(*memory_log,
+                                   {.self = kSelf,
+                                    .group = kGroup,
+                                    .hard_state = votes.empty() ? raft::HardState{} : votes.back(),
+                                    .applied = restored->position.id,
+                                    .config = configured.config()});
     ASSERT_TRUE(boot) << boot.error().message();
     replica = std::make_unique<Replica>(
         ReplicaDeps{.group = GroupId(3),

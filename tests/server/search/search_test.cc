@@ -146,7 +146,7 @@ constexpr auto kJson = std::to_array<std::string_view>(
 constexpr auto kNames =
     std::to_array<std::string_view>({"id", "id", "host", "host", "a", "a.id", "a.", ".id", "key",
                                      "msg", "file_position", "level."});
-// Names that only a query has (storage/query/labels.h).
+// Names that only a query has (storage/query/loki_names.h).
 constexpr auto kLokiNames = std::to_array<std::string_view>(
     {"_line", "_label.id", "_label.host", "_label.a_id", "_label.key", "_label.msg", "_label.a_"});
 

@@ -27,7 +27,7 @@
 #include "raft/entry.h"
 #include "raft/membership.h"
 #include "server/access/access_table.h"
-#include "server/base/stream_settings.h"
+#include "server/base/stream_validation.h"
 #include "server/state/meta/placement.h"
 #include "server/state/meta/stream_config.h"
 #include "storage/node/state_store.h"

@@ -18,7 +18,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/state/shard/producer_table.h"
-#include "server/state/shard/shard_records.h"
+#include "server/state/shard/shard_state_codec.h"
 #include "storage/format/checksums.h"
 #include "storage/format/record_batch.h"
 #include "storage/node/state_store.h"
@@ -200,8 +200,8 @@ TEST_F(ShardStateTest, AnEvictedProducerIsDeletedFromTheCheckpointToo) {
   persist();
   EXPECT_EQ(kept.size(), ProducerTable::kSessionsMax + 1);
   EXPECT_EQ(kept, pairs_of(state));
-  EXPECT_FALSE(kept.contains(producer_key_text(kShard, ProducerId(2))));
-  EXPECT_TRUE(kept.contains(producer_key_text(kShard, ProducerId(3))));
+  EXPECT_FALSE(kept.contains(encode_producer_state_key(kShard, ProducerId(2))));
+  EXPECT_TRUE(kept.contains(encode_producer_state_key(kShard, ProducerId(3))));
 }
 
 // Neither a checkpoint nor a snapshot file may make an evicted producer look new.
@@ -252,7 +252,7 @@ TEST_F(ShardStateTest, PairsRestoreToTheSameState) {
 TEST_F(ShardStateTest, ProducerStateWithoutShardIsCorruption) {
   append(1, producer_info(5, 0));
   Pairs pairs = pairs_of(state);
-  pairs.erase(shard_key_text(kShard));
+  pairs.erase(encode_shard_state_key(kShard));
   ShardState other;
   EXPECT_EQ(restore_all(other, pairs).error().code(), Errc::kCorrupt);
 }

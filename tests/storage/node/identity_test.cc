@@ -155,18 +155,18 @@ TEST(Identity, ARaisedVersionStaysAndOlderBuildsRefuseIt) {
   SimDisk disk;
   const auto root = disk.root();
   ASSERT_TRUE(store_identity(*root, sample()));
-  ASSERT_TRUE(raise_identity(*root, kDataFormatVersionMembers));
+  ASSERT_TRUE(raise_data_format_version(*root, kDataFormatVersionMembers));
   NodeIdentity raised = sample();
   raised.format_version = kDataFormatVersionMembers;
   EXPECT_EQ(load_identity(*root).value(), raised);
   // Neither a repair nor a request for a lower version reverts it.
   disk.flip(kIdentityFileName, 9, 0x01);
   EXPECT_EQ(load_identity(*root).value(), raised);
-  ASSERT_TRUE(raise_identity(*root, kDataFormatVersion));
+  ASSERT_TRUE(raise_data_format_version(*root, kDataFormatVersion));
   EXPECT_EQ(load_identity(*root).value(), raised);
 
   // This build must reject the next format version.
-  ASSERT_TRUE(raise_identity(*root, kDataFormatVersionNewest + 1));
+  ASSERT_TRUE(raise_data_format_version(*root, kDataFormatVersionNewest + 1));
   const auto refused = load_identity(*root);
   ASSERT_EQ(errc_of(refused), Errc::kUnsupported);
   EXPECT_THAT(refused.error().message(), testing::HasSubstr("use the build that wrote it"));
@@ -179,7 +179,8 @@ TEST(Identity, RaisingItsVersionLosesNothingInACrash) {
     ASSERT_TRUE(store_identity(*root, sample()));
     const auto raising = disk.clone();
     raising->crash_at(at);
-    const bool raised = raise_identity(*raising->root(), kDataFormatVersionMembers).has_value();
+    const bool raised =
+        raise_data_format_version(*raising->root(), kDataFormatVersionMembers).has_value();
     for_each_crash_image(*raising, [&](std::unique_ptr<SimDisk> after) {
       const auto loaded = load_identity(*after->root());
       ASSERT_TRUE(loaded && *loaded) << "crash at call " << at;

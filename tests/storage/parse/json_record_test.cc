@@ -32,7 +32,7 @@ constexpr WallTime kNow = wall_time(1'797'825'600'000'000);
 JsonRecord read(std::string_view object, FieldMappingOptions options = {}) {
   options.now = kNow;
   EXPECT_TRUE(parse_object(object, {})) << object;
-  return read_members(json_members(object), options);
+  return to_json_record(json_members(object), options);
 }
 
 std::vector<std::string> fields_of(const JsonRecord& record) {

@@ -39,7 +39,7 @@ class LineParserTest : public testing::Test {
   static void check(const std::vector<Row>& rows) {
     const FieldMappingOptions options{.now = kNow};
     for (const auto& [line, level, time] : rows) {
-      const LineInfo facts = read_line(line, options);
+      const LineInfo facts = parse_level_and_time(line, options);
       EXPECT_EQ(facts.level ? level_name(*facts.level) : "", level) << line;
       EXPECT_EQ(facts.time, read_time(time, kNow)) << line;
     }

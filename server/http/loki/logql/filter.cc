@@ -27,7 +27,7 @@
 #include "storage/format/level.h"
 #include "storage/parse/level_parser.h"
 #include "storage/query/condition.h"
-#include "storage/query/labels.h"
+#include "storage/query/loki_names.h"
 #include "storage/query/match_guard.h"
 #include "storage/query/query.h"
 #include "storage/query/unicode.h"

@@ -11,7 +11,7 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "storage/format/level.h"
-#include "storage/query/labels.h"
+#include "storage/query/loki_names.h"
 
 namespace lignum::server::http {
 
@@ -74,7 +74,7 @@ std::string LokiLabels::extracted_name(std::string name) const {
   return name;
 }
 
-void LokiLabels::set_found(std::string name, std::string value) {
+void LokiLabels::set_extracted(std::string name, std::string value) {
   name = extracted_name(std::move(name));
   const LokiLabel* const known = find(name);
   if (known == nullptr || known->origin != LokiLabel::Origin::kParsed) set(name, std::move(value));

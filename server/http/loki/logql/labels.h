@@ -71,7 +71,7 @@ class LokiLabels {
   // fields take precedence because they include the labels that a Loki client sent.
   [[nodiscard]] std::string extracted_name(std::string name) const;
   // Sets a label under its extracted_name(), unless a stage has set it before.
-  void set_found(std::string name, std::string value);
+  void set_extracted(std::string name, std::string value);
   // Sets kErrorLabel and kErrorDetailsLabel.
   void set_error(std::string_view kind, std::string details);
   void erase(std::string_view name);

@@ -175,7 +175,7 @@ bool add_members(std::string_view object, const std::string& outer, std::size_t 
     if (!labels.reserve((depth + 2) * path.size())) return false;
     if (written.starts_with('{')) return add_members(written, path, depth + 1, labels);
     if (!path.empty() && !written.starts_with('[') && written != "null") {
-      labels.set_found(label_name(path), value_text(written));
+      labels.set_extracted(label_name(path), value_text(written));
     }
     return true;
   });
@@ -314,7 +314,7 @@ void add_pairs(const Wanted& wanted, LogfmtRules rules, LokiRow& row) {
       if (source == name) set_wanted(label, pair->value, row.labels);
     }
     if (wanted.empty() && (rules.keep_empty || !pair->value.empty())) {
-      row.labels.set_found(std::move(name), std::move(pair->value));
+      row.labels.set_extracted(std::move(name), std::move(pair->value));
     }
   }
 }
@@ -344,7 +344,7 @@ void find_parts(std::span<const PatternPart> parts, LokiRow& row) {
     const std::string_view next = parts[i + 1].text;
     const std::size_t end = next.empty() ? kNone : rest.find(next);
     if (parts[i].finds_label())
-      row.labels.set_found(parts[i].name, std::string(rest.substr(0, end)));
+      row.labels.set_extracted(parts[i].name, std::string(rest.substr(0, end)));
     // A line that ends early has fewer labels.
     if (end == kNone) return;
     rest.remove_prefix(end + next.size());
@@ -430,7 +430,7 @@ Result<LokiStage> regexp_stage(std::string_view expression, net::MemoryMeter& me
     }
     for (const auto& [number, name] : pattern->CapturingGroupNames()) {
       const re2::StringPiece& group = groups.at(static_cast<std::size_t>(number));
-      row.labels.set_found(label_name(name), std::string(group.begin(), group.end()));
+      row.labels.set_extracted(label_name(name), std::string(group.begin(), group.end()));
     }
     return true;
   }};
@@ -452,7 +452,7 @@ LokiStage unpack_stage() {
     if (!valid && !row.line.empty()) set_json_error(row.labels);
     // Another JSON object was not packed, and stays as it is.
     if (!valid || !entry) return true;
-    for (auto& [name, value] : found) row.labels.set_found(std::move(name), std::move(value));
+    for (auto& [name, value] : found) row.labels.set_extracted(std::move(name), std::move(value));
     row.line = *std::move(entry);
     return true;
   };

@@ -1,7 +1,7 @@
 #pragma once
 
 // Appends the records of one HTTP request through the node's cluster client, either pipelined
-// (AppendRun) or as a single idempotent batch. Used by the HTTP handlers that write.
+// (RequestAppender) or as a single idempotent batch. Used by the HTTP handlers that write.
 
 #include <chrono>
 #include <cstddef>
@@ -29,7 +29,7 @@ namespace lignum::server::http {
 // Appends the records of one request, and waits for their outcomes.
 //
 // Used by one thread; the client's thread reports the outcomes.
-class AppendRun final : public AppendListener {
+class RequestAppender final : public AppendListener {
  public:
   // A run of consecutive records in a shard.
   struct Position {
@@ -47,10 +47,10 @@ class AppendRun final : public AppendListener {
   };
 
   // `client` must outlive this object.
-  explicit AppendRun(Client& client) : client_(client) {}
-  ~AppendRun() override { static_cast<void>(wait()); }
-  AppendRun(const AppendRun&) = delete;
-  AppendRun& operator=(const AppendRun&) = delete;
+  explicit RequestAppender(Client& client) : client_(client) {}
+  ~RequestAppender() override { static_cast<void>(wait()); }
+  RequestAppender(const RequestAppender&) = delete;
+  RequestAppender& operator=(const RequestAppender&) = delete;
 
   // Starts to append a record. Blocks while the client's buffer is full, at most for kBufferWait.
   void add(std::string_view stream, const Record& record) EXCLUDES(mutex_);

@@ -1,4 +1,4 @@
-#include "net/client/backup/backup_keys.h"
+#include "net/client/backup/backup_crypto.h"
 
 #include <openssl/evp.h>
 #include <openssl/types.h>

@@ -1,4 +1,4 @@
-#include "net/client/tail/tail_groups.h"
+#include "net/client/tail/tail_group_reads.h"
 
 #include <algorithm>
 #include <cstddef>

@@ -1,4 +1,4 @@
-#include "server/service/sections.h"
+#include "server/service/shard_section_routing.h"
 
 #include <fmt/format.h>
 

@@ -1,4 +1,4 @@
-#include "server/base/stream_settings.h"
+#include "server/base/stream_validation.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>

@@ -1,4 +1,4 @@
-#include "storage/log/log_reads.h"
+#include "storage/log/log_contents.h"
 
 #include <algorithm>
 #include <cstddef>

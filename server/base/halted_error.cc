@@ -1,4 +1,4 @@
-#include "server/base/halted.h"
+#include "server/base/halted_error.h"
 
 #include <string>
 #include <utility>

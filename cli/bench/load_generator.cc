@@ -1,4 +1,4 @@
-#include "cli/bench/node_load.h"
+#include "cli/bench/load_generator.h"
 
 #include <fmt/format.h>
 

@@ -1,4 +1,4 @@
-#include "net/client/logger/record_buffer.h"
+#include "net/client/logger/log_record_encoding.h"
 
 #include <fmt/format.h>
 

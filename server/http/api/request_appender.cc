@@ -1,4 +1,4 @@
-#include "server/http/api/append_run.h"
+#include "server/http/api/request_appender.h"
 
 #include <fmt/format.h>
 #include <unistd.h>
@@ -43,7 +43,7 @@ std::string writer_name() {
   return fmt::format("{:x}-{:x}-{:x}", now.count(), ::getpid(), ++requests);
 }
 
-void AppendRun::add(std::string_view stream, const Record& record) {
+void RequestAppender::add(std::string_view stream, const Record& record) {
   const std::vector<FieldView> fields = net::fields_of(record);
   const BorrowedRecord borrowed = net::borrow(record, fields);
   const auto until = std::chrono::steady_clock::now() + kBufferWait;
@@ -65,13 +65,14 @@ void AppendRun::add(std::string_view stream, const Record& record) {
   }
 }
 
-AppendRun::Outcome AppendRun::wait() {
+RequestAppender::Outcome RequestAppender::wait() {
   const MutexLock lock(mutex_);
   while (open_ > 0) changed_.wait(mutex_);
   return std::exchange(outcome_, {});
 }
 
-void AppendRun::on_appended(std::span<const std::uint64_t> tags, const Result<AppendAck>& first) {
+void RequestAppender::on_appended(std::span<const std::uint64_t> tags,
+                                  const Result<AppendAck>& first) {
   const MutexLock lock(mutex_);
   open_ -= tags.size();
   if (first) {

@@ -1,4 +1,4 @@
-#include "server/state/meta/stream_limits.h"
+#include "server/state/meta/stream_size_retention.h"
 
 #include <algorithm>
 #include <cstdint>

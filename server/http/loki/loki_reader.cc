@@ -1,4 +1,4 @@
-#include "server/http/loki/range_query.h"
+#include "server/http/loki/loki_reader.h"
 
 #include <algorithm>
 #include <chrono>
@@ -102,7 +102,7 @@ Result<std::vector<std::string>> loki_streams(Client& client, const LokiQuery& q
 }
 
 Result<std::unique_ptr<Tail>> open_loki_tail(Client& client, const LokiQuery& query,
-                                             const LokiRange& range, LokiReading reading) {
+                                             const LokiRange& range, LokiTailOptions reading) {
   TRY_ASSIGN(options, loki_tail_options(client, query, range));
   if (options.streams.empty()) return nullptr;
   options.count = std::move(reading.count);

@@ -1,4 +1,4 @@
-#include "cli/agent/directory_watcher.h"
+#include "cli/agent/file_discovery.h"
 
 #include <fnmatch.h>
 #include <glob.h>

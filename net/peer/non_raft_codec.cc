@@ -1,4 +1,4 @@
-#include "net/peer/snapshot_codec.h"
+#include "net/peer/non_raft_codec.h"
 
 #include <cstddef>
 #include <cstdint>
@@ -302,7 +302,7 @@ Result<SizeReport> size_report_of(const peer::SizeReport& in, const ReplicaId& f
     if (static_cast<std::size_t>(each.oldest_size()) > kOldChunksMax) {
       return broken("too many chunks for one shard");
     }
-    if (!is_time(each.cut_us())) return broken("a time out of bounds");
+    if (!is_time_in_range(each.cut_us())) return broken("a time out of bounds");
     SizeReport::Shard& shard = out.shards.emplace_back();
     shard.key = {.stream = StreamId(each.stream()), .shard = ShardNumber(each.shard())};
     shard.cut = wall_time(each.cut_us());
@@ -310,7 +310,7 @@ Result<SizeReport> size_report_of(const peer::SizeReport& in, const ReplicaId& f
     std::uint64_t left = each.bytes();
     for (const peer::OldChunk& chunk : each.oldest()) {
       if (chunk.bytes() > left) return broken("chunks are larger than their shard");
-      if (!is_time(chunk.last_us())) return broken("a time out of bounds");
+      if (!is_time_in_range(chunk.last_us())) return broken("a time out of bounds");
       left -= chunk.bytes();
       shard.size.oldest.push_back({.last = wall_time(chunk.last_us()),
                                    .bytes = chunk.bytes(),
@@ -332,7 +332,7 @@ Result<SizeCuts> size_cuts_of(const peer::SizeCuts& in, const ReplicaId& from,
                                                                  .bytes = each.bytes(),
                                                                  .cuts = {}});
     for (const peer::ShardCut& cut : each.cuts()) {
-      if (!is_time(cut.up_to_us())) return broken("a time out of bounds");
+      if (!is_time_in_range(cut.up_to_us())) return broken("a time out of bounds");
       stream.cuts.push_back(
           {.shard = ShardNumber(cut.shard()), .up_to = wall_time(cut.up_to_us())});
     }
@@ -372,7 +372,7 @@ Result<bool> decode_gossip(const peer::PeerHeader& header, PeerMessage& message)
 
 }  // namespace
 
-bool holds_snapshot(const peer::PeerHeader& header) {
+bool is_non_raft_message(const peer::PeerHeader& header) {
   return header.has_snapshot_offer() || header.has_snapshot_pull() ||
          header.has_snapshot_log_chunk() || header.has_snapshot_file_chunk() ||
          header.has_repair_request() || header.has_repair_reply() ||
@@ -381,13 +381,13 @@ bool holds_snapshot(const peer::PeerHeader& header) {
          header.has_size_cuts() || header.has_key_use() || header.has_stalled_learner();
 }
 
-void encode_snapshot(const PeerMessage& message, peer::PeerHeader& header,
-                     std::vector<Payload>& payload) {
+void encode_non_raft_message(const PeerMessage& message, peer::PeerHeader& header,
+                             std::vector<Payload>& payload) {
   std::visit(SnapshotEncoder(message.incarnation, header, payload), message.body);
 }
 
-Result<void> decode_snapshot(const peer::PeerHeader& header, const Payload& payload,
-                             PeerMessage& message) {
+Result<void> decode_non_raft_message(const peer::PeerHeader& header, const Payload& payload,
+                                     PeerMessage& message) {
   const ReplicaId from = replica_of(header.from());
   const ReplicaId to = replica_of(header.to());
   if (header.has_snapshot_log_chunk()) {

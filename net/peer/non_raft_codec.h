@@ -14,16 +14,17 @@
 
 namespace lignum::net {
 
-// True if the body of `header` is any of these messages, so that decode_snapshot() must decode it.
-[[nodiscard]] bool holds_snapshot(const peer::PeerHeader& header);
+// True if the body of `header` is any of these messages, so that decode_non_raft_message() must
+// decode it.
+[[nodiscard]] bool is_non_raft_message(const peer::PeerHeader& header);
 // Sets the body of `header` and appends the payloads. The other fields of `header` must be set. The
 // body must be one of the messages above and within its limits (CHECKed).
-void encode_snapshot(const PeerMessage& message, peer::PeerHeader& header,
-                     std::vector<Payload>& payload);
+void encode_non_raft_message(const PeerMessage& message, peer::PeerHeader& header,
+                             std::vector<Payload>& payload);
 // Sets message.body. The caller must already have set the fields of `message` that identify the
 // Raft group (group and incarnation). Returns kProtocol for a malformed message, and kCorrupt if a
 // payload fails its checksum.
-[[nodiscard]] Result<void> decode_snapshot(const peer::PeerHeader& header, const Payload& payload,
-                                           PeerMessage& message);
+[[nodiscard]] Result<void> decode_non_raft_message(const peer::PeerHeader& header,
+                                                   const Payload& payload, PeerMessage& message);
 
 }  // namespace lignum::net

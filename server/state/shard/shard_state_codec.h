@@ -34,8 +34,8 @@ struct StateKey {
 };
 
 // These two return binary keys in the format above.
-[[nodiscard]] std::string shard_key_text(ShardKey key);
-[[nodiscard]] std::string producer_key_text(ShardKey key, ProducerId producer);
+[[nodiscard]] std::string encode_shard_state_key(ShardKey key);
+[[nodiscard]] std::string encode_producer_state_key(ShardKey key, ProducerId producer);
 [[nodiscard]] Result<StateKey> parse_state_key(std::string_view text);
 
 [[nodiscard]] std::string encode_shard_record(const Shard& shard);

@@ -1,6 +1,6 @@
 // Encodes and decodes the commands (declared in shard_state.h) and key-value pairs of ShardState.
 
-#include "server/state/shard/shard_records.h"
+#include "server/state/shard/shard_state_codec.h"
 
 #include <cstddef>
 #include <cstdint>
@@ -177,9 +177,9 @@ std::uint32_t version_of_shard_command(Bytes payload) {
   return 0;
 }
 
-std::string shard_key_text(ShardKey key) { return key_text(kShardKeyBytes, key); }
+std::string encode_shard_state_key(ShardKey key) { return key_text(kShardKeyBytes, key); }
 
-std::string producer_key_text(ShardKey key, ProducerId producer) {
+std::string encode_producer_state_key(ShardKey key, ProducerId producer) {
   std::string text = key_text(kProducerKeyBytes, key);
   store_be<std::int64_t>(std::as_writable_bytes(std::span(text)), kProducerAt, producer.value());
   return text;

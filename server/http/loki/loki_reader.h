@@ -49,7 +49,7 @@ struct LokiRange {
 inline constexpr std::string_view kNoField = "__name__";
 
 // Options of open_loki_tail().
-struct LokiReading {
+struct LokiTailOptions {
   // If set, the nodes count the records in this way, and the tail returns Counts. It still returns
   // the records that a node cannot count.
   std::optional<CountBy> count = std::nullopt;
@@ -58,7 +58,7 @@ struct LokiReading {
 // null if the query selects no stream.
 [[nodiscard]] Result<std::unique_ptr<Tail>> open_loki_tail(Client& client, const LokiQuery& query,
                                                            const LokiRange& range,
-                                                           LokiReading reading);
+                                                           LokiTailOptions reading);
 
 // Runs the stages of the query. Returns nothing if the line does not match, or if `memory` has
 // refused a charge.

@@ -1,4 +1,4 @@
-#include "net/client/backup/key_file.h"
+#include "net/client/backup/encryption_key_file.h"
 
 #include <openssl/rand.h>
 
@@ -13,7 +13,7 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
-#include "net/client/backup/backup_keys.h"
+#include "net/client/backup/backup_crypto.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 
