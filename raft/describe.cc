@@ -172,7 +172,7 @@ std::string describe(const Core& core) {
   }
   line += " of " + text(state.configs.latest().index) + ' ' + text(state.membership()) +
           " durable " + text(state.writes.durable_hard_state()) + " out " +
-          text(state.writes.outstanding()) + (state.corrupt ? " damaged" : "");
+          text(state.writes.outstanding()) + (state.corrupt ? " corrupt" : "");
   return line;
 }
 

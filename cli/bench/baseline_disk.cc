@@ -33,7 +33,7 @@ namespace {
 constexpr std::size_t kFlushBytesMax = std::size_t{8} << 20;
 constexpr std::size_t kFillBytes = std::size_t{1} << 20;
 
-std::string file_name(std::size_t file) { return fmt::format("limit-{}", file); }
+std::string file_name(std::size_t file) { return fmt::format("baseline-{}", file); }
 std::string growing_name(std::size_t file) { return fmt::format("growing-{}", file); }
 
 Result<std::unique_ptr<storage::File>> open_file(storage::Directory& directory, std::size_t file,

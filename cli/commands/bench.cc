@@ -51,7 +51,7 @@ disk. Results are medians over the runs. Across machines, compare only the ratio
 runs.)";
 
 constexpr const char* kBenchAppendHelp = R"(
-Runs against the node alternate with baseline runs (`bench limit --replicas 1`) under the same
+Runs against the node alternate with baseline runs (`bench baseline --replicas 1`) under the same
 load, and their ratio is printed. --size, --in-flight and --groups accept lists; every
 combination is measured.
 
@@ -72,8 +72,8 @@ are acknowledged. With --replicas N, a majority of N copies must be synced.
 Requires no node. Writes 64 MiB per file and replica, and removes the files afterwards.
 
 Examples:
-  logctl bench limit --dir /var/lib/lignum --size 1KiB --in-flight 1024
-  logctl bench limit --replicas 3 --files 8 --fresh)";
+  logctl bench baseline --dir /var/lib/lignum --size 1KiB --in-flight 1024
+  logctl bench baseline --replicas 3 --files 8 --fresh)";
 
 constexpr const char* kBenchReadHelp = R"(
 Reads the stream from its first record to its end with the client library. From the second run on,
@@ -172,11 +172,11 @@ void BenchArguments::declare(CLI::App& app) {
                              "Append to this stream and keep it [temporary streams]");
   append_command->add_option("--direct-dir", append.direct_dir,
                              "Directory for the baseline's files [next to the node's data]");
-  append_command->add_flag("--no-limit", no_baseline, "Skip the baseline");
+  append_command->add_flag("--no-baseline", no_baseline, "Skip the baseline");
   append_command->add_flag("--verify", append.verify, "Read back every acknowledged record");
   append_command->footer(kBenchAppendHelp);
   CLI::App* baseline_command =
-      bench->add_subcommand("limit", "Measure the baseline: disk and loopback, no log");
+      bench->add_subcommand("baseline", "Measure the baseline: disk and loopback, no log");
   declare_matrix(*baseline_command, baseline_matrix, "--files",
                  "Files to spread the load over, or a list [1]");
   baseline_command->add_option("-d,--dir", baseline.directory, "Directory to write to [.]");
@@ -518,7 +518,7 @@ std::string cpu_text(const std::optional<double>& cpu) {
 }
 
 std::string row(std::string_view name, const Medians& m) {
-  return fmt::format("  {:<7}{:>12}{:>9.1f}{:>9.0f}{:>9.0f}{:>9.0f}{:>10.0f}{:>9.0f}{:>10}{}{}\n",
+  return fmt::format("  {:<9}{:>12}{:>9.1f}{:>9.0f}{:>9.0f}{:>9.0f}{:>10.0f}{:>9.0f}{:>10}{}{}\n",
                      name, grouped(static_cast<std::uint64_t>(std::llround(m.records_per_second))),
                      m.megabytes_per_second, m.p50, m.p90, m.p99, m.p999, m.max,
                      cpu_text(m.cpu_per_million), m.note.empty() ? "" : "  ", m.note);
@@ -531,7 +531,7 @@ std::string ratio_row(const Medians& append, const Medians& baseline) {
   if (append.cpu_per_million && baseline.cpu_per_million) {
     cpu = ratio(*append.cpu_per_million, *baseline.cpu_per_million);
   }
-  return fmt::format("  {:<7}{:>12.2f}{:>9.2f}{:>9.2f}{:>9.2f}{:>9.2f}{:>10.2f}{:>9.2f}{:>10}\n",
+  return fmt::format("  {:<9}{:>12.2f}{:>9.2f}{:>9.2f}{:>9.2f}{:>9.2f}{:>10.2f}{:>9.2f}{:>10}\n",
                      "ratio", ratio(append.records_per_second, baseline.records_per_second),
                      ratio(append.megabytes_per_second, baseline.megabytes_per_second),
                      ratio(append.p50, baseline.p50), ratio(append.p90, baseline.p90),
@@ -555,10 +555,10 @@ json::object json_medians(const Medians& m) {
 
 std::string bench_table(const BenchCell& cell) {
   std::string out = title(cell.workload);
-  out += fmt::format("  {:<7}{:>12}{:>9}{:>9}{:>9}{:>9}{:>10}{:>9}{:>10}\n", "", "records/s",
+  out += fmt::format("  {:<9}{:>12}{:>9}{:>9}{:>9}{:>9}{:>10}{:>9}{:>10}\n", "", "records/s",
                      "MB/s", "p50 us", "p90 us", "p99 us", "p99.9 us", "max us", "CPU s/1M");
   if (cell.append) out += row("append", *cell.append);
-  if (cell.baseline) out += row("limit", *cell.baseline);
+  if (cell.baseline) out += row("baseline", *cell.baseline);
   if (cell.append && cell.baseline) out += ratio_row(*cell.append, *cell.baseline);
   if (cell.verified) {
     const AckVerifier::Result& verified = *cell.verified;
@@ -583,7 +583,7 @@ std::string bench_json(const BenchCell& cell) {
   out["compression"] = json::string(codec.data(), codec.size());
   if (cell.workload.rate) out["rate"] = *cell.workload.rate;
   if (cell.append) out["append"] = json_medians(*cell.append);
-  if (cell.baseline) out["limit"] = json_medians(*cell.baseline);
+  if (cell.baseline) out["baseline"] = json_medians(*cell.baseline);
   if (cell.append && cell.baseline) {
     out["ratio"] = json::object{{"records_per_second", ratio(cell.append->records_per_second,
                                                              cell.baseline->records_per_second)},
@@ -643,7 +643,7 @@ class BenchCommand final : public Command {
       TRY_ASSIGN(options, arguments_.append_options());
       return [options](Runtime& runtime) { return start_bench_append(runtime, options); };
     }
-    if (name == "limit") {
+    if (name == "baseline") {
       TRY_ASSIGN(options, arguments_.baseline_options());
       return [options](Runtime& runtime) {
         return run_bench_baseline(runtime.terminal, options, runtime.interrupted);

@@ -265,7 +265,7 @@ void report_offsets_outside(Terminal& terminal, const ConsumerGroup& group) {
                                   shard.stream, shard.number.value(),
                                   plural(shard.start - *shard.committed, "record")));
     } else if (*shard.committed > shard.next) {
-      terminal.status(fmt::format("{}/{}: the committed offset is above the end of the shard",
+      terminal.status(fmt::format("{}/{}: the committed offset is past the end of the shard",
                                   shard.stream, shard.number.value()));
     }
   }

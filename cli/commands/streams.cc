@@ -77,7 +77,7 @@ Examples:
   logctl streams trim app --before 2026-11-23T10:00:00Z
   logctl streams trim app/0 --before 1000 --yes
 
-An offset above the end of the shard is refused (exit code 6). An offset at its start or below
+An offset past the end of the shard is refused (exit code 6). An offset at its start or below
 deletes nothing.)";
 
 constexpr const char* kStreamsDeleteHelp = R"(
@@ -380,11 +380,11 @@ Result<std::vector<Cut>> cuts_of(const StreamDescription& stream, const ShardNam
   return cuts;
 }
 
-// Rejects an offset above the end, which is probably a typo and would delete everything.
+// Rejects an offset past the end, which is probably a typo and would delete everything.
 Result<void> cut_at_offset(const StreamsTrimOptions& options, Cut& cut) {
   if (options.before > cut.next.value()) {
     return fail(Errc::kOffsetOutOfRange,
-                fmt::format("--before: offset {} is above the end of {}, {}; nothing was deleted",
+                fmt::format("--before: offset {} is past the end of {}, {}; nothing was deleted",
                             options.before, options.stream, cut.next.value()) +
                     (cut.start == cut.next
                          ? std::string(". It holds no records")

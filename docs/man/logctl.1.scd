@@ -19,7 +19,7 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *stat*++
 *logctl* *verify* [*--map*] _DIR_++
 *logctl* *verify* *--cluster*++
-*logctl* *bench* *append*|*limit*|*read*++
+*logctl* *bench* *append*|*baseline*|*read*++
 *logctl* *cluster* *status*|*watch*|*certificate*|*key*++
 *logctl* *node* *drain*|*undrain*|*remove* _NODE_++
 *logctl* *node* *log-level* _LEVEL_++
@@ -320,7 +320,7 @@ Once the first user exists, all clients must authenticate.
 # BENCH
 
 *bench append* measures a node against this machine's baseline, which performs the same work without
-a log. *bench limit* measures only the baseline. *bench read* measures read throughput for a stream.
+a log. *bench baseline* measures only the baseline. *bench read* measures read throughput for a stream.
 
 *--size*, *--in-flight*, *--groups*, *--files* _N,..._
 	Record size in bytes, appends in flight, and the number of groups or files to spread the load over.
@@ -338,7 +338,7 @@ a log. *bench limit* measures only the baseline. *bench read* measures read thro
 *--replicas* _N_, *--fresh*
 	Number of copies, of which a majority must acknowledge each append; write to growing files instead
 	of existing ones.
-*--no-limit*, *--verify*
+*--no-baseline*, *--verify*
 	Skip the baseline; read back every acknowledged record.
 
 # CLUSTER

@@ -118,7 +118,7 @@ TEST(CommandLine, LeadingZeroIsNotOctal) {
     EXPECT_EQ(append_options({"append", "app/0", "--expect-offset", text}).expected_offset, number);
     EXPECT_EQ(bench_read_options({"bench", "read", "--stream", "s", "--repeat", text}).repeat,
               number);
-    EXPECT_EQ(bench_baseline_options({"bench", "limit", "--replicas", text}).replicas, number);
+    EXPECT_EQ(bench_baseline_options({"bench", "baseline", "--replicas", text}).replicas, number);
   }
 }
 
@@ -127,13 +127,13 @@ TEST(CommandLine, InvalidNumberErrorNamesFlag) {
             "--shards: '4294967297' is too large; the maximum is 4294967295");
   EXPECT_THAT(parse_error_of({"bench", "read", "--stream", "s", "--repeat", "x"}),
               HasSubstr("--repeat: 'x' is not a whole number"));
-  EXPECT_THAT(parse_error_of({"bench", "limit", "--replicas", "-1"}),
+  EXPECT_THAT(parse_error_of({"bench", "baseline", "--replicas", "-1"}),
               HasSubstr("--replicas: '-1'"));
   EXPECT_THAT(parse_error_of({"bench", "append", "--rate", "fast"}), HasSubstr("--rate: 'fast'"));
   EXPECT_THAT(parse_error_of({"bench", "append", "--rate", "inf"}), HasSubstr("--rate: 'inf'"));
   EXPECT_THAT(parse_error_of({"bench", "append", "--in-flight", "1,x"}),
               HasSubstr("--in-flight: 'x'"));
-  EXPECT_THAT(parse_error_of({"bench", "limit", "--files", "x"}), HasSubstr("--files: 'x'"));
+  EXPECT_THAT(parse_error_of({"bench", "baseline", "--files", "x"}), HasSubstr("--files: 'x'"));
 }
 
 TEST(CommandLine, AcceptsGlobalFlagsBeforeOrAfterCommand) {
@@ -461,7 +461,7 @@ TEST(CommandLine, StreamsRejectsMissingSubcommandAndUnknownFormat) {
 TEST(CommandLine, BenchAcceptsLists) {
   const auto append = bench_append_options(
       {"bench", "append", "--size", "100,1KiB,16KiB", "--in-flight", "1,64", "--groups", "1,8",
-       "--duration", "1s", "--repeat", "3", "--rate", "1000", "--no-limit", "--verify"});
+       "--duration", "1s", "--repeat", "3", "--rate", "1000", "--no-baseline", "--verify"});
   EXPECT_THAT(append.matrix.record_bytes, ElementsAre(100, 1024, 16384));
   EXPECT_THAT(append.matrix.in_flight, ElementsAre(1, 64));
   EXPECT_THAT(append.matrix.groups, ElementsAre(1, 8));
@@ -471,7 +471,7 @@ TEST(CommandLine, BenchAcceptsLists) {
   EXPECT_FALSE(append.baseline);
   EXPECT_TRUE(append.verify);
   const auto limit = bench_baseline_options(
-      {"bench", "limit", "-d", "/x", "--replicas", "3", "--files", "8", "--fresh"});
+      {"bench", "baseline", "-d", "/x", "--replicas", "3", "--files", "8", "--fresh"});
   EXPECT_EQ(limit.directory, "/x");
   EXPECT_EQ(limit.replicas, 3U);
   EXPECT_THAT(limit.matrix.groups, ElementsAre(8));
@@ -545,7 +545,7 @@ TEST(CommandLine, EveryCommandHasHelp) {
                                                           {"verify"},
                                                           {"bench"},
                                                           {"bench", "append"},
-                                                          {"bench", "limit"},
+                                                          {"bench", "baseline"},
                                                           {"bench", "read"},
                                                           {"node", "log-level"},
                                                           {"context"},

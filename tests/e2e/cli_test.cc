@@ -285,7 +285,7 @@ TEST_F(Cli, TrimDeletesReportedRangeAndRejectsOffsetPastEnd) {
   EXPECT_THAT(dry.err, HasSubstr("deletes 2 records (offsets 0 to 1)"));
   const auto above = logctl({"streams", "trim", "app/0", "--before", "1000", "--yes"});
   EXPECT_EQ(above.exit_code, kConflict);
-  EXPECT_THAT(above.err, HasSubstr("offset 1000 is above the end of app/0, 3"));
+  EXPECT_THAT(above.err, HasSubstr("offset 1000 is past the end of app/0, 3"));
   const auto beyond =
       logctl({"streams", "trim", "app/0", "--before", "99999999999999999999", "--yes"});
   EXPECT_EQ(beyond.exit_code, kUsage);

@@ -60,7 +60,7 @@ groups:
 
       # The node sets the threshold, which depends on the lifetime of the certificate.
       - alert: LignumCertificateNeedsRenewal
-        expr: lignum_certificate_remaining_seconds and lignum_certificate_trouble == 1 and lignum_certificate_valid == 1
+        expr: lignum_certificate_remaining_seconds and lignum_certificate_warning == 1 and lignum_certificate_valid == 1
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -214,7 +214,7 @@ groups:
           page: docs/operating/backup.md#monitoring-backups
 
       - alert: LignumBackupFailing
-        expr: lignum_backup_trouble == 1
+        expr: lignum_backup_warning == 1
         for: 30m
         labels: {severity: warning}
         annotations:

@@ -86,10 +86,10 @@ tests:
     interval: 1m
     input_series:
       - {series: 'lignum_certificate_remaining_seconds{job="lignum", instance="a"}', values: '1200-60x30'}
-      - {series: 'lignum_certificate_trouble{job="lignum", instance="a"}', values: '1x30'}
+      - {series: 'lignum_certificate_warning{job="lignum", instance="a"}', values: '1x30'}
       - {series: 'lignum_certificate_valid{job="lignum", instance="a"}', values: '1x20 0x9'}
       - {series: 'lignum_certificate_remaining_seconds{job="lignum", instance="b"}', values: '9000000-60x30'}
-      - {series: 'lignum_certificate_trouble{job="lignum", instance="b"}', values: '0x30'}
+      - {series: 'lignum_certificate_warning{job="lignum", instance="b"}', values: '0x30'}
       - {series: 'lignum_certificate_valid{job="lignum", instance="b"}', values: '1x30'}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
@@ -249,7 +249,7 @@ tests:
       - {series: 'lignum_backup_age_seconds{job="lignum", instance="a"}', values: '0+60x300'}
       - {series: 'lignum_backup_age_seconds{job="lignum", instance="b"}', values: '9000+60x300'}
       - {series: 'lignum_backup_complete{job="lignum", instance="a"}', values: '1x60 0x240'}
-      - {series: 'lignum_backup_trouble{job="lignum", instance="b"}', values: '1x60 0x240'}
+      - {series: 'lignum_backup_warning{job="lignum", instance="b"}', values: '1x60 0x240'}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 50m

@@ -196,7 +196,7 @@ void add_certificate(Families& out, const wire::StatReply& stat) {
         static_cast<double>(certificate.remaining_ms()) / 1000);
   gauge("certificate_valid", "0 if the TLS certificate has expired or is not valid yet",
         certificate.valid() ? 1 : 0);
-  gauge("certificate_trouble",
+  gauge("certificate_warning",
         "1 if the TLS certificate is invalid, expires soon, or cannot be reloaded",
         certificate.error().empty() ? 0 : 1);
 }
@@ -214,7 +214,7 @@ void add_backups(Families& out, const wire::StatReply& stat) {
         static_cast<double>(backup.every_ms()) / 1000);
   gauge("backup_complete", "0 if the latest backup is missing records",
         backup.missing().empty() ? 1 : 0);
-  gauge("backup_trouble",
+  gauge("backup_warning",
         "1 if this node cannot access the backup store, or its last backup had warnings",
         backup.error().empty() ? 0 : 1);
 }

@@ -329,11 +329,11 @@ TEST(BenchReport, PrintsRatioBelowAppendAndBaselineRows) {
   EXPECT_EQ(
       bench_table(cell),
       "100 B records, 64 in flight, 1 group\n"
-      "            records/s     MB/s   p50 us   p90 us   p99 us  p99.9 us   max us  CPU s/1M\n"
-      "  append       60,000      6.0      150      200      300       400      500      3.00\n"
-      "  limit        80,000      6.0      100      200      300       400      500      1.50"
+      "              records/s     MB/s   p50 us   p90 us   p99 us  p99.9 us   max us  CPU s/1M\n"
+      "  append         60,000      6.0      150      200      300       400      500      3.00\n"
+      "  baseline       80,000      6.0      100      200      300       400      500      1.50"
       "  O_DIRECT, pre-written\n"
-      "  ratio          0.75     1.00     1.50     1.00     1.00      1.00     1.00      2.00\n"
+      "  ratio            0.75     1.00     1.50     1.00     1.00      1.00     1.00      2.00\n"
       "  verified: 1,000 acknowledged, 1,000 read back in place, 0 not\n");
   EXPECT_THAT(bench_json(cell), HasSubstr("\"ratio\":{\"records_per_second\":7.5E-1"));
 }

@@ -92,7 +92,7 @@ TEST_F(CommandTest, TrimBeyondEndIsRejected) {
     ASSERT_FALSE(above.outcome);
     EXPECT_EQ(exit_code(above.outcome.error().code()), ExitCode::kConflict);
     EXPECT_EQ(above.outcome.error().message(),
-              "--before: offset 6 is above the end of app/0, 5; nothing was deleted. --before 5 "
+              "--before: offset 6 is past the end of app/0, 5; nothing was deleted. --before 5 "
               "deletes everything");
   }
   EXPECT_THAT(client_.calls, IsEmpty());

@@ -51,7 +51,7 @@ class Certificate(HttpCase):
         wait_until(lambda: abs(self.metric("certificate_remaining_seconds") - days_left * DAY) < 600,
                    f"a certificate with {days_left} days left")
         self.assertEqual(self.metric("certificate_valid"), valid)
-        self.assertEqual(self.metric("certificate_trouble"), warning is not None)
+        self.assertEqual(self.metric("certificate_warning"), warning is not None)
         status = self.logctl("cluster", "status", check=False)
         self.assertEqual(status.returncode, 0 if valid else 10)
         node, = json.loads(self.logctl("cluster", "status", "-o", "json", check=False).stdout)["nodes"]
