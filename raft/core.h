@@ -3,10 +3,12 @@
 // The Raft consensus algorithm for one group, as a deterministic state machine in the style of
 // etcd/raft.
 //
-// The group's replica (the "host") owns the Core and calls it only from one thread. A Core never
-// blocks and never copies payloads. It has no clock (time advances in ticks), thread, disk or
-// socket. take_output() returns the work for the host; output.h specifies the order in which the
-// host must perform it. The same inputs produce the same outputs, which the simulator relies on.
+// Class Core is that algorithm for one replica; "the state machine" below always means the
+// application's, which applies committed entries. The "host" is the server code that owns the Core
+// and calls it from one thread. A LogId is the index and term of an entry. A Core never blocks and
+// never copies payloads. It has no clock (time advances in ticks), thread, disk or socket.
+// take_output() returns the work for the host; output.h specifies the order in which the host must
+// perform it. The same inputs produce the same outputs, which the simulator relies on.
 //
 // Source: D. Ongaro, "Consensus: Bridging Theory and Practice" (2014), cited as "thesis".
 // docs/raft.md maps its sections to the functions here and lists every deviation.
@@ -45,7 +47,8 @@ struct InitialState {
   LogId base;
   // Last entry in the log, or base if the log is empty. The whole log is durable.
   LogId last;
-  // Terms of the entries in (base, last], in ascending order. Empty only if the log is empty.
+  // Terms of the entries in (base, last], as runs of entries with the same term, in ascending
+  // order. Empty only if the log is empty.
   std::vector<TermRun> terms;
   // Entries up to here are known to be committed: the index that the state machine has applied. Not
   // below base.
@@ -77,7 +80,8 @@ struct CoreLoad {
 
 class Core {
  public:
-  // Preconditions: validate(options) succeeds, and `boot` is consistent (CHECKed).
+  // validate(options) must succeed, and `boot` must meet the conditions stated in InitialState. A
+  // violation aborts the process, as does every condition marked "CHECKed" below.
   Core(const Options& options, InitialState boot);
   ~Core();
   Core(Core&&) noexcept;
@@ -91,8 +95,8 @@ class Core {
 
   // Handles a message from another replica. Misaddressed messages and stale replies are ignored. So
   // is a message that predates a quorum-loss recovery (Membership::recovery); its sender is
-  // notified of the recovery if knows_recovery(). A message with a newer recovery number makes this
-  // replica a follower, which ignores all older messages from then on.
+  // notified of the recovery if knows_recovery() is true. A message with a newer recovery number
+  // makes this replica a follower, which ignores all older messages from then on.
   void step(Message message);
 
   // Leader only. Appends `entry` to the log and returns its id. Fills in the header fields group,
@@ -112,7 +116,8 @@ class Core {
   // Options::promotion_lag_max).
   Result<LogId> change_membership(std::span<const MemberChange> changes,
                                   LeaveJoint leave = LeaveJoint::kAutomatic);
-  // Leaves a joint configuration that was entered with LeaveJoint::kExplicit. Errors as above.
+  // Leaves a joint configuration that was entered with LeaveJoint::kExplicit. Fails with the same
+  // errors as change_membership().
   Result<LogId> leave_joint_membership();
 
   // Reports that the disk write (Output::persist) identified by `token` is durable, and so is every
@@ -120,15 +125,17 @@ class Core {
   void on_persisted(const WriteToken& token);
 
   // The core keeps no entries, so a leader asks the host for those that it must send
-  // (Output::fetch). This delivers the entries requested by `fetch`, starting at fetch.first.
-  // Ignored if the follower's replication session has ended, through a change of leader or
-  // membership.
+  // (Output::fetch). This delivers the entries requested by `fetch`, starting at fetch.first. The
+  // call is ignored if a change of leader or membership has since ended the replication to that
+  // follower.
   void supply(const Fetch& fetch, std::vector<Entry> entries);
-  // The log no longer holds fetch.first, so the follower needs a snapshot.
+  // The host calls this instead of supply() if the log no longer holds fetch.first, so that the
+  // follower needs a snapshot.
   void on_fetch_failed(const Fetch& fetch);
-  // A snapshot transfer ended. `sent` is the snapshot that was sent completely, or none if sending
-  // failed; the core then requests another one if the follower still needs it. Ignored if a newer
-  // request for this follower exists.
+  // Reports the end of the snapshot transfer that the core requested with `request`. `sent` is the
+  // last entry of the snapshot that was sent completely, or nullopt if sending failed; the core
+  // then requests another one if the follower still needs it. Ignored if a newer request for this
+  // follower exists.
   void on_snapshot_sent(const SendSnapshot& request, std::optional<LogId> sent);
   // Reports that the host compacted the log up to `base`, which must be committed (CHECKed).
   void on_compacted(LogId base);
@@ -147,9 +154,10 @@ class Core {
   void suspend_campaigning();
   void resume_campaigning();
   // Follower only. Forgets a leader whose process is known to be gone, so that this replica grants
-  // votes without waiting for the leader lease to expire.
+  // votes without waiting for the leader lease (the time after hearing from a leader in which a
+  // follower refuses votes) to expire.
   void forget_leader();
-  // The connection to `peer` broke, so messages in flight to it are lost.
+  // Reports that the connection to `peer` broke, so messages in flight to it are lost.
   void on_unreachable(ReplicaId peer);
 
   // Starts a ReadIndex request for a linearizable read (thesis 6.4). The result appears in
@@ -168,8 +176,8 @@ class Core {
   // Returns the work that was collected since the last call.
   [[nodiscard]] Output take_output();
   // Like take_output(), but reuses the memory of `output`. If the host always passes the same
-  // object, and returns each PersistOp with reuse() after its on_persisted(), then a busy leader
-  // and its followers do not allocate (tests/bench/core_bench.cc).
+  // object, and hands each PersistOp (disk write) back with reuse() after its on_persisted(), then
+  // a busy leader and its followers do not allocate (tests/bench/core_bench.cc).
   void take_output(Output& output);
   void reuse(PersistOp spent);
 
@@ -189,16 +197,17 @@ class Core {
   [[nodiscard]] Index commit() const;
   // The last entry that is durable on this replica's disk.
   [[nodiscard]] Index durable() const;
-  // Term of an entry in [base, last]; none for other indexes.
+  // Term of an entry in [base, last]; nullopt for other indexes.
   [[nodiscard]] std::optional<Term> term_at(Index index) const;
-  // recovery() is the latest quorum-loss recovery that this replica has seen. missed_recovery() is
-  // true if its log does not contain that recovery; it then does not campaign, and accepts messages
-  // only from members that have the recovery. A replica that is not one of the survivors is
-  // excluded permanently.
+  // recovery() returns the number of the latest quorum-loss recovery that this replica has heard
+  // of. missed_recovery() is true if the replica's log lacks the configuration that this recovery
+  // forced. The replica then does not campaign, and accepts messages only from members that have
+  // the recovery. A replica that the forced configuration omits is excluded permanently.
   [[nodiscard]] std::uint64_t recovery() const;
   [[nodiscard]] bool missed_recovery() const;
-  // True if some log is known to contain that recovery. Otherwise the recovery may have been
-  // abandoned, so this replica does not announce it and the other replicas continue.
+  // True if the log of some replica is known to contain the recovery numbered recovery(). Otherwise
+  // the recovery may have been abandoned, so this replica does not announce it and the other
+  // replicas continue.
   [[nodiscard]] bool knows_recovery() const;
   // The configuration in effect: the latest in the log, whether or not it is committed.
   [[nodiscard]] const Membership& membership() const;
@@ -207,6 +216,7 @@ class Core {
   [[nodiscard]] const Membership& membership_at(Index index) const;
   // True if this replica is the only member of its group.
   [[nodiscard]] bool alone() const;
+  // True after on_corrupt().
   [[nodiscard]] bool corrupt() const;
   // Leader only: the replication progress of every other member, sorted by id.
   [[nodiscard]] std::vector<PeerStatus> peers() const;

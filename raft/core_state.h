@@ -1,13 +1,14 @@
 #pragma once
 
-// The internal state of Core (raft/core.h), the Raft state machine of one replica. It is private to
-// raft/. election.cc, commitment.cc, follower.cc and reconfiguration.cc each implement one part of
-// the protocol on it. Leader-only state and log replication are in leader.h. core.cc implements the
-// public interface, and invariants.cc checks the state.
+// The internal state of Core (raft/core.h), the Raft algorithm of one replica, without I/O. It is
+// private to raft/. election.cc, commitment.cc, follower.cc and reconfiguration.cc each implement
+// one part of the protocol on it. Leader-only state and log replication are in leader.h. core.cc
+// implements the public interface, and invariants.cc checks the state.
 //
-// The host is the code that owns the Core and performs its I/O. A quorum-loss recovery is an
-// operator's forced reconfiguration of a group that has lost its majority (raft/recovery.h);
-// recoveries are numbered.
+// The host is the code that owns the Core and performs its I/O, which the Core requests in Output
+// values. Time is counted in ticks, which the host supplies. "Thesis" is Ongaro's Raft
+// dissertation. A quorum-loss recovery is an operator's forced reconfiguration of a group that has
+// lost its majority (raft/recovery.h); recoveries are numbered.
 
 #include <cstddef>
 #include <cstdint>
@@ -32,7 +33,7 @@ namespace lignum::raft {
 // Maximum number of messages in one Output. Excess messages are dropped; Raft tolerates the loss.
 inline constexpr std::size_t kMessagesMax = 1024;
 
-// `leader` is none until this replica hears from one.
+// The state of a follower. `leader` is nullopt until this replica hears from a leader.
 struct Follower {
   std::optional<ReplicaId> leader;
 };
@@ -40,8 +41,8 @@ struct Follower {
 // A candidate, or a pre-candidate if `kind` is kPreVote.
 struct Candidate {
   Campaign kind = Campaign::kElection;
-  // The first reply of each voter. In an election the replica's own vote is added once it is
-  // durable.
+  // The first reply of each voter; true means that the vote was granted. In an election the
+  // replica's own vote is added once it is durable.
   std::map<ReplicaId, bool> votes;
 };
 
@@ -53,8 +54,9 @@ struct Core::State {
   // is then notified of the recovery, unless the recovery may have been abandoned (recovery_known).
   // Adopts the recovery number of a newer message.
   bool counts(const Message& message);
+  // Compares the term of `message` with the current term, and passes the message to its handler.
   void dispatch(Message& message);
-  // Called after the terms were compared.
+  // Handles a message after dispatch() has compared its term with the current term.
   void dispatch_current(Message& message);
   // True for a granted PreVote, which is accepted regardless of the sender's term.
   [[nodiscard]] static bool is_granted_pre_vote(const Message& message);
@@ -72,6 +74,8 @@ struct Core::State {
   void on_timeout_now();
   void suspend_campaigning();
   Result<void> transfer_leadership(ReplicaId to);
+  // False if this replica is corrupt, suspended or has missed a recovery. Otherwise true if it is a
+  // voter at or after the commit index, or if `blocks_election` is set.
   [[nodiscard]] bool may_campaign() const;
   // True if this replica leads, or heard from its leader within an election timeout (thesis 4.2.3).
   [[nodiscard]] bool in_leader_lease() const;
@@ -114,6 +118,7 @@ struct Core::State {
 
   // ---- Shared.
   [[nodiscard]] const Membership& membership() const { return configs.latest().membership; }
+  // Returns the leader's state, or null if this replica does not lead.
   [[nodiscard]] Leader* leading() { return std::get_if<Leader>(&role); }
   [[nodiscard]] const Leader* leading() const { return std::get_if<Leader>(&role); }
   // Builds the context argument for Leader's methods.
@@ -126,7 +131,7 @@ struct Core::State {
   void send(const ReplicaId& to, MessageBody body);
   // Sends a message once everything accepted so far is durable.
   void send_when_durable(const ReplicaId& to, MessageBody body);
-  // Adds `message` to `send_now`, or drops it if that is full.
+  // Adds `message` to `send_now`, or drops the message if kMessagesMax are queued.
   void push(Message message);
   void record_role_change();
   void reset_election_timer();
@@ -137,24 +142,30 @@ struct Core::State {
 
   Options options;
   ReplicaId self;
+  // Distinguishes this group from an earlier one that had the same id.
   GroupIncarnation group;
   HardState hard_state;
+  // The core's view of the log, which the host stores.
   LogView log;
+  // The writes that are not durable yet, and the messages that wait for them.
   WriteTracker writes;
+  // The membership configurations in the log, with their indexes.
   ConfigHistory configs;
   Index commit;
   std::variant<Follower, Candidate, Leader> role;
   Random random;
-  // The last id that was given to a follower's replication session (messages.h).
+  // The last id that was given to a follower's replication session. Replies repeat the id, so that
+  // the leader can ignore those from an earlier session (messages.h).
   Session last_session = 0;
   // The log is unusable, so this replica no longer votes, acknowledges or campaigns.
   bool corrupt = false;
   // The host's disk is stalled (Core::suspend_campaigning).
   bool campaigning_suspended = false;
-  // This learner rejected a vote because its log is more up to date. The candidate still counts it
-  // as a voter, through a promotion that a later leader overwrote, and may be unable to win without
-  // it. The learner therefore campaigns until it loses or hears from a leader. If it wins, it
-  // commits its log and transfers leadership.
+  // True if this replica is a learner and rejected a vote because its own log is more up to date
+  // than the candidate's. The candidate still counts the learner as a voter, through a promotion
+  // that a later leader overwrote, and may be unable to win without that vote. The learner
+  // therefore campaigns until it loses or hears from a leader. If it wins, it commits its log and
+  // transfers leadership.
   bool blocks_election = false;
   // True if some log is known to contain the recovery in hard_state: this replica's own, or that of
   // a peer it has heard from since this core was created. Otherwise the recovery may have been
@@ -162,12 +173,14 @@ struct Core::State {
   // recovery that can never complete.
   bool recovery_known = false;
 
+  // The ticks since the election timer was reset, and the randomized limit for them.
   Ticks election_elapsed = 0;
   Ticks election_timeout = 0;
   // Set from a campaign until the next Output is taken, so that a burst of late ticks starts only
   // one election.
   bool campaigned = false;
 
+  // The linearizable reads that wait for confirmation.
   ReadIndexTracker reads;
 
   // Collected for the next Output.
@@ -175,6 +188,7 @@ struct Core::State {
   std::vector<SendSnapshot> send_snapshot;
   std::vector<ReadState> read_states;
   std::optional<RoleChange> role_change;
+  // The first index at which a leader's log conflicts with entries committed here.
   std::optional<Index> divergence;
   bool commit_advanced = false;
 };

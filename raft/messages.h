@@ -1,12 +1,12 @@
 #pragma once
 
-// The Raft RPCs as plain values. Core (raft/core.h), the Raft state machine of one replica,
+// The Raft RPCs as plain values. Core (raft/core.h), the Raft protocol logic of one replica,
 // produces and consumes them, and net/peer/raft_codec.h encodes them. "Thesis" is Ongaro's
 // dissertation (2014).
 //
-// Every body carries the sender's term. Every reply identifies its request (by candidacy, by
-// session and previous index, or by read sequence), so a delayed or duplicate reply, or one that
-// predates a membership change, is never mistaken for the reply to another request.
+// Every RPC carries the sender's term. Every reply identifies its request (by candidacy, by session
+// and previous index, or by read sequence), so a delayed or duplicate reply, or one that predates a
+// membership change, is never mistaken for the reply to another request.
 
 #include <cstdint>
 #include <optional>
@@ -19,6 +19,7 @@
 
 namespace lignum::raft {
 
+// The kind of election that a RequestVote belongs to.
 enum class Campaign : std::uint8_t {
   kPreVote,   // PreVote; changes no state at the receiver (thesis 9.6)
   kElection,  // a regular election (thesis 3.4)
@@ -26,14 +27,15 @@ enum class Campaign : std::uint8_t {
 };
 
 // `term` is the term of the candidacy; for a PreVote it is the sender's term plus one. `last` is
-// the candidate's last entry. In a real election it is durable before the request is sent.
+// the candidate's last entry. Except in a PreVote, that entry is durable before the request is
+// sent.
 struct RequestVote {
   Term term;
   LogId last;
   Campaign kind = Campaign::kElection;
 };
 
-// `term` is the sender's own. `candidacy` and `kind` are copied from the request.
+// `term` is the sender's own. `candidacy` and `kind` are the request's `term` and `kind`.
 struct RequestVoteReply {
   Term term;
   Term candidacy;
@@ -55,18 +57,19 @@ struct AppendEntries {
   std::vector<Entry> entries;
 };
 
-// A success is sent once everything up to `match` is durable; a rejection is sent immediately.
+// The request was accepted if `conflict` is nullopt. An acceptance is sent once everything up to
+// `match` is durable; a rejection is sent immediately.
 struct AppendEntriesReply {
   Term term;
   Session session = 0;
   // The index of the request's previous entry, or of its snapshot.
   Index previous;
-  // If accepted: up to here the replica's log equals the leader's, and is durable. Not above the
-  // last index of the request; if the replica did not need a snapshot, its commit index. Unused if
-  // rejected.
+  // If the request was accepted, the follower's log is durable and equals the leader's up to this
+  // index, which is at most the last index of the request. In the reply to a snapshot that the
+  // follower did not need, it is the follower's commit index. Unused in a rejection.
   Index match;
   // Set if the consistency check failed: the log does not contain the request's previous entry.
-  // This is the last entry that may match the leader's log; later ones up to `previous` do not.
+  // This is the last entry that may match the leader's log; later entries up to `previous` do not.
   std::optional<LogId> conflict;
 };
 
@@ -80,6 +83,8 @@ struct Heartbeat {
   std::uint64_t read_sequence = 0;
 };
 
+// Echoes `session` and `read_sequence` of the Heartbeat, which confirms the leadership for the
+// reads up to that sequence number.
 struct HeartbeatReply {
   Term term;
   Session session = 0;
@@ -94,9 +99,9 @@ struct Snapshot {
 };
 
 // The host (the owner of a Core, which performs its I/O) transfers the bytes of a snapshot
-// (server/replica/snapshot/snapshot_sender.h, snapshot_receiver.h). When they are complete,
-// verified and staged, but not yet installed, it passes this message to the follower's Core::step.
-// The reply is an AppendEntriesReply.
+// (server/replica/snapshot/snapshot_sender.h, snapshot_receiver.h). When the bytes are complete,
+// verified and stored in temporary files, but not yet installed, the host passes this message to
+// the follower's Core::step. The reply is an AppendEntriesReply.
 struct InstallSnapshot {
   Term term;
   Session session = 0;
@@ -108,12 +113,14 @@ struct TimeoutNow {
   Term term;
 };
 
-// A ReadIndex request that a follower forwards to the leader (thesis 6.4).
+// A ReadIndex request that a follower forwards to the leader (thesis 6.4). The follower chooses
+// `id` to match the reply to the request.
 struct ReadIndexRequest {
   Term term;
   std::uint64_t id = 0;
 };
 
+// The follower may serve the read with this `id` once it has applied the log up to `index`.
 struct ReadIndexReply {
   Term term;
   std::uint64_t id = 0;
@@ -124,6 +131,8 @@ using MessageBody =
     std::variant<RequestVote, RequestVoteReply, AppendEntries, AppendEntriesReply, Heartbeat,
                  HeartbeatReply, InstallSnapshot, TimeoutNow, ReadIndexRequest, ReadIndexReply>;
 
+// An RPC with its sender and receiver. A ReplicaId is a node ID and an incarnation, which
+// distinguishes a recreated replica from its predecessor.
 struct Message {
   ReplicaId from;
   ReplicaId to;

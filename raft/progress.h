@@ -12,9 +12,11 @@
 //              the log begins above next               sent, or failed
 //     either ----------------------------> kSnapshot -----------------> kProbe
 //
-// match() is always below next() and never decreases: a follower keeps what it has acknowledged, so
-// a reply with a lower match is stale. See thesis 3.5 (nextIndex, matchIndex) and 10.2.2. Owned by
-// Core (raft/core.h), the Raft state machine of one replica; not thread-safe.
+// match() is the highest index that the follower is known to have, and next() the next index to
+// send. The window is the set of unacknowledged requests (Inflights). match() is always below
+// next() and never decreases: a follower keeps what it has acknowledged, so a reply with a lower
+// match is stale. See thesis 3.5 (nextIndex, matchIndex) and 10.2.2. Owned by Core (raft/core.h),
+// the Raft state machine of one replica; not thread-safe.
 
 #include <cstddef>
 #include <cstdint>
@@ -28,7 +30,6 @@ namespace lignum::raft {
 
 // The sliding window of unacknowledged AppendEntries requests: a queue of (last index, bytes),
 // bounded in messages and in bytes (thesis 10.2.2). Owned by Progress; not thread-safe.
-
 class Inflights {
  public:
   struct Limits {
@@ -37,7 +38,7 @@ class Inflights {
     std::size_t bytes_max = 1;
   };
 
-  // Both limits are above 0 (CHECKed).
+  // Both limits must be above 0 (CHECKed).
   explicit Inflights(Limits limits);
 
   // True if no message may be added.
@@ -45,15 +46,16 @@ class Inflights {
   [[nodiscard]] std::size_t count() const { return messages_.size(); }
   [[nodiscard]] std::size_t bytes() const { return bytes_; }
 
-  // Preconditions: !full(), and `last` is above that of every earlier message (CHECKed).
+  // Adds a message of `bytes` bytes whose last entry has the index `last`. Preconditions: !full(),
+  // and `last` is above that of every earlier message (CHECKed).
   void add(Index last, std::size_t bytes);
   // Removes every message whose last index is at or below `index`.
   void free_to(Index index);
-  // Removes the oldest message, which exists (CHECKed).
+  // Removes the oldest message, which must exist (CHECKed).
   void free_first();
   void clear();
 
-  // For invariants: the messages in the window respect the limits.
+  // For invariant checks: true if the messages in the window respect the limits.
   [[nodiscard]] bool within_limits() const;
   // For tests: recomputes bytes() from the queue.
   [[nodiscard]] std::size_t recount_bytes() const;
@@ -76,7 +78,8 @@ class Progress {
   // Starts in kProbe. The first probe begins at `next`, which is above 0 (CHECKed).
   Progress(Session session, Index next, Inflights::Limits limits);
 
-  // The id that replies must echo. It changes when the follower leaves and rejoins the group.
+  // The id of this follower's replication session, which its replies must echo. It changes when the
+  // follower leaves and rejoins the group.
   [[nodiscard]] Session session() const { return session_; }
   [[nodiscard]] ProgressState state() const { return state_; }
   [[nodiscard]] Index match() const { return match_; }
@@ -102,14 +105,14 @@ class Progress {
   // Records a heartbeat that carried `commit`.
   void on_commit_sent(Index commit);
 
-  // The follower has everything up to `match`. Frees the window, and goes from kProbe to
-  // kReplicate; also from kSnapshot, if `match` is not below `base`, the index before the leader's
-  // first entry. Returns true if match() or state() changed.
+  // Records that the follower has all entries up to `match`. Frees the window, and goes from kProbe
+  // to kReplicate; also from kSnapshot, if `match` is not below `base`, the index before the
+  // leader's first entry. Returns true if match() or state() changed.
   bool on_accepted(Index match, Index base);
-  // The follower rejected the request following `previous`. Enters kProbe and resumes after
-  // `retry_after`, the follower's hint (clamped below `previous` and to at least match()). Returns
-  // false and changes nothing if the reply is stale: it contradicts match(), matches nothing sent
-  // since, belongs to another probe, or arrives in kSnapshot.
+  // Records that the follower rejected the request whose prevLogIndex was `previous`. Enters kProbe
+  // and resumes after `retry_after`, the follower's hint (clamped below `previous` and to at least
+  // match()). Returns false and changes nothing if the reply is stale: `previous` is not strictly
+  // between match() and next(), the reply is not for the current probe, or the state is kSnapshot.
   bool on_rejected(Index previous, Index retry_after);
 
   // The follower replied to a heartbeat, so earlier unacknowledged requests may have been lost.
@@ -128,13 +131,14 @@ class Progress {
   void become_snapshot();
   // Number of the newest snapshot transfer; 0 before the first.
   [[nodiscard]] std::uint64_t transfer() const { return transfer_; }
-  // `transfer` ended: the snapshot up to `sent` was sent completely, or sending failed (none).
-  // Probing continues after `sent` or after match(), once the follower replies. Returns false and
-  // changes nothing if `transfer` is not the newest or the state is no longer kSnapshot.
+  // Records the end of the snapshot transfer with the number `transfer`. `sent` is the snapshot's
+  // last index if it was sent completely, and nullopt if sending failed. Probing continues after
+  // `sent` or after match(), once the follower replies. Returns false and changes nothing if
+  // `transfer` is not the newest or the state is no longer kSnapshot.
   bool on_snapshot_sent(std::uint64_t transfer, std::optional<Index> sent);
 
-  // A flag for CheckQuorum: it is set when the follower replies, and take_recently_active() returns
-  // and clears it.
+  // A flag for CheckQuorum, by which a leader steps down if no majority has replied recently. It is
+  // set when the follower replies, and take_recently_active() returns and clears it.
   void set_recently_active() { recently_active_ = true; }
   [[nodiscard]] bool recently_active() const { return recently_active_; }
   bool take_recently_active();

@@ -1,11 +1,12 @@
 #pragma once
 
-// The set of log files that `logctl follow` reads and ships to a stream. The agent's main loop
-// calls look() to scan for files and read() to turn their new lines into records.
+// The set of log files that `logctl follow` reads and ships to a stream (Kafka's topic). The
+// agent's main loop calls look() to scan for files and read() to turn their new lines into records.
 //
 // A position is a byte offset in a file. A trace (FileTrace) is a fingerprint of a file's content,
-// which also identifies copies. A TrackedFile is the state that is stored for a file between runs.
-// Within one run, each file has a number, which its records carry (FollowedRecord::file).
+// which also identifies copies. A TrackedFile is the state that is stored for a file between runs
+// of the agent; its `name` is a random ID, not a path. Within one run, each file has a number,
+// which its records carry (FollowedRecord::file).
 
 #include <cstddef>
 #include <cstdint>
@@ -52,7 +53,8 @@ class FileSet {
     std::vector<std::string> excluded;
     // Skip the existing content of files that predate the last run, or this run if it is the first.
     bool from_end = false;
-    // Files that appear later are not read.
+    // The agent exits after reading what exists now. Here this only changes the wording of the
+    // messages about missing and unreadable files.
     bool once = false;
     // How a line is parsed into a record.
     ingest::InputOptions input;
@@ -80,15 +82,16 @@ class FileSet {
     // Files were added, as by look().
     bool added = false;
   };
-  // Reads one chunk from each file, starting with the older files of each path. Even if `send`
-  // cannot take records, it detects truncated files and opens their copies.
+  // Reads at most `buffer.size()` bytes from each file, starting with the older files of each path,
+  // and appends the complete records to `records`. `buffer` is scratch space. Even if `send` cannot
+  // take records, read() detects truncated files and opens their copies.
   [[nodiscard]] Progress read(std::span<char> buffer, FollowedFile::Clock::time_point now,
                               std::deque<FollowedRecord>& records, const Send& send);
   // Completes the records that are waiting for more lines, and adds them to `records`.
   void end_records(FollowedFile::Ending ending, std::deque<FollowedRecord>& records);
 
-  // Returns the acknowledged position of a file, or nothing if none of its records was
-  // acknowledged.
+  // The caller's function that returns the position up to which the cluster has acknowledged the
+  // records of the file with this number, or nullopt if it has acknowledged none.
   using PositionOf = std::function<std::optional<std::uint64_t>(std::uint32_t number)>;
   // Closes idle files: those that were renamed or deleted long ago, and others if descriptors are
   // scarce. The state of a closed file is kept for a day. Returns the numbers of the closed files;
@@ -99,11 +102,14 @@ class FileSet {
   [[nodiscard]] bool has_unread() const { return has_unread_; }
   // Returns true if some files are waiting for a descriptor.
   [[nodiscard]] bool is_short_of_descriptors() const { return crowded_; }
-  // Returns true if more scans are needed to decide whether a new file is a copy.
+  // Returns true if more scans are needed to decide whether a new file is a rotated copy of a known
+  // file, whose lines must not be sent twice.
   [[nodiscard]] bool is_undecided() const { return undecided_; }
-  // Returns the state of all files, open or closed.
+  // Returns the state of all files, open or closed, to store for the next run.
   [[nodiscard]] std::vector<TrackedFile> tracked_files(const PositionOf& position_of) const;
-  // Replaces the state of the last run with `tracked_files`. Must precede the first read().
+  // Replaces the state that the constructor received with `tracked_files`, and scans again. Used
+  // when the stored state was lost and has been reconstructed from the stream. Must precede the
+  // first read().
   void recall(std::vector<TrackedFile> tracked_files);
   // Resumes after the records that an earlier run has sent. The positions are keyed by
   // TrackedFile::name. Must precede the first read().
@@ -112,8 +118,8 @@ class FileSet {
   // is not in records yet. Open files keep their descriptors, so deleted ones are read, too. An
   // open file without an entry returns to where its reading began.
   void rewind(const std::unordered_map<std::string, std::uint64_t>& positions);
-  // Reports files of the last run that disappeared before they were fully read. Call after
-  // skip_sent().
+  // Reports to the Notify callback the files of the last run that disappeared before they were
+  // fully read. Call after skip_sent().
   void tell_lost() const;
 
  private:
@@ -136,7 +142,7 @@ class FileSet {
   [[nodiscard]] Progress read_path(PathFiles& at, std::span<char> buffer,
                                    FollowedFile::Clock::time_point now,
                                    std::deque<FollowedRecord>& records);
-  // `newer`: how many files were at its path after it.
+  // `newer` is the number of files that were at the same path after `file`.
   [[nodiscard]] bool is_closable(const FollowedFile& file, std::size_t newer,
                                  FollowedFile::Clock::time_point now,
                                  const PositionOf& position_of) const;
@@ -152,11 +158,11 @@ class FileSet {
   void reopen(TrackedFile tracked);
   // Opens the tracked file, at its path or renamed, regardless of its content.
   [[nodiscard]] std::optional<LogFile> find_original(const TrackedFile& tracked);
-  // Opens the tracked content, in the same file or in a copy. If the two are ambiguous, `tracked`
-  // loses its trace, so that all content is read again.
+  // Opens the tracked content, in the same file or in a copy. If it is unclear which of them holds
+  // that content, `tracked` loses its trace, so that all content is read again.
   [[nodiscard]] std::optional<LogFile> find_content(TrackedFile& tracked);
-  // Finds a copy that was made before the file was truncated. `original` is null if it has other
-  // content by now.
+  // Finds a copy that was made before the file was truncated. `original` is that file, or null if
+  // the file has other content by now.
   [[nodiscard]] std::optional<DirectoryWatcher::Found> find_copy(const TrackedFile& tracked,
                                                                  std::uint64_t position,
                                                                  const LogFile* original);
@@ -217,7 +223,7 @@ class FileSet {
   bool undecided_ = false;
   // The numbers of files that ended because they were truncated.
   std::vector<std::uint32_t> ended_;
-  // Where the next look() and read() begin, so that each file has its turn.
+  // Where the next look() and read() begin, so that no file is starved.
   std::string first_visited_;
   std::string first_read_;
   // The messages that were already reported.

@@ -2,7 +2,8 @@
 
 // Reads one growing log file for `logctl follow`, the log shipping agent, and splits it into lines
 // and records. FileSet owns one FollowedFile per open file. A position is a byte offset in the
-// file, and "the log" is the stream that the agent appends to.
+// file, a run is one execution of the agent, and the stream is the named log (Kafka's topic) to
+// which the agent appends the records.
 
 #include <array>
 #include <chrono>
@@ -38,13 +39,15 @@ class LineCutter {
   static constexpr std::size_t kLineBytesMax = std::size_t{8} << 20;
 
   struct Line {
-    // Without its newline, which may be CR LF; valid until the next call of add().
+    // The line without its newline, which may be CR LF. The view is valid until the next call of
+    // add().
     std::string_view text;
+    // The position of the first byte of `text`.
     std::uint64_t begin = 0;
     // The position at which reading resumes after this line. For any chunk but the last, this is
     // the start of the line.
     std::uint64_t next = 0;
-    // The next line continues this one.
+    // True for every chunk of an overlong line except the last.
     bool continues = false;
   };
 
@@ -52,14 +55,15 @@ class LineCutter {
     // Keep a CR before the newline, and a byte order mark.
     bool raw = false;
   };
-  // `position`: where add() begins in the file.
+  // `position` is the file position of the first byte that add() will receive.
   LineCutter(std::uint64_t position, Options options) : options_(options), begin_(position) {}
 
   // Adds the next bytes of the file.
   void add(std::string_view bytes);
-  // Returns the next complete line, or nothing if more bytes are needed.
+  // Returns the next complete line, or nullopt if more bytes are needed.
   [[nodiscard]] std::optional<Line> next();
-  // Returns the last line even if it has no newline.
+  // Returns the buffered bytes as a last line without a newline, or nullopt if there are none. Call
+  // it after next() has returned nullopt.
   [[nodiscard]] std::optional<Line> rest();
   // Where the bytes for the next add() begin in the file.
   [[nodiscard]] std::uint64_t end() const { return begin_ + (buffer_.size() - used_); }
@@ -79,7 +83,7 @@ class LineCutter {
   std::size_t searched_ = 0;
   // Where buffer_[used_] is in the file.
   std::uint64_t begin_;
-  // The start of the line that is being returned in chunks. Empty once it has ended.
+  // The start of the line that is being returned in chunks. It is nullopt once that line has ended.
   std::optional<std::uint64_t> chunk_of_;
   bool after_nul_ = false;
 };
@@ -87,21 +91,23 @@ class LineCutter {
 // The field that holds the path of a record's source file.
 inline constexpr std::string_view kFileField = "file";
 // Where reading resumes after a record. The agent stores it in each record, in the field
-// kPositionField, so that it can recover its positions from the log after a crash.
+// kPositionField, so that it can recover its positions from the stream after a crash.
 //
 // The text is "NAME:POSITION[/HASH][:OUTPUT:END]". NAME is the random name that the agent gave the
-// file (TrackedFile::name), POSITION is where the next record begins, and HASH is the tail_hash()
-// of the bytes before POSITION, if known. A container's log file interleaves two outputs, stdout
-// (1) and stderr (2); OUTPUT:END says that the lines of that output are already in records up to
-// END.
+// file (TrackedFile::name), POSITION is where the next record begins, and HASH is a fingerprint
+// (tail_hash()) of the bytes just before POSITION, if known. HASH has 8 hex digits; the numbers are
+// decimal. A container's log file interleaves two outputs, stdout (1) and stderr (2); OUTPUT:END
+// says that the lines of that output are already in records up to END.
 struct FilePosition {
   std::uint64_t position = 0;
+  // HASH, which detects that the file's content was replaced.
   std::optional<std::uint32_t> tail;
-  // END for each output number. 0: no line of that output after `position` is in a record.
+  // END for each output number. 0 means that no line of that output after `position` is in a
+  // record.
   std::array<std::uint64_t, RecordLines::kOutputs> ends{};
   friend bool operator==(const FilePosition&, const FilePosition&) = default;
 };
-// Parses a value of kPositionField into the file's name and position. Returns nothing if the text
+// Parses a value of kPositionField into the file's name and position. Returns nullopt if the text
 // is invalid.
 [[nodiscard]] std::optional<std::pair<std::string_view, FilePosition>> parse_file_position(
     std::string_view text);
@@ -110,15 +116,17 @@ struct FilePosition {
 struct FollowedRecord {
   Record record;
   std::uint32_t file = 0;      // FollowedFile::number()
-  std::uint64_t position = 0;  // everything before it is in the log once the record is
-  // Part of the record lies after `position`.
+  std::uint64_t position = 0;  // once the record is stored, so is everything before this
+  // True if part of the record lies after `position`. That happens in a container's log file while
+  // an earlier record of the other output is still incomplete.
   bool is_ahead = false;
 };
 
 // A log file that is read as it grows, and the records built from its lines.
 //
-// When the content has been replaced, the owner decides where to continue, because the rest may be
-// in another file. Never blocks; not thread-safe.
+// When the content has been replaced, as by a copy-and-truncate rotation, the owner (FileSet)
+// decides where to continue, because the rest may be in another file. Never blocks; not
+// thread-safe.
 class FollowedFile {
  public:
   using Clock = std::chrono::steady_clock;
@@ -126,12 +134,13 @@ class FollowedFile {
   // line late if they buffer their output.
   static constexpr std::chrono::minutes kLineEndsAfter{1};
   // A line counts as just written if the reader had reached the end of the file at most this long
-  // before reading the line. Lines that accumulate during a cluster outage therefore do not.
+  // before reading the line. Lines that accumulate during a cluster outage therefore do not count.
+  // The parser gets this as a hint about the line's time (LineTimeHint).
   static constexpr std::chrono::seconds kNewFor{5};
 
   // `number` identifies the file within this run, and `tracked` is its stored state. Reading starts
-  // at `tracked.position`. `input` says how lines are parsed, and excludes the fields that describe
-  // the file. `rule` says which lines form one record.
+  // at `tracked.position`. `input` says how lines are parsed; the constructor adds the fields that
+  // describe the file, such as kFileField. `rule` says which lines form one record.
   FollowedFile(std::uint32_t number, TrackedFile tracked, LogFile file, ingest::InputOptions input,
                const JoinRule& rule);
   FollowedFile(const FollowedFile&) = delete;
@@ -141,9 +150,9 @@ class FollowedFile {
   // Returns the file's state. Its `position` is where reading began, and does not advance.
   [[nodiscard]] const TrackedFile& tracked() const { return tracked_; }
 
-  // Returns true if a previously empty file has content, or was written since it was last seen.
-  // Call before read(). The file may have had other content in between, so the owner searches for
-  // copies of it.
+  // Checks whether a file that was empty so far has come into use: returns true if it now has
+  // content or was written since it was last seen. Call before read(). The file may have been
+  // filled, copied and truncated in between, so the owner then searches for such copies.
   [[nodiscard]] bool begins();
   // Returns the detected type of the file. Only text files are read.
   [[nodiscard]] FileContent content() const { return content_; }
@@ -151,19 +160,19 @@ class FollowedFile {
   [[nodiscard]] bool has_non_utf8_text() const { return has_non_utf8_text_; }
 
   enum class Progress : std::uint8_t {
-    kAtEnd,
-    kRead,
+    kAtEnd,     // no new bytes were read
+    kRead,      // some bytes were read, and more may follow
     kReplaced,  // the file was truncated: the next bytes are not where they were
   };
-  // Reads at most `buffer.size()` bytes and adds the complete records. With an empty buffer, only
-  // checks whether the content was replaced.
+  // Reads at most `buffer.size()` bytes into the scratch space `buffer`, and appends the complete
+  // records to `records`. With an empty buffer, only checks whether the content was replaced.
   [[nodiscard]] Progress read(std::span<char> buffer, Clock::time_point now,
                               std::deque<FollowedRecord>& records);
-  // end_record() completes the record that is waiting for more lines. With `last_line`, it also
-  // completes a final line that has no newline.
+  // The options of end_record(). `last_line` also completes a final line that has no newline.
   struct Ending {
     bool last_line = false;
   };
+  // Completes the multiline record that is waiting for more lines, and appends it to `records`.
   void end_record(Ending ending, std::deque<FollowedRecord>& records);
 
   // Advances the start to `sent`, the position that an earlier run reached, if that is further.
@@ -173,6 +182,7 @@ class FollowedFile {
   void continue_in(LogFile copy);
   // Returns the position of the next read.
   [[nodiscard]] std::uint64_t read_to() const { return cutter_.end(); }
+  // True if read() has reached the end of the file and has seen no change since.
   [[nodiscard]] bool at_end() const { return at_end_; }
   // The last time at which there was something to read.
   [[nodiscard]] Clock::time_point grown_at() const { return grown_at_; }
@@ -188,12 +198,12 @@ class FollowedFile {
   [[nodiscard]] LogFile take_file() { return std::move(file_); }
   // Returns the position up to which the content has been converted to records.
   [[nodiscard]] std::uint64_t records_to() const { return record_begin_; }
-  // Notes that the file is at its path at this time. tracked() reflects it once read() finds the
-  // content unchanged.
+  // Notes that the file was found at its path at the wall clock time `now_ns`, in nanoseconds since
+  // 1970. tracked() shows that time once read() finds the content unchanged.
   void set_seen(std::int64_t now_ns) { seen_ns_ = now_ns; }
 
-  // True if a pattern still matches the file. Otherwise it was renamed or deleted, and will soon
-  // stop growing.
+  // True if one of the agent's glob patterns still matches the file. Otherwise the file was renamed
+  // or deleted, and will soon stop growing.
   bool is_listed = true;
 
  private:

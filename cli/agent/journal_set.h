@@ -2,7 +2,9 @@
 
 // Reads the systemd journal for `logctl follow`, the log shipping agent. The agent's main loop
 // calls look() to scan for journal files and read() to turn their new entries into records. A
-// TrackedJournal is the state that is stored for one journal file between runs.
+// TrackedJournal is the state that is stored for one journal file between runs of the agent; its
+// `name` is an ID, not a path. A position in a journal file is the sequence number of an entry, not
+// a byte offset.
 
 #include <cstddef>
 #include <cstdint>
@@ -52,16 +54,18 @@ class JournalSet {
   };
   JournalSet(JournalOptions options, Start start, Notify tell);
 
-  // Scans for new, renamed and grown files. `now_ns` is the wall clock time. Returns true if a file
-  // was added; the caller must then store its TrackedJournal before sending its records.
+  // Scans for new, renamed and grown files. `now_ns` is the wall clock time in nanoseconds since
+  // 1970. Returns true if a file was added; the caller must then store the file's TrackedJournal
+  // before sending the file's records.
   [[nodiscard]] bool look(std::int64_t now_ns);
-  // Adds the records of the next entries, up to a limit. Returns false at the end of what the last
-  // scan found.
+  // Reads a bounded number of entries and appends their records to `records`. Returns false if no
+  // entry was left to read; the next look() may find more.
   [[nodiscard]] bool read(std::deque<FollowedRecord>& records);
-  // Completes the records that are waiting for more lines, and adds them to `records`.
+  // Completes the multiline records, such as stack traces, that are waiting for more entries, and
+  // adds them to `records`.
   void end_records(std::deque<FollowedRecord>& records);
-  // Skips what an earlier run has sent. The positions are keyed by TrackedJournal::name. Must
-  // precede read().
+  // Skips the entries that an earlier run has sent. `sent` maps a TrackedJournal::name to the
+  // position at which reading resumes. Must precede read().
   void skip_sent(const std::unordered_map<std::string, FilePosition>& sent);
   // Like skip_sent(), but for when the state file of the earlier run is lost. It matches the keys
   // to files by their prefix, because a TrackedJournal::name begins with digits of the file's ID.
@@ -71,8 +75,9 @@ class JournalSet {
   // 1970, or 0 if the file is gone.
   [[nodiscard]] std::int64_t written_ns(const std::string& name) const;
 
-  // The caller's function that returns the acknowledged position of the file with this number
-  // (FollowedRecord::file), or nothing if none of the file's records was acknowledged.
+  // The caller's function that returns the position up to which the cluster has acknowledged the
+  // records of the file with this number (FollowedRecord::file), or nullopt if it has acknowledged
+  // none.
   using PositionOf = std::function<std::optional<std::uint64_t>(std::uint32_t number)>;
   // Returns the state to store for the next run.
   [[nodiscard]] std::vector<TrackedJournal> tracked_files(const PositionOf& position_of) const;
@@ -90,7 +95,7 @@ class JournalSet {
     std::uint64_t next = 0;
     // FollowedRecord::position of its last record.
     std::uint64_t sent = 0;
-    // Only while there is something to read.
+    // Set only while the file has entries to read.
     std::optional<JournalReader> reader;
     // The reader has returned an entry.
     bool advances = false;
@@ -103,7 +108,8 @@ class JournalSet {
     [[nodiscard]] bool has_more() const { return !waits && header.last_number >= next; }
   };
 
-  // Entries that were read from /run. journald copies them to /var when it can write there.
+  // Entries that were read from /run. journald copies them to /var when it can write there, and the
+  // copies must not be sent again.
   class Volatile {
    public:
     void add(const JournalEntry& entry);

@@ -37,21 +37,24 @@ struct FileStat {
   std::uint64_t bytes = 0;
   // The link count, which is 0 if the file was deleted but is still open.
   std::uint64_t names = 0;
-  // Nanoseconds since 1970: the modification time; the birth time, or the modification time if it
-  // is unknown; and the time of the last write, rename or deletion.
+  // The modification time. All three times are in nanoseconds since 1970.
   std::int64_t written_ns = 0;
+  // The birth time, or the modification time if the birth time is unknown.
   std::int64_t born_ns = 0;
+  // The time of the last write, rename or deletion (ctime).
   std::int64_t changed_ns = 0;
 };
 
-// File systems take their timestamps from a coarse clock that lags by a few milliseconds.
+// File systems take their timestamps from a coarse clock that lags by a few milliseconds. This is
+// the allowance for that lag.
 inline constexpr std::int64_t kClockLagNs = 20'000'000;
 
-// Returns the status of a regular file, or nothing if there is none at this path. Follows symbolic
+// Returns the status of a regular file, or nullopt if there is none at this path. Follows symbolic
 // links.
 [[nodiscard]] std::optional<FileStat> stat_path(const std::string& path);
 
-// A fingerprint of a file's content: the hashes of its first KiB and of the last KiB before `end`.
+// A trace is a fingerprint of a file's content: the hashes of its first KiB and of the last KiB
+// before `end`.
 //
 // It distinguishes the content from that of another file with the same inode or the same first
 // lines, and from new content after a truncation. A copy has the same trace.
@@ -59,7 +62,8 @@ struct FileTrace {
   static constexpr std::size_t kPartBytes = 1024;
   // The number of bytes of the file that the trace covers.
   std::uint64_t end = 0;
-  // The hash of the first KiB. Empty if unknown.
+  // The hash of the first KiB, or of the first `end` bytes if that is less. If unset, it is not
+  // compared.
   std::optional<std::uint64_t> head;
   // The hash of the last KiB before `end`.
   std::uint32_t tail = 0;
@@ -108,17 +112,19 @@ class LogFile {
   ~LogFile();
 
   [[nodiscard]] FileStat file_stat() const;
-  // Returns the number of bytes read, 0 at the end. An error counts as the end, because the next
-  // attempt may succeed.
+  // Reads from the byte `position` into `buffer`. Returns the number of bytes read, 0 at the end.
+  // An error counts as the end, because the next attempt may succeed.
   [[nodiscard]] std::size_t read(std::uint64_t position, std::span<char> buffer) const;
   // Returns the trace of the content up to `end`, or of all content if the file is shorter.
   [[nodiscard]] FileTrace trace(std::uint64_t end) const;
-  // Returns the trace of all content, or only up to `position` if the file ends with preallocated
-  // space.
+  // Returns the trace of all content, or only up to `position` if the file ends with a zero byte,
+  // which indicates preallocated space. `position` is the byte position up to which the caller has
+  // read.
   [[nodiscard]] FileTrace present_trace(std::uint64_t position) const;
-  // Returns the hash of the last KiB before `end`, or nothing if the file is shorter than `end`.
+  // Returns the hash of the last KiB before `end`, or nullopt if the file is shorter than `end`.
   [[nodiscard]] std::optional<std::uint32_t> tail_before(std::uint64_t end) const;
-  // Returns true if the current content has this trace. An empty trace matches every file.
+  // Returns true if the current content has this trace. A trace whose `end` is 0 matches every
+  // file.
   [[nodiscard]] bool holds(const FileTrace& trace) const;
   // True if the file has this prefix.
   [[nodiscard]] bool holds(const FilePrefix& prefix) const;

@@ -1,8 +1,9 @@
 #pragma once
 
 // Reporting for `logctl append`: counts the outcomes of records, explains which are missing, and
-// reports outages and malformed input. An item is one unit of the input, usually a line. The
-// outcome of its append is acknowledged, failed (definitely not in the log) or unknown.
+// reports outages and malformed input. An item is one unit of the input, usually a line, and
+// normally becomes one record. The outcome of its append is acknowledged, failed (definitely not in
+// the log) or unknown.
 
 #include <chrono>
 #include <cstddef>
@@ -46,11 +47,11 @@ class AppendStats {
     // The items with a failed and with an unknown outcome, each ordered by SentItem::number.
     std::vector<SentItem> failed;
     std::vector<SentItem> unknown;
-    // Further items without an acknowledgement, which are not listed.
+    // The number of failed or unknown items beyond kRememberedMax, which are not listed.
     std::uint64_t forgotten = 0;
     // At least one item has an unknown outcome.
     bool any_unknown = false;
-    // The first error that arrived. Empty if all items are acknowledged.
+    // The first error that arrived. Unset if no item has a failed or unknown outcome.
     std::optional<Error> first_error;
     // True if an item after the first failed one is acknowledged, because it went to another shard.
     bool has_hole = false;
@@ -70,8 +71,8 @@ class AppendStats {
   // Waits until fewer than `most` records are without an outcome. Returns false after `timeout`.
   [[nodiscard]] bool wait_below(std::uint64_t most, std::chrono::milliseconds timeout)
       EXCLUDES(mutex_);
-  // Numbers an item that is about to be sent. Returns a tag that identifies it until it is
-  // withdrawn or finished.
+  // Registers an item that is about to be sent; the arguments are as in SentItem. Returns a tag for
+  // Client::append_view(), which identifies the item until withdraw() or finish().
   [[nodiscard]] std::uint64_t start(std::size_t file, std::size_t item) EXCLUDES(mutex_);
   // Returns the item for a tag from start().
   [[nodiscard]] SentItem item(std::uint64_t tag) EXCLUDES(mutex_);
@@ -110,10 +111,11 @@ struct ItemList {
                                       const std::vector<std::string>& files,
                                       ingest::InputFormat format);
 
-// "1 record", "7 records".
+// Returns for example "1 record" or "7 records".
 [[nodiscard]] std::string counted_records(std::uint64_t count);
 
-// The line that -o json prints. `line`: line number of the record; none for a batch.
+// Returns the line that `-o json` prints for an acknowledgement. `line` is the record's line number
+// in the input, or nullopt if the acknowledgement is for a whole batch.
 [[nodiscard]] std::string ack_json(std::string_view stream, const AppendAck& ack,
                                    std::optional<std::size_t> line);
 
@@ -128,7 +130,8 @@ struct AppendReport {
   const AppendOptions& options;
   // Number of shards of the stream.
   std::size_t shards = 1;
-  // The first item that was not read, because reading stopped after a failed record.
+  // The first item that was not read, because reading stopped after a failed record. `file` and
+  // `item` are as in SentItem.
   struct Unread {
     std::size_t file = 0;
     std::size_t item = 0;
@@ -149,15 +152,17 @@ struct AppendReport {
                                                std::string_view unknown) const;
 };
 
-// Reports the start of an outage, with its reason, and its end. Otherwise the user would see only
-// that the pipe is full.
+// Reports the start of an outage, with its reason, and its end. An outage is a period in which
+// records are pending and none is acknowledged. Without the report, the user would see only that
+// the command has stopped reading its input.
 //
 // Has its own thread, because the appending thread is blocked during an outage.
 class OutageMonitor {
  public:
   using Notify = std::function<void(const std::string&)>;
 
-  // `client` and `stats` must outlive this object. `tell` is called on its own thread.
+  // `client` and `stats` must outlive this object. `tell` receives each message, on the monitor's
+  // thread.
   OutageMonitor(Client& client, AppendStats& stats, Notify tell);
   ~OutageMonitor();
   OutageMonitor(const OutageMonitor&) = delete;
@@ -184,7 +189,8 @@ class OutageMonitor {
   std::thread thread_;
 };
 
-// Counts malformed input that append stored anyway, and remembers the first item of each kind.
+// Counts malformed input that `logctl append` stored anyway, and remembers the first item of each
+// kind.
 class InputNotes {
  public:
   // Counts the problems, if any, that occurred when the item at `position` became a record.
@@ -196,23 +202,26 @@ class InputNotes {
   [[nodiscard]] std::vector<std::string> lines() const;
 
  private:
-  // Counts an item once, even if it arrives in chunks.
+  // The items with one kind of problem. An item counts once, even if it arrives in chunks.
   struct Kind {
     std::uint64_t count = 0;
     InputPosition first;
     InputPosition last;
-    // The error of the first one; may be empty.
+    // The error message of the first item; may be empty.
     std::string why;
     void add(const InputPosition& position, std::string_view reason);
     // "3 lines <what>; first: line 7 of standard input: <why>".
     [[nodiscard]] std::string text(std::string_view what) const;
   };
-  // Items that could not be parsed, had an unknown level or time, had a numeric level on an unknown
-  // scale, were not UTF-8, and were split into several records, in this order.
+  // Items that could not be parsed.
   Kind unparsed_;
+  // Items with an unknown level or time.
   Kind odd_;
+  // Items with a numeric level on an unknown scale.
   Kind unscaled_;
+  // Items that were not UTF-8.
   Kind other_text_;
+  // Items that were split into several records.
   Kind cut_;
   std::uint64_t part_count_ = 0;
   // Items in which NUL bytes were skipped.

@@ -1,6 +1,6 @@
 #pragma once
 
-// The disk side of the baseline (`logctl bench limit`), a minimal server that measures what the
+// The disk side of the baseline (`logctl bench baseline`), a minimal server that measures what the
 // hardware achieves without the work of a replicated log. BaselineServer uses this class to write
 // bytes to files with group commit.
 //

@@ -1,7 +1,7 @@
 #pragma once
 
-// Sets up and runs the baseline benchmark (`logctl bench limit`). The baseline is a minimal server
-// that only checks, writes and syncs each batch; it shows how fast a node could be on this
+// Sets up and runs the baseline benchmark (`logctl bench baseline`). The baseline is a minimal
+// server that only checks, writes and syncs each batch; it shows how fast a node could be on this
 // hardware.
 
 // Owns everything that the baseline needs: a directory with files and a server for each replica,

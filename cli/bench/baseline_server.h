@@ -40,7 +40,7 @@ class Descriptor {
   int fd_ = -1;
 };
 
-// Returns kUnavailable or kIo with the text "what: text of errno".
+// Returns a kIo error with the text "what: text of errno".
 [[nodiscard]] Error socket_error(const char* what);
 
 // A non-blocking TCP connection on loopback that sends and receives messages (net/wire/message.h).
@@ -49,8 +49,9 @@ class Descriptor {
 // Used by one thread, which polls fd().
 class BaselineSocket {
  public:
-  // Takes a connected stream socket, and sets it to non-blocking and TCP_NODELAY.
+  // Takes a connected TCP socket, and sets it to non-blocking and TCP_NODELAY.
   explicit BaselineSocket(Descriptor descriptor);
+  // Connects to `port` on loopback.
   [[nodiscard]] static Result<BaselineSocket> connect(std::uint16_t port);
 
   [[nodiscard]] int fd() const { return descriptor_.get(); }
@@ -63,7 +64,8 @@ class BaselineSocket {
   [[nodiscard]] Result<void> flush();
   // Reads received bytes, at most one buffer. Returns false if the peer has closed the connection.
   [[nodiscard]] Result<bool> receive();
-  // Returns the next complete message. Its header is valid until receive().
+  // Returns the next complete message, or nullopt if none has been received yet. Its header is
+  // valid until the next receive().
   [[nodiscard]] Result<std::optional<net::ReceivedMessage>> next() { return reader_.next(); }
 
  private:
@@ -84,13 +86,13 @@ struct BaselineListener {
 };
 [[nodiscard]] Result<BaselineListener> listen_on_loopback();
 
-// A minimal server that `bench limit` measures: it shows how fast a node could be with this disk
-// and network. It checks the CRC of each batch, writes it to disk, and then replies. The additional
-// time of a real node is the cost of order, recovery, terms and deduplication.
+// A minimal server that `logctl bench baseline` measures: it shows how fast a node could be with
+// this disk and network. It checks the CRC of each batch, writes it to disk, and then replies. The
+// additional time of a real node is the cost of ordering, crash recovery, Raft and deduplication.
 //
 //     request (net/wire) -> CRC of message and batch -> BaselineDisk (group commit, fdatasync)
 //                                     \-> followers, the same bytes over loopback
-//     reply when a majority of the copies is on disk (its own counts after its own flush)
+//     reply when a majority of the copies is on disk (the server's own copy counts once flushed)
 //
 // A follower is another BaselineServer in this process with its own files. One thread serves all
 // connections. Listens on loopback only.
@@ -99,8 +101,9 @@ class BaselineServer {
   struct Options {
     // The number of files to write. The stream ID in an append request selects the file.
     std::size_t files = 1;
+    // How the files are written: with direct I/O or through the page cache (baseline_disk.h).
     BaselineMode mode = BaselineMode::kDirect;
-    // Ports of the followers.
+    // The loopback ports of the followers. Empty for a server that does not replicate.
     std::vector<std::uint16_t> followers;
   };
 
@@ -112,9 +115,9 @@ class BaselineServer {
   BaselineServer& operator=(const BaselineServer&) = delete;
 
   [[nodiscard]] std::uint16_t port() const { return listener_.port; }
-  // CPU time of its threads so far.
+  // The CPU time that this server's threads have used so far.
   [[nodiscard]] double cpu_seconds() const;
-  // Why the server has stopped; empty while it runs.
+  // The error that has stopped the server, or nullopt while it runs.
   [[nodiscard]] std::optional<Error> failure() const;
 
  private:
@@ -136,7 +139,8 @@ class BaselineServer {
   // Reads the acknowledgements of a follower.
   Result<void> hear(BaselineSocket& follower);
   Result<void> flush_all();
-  // Counts one more durable copy of an append, and replies once a majority has it.
+  // Counts one more durable copy of the append whose key in pending_ is `ticket`, and replies once
+  // a majority has it.
   void confirm(std::uint64_t ticket);
 
   BaselineListener listener_;

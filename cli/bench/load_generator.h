@@ -23,19 +23,22 @@
 
 namespace lignum::cli {
 
-// Remembers the acknowledged records of a benchmark: the number in each record and its offset.
-// After everything was read back, each record must be at its offset. Used by one thread.
-
+// Remembers the acknowledged records of a benchmark: the serial number that the benchmark wrote
+// into each record's value, and the record's offset. After everything was read back, each record
+// must be at its offset. Used by one thread.
 class AckVerifier {
  public:
   // Number of records that are remembered. Further ones are only counted, as `unchecked`.
   static constexpr std::size_t kEntriesMax = std::size_t{32} << 20;
 
+  // `shards` is the number of streams in the benchmark, each of which has one shard. The `shard`
+  // arguments below are indexes into that list of streams.
   explicit AckVerifier(std::size_t shards) : shards_(shards) {}
 
   // Notes that the record with the serial `number` in its value was acknowledged at `offset`.
   void acknowledged(std::size_t shard, std::uint64_t offset, std::uint64_t number);
-  // Called for each record that was read back.
+  // Called for each record that was read back. `number` is nullopt if its value has no serial
+  // number.
   void found(std::size_t shard, std::uint64_t offset, std::optional<std::uint64_t> number);
 
   struct Result {
@@ -69,17 +72,17 @@ class AckVerifier {
 
 // The streams that a benchmark appends to: an existing one, or new ones with one shard each in
 // different groups. New ones are deleted afterwards.
-
 class BenchStreams {
  public:
   // The cluster chooses the group of a new stream by consistent hashing, so pinned() creates
   // streams until enough groups are covered. It tries at most this many streams per group.
   static constexpr std::size_t kTriesPerGroup = 64;
 
-  // Uses the stream with this name. Creates it with one shard if it does not exist. It is kept.
+  // Uses the stream with this name, and creates it with one shard if it does not exist. remove()
+  // does not delete this stream.
   [[nodiscard]] static Result<BenchStreams> named(Client& client, const std::string& name);
-  // Creates PREFIX-0, PREFIX-1 ... in `groups` different groups. Returns kInvalidArgument if the
-  // cluster has fewer groups that store shards.
+  // Creates streams named PREFIX-0, PREFIX-1 ..., one in each of `groups` different groups. Fails
+  // with kInvalidArgument if the cluster has fewer groups that store shards.
   [[nodiscard]] static Result<BenchStreams> pinned(Client& client, std::string_view prefix,
                                                    std::size_t groups);
 
@@ -95,28 +98,30 @@ class BenchStreams {
 
 // The load of `bench append`, sent with the client library.
 //
-// In a closed loop each callback appends the next record to the same stream, so that no other
-// thread has to wake up. With a rate, the calling thread appends records on a schedule. Used for
-// one run; does not own the streams.
-
+// Without Workload::rate the load is a closed loop: a fixed number of records is in flight, and the
+// callback of each append starts the next one on the same stream, so that no other thread has to
+// wake up. With a rate, the thread that calls run() appends records on a schedule. An AppendLoad is
+// used for one run, and does not own the streams.
 class AppendLoad final : public AppendListener {
  public:
-  // Returns the CPU seconds of the server so far; empty if they are unknown.
+  // Returns the CPU seconds of the server so far, or nullopt if they are unknown.
   using ServerCpu = std::function<std::optional<double>()>;
 
   // Each of `streams` must have one shard. `verifier` may be null.
   AppendLoad(Client& client, std::vector<std::string> streams, const Workload& workload,
              AckVerifier* verifier);
 
-  // Runs to the end of the measured time, and until all appends have outcomes. The first failed
-  // append ends the run with its error.
+  // Appends for the duration that the workload specifies, or until `interrupted` is set, and then
+  // waits for the results of all appends. The first failed append ends the run with its error.
   [[nodiscard]] Result<RunResult> run(const ServerCpu& cpu, const std::atomic<bool>& interrupted);
 
+  // Called by the client library with the result for consecutive records of one batch. `tags`
+  // identify the records, and `first` is the error or the acknowledgement of the first record.
   void on_appended(std::span<const std::uint64_t> tags, const Result<AppendAck>& first) override;
 
  private:
-  // The data of one append in flight; its tag is the index. Used only by the thread that starts the
-  // append, then by its callback.
+  // The data of one append in flight; the tag of the append is the index of its slot in slots_.
+  // Used only by the thread that starts the append, then by its callback.
   struct Slot {
     BenchClock::time_point started;
     std::uint64_t number = 0;
@@ -139,7 +144,7 @@ class AppendLoad final : public AppendListener {
   const Workload workload_;
   AckVerifier* const verifier_;
   std::vector<Slot> slots_;
-  // One for the thread that starts records, one for the callbacks.
+  // The buffers for record values: one for the thread that calls run(), and one for the callbacks.
   BenchValue starters_value_;
   BenchValue callbacks_value_;
   std::atomic<std::uint64_t> next_number_{0};

@@ -18,10 +18,9 @@ namespace lignum::cli {
 
 // A log-linear histogram of non-negative integers, such as latencies in nanoseconds.
 //
-// Every power of two is divided into 64 equal parts, so a value is exact to 1.6 %. Values below 128
-// and the largest value are exact. Needs about 20 KiB and allocates nothing for a value. Not
-// thread-safe: each thread needs its own, which merge() combines.
-
+// Every power of two is divided into 64 equal buckets ("parts" in the code), so a value is exact to
+// 1.6 %. Values below 128 and the largest value are exact. Needs about 20 KiB and never allocates.
+// Not thread-safe: each thread needs its own histogram, and merge() combines them.
 class Histogram {
  public:
   // Adds `value` `count` times. Negative values count as 0, and values above kValueMax as
@@ -35,7 +34,7 @@ class Histogram {
   // to the end of its bucket but not above max(). Returns 0 if there are no values.
   [[nodiscard]] std::int64_t quantile(double fraction) const;
 
-  // About 73 minutes in nanoseconds.
+  // The largest value that can be recorded has kBitsMax bits: about 73 minutes in nanoseconds.
   static constexpr unsigned kBitsMax = 42;
   static constexpr std::int64_t kValueMax = (std::int64_t{1} << kBitsMax) - 1;
 
@@ -53,7 +52,6 @@ class Histogram {
 };
 
 // The clock of all benchmarks.
-
 using BenchClock = std::chrono::steady_clock;
 
 // A workload that `bench append` measures.
@@ -62,17 +60,19 @@ struct Workload {
   std::size_t record_bytes = 100;
   // Number of records in flight, over all groups.
   std::size_t in_flight = 64;
-  // The number of Raft groups that the appends are spread over, with one stream in each.
+  // The number of Raft groups that the appends are spread over, with one stream (Kafka's topic) in
+  // each.
   std::size_t groups = 1;
   std::chrono::milliseconds duration{3000};
   // The unmeasured time before the measurement starts.
   std::chrono::milliseconds warmup{300};
-  // Records per second, started on a schedule. Empty: a closed loop, in which each acknowledgement
-  // starts the next record.
+  // Records per second, started on a schedule. If nullopt, the benchmark is a closed loop: each
+  // acknowledgement starts the next record.
   std::optional<double> rate;
   Codec compression = Codec::kNone;
 };
 
+// Upper limits for Workload::in_flight and Workload::record_bytes.
 inline constexpr std::size_t kInFlightMax = 65536;
 inline constexpr std::size_t kBenchRecordBytesMax = std::size_t{1} << 20;
 
@@ -90,13 +90,14 @@ struct RunResult {
   std::uint64_t records = 0;
   // Bytes of their values.
   std::uint64_t bytes = 0;
+  // The length of the measured time, without the warm-up.
   double seconds = 0;
   // Nanoseconds from the start of a record (with a rate: from its scheduled start) to its
   // acknowledgement.
   Histogram latency;
-  // CPU time of the server for the measured records. Empty if unknown.
+  // CPU time of the server for the measured records. Nullopt if unknown.
   std::optional<double> server_cpu_seconds;
-  // Note about the server, such as "O_DIRECT, pre-written".
+  // A remark about the server's configuration, for the report, such as "O_DIRECT, pre-written".
   std::string note;
 
   [[nodiscard]] double records_per_second() const {
@@ -131,9 +132,10 @@ class BenchValue {
 
   // `bytes` must be at least kBytesMin (CHECKed).
   explicit BenchValue(std::size_t bytes);
-  // Returns a value with `number`. Valid until the next call.
+  // Writes the serial number `number` into the buffer and returns the value, which is valid until
+  // the next call.
   [[nodiscard]] Bytes with(std::uint64_t number);
-  // Returns the number in a value; empty if the value is too short.
+  // Returns the number in a value, or nullopt if the value is too short.
   [[nodiscard]] static std::optional<std::uint64_t> number_in(Bytes value);
 
  private:
@@ -187,7 +189,7 @@ class Schedule {
     return start_ + std::chrono::duration_cast<BenchClock::duration>(
                         std::chrono::duration<double>(static_cast<double>(record) / rate_));
   }
-  // If the next record is due at `now`, returns true and goes to the one after it.
+  // If the next record is due at `now`, returns true and advances to the following record.
   [[nodiscard]] bool take(BenchClock::time_point now) {
     if (due(next_) > now) return false;
     ++next_;

@@ -1,9 +1,9 @@
 #pragma once
 
 // `logctl bench`: parses the flags, runs the measurements of cli/bench and prints them.
-// `bench append` and `bench read` measure a running cluster. `bench limit` measures the baseline, a
-// minimal server that only writes and syncs each batch, which shows what the hardware allows;
-// `bench append` prints the baseline for comparison.
+// `bench append` and `bench read` measure a running cluster. `bench baseline` measures the
+// baseline, a minimal server that only writes and syncs each batch, which shows what the hardware
+// allows; `bench append` prints the baseline for comparison.
 
 #include <atomic>
 #include <chrono>
@@ -28,7 +28,6 @@ class App;
 namespace lignum::cli {
 
 // The maximum value of --repeat.
-
 inline constexpr std::size_t kRepeatMax = 1000;
 
 // The workloads of a benchmark. Every combination of `record_bytes`, `in_flight` (the number of
@@ -36,13 +35,14 @@ inline constexpr std::size_t kRepeatMax = 1000;
 struct BenchMatrix {
   std::vector<std::size_t> record_bytes = {100};
   std::vector<std::size_t> in_flight = {64};
-  // The number of Raft groups to append to; for `bench limit`, the number of files.
+  // The number of Raft groups to append to; for `bench baseline`, the number of files.
   std::vector<std::size_t> groups = {1};
+  // How long each run is measured, and how long it appends before the measurement starts.
   std::chrono::milliseconds duration{3000};
   std::chrono::milliseconds warmup{300};
   // The number of runs per workload. The median is printed.
   std::size_t repeat = 5;
-  // Appends per second. Empty: each acknowledgement starts the next append.
+  // Appends per second. If unset, each acknowledgement starts the next append.
   std::optional<double> rate;
   Codec compression = Codec::kNone;
   ListFormat format = ListFormat::kTable;
@@ -50,10 +50,10 @@ struct BenchMatrix {
 
 struct BenchAppendOptions {
   BenchMatrix matrix;
-  // The stream to append to. It is created if it does not exist, and kept. Empty: the benchmark
+  // The stream to append to. It is created if it does not exist, and kept. If unset, the benchmark
   // creates its own streams and deletes them afterwards.
   std::optional<std::string> stream;
-  // The directory for the baseline's files.
+  // The directory for the baseline's files. If unset, baseline_directory() chooses it.
   std::optional<std::string> direct_dir;
   // Also measures the baseline.
   bool baseline = true;
@@ -61,14 +61,15 @@ struct BenchAppendOptions {
   bool verify = false;
 };
 
-// The options of `bench limit`.
+// The options of `bench baseline`.
 struct BenchBaselineOptions {
   BenchMatrix matrix;
   // The directory for the baseline's files.
   std::string directory;
   // The number of copies. An append is acknowledged when a majority has synced it.
   std::size_t replicas = 1;
-  // Writes to growing files instead of pre-written ones.
+  // If true, the baseline appends to growing files instead of overwriting files that it has written
+  // in advance.
   bool fresh = false;
 };
 
@@ -107,7 +108,8 @@ struct BenchArguments {
 
   // Adds the commands to `app`, which keeps references to this object.
   void declare(CLI::App& app);
-  // kInvalidArgument names the invalid flag.
+  // These convert the flags of one subcommand to its options. They fail with a kInvalidArgument
+  // error that names the invalid flag.
   [[nodiscard]] Result<BenchAppendOptions> append_options() const;
   [[nodiscard]] Result<BenchBaselineOptions> baseline_options() const;
   [[nodiscard]] Result<BenchReadOptions> read_options() const;
@@ -118,14 +120,17 @@ struct BenchArguments {
 [[nodiscard]] Result<void> check_matrix(const BenchMatrix& matrix);
 
 // Returns the default directory for the baseline: the parent of the node's data directory if that
-// is on this machine, otherwise the temporary directory.
+// is on this machine, otherwise the temporary directory. `endpoint` is the node's host:port, and
+// `stat` its status.
 [[nodiscard]] std::string baseline_directory(const std::string& endpoint, const NodeStat& stat);
 
+// The run functions execute one subcommand and print its results to `terminal`. Setting
+// `interrupted` ends the measurement early. `endpoint` is the host:port that `client` connects to.
 [[nodiscard]] Result<ExitCode> run_bench_append(Client& client, Terminal& terminal,
                                                 const std::string& endpoint,
                                                 const BenchAppendOptions& options,
                                                 const std::atomic<bool>& interrupted);
-// Runs `bench limit`, which does not need a node.
+// Runs `bench baseline`, which does not need a node.
 [[nodiscard]] Result<ExitCode> run_bench_baseline(Terminal& terminal,
                                                   const BenchBaselineOptions& options,
                                                   const std::atomic<bool>& interrupted);
@@ -135,9 +140,12 @@ struct BenchArguments {
 
 // The results of one workload, measured on a node, on the baseline, or on both.
 struct BenchCell {
+  // One combination of the values in a BenchMatrix.
   Workload workload;
+  // The medians of the runs on the cluster and on the baseline. Each is unset if not measured.
   std::optional<Medians> append;
   std::optional<Medians> baseline;
+  // The result of reading the records back. Set only with BenchAppendOptions::verify.
   std::optional<AckVerifier::Result> verified;
 };
 
@@ -155,6 +163,7 @@ struct ReadReport {
   double records_per_second = 0;
   double megabytes_per_second = 0;
 };
+// These format the report as text for a terminal, and as JSON.
 [[nodiscard]] std::string read_table(const ReadReport& report);
 [[nodiscard]] std::string read_json(const ReadReport& report);
 

@@ -63,7 +63,7 @@ class StackTrace {
   bool after_object_ = false;
 };
 
-// The rule that groups lines into records.
+// The rule that groups lines into records. `record_starts` is needed only for kPattern.
 struct JoinRule {
   enum class Kind : std::uint8_t {
     kOff,      // each line is a record
@@ -74,23 +74,25 @@ struct JoinRule {
   std::shared_ptr<const re2::RE2> record_starts;
   // True if the input consists of JSON objects. kAuto then joins no lines to an object.
   bool objects = false;
-  // Strip the prefix or envelope that container runtimes add to a line.
+  // If true, RecordLines (record_lines.h) strips the prefix or JSON wrapper that container runtimes
+  // add to a line.
   bool containers = false;
 };
 
-// kInvalidArgument if `pattern` is not an RE2 pattern.
+// Compiles a regular expression for JoinRule::record_starts. Fails with kInvalidArgument if
+// `pattern` is not valid RE2 syntax.
 [[nodiscard]] Result<std::shared_ptr<const re2::RE2>> compile_record_start(
     const std::string& pattern);
 
 // One or more lines that form a record, separated by newlines.
 struct JoinedLines {
   std::string text;
-  // The range in the input, as byte positions or line numbers.
+  // The range [begin, end) in the input, in byte offsets or line numbers as the caller chooses.
   std::uint64_t begin = 0;
   std::uint64_t end = 0;
   // What a container runtime's prefix said about the first line, if the line had such a prefix.
   std::optional<storage::ContainerPrefix> container = std::nullopt;
-  // What is known about when the first line was written.
+  // Hints about when the first line was written, for use if the line has no timestamp.
   ingest::LineTimeHint age = {};
 };
 
@@ -105,12 +107,13 @@ class LineJoiner {
 
   explicit LineJoiner(JoinRule rule);
 
+  // Adds the next line of the input. Call next() afterwards to take the completed records.
   void add(JoinedLines line);
   // Completes the record that add() may still continue.
   void end();
-  // Returns the next complete record.
+  // Returns the next complete record, or nullopt if none is ready.
   [[nodiscard]] std::optional<JoinedLines> next();
-  // Returns the input position of the record that end() would complete, if there is one.
+  // Returns JoinedLines::begin of the record that end() would complete, if there is one.
   [[nodiscard]] std::optional<std::uint64_t> held_from() const {
     return has_record_ ? std::optional(record_.begin) : std::nullopt;
   }

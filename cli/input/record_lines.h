@@ -17,10 +17,10 @@
 
 namespace lignum::cli {
 
-// Joins the lines of one file into records, like LineJoiner, and decodes the log files of container
-// runtimes: it strips the runtime's prefix and reassembles lines that the runtime has split into
-// parts. The prefix names the output (stdout or stderr), and marks the line as partial (P) or final
-// (F).
+// Joins the lines of one file into records according to a JoinRule (multiline.h), and decodes the
+// log files of container runtimes: it strips the runtime's prefix and reassembles lines that the
+// runtime has split into parts. The prefix names the output (stdout or stderr), and marks the line
+// as partial (P) or final (F).
 //
 // The lines of stdout and stderr are joined separately, because they interleave:
 //
@@ -29,10 +29,11 @@ namespace lignum::cli {
 //     3  stderr F goroutine 1 [running]:
 //     4  stdout F  line"}
 //
-// A reader that resumes from a single position must not lose or repeat a line. Records are
-// therefore returned in the order of their first lines, and overlapping records are returned
-// together once all of them are complete. If the reader stops between two of these, skip() omits
-// the lines of the first.
+// A position is a byte offset or a line number in the input, as the caller chooses. A caller that
+// restarts from a single saved position must not lose or repeat a line. Records are therefore
+// returned in the order of their first lines, and overlapping records are returned together once
+// all of them are complete. If the caller stops after only some of the overlapping records, it
+// restarts before all of them and calls skip() to omit those that it has already sent.
 //
 // Holds at most kHeldBytesMax plus one record per output. Not thread-safe.
 class RecordLines {
@@ -43,19 +44,20 @@ class RecordLines {
   // The maximum wait for the last part of a split line. The runtime writes that part when the
   // program writes its next newline.
   static constexpr std::chrono::seconds kPartsEndAfter{10};
-  // Above this size, all buffered records are completed.
+  // If the buffered records exceed this size, all buffered records are completed.
   static constexpr std::size_t kHeldBytesMax = std::size_t{16} << 20;
 
-  // The number of output streams of a program: 0 is used without a runtime, 1 is stdout, 2 is
+  // Outputs are numbered: 0 for lines without a container runtime's prefix, 1 for stdout, and 2 for
   // stderr.
   static constexpr std::size_t kOutputs = 3;
 
   struct Record {
     JoinedLines lines;
-    // All input before this position is in this record or in earlier ones.
+    // The position at which to restart after this record. All input before it is in this record or
+    // in earlier ones.
     std::uint64_t next = 0;
     // The number of the output that the record was written to. If `next` is before the end of this
-    // record, a reader that restarts at `next` must skip() this output up to that end.
+    // record, a caller that restarts at `next` must call skip(output, lines.end).
     std::size_t output = 0;
   };
 
@@ -64,20 +66,23 @@ class RecordLines {
   // Skips the lines of an output that end at or before the input position `end`, because an earlier
   // run has sent them. No record is returned until the input has been read up to `end`.
   void skip(std::size_t output, std::uint64_t end) { outputs_.at(output).skipped_to = end; }
-  // Returns true if add() would return this line immediately and unchanged, which lets the caller
-  // avoid copying most lines.
+  // Returns true if this line would become the next record immediately and unchanged. The caller
+  // may then use the line directly instead of calling add(), which avoids copying most lines.
   [[nodiscard]] bool passes(std::string_view line) const;
-  // `now` may come from any monotonic clock, but must use the same clock in all calls.
+  // Adds the next line of the input, with its range of positions. `now` may come from any monotonic
+  // clock, but must use the same clock in all calls.
   void add(JoinedLines line, Clock::time_point now);
-  // Completes the records that have been idle for too long.
+  // Completes the records whose output has had no new line for kRecordEndsAfter, and the split
+  // lines that have waited for kPartsEndAfter. Call it periodically.
   void end_quiet(Clock::time_point now);
-  // end() completes the records that add() may still continue. With `parts`, it also completes
-  // split lines whose final part has not arrived.
+  // The argument of end().
   struct Ending {
+    // If true, end() also completes split lines whose final part has not arrived.
     bool parts = false;
   };
+  // Completes the records that add() could still continue, for example at the end of the input.
   void end(Ending ending);
-  // Returns the next complete record.
+  // Returns the next complete record, or nullopt if none is ready.
   [[nodiscard]] std::optional<Record> next();
 
  private:
@@ -112,8 +117,9 @@ class RecordLines {
 // Reads the items (usually lines) of an ItemReader and joins those that form one record (see
 // RecordLines). An oversized item, which the reader returns in chunks, is not joined with others.
 //
-// An error is returned after the record that precedes it. kTimeout from the reader's source means
-// that it was idle for kSilence, and the read is retried. Not thread-safe.
+// An error is returned after the record that precedes it. The ItemReader's source must fail with
+// kTimeout after kSilence without input; next() then completes idle records and reads again. Not
+// thread-safe.
 class JoinedItems {
  public:
   static constexpr std::chrono::milliseconds kSilence{100};
@@ -121,7 +127,8 @@ class JoinedItems {
   // `items` must outlive this object.
   JoinedItems(ingest::ItemReader& items, const JoinRule& rule) : items_(items), lines_(rule) {}
 
-  // Returns the next joined item, or nothing at the end of the input.
+  // Returns the next joined item, or nullopt at the end of the input. The item's text is valid
+  // until the next call.
   [[nodiscard]] Result<std::optional<ingest::Item>> next();
   // The first line number of the item that next() returned, and the first line number that is not
   // yet in an item.

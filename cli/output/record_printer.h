@@ -2,7 +2,9 @@
 
 // Formats the records that `logctl read` and `tail` print: output formats, field selection, context
 // around matches, and colors. A record's event time is assigned by its producer; its append time is
-// when the leader accepted it.
+// when the leader accepted it. Fields are a record's name-value pairs. A stream and its shards
+// correspond to a Kafka topic and its partitions. A match is a record that satisfies the user's
+// search.
 
 #include <cstddef>
 #include <cstdint>
@@ -25,23 +27,25 @@ class FieldChoice {
  public:
   // All fields.
   FieldChoice() = default;
-  // "host,user.*" chooses these, "-host,-user.*" all others. An empty text chooses none.
+  // Parses a comma-separated list of field names, in which * is a wildcard. "host,user.*" chooses
+  // only those fields, and "-host,-user.*" chooses all except those. An empty text chooses none.
+  // Fails with kInvalidArgument if a name is empty.
   [[nodiscard]] static Result<FieldChoice> parse(std::string_view text);
 
   [[nodiscard]] bool is_all() const { return !only_ && hidden_.empty(); }
+  // Returns the fields of `record` that are to be printed.
   [[nodiscard]] std::vector<FieldView> chosen(const ReadRecord& record) const;
 
  private:
   using Names = std::vector<query::Condition>;
 
-  // Only the names in shown_. Otherwise every name.
+  // If true, only the names in shown_ are chosen. The names in hidden_ are never chosen.
   bool only_ = false;
   Names shown_;
   Names hidden_;
 };
 
-// The records around a match, as grep -A -B -C shows them.
-
+// How many records to print before and after each match, as with grep -B and -A.
 struct ContextSize {
   static constexpr std::uint64_t kMax = 10'000;
   std::uint64_t before = 0;
@@ -50,7 +54,8 @@ struct ContextSize {
   [[nodiscard]] bool any() const { return before > 0 || after > 0; }
 };
 
-// Selects the records to print around matches. Buffers the last `before` records, up to kBytesMax.
+// Selects the records to print around matches. The caller formats every record, and passes the text
+// in order to on_match() or on_other(). Buffers the last `before` records, up to kBytesMax.
 class ContextLines {
  public:
   static constexpr std::size_t kBytesMax = std::size_t{64} << 20;
@@ -60,17 +65,17 @@ class ContextLines {
   // Formatted records that are ready to be printed.
   struct Chunk {
     std::string text;
-    // Records were omitted since the previous chunk.
+    // True if records were omitted since the previous chunk.
     bool after_a_break = false;
-    // Some of the records before the match are missing, because of kBytesMax.
+    // True if some of the records before the match are missing, because of kBytesMax.
     bool is_cut = false;
   };
-  // Returns the match, after the records before it that were not printed yet.
+  // Takes a matching record. Returns the buffered records that precede it, followed by `text`.
   [[nodiscard]] Chunk on_match(const std::string& text);
-  // Returns the record if it is trailing context of a match. Otherwise buffers it for the next
-  // match.
+  // Takes a record that does not match. Returns it if it is among the `after` records that follow a
+  // match. Otherwise buffers it for the next match and returns nullopt.
   [[nodiscard]] std::optional<Chunk> on_other(std::string text);
-  // True if the next records belong to the last match.
+  // True if the last match still lacks some of its `after` records.
   [[nodiscard]] bool continues() const { return after_left_ > 0; }
 
  private:
@@ -85,7 +90,8 @@ class ContextLines {
 using Highlighter = std::function<std::string(std::string_view text)>;
 [[nodiscard]] Highlighter make_highlighter(std::vector<query::Condition> conditions);
 
-// Prints a record in an output format. Pure functions.
+// The output formats of print_record(), by the names that parse_output_format() accepts. A template
+// is not an OutputFormat; it is given in PrintOptions::record_template.
 //
 //   short      Nov 23 10:00:00.123 stream warn message field=value
 //              The time is that of the event. If the append was more than a second later, the line
@@ -94,11 +100,10 @@ using Highlighter = std::function<std::string(std::string_view text)>;
 //   verbose    every field on a line of its own
 //   cat        the message
 //   raw        the value's bytes, then a newline
-//   json       one object per line (docs/cli.md gives the schema); json-pretty over lines
+//   json       one object per line (docs/cli.md gives the schema); json-pretty is indented
 //   logfmt     time=... level=... stream=... msg=... field=value
-//   template   kcat letters: %t stream %p shard %o offset %T append time (ms) %E event time (ms)
+//   template   as in kcat: %t stream %p shard %o offset %T append time (ms) %E event time (ms)
 //              %k key %s value %l level %h fields %n newline %% percent, \n \t \0
-
 enum class OutputFormat : std::uint8_t {
   kShort,
   kShortIso,
@@ -112,7 +117,7 @@ enum class OutputFormat : std::uint8_t {
 
 [[nodiscard]] Result<OutputFormat> parse_output_format(std::string_view name);
 
-// kInvalidArgument if an unknown letter follows a '%'.
+// Validates a template (see above). Fails with kInvalidArgument if an unknown letter follows a '%'.
 [[nodiscard]] Result<void> check_template(std::string_view text);
 
 // Whether control characters are printed unchanged (kNone) or as \xNN (kVisible).
@@ -121,12 +126,14 @@ enum class Escaping : std::uint8_t { kNone, kVisible };
 struct PrintOptions {
   OutputFormat format = OutputFormat::kShort;
   std::optional<std::string> record_template;  // used instead of format; must pass check_template()
+  // The time zone in which times are printed.
   Zone zone = Zone::kLocal;
   FieldChoice fields;
   // For a terminal: shows control characters as \xNN, and strips color sequences from the text.
   Escaping escaping = Escaping::kNone;
   bool color = false;
-  // Applied to the text before colors are added; not for raw, json and logfmt.
+  // If set, transforms the formatted text before colors are added, for example as a Highlighter. It
+  // is not used for raw, json, json-pretty and logfmt.
   std::function<std::string(std::string_view)> decorate;
 };
 

@@ -1,8 +1,9 @@
 #pragma once
 
 // The history of a test run: everything that its clients and replicas observed, which is the input
-// of the linearizability checker. A tail is a reader that follows a shard, a trim deletes the
-// oldest records of a shard, and the append time of a record is when the leader accepted it.
+// of the linearizability checker. A shard is Kafka's partition. A tail is a reader that follows a
+// shard, a trim deletes the oldest records of a shard, and the append time of a record is when the
+// leader accepted it.
 //
 // A harness (the simulator, or a test with real processes) fills a History during the run and adds
 // the final log of every replica at the end. check_history() (log_check.h) then decides whether all
@@ -19,7 +20,7 @@
 //
 // All moments come from one clock, read before a request is sent and after its reply has arrived.
 // Items may be added in any order, except for the events of one tail, the watermarks of one replica
-// and the chunks of one replica's log. A plain value without threads or IO. Needs 40 to 64 bytes
+// and the chunks of one replica's log. A History uses no threads or I/O, and needs 40 to 64 bytes
 // per operation.
 
 #include <compare>
@@ -72,7 +73,7 @@ class Value {
     return static_cast<std::uint32_t>(bits_ >> kSequenceBits);
   }
   [[nodiscard]] constexpr std::uint64_t sequence() const { return bits_ & kSequenceMax; }
-  // The value `n` appends later, of the same client.
+  // Returns the value of the same client whose sequence number is `n` higher.
   [[nodiscard]] constexpr Value plus(std::uint64_t n) const {
     return Value(client(), sequence() + n);
   }
@@ -85,7 +86,7 @@ class Value {
 // How an append ended, as its client saw it.
 enum class Outcome : std::uint8_t {
   kOk,        // acknowledged; `offset` is the offset of the first record
-  kFailed,    // certainly not admitted: its records must never be in the log
+  kFailed,    // definitely rejected: its records must never be in the log
   kMismatch,  // conditional append, refused because the next offset was different
   kUnknown,   // anything else, also no reply: it may have happened, at most once
 };
@@ -101,10 +102,11 @@ enum class Promise : std::uint8_t {
 // One append as the application called it: a batch of records that is stored atomically. An
 // idempotent producer's retries count as one append, from the first send to the final reply.
 struct Append {
-  Value value{0, 0};  // of the first record; the others count up from it
+  Value value{0, 0};  // of the first record; record i has value.plus(i)
   std::uint32_t count = 1;
   Outcome outcome = Outcome::kUnknown;
   Promise promise = Promise::kNone;
+  // When the client called the operation, and when the call returned; likewise in Read and Trimmed.
   Moment invoked = 0;
   Moment returned = kNever;  // meaningless for kUnknown: the append may take effect later
   // kOk: offset of the first record. kMismatch: the next offset that the server named, if it did.
@@ -158,26 +160,29 @@ struct Wanted {
   friend bool operator==(const Wanted&, const Wanted&) = default;
 };
 
+// What a tail did. `from` and `to` are fields of Tail, and "wants" refers to Tail::wanted. A tail
+// first reports kStart or kBegin. In each other event, `from` must be the offset that the tail has
+// reached.
 enum class TailEvent : std::uint8_t {
-  kStart,    // the user moves the tail to `from`
+  kStart,    // the application moves the tail to `from`
   kRecords,  // the tail delivers records from `from` on
   kGap,      // the tail reports that the records from `from` to before `to` are trimmed
-  kBegin,    // the tail begins at `to`: it wants no untrimmed record before that
-  kPass,     // the tail continues at `to`: it wants no record from `from` to before `to`
-  kEnd,      // the tail ends at `from`: it wants no record from there to before `to`
+  kBegin,    // the tail chose to begin at `to`: it wants no retained record before that
+  kPass,     // the tail skips to `to`, because it wants no record in [from, to)
+  kEnd,      // the tail ends at `from`, and wants no record in [from, to)
 };
 
-// One event of a tail, in the order in which its user saw them.
+// One event of a tail, in the order in which the application saw them.
 struct Tail {
   std::uint32_t client = 0;  // identifies the tail
   TailEvent event = TailEvent::kRecords;
   Offset from;
-  Offset to;  // of kGap and the events below it
+  Offset to;  // only for kGap, kBegin, kPass and kEnd
   Moment at = 0;
   Wanted wanted{};
 };
 
-// The append times that a reply gave for `count` records from an offset on.
+// A reply stated that each of the `count` records from offset `from` on has the append time `time`.
 struct AppendTimes {
   std::uint32_t who = 0;  // client or tail, for the report
   Offset from;
@@ -192,8 +197,9 @@ struct Search {
   // The records that were searched: [start, end).
   Offset start;
   Offset end;
-  std::optional<Offset> found{};  // empty: all are older
-  // False if the result may be too early, because a part of the log could not be read.
+  std::optional<Offset> found{};  // nullopt if all searched records are older than `time`
+  // False if `found` may be lower than the correct offset, because a part of the log could not be
+  // read.
   bool exact = true;
 };
 
@@ -220,17 +226,18 @@ struct Chain {
   Hash128 hash;
 };
 
-// A part of one replica's log at the end of the run, after everything was healed.
+// A part of one replica's log at the end of the run, after all faults were healed. `start` is the
+// offset of its first record.
 struct LogChunk {
   std::uint32_t replica = 0;
   Offset start;
 };
 
-// The history of one shard. The values of all records that were read are stored in values(); each
-// read, tail event or log chunk refers to a slice of them.
+// The history of one shard. The values of all records that were read are stored in one array. Each
+// read, tail event or log chunk has a Slice of that array, which values() resolves.
 class ShardHistory {
  public:
-  // A part of values().
+  // A range in the array of values.
   struct Slice {
     std::uint64_t first = 0;
     std::uint32_t count = 0;
@@ -268,7 +275,7 @@ class ShardHistory {
   [[nodiscard]] const std::vector<AppendTimes>& append_times() const { return append_times_; }
   [[nodiscard]] const std::vector<Search>& searches() const { return searches_; }
   [[nodiscard]] std::span<const Value> values(const Slice& slice) const;
-  // Operations of clients: appends, reads (also trimmed ones) and tail events.
+  // Returns the number of client operations: appends, reads (also trimmed ones) and tail events.
   [[nodiscard]] std::uint64_t operations() const;
 
  private:
@@ -291,7 +298,7 @@ class ShardHistory {
 // The shards of one run, in the order of their keys.
 class History {
  public:
-  // Created empty if it does not exist. The reference stays valid.
+  // Returns the history of a shard, which is created empty on first use. The reference stays valid.
   ShardHistory& shard(const ShardKey& key) { return shards_[key]; }
   [[nodiscard]] const std::map<ShardKey, ShardHistory>& shards() const { return shards_; }
 

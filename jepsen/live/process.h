@@ -3,7 +3,7 @@
 // Runs child processes for tests: starts them, feeds their input, waits with deadlines and kills
 // them.
 //
-// Nothing here sleeps; waits poll a pipe, a process or a directory. A process is killed when its
+// Waits for a process use poll() with a deadline instead of sleeping. A process is killed when its
 // owner is destroyed, so a failing test leaves nothing running. Objects are not thread-safe unless
 // noted.
 
@@ -51,22 +51,24 @@ class Handle {
 };
 
 struct ProcessOptions {
-  // Program and arguments. A program without a slash is in program_directory().
+  // Program and arguments. A program name without a slash is looked up in program_directory(), not
+  // in PATH.
   std::vector<std::string> command;
   // Variables to add to the inherited environment, as "NAME=value".
   std::vector<std::string> environment;
   // The working directory. Inherited if empty.
   std::filesystem::path directory;
-  // The file that receives stderr. Inherited if empty.
+  // The file to which stderr is appended. If the path is empty, stderr is inherited.
   std::filesystem::path errors;
 };
 
 // How a process ended.
 struct Ending {
   int exit_code = -1;  // -1 if killed by a signal
-  int signal = 0;
+  int signal = 0;      // 0 if the process exited
 };
 
+// A child process whose stdin and stdout are pipes to the test.
 class Process {
  public:
   // Aborts the test if the program cannot be started.
@@ -79,10 +81,10 @@ class Process {
   ~Process();
 
   [[nodiscard]] pid_t pid() const { return pid_; }
-  // Readable once it has ended: for poll().
+  // Returns a descriptor for poll() that becomes readable once the process has ended.
   [[nodiscard]] int ended_fd() const { return ended_.get(); }
   void send_signal(int signal) const;
-  // Returns the exit status, or nullopt after `timeout`.
+  // Waits for the process to end and returns how it ended, or nullopt after `timeout`.
   std::optional<Ending> wait(std::chrono::milliseconds timeout = kPatience);
 
   // Writes to stdin. Returns false once the process has stopped reading.
@@ -91,7 +93,8 @@ class Process {
   // Reads stdout until the output contains `text`. Returns false at end of output or after
   // `timeout`.
   bool read_until(std::string_view text, std::chrono::milliseconds timeout = kPatience);
-  // Writes all of `input`, reading stdout meanwhile, closes stdin, and reads to the end.
+  // Writes all of `input`, reading stdout meanwhile, closes stdin, and reads stdout to its end into
+  // output(). Returns early, without an error, after `timeout`.
   void exchange(std::string_view input, std::chrono::milliseconds timeout = kPatience);
   // Everything that was read from stdout so far.
   [[nodiscard]] const std::string& output() const { return output_; }
@@ -110,7 +113,7 @@ class Process {
   std::optional<Ending> ending_;
 };
 
-// What a command printed and how it ended.
+// How a command ended (as in Ending), and what it printed on stdout and stderr.
 struct RunResult {
   int exit_code = -1;
   int signal = 0;
@@ -118,11 +121,13 @@ struct RunResult {
   std::string err;
 };
 
-// Runs a command to completion with `input` as its stdin. Aborts the test if it takes longer than
-// kPatience.
+// Runs a command to completion with `input` as its stdin. Ignores `options.errors` and captures
+// stderr. Aborts the test if the command does not end in time (kPatience for its output, and again
+// for its exit).
 RunResult run(ProcessOptions options, std::string_view input = {});
 
-// A directory that is removed on destruction, unless LIGNUM_KEEP is set.
+// A new directory that is removed on destruction, unless the environment variable LIGNUM_KEEP is
+// set.
 class TemporaryDirectory {
  public:
   TemporaryDirectory();
@@ -137,8 +142,10 @@ class TemporaryDirectory {
   std::filesystem::path path_;
 };
 
-// The directory of the running executable, which also holds logd and logctl.
+// The directory of the running executable, which also holds logd (the server) and logctl (the
+// command-line client).
 [[nodiscard]] std::filesystem::path program_directory();
+// Read or replace a whole file. Errors are ignored; an unreadable file reads as empty.
 [[nodiscard]] std::string read_file(const std::filesystem::path& path);
 void write_file(const std::filesystem::path& path, std::string_view text);
 
@@ -152,7 +159,7 @@ namespace lignum::jepsen::live {
 // An interruptible sleep shared by several threads. Thread-safe.
 class StopSignal {
  public:
-  // True if the time has passed; false, at once, after stop().
+  // Sleeps for `time` and returns true. Returns false as soon as stop() is or has been called.
   [[nodiscard]] bool wait_for(std::chrono::milliseconds time) EXCLUDES(mutex_) {
     const auto deadline = std::chrono::steady_clock::now() + time;
     const MutexLock lock(mutex_);

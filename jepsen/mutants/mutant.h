@@ -2,19 +2,22 @@
 
 // Mutants: deliberate bugs that show whether the tests would notice a real one.
 //
-// The `mutants` preset applies patches/ to a copy of the product sources (see apply.py). Patched
-// code calls mutant(...) to decide whether to exhibit a bug. A process enables at most one, with
-// `jepsen sim --mutant NAME` or the environment variable LIGNUM_MUTANT. In other builds only the
-// test harness includes this header, and mutant(...) is always false.
-// mutant_list.h describes each mutant and the checks that should notice it.
+// The CMake preset `mutants` applies jepsen/mutants/patches/ to a copy of the product sources (see
+// apply.py). Patched code calls mutant(...) to decide whether to exhibit a bug. A process enables
+// at most one, with `jepsen sim --mutant NAME` or the environment variable LIGNUM_MUTANT. In other
+// builds only the test harness includes this header, and mutant(...) is always false. mutant_list.h
+// describes each mutant and the checks that should notice it.
 //
-// The mutant is set before anything else runs; then any thread may read it.
+// The mutant is selected at startup, before any other code runs; afterwards any thread may read the
+// selection.
 
 #include <cstdint>
 
 namespace lignum {
 
-// One value for each deliberate bug, in the order of mutant_list.h, which describes them.
+// One value for each deliberate bug, in the order of mutant_list.h, which describes them. Each name
+// states the faulty behavior: with kVoteBeforeFlush, a replica sends its vote before the vote is
+// durable. kNone selects no bug.
 enum class Mutant : std::uint8_t {
   kNone,
   kVoteBeforeFlush,
@@ -134,9 +137,10 @@ enum class Mutant : std::uint8_t {
 };
 
 #ifdef LIGNUM_MUTANTS
+// True in the build that contains the patches.
 inline constexpr bool kMutantsBuilt = true;
-// The mutant that is switched on. Initially the one that LIGNUM_MUTANT names, which must exist
-// (CHECKed).
+// Returns the mutant that is switched on; assign to the reference to select another. Initially it
+// is the one that LIGNUM_MUTANT names. An unknown name aborts the process.
 [[nodiscard]] Mutant& selected_mutant();
 // True if the bug `which` is switched on.
 [[nodiscard]] inline bool mutant(Mutant which) { return selected_mutant() == which; }

@@ -37,14 +37,15 @@
 
 namespace lignum::net {
 
-// Runs three I/O-free state machines, the *cores*, over real sockets, with one thread and one
-// io_context. ClientCore routes and retries requests, Producer batches appends, and each TailReader
-// implements one tail, which is a merged reader of several shards. A *turn* runs a core once and
-// carries out the work that the core asks for.
+// Runs three kinds of I/O-free state machines, the *cores*, over real sockets, with one io_context
+// on one background thread, called the client's thread. ClientCore routes and retries requests,
+// Producer batches appends, and each TailReader implements one tail, which is a merged reader of
+// several shards. A *turn* runs a core once and carries out the work that the core asks for.
 //
 // Owned by the application. producer_mutex_ guards the producer core, which is shared by appending
-// threads and the client's thread, and each tail has its own mutex. Neither is held while callbacks
-// run or while the other is acquired. All other state is confined to the client's thread.
+// threads and the client's thread, and each tail has its own mutex. None of these mutexes is held
+// while callbacks run or while another of them is acquired. All other state is confined to the
+// client's thread.
 class AsioClient final : public AdminClient, private ClientSocket::Events {
  public:
   // Invalid options are reported by start(). If `own_name` is set, the client acts on behalf of
@@ -55,9 +56,10 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
   AsioClient(const AsioClient&) = delete;
   AsioClient& operator=(const AsioClient&) = delete;
 
-  // Starts the thread and connects.
+  // Starts the client's thread and connects to the cluster.
   [[nodiscard]] Result<void> start();
 
+  // The overridden methods are documented in client.h.
   Result<void> append(std::string_view stream, Record record, AppendCallback done) override;
   Result<void> append_view(std::string_view stream, const BorrowedRecord& record,
                            AppendListener& listener, std::uint64_t tag) override;
@@ -76,11 +78,13 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
   [[nodiscard]] std::future<CallResult> send_request_async(wire::Request request,
                                                            std::optional<ShardKey> shard,
                                                            Retry retry, Payload payload) override;
-  // Sends a request asynchronously. `call.done` runs on the client's thread within `time_limit`.
-  // The callback is dropped if the client is closed before the request starts.
+  // Sends `call.request` without waiting for the reply. `call.done` runs on the client's thread
+  // within `time_limit`. The callback is dropped if the client is closed before the request starts.
   void start_call(Call call, Duration time_limit);
-  // Like tail(), but on behalf of `user`, with searches charged to `account` (Request.account). An
-  // error from `check` aborts the wait for the start position.
+  // Like tail(), but on behalf of `user`, with searches (reads that query or count records) charged
+  // to `account`, a user name or IP address (Request.account). The call blocks until the tail knows
+  // its start offsets. If `check` is set, it is called during that wait, and an error from it
+  // aborts the call.
   [[nodiscard]] Result<std::unique_ptr<Tail>> tail_for(
       const std::string& user, TailOptions options, const std::string& account = {},
       const std::function<Result<void>()>& check = {});
@@ -97,11 +101,11 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
     MonotonicTime wakeup = MonotonicTime::max();
     // The user name or IP address that the nodes charge for the tail's searches.
     std::string account{};
-    // Set when the user has destroyed the tail, which cancels its searches on the nodes.
+    // Set when the application has destroyed the tail, which cancels its searches on the nodes.
     std::shared_ptr<std::atomic<bool>> cancelled = std::make_shared<std::atomic<bool>>(false);
   };
 
-  // ---- Called by the user's threads.
+  // ---- Called by the application's threads.
   // Passes one record to the producer.
   [[nodiscard]] Result<void> add(std::string_view stream, const BorrowedRecord& record,
                                  AppendWaiter waiter);
@@ -117,10 +121,10 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
   void turn();
   [[nodiscard]] bool turn_core(MonotonicTime now);
   [[nodiscard]] bool turn_producer(MonotonicTime now);
-  // Delivers outcomes to the waiting callers. If no other batch is in flight, a large outcome is
-  // delivered in two halves, and appends triggered by the first half are sent before the second is
-  // delivered. Otherwise the node and a caller that appends after each acknowledgement would
-  // alternate instead of overlapping.
+  // Delivers the outcomes (results) of appends to the waiting callers. If no other batch is in
+  // flight, the outcome of a large batch is delivered in two halves, and appends triggered by the
+  // first half are sent before the second is delivered. Otherwise the node and a caller that
+  // appends after each acknowledgement would alternate instead of overlapping.
   [[nodiscard]] bool deliver_outcomes();
   void send_batches(std::vector<SendBatch> sends, MonotonicTime now);
   void resolve_for_producer(const std::string& name, MonotonicTime now);
@@ -159,7 +163,8 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
   Mutex producer_mutex_;
   Producer producer_ GUARDED_BY(producer_mutex_);
   bool wake_posted_ GUARDED_BY(producer_mutex_) = false;
-  // Outcomes have been taken, and not all of their callbacks have returned.
+  // True while outcomes have been taken from the producer, and not all of their callbacks have
+  // returned.
   bool delivering_ GUARDED_BY(producer_mutex_) = false;
   // When the wall clock was last read, and its value.
   MonotonicTime wall_read_at_ GUARDED_BY(producer_mutex_);

@@ -17,7 +17,8 @@
 // A stream is a named log and a shard is one of its ordered parts, like Kafka's topic and
 // partition. A data group is a Raft group that stores shards; the metadata group stores the cluster
 // metadata. A record's event time is set by its producer, and its append time by the leader that
-// accepts it.
+// accepts it. A tail is a reader of one or more streams (see Tail). A user is a named account in
+// the cluster, with permissions and quotas.
 //
 // The idempotent producer and its window of five batches follow KIP-98. The batch format is Kafka's
 // record batch v2 (docs/log_format.md). See docs/client.md for a guide.
@@ -58,10 +59,11 @@ struct Field {
 struct Record {
   // Event time. Defaults to the time of the append() call.
   std::optional<TimeMs> time;
-  // Records with the same key go to the same shard and keep their order. For records without a key,
-  // the client's first producer ID selects the shard.
+  // Records with the same key go to the same shard and keep their order. Records without a key go
+  // to one shard, selected by the first producer ID that the cluster gave this client.
   std::optional<std::vector<std::byte>> key;
   std::vector<std::byte> value;
+  // The log severity.
   std::optional<Level> level;
   // The field name "level" is reserved.
   std::vector<Field> fields;
@@ -99,8 +101,8 @@ class AppendListener {
  public:
   virtual ~AppendListener() = default;
   // Reports the outcome of the records with these tags, in the order of the append_view calls.
-  // `first` is the acknowledgement for tags[0]; the record for tags[i] has offset first->offset +
-  // i.
+  // `first` is the acknowledgement for tags[0], and the other records follow at consecutive
+  // offsets. An error applies to all of the records.
   virtual void on_appended(std::span<const std::uint64_t> tags, const Result<AppendAck>& first) = 0;
 };
 
@@ -119,8 +121,8 @@ struct ClientOptions {
   // Identifies this client in the server's logs.
   std::string name = "lignum";
   std::chrono::milliseconds connect_timeout{5000};
-  // Timeout for requests other than appends and long-polling reads. A tail that does not follow
-  // fails if it receives nothing for this long.
+  // Timeout for requests other than appends and long-polling reads. A tail without
+  // TailOptions::follow fails if it receives nothing for this long.
   std::chrono::milliseconds request_timeout{10000};
   // An append that is not acknowledged within this time ends as failed or unknown.
   std::chrono::milliseconds append_deadline{30000};
@@ -129,8 +131,8 @@ struct ClientOptions {
   // sent to it.
   bool stop_at_failure = false;
   // If a shard no longer knows this producer's last batch, the next append fails (kOutOfSequence,
-  // kUnknownProducer) instead of resetting the producer state. The shard may have lost acknowledged
-  // records, for example in a restore, or may merely have evicted the producer.
+  // kUnknownProducer) instead of resetting the producer state. Either the shard has lost
+  // acknowledged records, for example in a restore, or it has merely evicted the producer.
   bool stop_at_lost_session = false;
   // A batch is sent when it reaches `batch_bytes` or when `linger` has elapsed. With zero linger,
   // it is sent as soon as fewer than two batches are in flight for its shard, so a single append
@@ -144,8 +146,8 @@ struct ClientOptions {
   // Send requests only to `endpoints`, never to other nodes or to leaders named in replies. With a
   // single endpoint, every reply reflects that node's local state.
   bool only_endpoints = false;
-  // host:port of a node to which the endpoints forward every request. Such requests are not
-  // retried.
+  // If not empty, the host:port of a node to which the endpoints forward every request. Such
+  // requests are not retried.
   std::string forward_to{};
   // Lets connect() succeed even if no node is reachable. Each request then waits for a connection
   // until its deadline.
@@ -175,18 +177,21 @@ struct StreamChanges {
 struct StreamDescription {
   StreamId id;
   std::string name;
+  // The age limit, and the size limit of the whole stream. Unset: no limit.
   std::optional<std::chrono::milliseconds> retention;
   std::optional<std::uint64_t> retention_bytes;
   WallTime created{};
   struct Shard {
     ShardNumber number;
+    // The data group that stores the shard.
     GroupId group;
-    // The members below are set only by describe_stream and describe_sections, and some also by
-    // measure_streams. The shard retains the offsets [start, next).
+    // describe_stream and describe_sections set the fields below. list_streams does not, but
+    // measure_streams adds some of them to its result. The shard retains the offsets [start, next).
     Offset start;
     Offset next;
     std::uint64_t bytes = 0;
     WallTime last_append{};
+    // The number of idempotent producers that the shard remembers.
     std::uint32_t producers = 0;
     // A running hash over all records below `next`, in hexadecimal. Two nodes report the same value
     // only if they have the same records.
@@ -206,7 +211,9 @@ struct StreamDescription {
   std::map<std::string, std::string> config{};
 };
 
-// Requested records that no longer exist (kTrimmed), or that the node cannot read (kCorrupt, kIo).
+// A range of requested records that a tail cannot return. `reason` is kTrimmed if they no longer
+// exist, for example after retention or Client::trim(), and kCorrupt or kIo if the node cannot read
+// them.
 struct Gap {
   std::string stream;
   StreamId stream_id;
@@ -218,6 +225,8 @@ struct Gap {
 
 // The start position of a tail, which is a reader of one or more streams (see Tail).
 struct TailStart {
+  // kEarliest starts at the oldest retained record, and kLatest after the newest one. kLast starts
+  // `count` records before the end. The other kinds use the field that names them.
   enum class Kind : std::uint8_t { kEarliest, kLatest, kTime, kLast, kOffset, kCursor };
   Kind kind = Kind::kLatest;
   WallTime time{};          // kTime: first record appended at or after
@@ -240,8 +249,8 @@ struct TailOptions {
   bool follow = false;
   // Return only records appended before this time.
   std::optional<WallTime> until;
-  // Return only records with these levels, given as one bit per level. The server skips whole
-  // batches.
+  // Return only records with these levels, given as a union of level_bit() values. The nodes do not
+  // send batches without such a record.
   std::uint32_t level_mask = 0xFFFFFFFFU;
   // Return only records for which this is true. Called by one thread at a time; must not block.
   std::function<bool(const ReadRecord&)> filter = {};
@@ -249,15 +258,17 @@ struct TailOptions {
   // a match but return matching batches in full, and older nodes skip nothing, so `filter` is still
   // required.
   std::string query = {};
-  // Count records on the nodes: next() returns Counts, in any order. Records that a node cannot
-  // count are still returned as records, so the caller must handle both (storage/query/counting.h).
-  // Requires `query` if `filter` is set. Not supported with `follow` or kLast, and cursor() is
-  // meaningless.
+  // If set, the nodes count the records in groups, like SQL's GROUP BY, and next() returns Counts,
+  // in any order. Records that a node cannot count are still returned as records, so the caller
+  // must handle both (storage/query/counting.h). Requires `query` if `filter` is set. Not supported
+  // with `follow` or kLast, and cursor() is meaningless.
   std::optional<CountBy> count = {};
-  // Return missing records as a Gap and continue. Otherwise the tail ends with an error.
+  // If true, missing records are reported as a Gap and the tail continues. Otherwise it ends with
+  // an error.
   bool skip_gaps = false;
-  // For streams selected by a pattern: skip a stream that no longer exists, and the remainder of
-  // one that is deleted during the read. Otherwise the tail fails with kNotFound.
+  // If true, skip a stream that no longer exists, and the remainder of one that is deleted during
+  // the read. Otherwise the tail fails with kNotFound. Useful if the caller has expanded a name
+  // pattern into `streams`.
   bool skip_deleted = false;
   // Maximum bytes of batches buffered in memory.
   std::size_t buffer_bytes_max = std::size_t{16} << 20;
@@ -273,6 +284,7 @@ struct TailOptions {
 class Tail {
  public:
   virtual ~Tail() = default;
+  // The tail has reached its end, or stop() was called.
   struct End {};
   // No item arrived within `wait`, which makes this a good time to flush output. If the tail is
   // blocked, `stalled` gives the cause, such as kSkew (a node's clock is behind), kUnavailable or
@@ -300,7 +312,8 @@ class Client {
   using AppendCallback = std::function<void(Result<AppendAck>)>;
 
   // Connects to one of the endpoints; with connect_later, returns without waiting for the
-  // connection. A kUnavailable error lists each endpoint and why it failed.
+  // connection. If no endpoint is reachable, fails with a kUnavailable error that lists the reason
+  // for each.
   static Result<std::unique_ptr<Client>> connect(ClientOptions options);
   // Stops the client. Pending appends fail with kCancelled if they were not sent, and with
   // kUnknownOutcome otherwise; call flush() first to wait for them. If a rejected batch is being
@@ -327,8 +340,8 @@ class Client {
   virtual void flush() = 0;
   // Like flush(), but blocks for at most `timeout`. Returns false if an append is still pending.
   virtual bool flush_for(std::chrono::milliseconds timeout) = 0;
-  // Returns the last error of a pending append, which explains why appends are stalled. Empty if no
-  // attempt has failed.
+  // Returns the last error of a pending append, which explains why appends are stalled. Returns
+  // nullopt if no attempt has failed.
   virtual std::optional<Error> append_error() = 0;
   // Stops the client, like the destructor, and waits for all callbacks to return. Only the
   // destructor may be called afterwards.
@@ -337,7 +350,7 @@ class Client {
   // Opens a tail. Blocks until its start position has been resolved.
   virtual Result<std::unique_ptr<Tail>> tail(TailOptions options) = 0;
 
-  // kInvalidArgument for an invalid name.
+  // Creates a stream. Fails with kInvalidArgument if the name is invalid.
   virtual Result<StreamDescription> create_stream(std::string_view name, StreamOptions options) = 0;
   // Returns all streams in bytewise name order. A stream that is created or deleted concurrently
   // may be omitted; every other stream is listed exactly once.
@@ -354,7 +367,8 @@ class Client {
   // Deletes the records below `before` and returns the first retained offset. If `before` is beyond
   // the end of the shard, deletes nothing and fails with kOffsetOutOfRange.
   virtual Result<Offset> trim(std::string_view stream, ShardNumber shard, Offset before) = 0;
-  // Changes the retention. It takes effect within a second. kNotFound if the stream does not exist.
+  // Changes the retention. It takes effect within a second. Fails with kNotFound if the stream does
+  // not exist.
   virtual Result<StreamDescription> change_stream(std::string_view name, StreamChanges changes) = 0;
   virtual Result<void> delete_stream(std::string_view name) = 0;
   // Returns the status of the node that serves the request.
@@ -366,12 +380,12 @@ class Client {
   // returns the old epoch shortly before ClientOptions::request_timeout. Epoch(0) returns the
   // current epoch immediately. Leader changes do not advance the epoch.
   virtual Result<Epoch> wait_for_change(Epoch known) = 0;
-  // Removes a lost node from the cluster. kInvalidArgument if the node still responds. Its replicas
-  // remain members of their groups until another node replaces them.
+  // Removes a lost node from the cluster. Fails with kInvalidArgument if the node still responds.
+  // Its replicas remain members of their groups until another node replaces them.
   virtual Result<void> remove_node(NodeId node) = 0;
   // Starts moving a node's replicas to other nodes and returns the moves; `dry_run` only plans
-  // them. kInvalidArgument unless at least three other nodes remain, or exactly one. The drain is
-  // complete when the node's stat() lists only the metadata group.
+  // them. Fails with kInvalidArgument unless the number of remaining nodes is one, or three or
+  // more. The drain is complete when the node's stat() lists only the metadata group.
   virtual Result<std::vector<ReplicaMove>> drain_node(NodeId node, bool dry_run) = 0;
   // Makes a drained node eligible for replicas again.
   virtual Result<void> undrain_node(NodeId node) = 0;
@@ -380,8 +394,9 @@ class Client {
   // Returns the load of every shard of a stream. If `stream` is empty, returns the shards with
   // recent appends in all streams on which the user has a permission.
   virtual Result<ShardLoads> shard_loads(std::string_view stream) = 0;
-  // Moves a shard and blocks until it accepts appends in `group`. kUnknownOutcome if the move is
-  // still pending at the deadline. Passing the shard's current group cancels a pending move.
+  // Moves a shard and blocks until it accepts appends in `group`. Fails with kUnknownOutcome if the
+  // move is still pending at the deadline. Passing the shard's current group cancels a pending
+  // move.
   virtual Result<ShardMoved> move_shard(std::string_view stream, ShardNumber shard,
                                         GroupId group) = 0;
   // Returns the status of the balancer, which moves shards between groups to even out load. If `on`
@@ -389,7 +404,7 @@ class Client {
   virtual Result<Balance> balance(std::optional<bool> on) = 0;
   // Returns all users in bytewise name order.
   virtual Result<std::vector<User>> list_users() = 0;
-  // Creates a user and returns its first key, the secret with which the user logs in.
+  // Creates a user and returns its first key, the secret with which the user logs in. Fails with
   // kAlreadyExists if the name is taken.
   virtual Result<NewKey> add_user(const User& user) = 0;
   // Replaces a user's access rules and quotas.
@@ -399,14 +414,15 @@ class Client {
   virtual Result<NewKey> add_key(std::string_view user) = 0;
   virtual Result<void> remove_key(std::string_view user, std::uint32_t number) = 0;
   // Returns the consumer groups that the user may access, in bytewise name order. The list may be
-  // partial. If `name` is not empty, returns only that group, or an error such as kNotFound.
+  // partial. If `name` is not empty, returns only that consumer group, or an error such as
+  // kNotFound.
   virtual Result<ConsumerList> list_consumers(std::string_view name) = 0;
-  // Resets a consumer group's committed offsets and returns them, creating the group if necessary.
-  // A start of kind kLast applies to each shard separately. kInvalidArgument if the group has
-  // members.
+  // Resets a consumer group's committed offsets and returns them, creating the consumer group if
+  // necessary. `to` gives the new position; kLast applies to each shard separately. Fails with
+  // kInvalidArgument if the consumer group has members.
   virtual Result<std::vector<ConsumerOffset>> seek_consumers(const ConsumerSeek& seek,
                                                              const TailStart& to) = 0;
-  // Deletes a consumer group with its offsets. kInvalidArgument if it has members.
+  // Deletes a consumer group with its offsets. Fails with kInvalidArgument if it has members.
   virtual Result<void> forget_consumers(std::string_view name) = 0;
   // Sets the node's log level and returns the previous one.
   virtual Result<std::string> set_log_level(std::string_view level) = 0;

@@ -1,6 +1,9 @@
 #pragma once
 
-// Request routing, retries and connection management for the client, free of I/O.
+// Request routing, retries and connection management for the client, free of I/O. An endpoint is
+// the address of a node to which the client may send any request: one from Options::endpoints, or
+// one learned from the cluster. The routing cache tells which node leads each shard (Kafka's
+// partition).
 
 #include <cstddef>
 #include <cstdint>
@@ -25,37 +28,42 @@
 
 namespace lignum::net {
 
-// The logic of the client, without sockets, threads or a clock. It keeps one ConnectionCore for
-// each address, sends each call to the leader of its shard or to any endpoint, retries calls until
-// their deadline, and refreshes the routing cache. A call is one request together with its retries
-// (call.h). If the client has never been able to connect to a leader, another node forwards the
-// calls to that leader (Request.forward_to).
+// The logic of the client, without sockets, threads or a clock. It keeps one ConnectionCore (the
+// protocol state of a connection) for each address, sends each call to the leader of its shard or
+// to any endpoint, retries calls until their deadline, and refreshes the routing cache. A call is
+// one request together with its retries (call.h). If the client has never been able to connect to a
+// leader, another node forwards the calls to that leader (Request.forward_to).
 //
-// Owned by AsioClient or a simulator; used by one thread. Every call ends exactly once and is then
-// returned by take_ended(). The owner runs the handlers, so a handler may start the next call. If
-// the server may have processed a request, it is repeated only if it is Retry::kIdempotent.
+// The owner, AsioClient or a simulator, performs the I/O and calls this object from one thread.
+// Every call ends exactly once and is then returned by take_ended(). The owner runs the handlers,
+// so a handler may start the next call. If the server may have processed a request, the request is
+// repeated only if its call is marked Retry::kIdempotent.
 //
 // After every event, and at next_wakeup(), the owner:
-//   1. passes the event to the core (a call, a socket event, on_tick);
+//   1. passes the event to this object (a call, a socket event, on_tick);
 //   2. executes take_effects() in order: open, send, close;
 //   3. runs the handlers of take_ended(), and continues with step 2 if they made calls.
 class ClientCore {
  public:
   struct Options {
-    // Addresses host:port, tried in turn. Not empty.
+    // Node addresses as host:port, tried in order. There must be at least one.
     std::vector<std::string> endpoints;
+    // The name by which the client introduces itself in the handshake.
     std::string client_name;
-    // The credentials to present. Empty for an unauthenticated client.
+    // The user name and the secret key with which the client logs in. Both are empty for an
+    // unauthenticated client.
     std::string user;
     std::string key;
-    // If set, the client acts on behalf of other users (HelloRequest.acts_for_others), and makes
-    // its own requests under this name.
+    // If not empty, the client is a proxy: each request names the user for whom it is sent
+    // (HelloRequest.acts_for_others). Requests that the client itself originates, such as routing
+    // refreshes, name this user.
     std::string own_name;
     // Send requests only to `endpoints`, never to other nodes.
     bool only_endpoints = false;
-    // If set, the host:port of a node to which the endpoints forward every request.
+    // If not empty, the host:port of a node to which the endpoints forward every request.
     std::string forward_to{};
     Duration connect_timeout = 5 * kSecond;
+    // The delays between retries.
     Backoff::Options backoff;
     // Seed for the backoff jitter.
     std::uint64_t seed = 0;
@@ -77,13 +85,13 @@ class ClientCore {
   static constexpr std::size_t kEndpointsMax = 64;
   // How often the client refreshes the cluster membership.
   static constexpr Duration kRefreshEvery = 10 * kSecond;
-  // How often Call::cancelled is read.
+  // How often the client checks whether callers have canceled their calls (Call::cancelled).
   static constexpr Duration kCancelPollEvery = 200 * kMillisecond;
 
   // Largest number of unfinished calls. Further calls fail with kOverloaded.
   static constexpr std::size_t kCallsMax = 65536;
-  // Above this number of connections, a new address reuses an idle connection to a non-endpoint. If
-  // there is none, further leaders are reached through the endpoints.
+  // Once this many connections exist, a connection to a new address replaces an idle one that does
+  // not lead to an endpoint. If there is none, an endpoint forwards the calls for that address.
   static constexpr std::size_t kConnectionsMax = 256;
 
   explicit ClientCore(Options options);
@@ -96,7 +104,8 @@ class ClientCore {
   // Starts a call. Its result is returned by take_ended().
   void call(Call call, MonotonicTime now);
 
-  // Ends all calls with `error`. maybe_processed is set for those that had been sent.
+  // Ends all calls with `error`. The result of a call that had already been sent has
+  // maybe_processed set, because the server may have executed it.
   void stop(const Error& error);
 
   // Socket events. `generation` comes from the effect that opened the socket; events of earlier
@@ -108,13 +117,15 @@ class ClientCore {
   void on_bytes(ConnectionId connection, std::uint64_t generation, MonotonicTime now);
   void on_message(ConnectionId connection, std::uint64_t generation, wire::Response response,
                   Payload payload, MonotonicTime now);
+  // Handles timeouts and due retries. The owner calls on_tick() at the time next_wakeup().
   void on_tick(MonotonicTime now);
   [[nodiscard]] MonotonicTime next_wakeup() const;
 
   [[nodiscard]] std::vector<Effect> take_effects() { return std::exchange(effects_, {}); }
   [[nodiscard]] std::vector<Ended> take_ended() { return std::exchange(ended_, {}); }
 
-  // The limits from the latest handshake, or the defaults before the first one.
+  // The limits that a server announced in the latest handshake, or the defaults before the first
+  // one.
   [[nodiscard]] const ConnectionCore::Limits& limits() const { return limits_; }
 
  private:
@@ -129,13 +140,13 @@ class ClientCore {
     std::optional<Error> error;
     // Value of current_endpoint_ at the last attempt.
     std::size_t endpoint_index = 0;
-    // Connections that were refused (is_refusal()).
+    // The number of this call's connections that a node refused (is_refusal()).
     std::size_t refused = 0;
     // The connection of the last attempt.
     std::optional<ConnectionId> connection{};
   };
   struct Route {
-    // Empty if every candidate is backing off.
+    // nullopt if every candidate is backing off.
     std::optional<ConnectionId> connection;
     // If set, the host:port to which the connected node must forward the request.
     std::string_view forward_to{};
@@ -154,12 +165,14 @@ class ClientCore {
   // Prefers endpoints that are not known to be unreachable, and probes those that it skips.
   [[nodiscard]] std::optional<ConnectionId> any_connection(MonotonicTime now);
   [[nodiscard]] ConnectionCore& endpoint(std::size_t index);
-  // Returns nothing if the connection limit is reached and none can be reused.
+  // Returns nullopt if the connection limit is reached and none can be reused.
   [[nodiscard]] std::optional<ConnectionId> connection_to(std::string_view address);
   // An idle connection that is not to an endpoint.
   [[nodiscard]] std::optional<ConnectionId> spare_connection() const;
   [[nodiscard]] bool is_endpoint(std::string_view address) const;
+  // `token` is the key of a call in pending_.
   void attempt(std::uint64_t token, Pending& pending, MonotonicTime now);
+  // Delays the next attempt of a call until `until`.
   void park(std::uint64_t token, Pending& pending, MonotonicTime until);
   void on_result(std::uint64_t token, CallResult result, MonotonicTime now);
   [[nodiscard]] bool should_retry(const Pending& pending, const CallResult& result) const;

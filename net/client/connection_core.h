@@ -25,10 +25,11 @@ namespace lignum::net {
 // The client's connection to one address, without the socket. It connects lazily, numbers requests,
 // matches responses to them, and backs off after a failure.
 //
-// Owned by ClientCore, which has one per address; called only on the client's thread. It never
-// retries: if the connection is lost, outstanding requests end with kUnavailable and ClientCore
-// decides what to do. It never blocks or reads a clock; the I/O layer executes its effects and
-// reports the results.
+// Owned by ClientCore, the client's request router, which has one per address; called only on the
+// client's thread. It never retries: if the connection is lost, outstanding requests end with
+// kUnavailable and ClientCore decides what to do. It never blocks or reads a clock; it returns
+// *effects* (open a socket, send, close), which the I/O layer executes, and the I/O layer reports
+// what happens through the on_...() methods.
 //
 //     kIdle --submit--> kConnecting --on_connected--> kHandshaking --hello reply--> kReady
 //       ^                    |                             |                          |
@@ -44,8 +45,8 @@ namespace lignum::net {
 //
 // The first connection attempt times out after kInitialConnectTimeout, so that a dead node does not
 // delay requests that another node can serve. The timeout doubles with each attempt, up to
-// `connect_timeout`. After an attempt with no reply, the backoff is long enough to find another
-// node.
+// `connect_timeout`. After an attempt with no reply, the backoff lasts long enough for ClientCore
+// to find another node.
 //
 // Idle connections are not pinged, nor are those with so many outstanding requests that the server
 // has stopped reading.
@@ -62,13 +63,15 @@ class ConnectionCore {
     Duration ping_after = kSecond;
     Duration ping_timeout = kSecond + kSecond / 2;
     Backoff::Options backoff;
+    // Seeds the random jitter of the backoff.
     std::uint64_t seed = 0;
     // Called with the cluster ID from each hello reply, before any request is sent. An error closes
     // the connection. If null, any cluster is accepted.
     std::function<Result<void>(const std::string&)> admit_cluster = nullptr;
   };
 
-  // Limits that the server sent in its reply to the hello.
+  // The largest sizes that the server accepts, from its reply to the hello. The defaults apply
+  // until then.
   struct Limits {
     std::size_t message_bytes = std::size_t{16} << 20;
     std::size_t batch_bytes = std::size_t{8} << 20;
@@ -93,7 +96,7 @@ class ConnectionCore {
   };
   using Effect = std::variant<OpenSocket, SendMessage, CloseSocket>;
 
-  // A request that has ended. The caller chose the token.
+  // A request that has ended. `token` is the ID that the caller passed to submit().
   struct Finished {
     std::uint64_t token;
     CallResult result;
@@ -124,10 +127,10 @@ class ConnectionCore {
   void probe(MonotonicTime now) {
     if (state_ == State::kIdle) open(now);
   }
-  // Closes the socket and connects to another address from now on. Only while !busy().
+  // Closes the socket and connects to another address from now on. Precondition: !busy().
   void move_to(std::string address);
 
-  // Events of the socket with this generation.
+  // The I/O layer calls the next four methods for the events of the socket with this generation.
   void on_connected(std::uint64_t generation, MonotonicTime now);
   // The socket could not connect, or was closed; `error` is the reason.
   void on_lost(std::uint64_t generation, const Error& error, MonotonicTime now);
@@ -137,7 +140,8 @@ class ConnectionCore {
   void on_bytes(std::uint64_t generation, MonotonicTime now);
   // Closes an established connection if Options::admit_cluster no longer accepts its node.
   void check_cluster(MonotonicTime now);
-  // Ends all unfinished requests with `error`. maybe_processed is set for those that were sent.
+  // Ends all unfinished requests with `error`. CallResult::maybe_processed is set for those that
+  // were sent.
   void abandon(const Error& error);
   // Handles deadlines, the connect timeout, the end of the backoff, and silent nodes.
   void on_tick(MonotonicTime now);
@@ -156,7 +160,8 @@ class ConnectionCore {
   [[nodiscard]] const Limits& limits() const { return limits_; }
   [[nodiscard]] const std::string& address() const { return options_.address; }
 
-  // Return the accumulated effects and results. The owner calls them after every event.
+  // These two remove and return the accumulated effects and results. The owner calls both after
+  // every event.
   [[nodiscard]] std::vector<Effect> take_effects() { return std::exchange(effects_, {}); }
   [[nodiscard]] std::vector<Finished> take_finished() { return std::exchange(finished_, {}); }
 
@@ -178,13 +183,14 @@ class ConnectionCore {
   void transmit(Waiting waiting, MonotonicTime now);
   void handshake(MonotonicTime now);
   void on_hello(const wire::Response& response, MonotonicTime now);
-  // False if the connection was closed instead.
+  // Runs Options::admit_cluster. If that fails, closes the connection and returns false.
   bool admit_cluster(MonotonicTime now);
   // Fails all unfinished requests with kUnavailable and starts the backoff.
   void lose(const Error& error, MonotonicTime now);
   void finish(std::uint64_t token, Error error, bool maybe_processed);
   void expire_waiting(MonotonicTime now);
-  // True if no complete message has arrived since an expired request was sent.
+  // Ends the sent requests whose deadlines have passed. Returns true if no complete message has
+  // arrived since an expired request was sent.
   [[nodiscard]] bool expire_sent(MonotonicTime now);
   // When the node must be pinged, or the connection is lost because the node is silent.
   [[nodiscard]] MonotonicTime silence_end() const;
@@ -203,10 +209,10 @@ class ConnectionCore {
   std::uint64_t messages_received_ = 0;
   // When bytes last arrived, or when the first request after them was sent.
   MonotonicTime quiet_since_;
-  // When the node was pinged after that.
+  // When the node was pinged, if that was after quiet_since_.
   std::optional<MonotonicTime> pinged_at_;
   Limits limits_;
-  // The id in the last reply to a hello.
+  // The cluster ID in the last reply to a hello.
   std::string cluster_;
   std::optional<Error> last_error_;
   bool reached_ = false;

@@ -1,9 +1,11 @@
 #pragma once
 
 // The messages that nodes exchange, as plain values; net/peer/raft_codec.h encodes them. Every
-// message but NodeGossip belongs to one Raft group. Data groups store the shards of streams, and
-// the *metadata leader* leads the group that stores the cluster metadata. A ReplicaId is a node ID
-// and an incarnation, which distinguishes a recreated data directory from its predecessor.
+// message but NodeGossip belongs to one Raft group. Data groups store the shards (Kafka's
+// partitions) of streams (topics), and the *metadata leader* leads the group that stores the
+// cluster metadata. A ReplicaId is a node ID and an incarnation, which distinguishes a recreated
+// data directory from its predecessor. An append time is the time at which a leader accepted a
+// record.
 
 #include <cstddef>
 #include <cstdint>
@@ -20,8 +22,9 @@
 
 namespace lignum::net {
 
-// Reports to the metadata leader that a user has logged in with its key number `number`. Sent at
-// most once an hour per key, because the leader then records it for all nodes.
+// Reports to the metadata leader that a user has logged in. `number` says which of the user's login
+// keys was used. The leader records the hour of the last use for all nodes, so this is sent at most
+// once an hour per key.
 struct KeyUse {
   ReplicaId from;
   ReplicaId to;
@@ -35,15 +38,15 @@ struct KeyUse {
 // Only a leader replies, and only if the committed membership excludes the requester. The replica's
 // files can then be deleted.
 //
-// A reply may arrive after the group has added the replica again. It therefore echoes the nonce of
-// its request, and the replica discards that nonce whenever a leader contacts it.
-
+// A reply may arrive after the group has added the replica again. The reply therefore echoes the
+// nonce of its request, and the replica discards that nonce whenever a leader contacts it.
 struct LeaveRequest {
   ReplicaId from;
   ReplicaId to;
   std::uint64_t nonce = 0;
 };
 
+// Confirms that the requester is no longer a member. `nonce` is copied from the LeaveRequest.
 struct LeaveReply {
   ReplicaId from;
   ReplicaId to;
@@ -59,13 +62,12 @@ struct StalledLearner {
   NodeId node{};
 };
 
-// The address that a node had at one of its starts. The latest start takes precedence.
+// The address that a node had in one run of its process. The latest run takes precedence.
 struct KnownAddress {
   NodeId node;
   // host:port
   std::string address;
-  // Identifies the start of the node at which it had this address. Later starts have higher
-  // numbers.
+  // The number of that run. It increases each time the node starts.
   std::uint64_t start = 0;
   friend bool operator==(const KnownAddress&, const KnownAddress&) = default;
 };
@@ -75,9 +77,9 @@ struct KnownAddress {
 struct ClockReading {
   WallTime wall{};
   MonotonicTime monotonic;
-  // `monotonic` of the receiver's last reading; empty if there was none.
+  // The `monotonic` value of the last reading that the sender got from the receiver, or nullopt.
   std::optional<MonotonicTime> echo;
-  // How long ago that reading arrived.
+  // The time between the arrival of the echoed reading and the sending of this one.
   Duration held{};
   friend bool operator==(const ClockReading&, const ClockReading&) = default;
 };
@@ -90,8 +92,8 @@ struct NodeGossip {
   // Only the node ID is set, not the incarnation.
   ReplicaId to;
   ClockReading clock;
-  // Hash of all addresses that the sender knows. If the receiver's differs, the two exchange their
-  // addresses.
+  // Hash of all addresses that the sender knows. If the receiver's hash differs, the two nodes
+  // exchange their addresses.
   std::uint64_t addresses_hash = 0;
   // The addresses that the sender knows. Sent only if the receiver may lack some of them.
   std::vector<KnownAddress> addresses;
@@ -116,6 +118,7 @@ struct OldChunk {
 // Maximum number of chunks for one shard.
 inline constexpr std::size_t kOldChunksMax = 64;
 
+// The retained bytes of a shard, with enough detail to choose where to cut it.
 struct ShardSize {
   std::uint64_t bytes = 0;
   // The oldest records, oldest first.
@@ -130,6 +133,7 @@ struct ShardCut {
   friend bool operator==(const ShardCut&, const ShardCut&) = default;
 };
 
+// The sizes of a data group's shards, sent by its leader to the metadata leader.
 struct SizeReport {
   struct Shard {
     ShardKey key;
@@ -146,7 +150,7 @@ struct SizeReport {
 // Largest number of shards in one report. More are sent in several reports.
 inline constexpr std::size_t kSizedShardsMax = 512;
 
-// A stream that exceeds its size limit.
+// A stream that exceeds its size limit of `limit` bytes, and the cuts that shrink it.
 struct StreamExcess {
   StreamId stream;
   std::uint64_t limit = 0;
@@ -156,6 +160,7 @@ struct StreamExcess {
   friend bool operator==(const StreamExcess&, const StreamExcess&) = default;
 };
 
+// The deletions that the metadata leader asks a data group's leader to make.
 struct SizeCuts {
   ReplicaId from;
   ReplicaId to;
@@ -164,7 +169,7 @@ struct SizeCuts {
 // Largest number of streams and cuts in one message.
 inline constexpr std::size_t kExcessMax = 16384;
 
-// The envelope of every message: the group that it belongs to, clock information, and the body.
+// A complete message: the group that it belongs to, clock information, and the body.
 struct PeerMessage {
   GroupId group;
   // The ID that distinguishes the sender's group from other groups with the same number. The

@@ -6,7 +6,7 @@
 //
 // The state machine of the metadata group, the Raft group that stores the cluster metadata, creates
 // a new table whenever that metadata changes. All threads share it as shared_ptr<const
-// RoutingTable>. `epoch` rises with every change.
+// RoutingTable>. epoch(), the version of the table, rises with every change.
 //
 // The streams are spread over kParts small maps (parts), once by id and once by name. A new table
 // shares unchanged parts with the old one and copies only those that a change affects. So the cost
@@ -38,12 +38,12 @@ using StreamConfig = std::map<std::string, std::string, std::less<>>;
 struct StreamRoute {
   StreamId id;
   std::string name;
-  // The group that takes the appends, by shard number.
+  // For each shard, indexed by shard number, the group that currently takes its appends.
   std::vector<GroupId> shards;
   std::int64_t retention_ms = -1;     // -1: forever
   std::int64_t retention_bytes = -1;  // -1: unlimited
   WallTime created{};
-  // Only the shards that have moved to another group, or have a planned move.
+  // The move history, only for shards that have moved to another group, or have a planned move.
   std::map<ShardNumber, MovedShard> moved{};
   // Only the settings that were set explicitly.
   StreamConfig config{};
@@ -64,25 +64,28 @@ struct StreamRoute {
 
 // The version of the state machine commands in the Raft logs. It increases when older replicas
 // would not understand a command. A node reports its version when it joins and in its connection
-// handshake; 0 means not reported. Raise it together with storage::kDataFormatVersionCommands. 1:
-// placement and the token; 2: users; 3: consumer groups; 4: shard moves; 5: topic settings and
-// creators.
+// handshake; 0 means not reported. Raise it together with storage::kDataFormatVersionCommands.
+// Version 1 added commands for replica placement and the cluster's shared secret, 2 for users, 3
+// for consumer groups, 4 for shard moves, and 5 for topic settings and stream creators.
 inline constexpr std::uint32_t kCommandVersion = 5;
+// The first versions that support shard moves and topic settings, respectively.
 inline constexpr std::uint32_t kMovesCommandVersion = 4;
 inline constexpr std::uint32_t kConfigCommandVersion = 5;
 
+// One node of the cluster.
 struct NodeRoute {
+  // The node's ID and its incarnation, which identifies its data directory.
   ReplicaId replica;
   // host:port; empty until the node has announced it.
   std::string address;
-  // The node's latest known start. `start` counts the starts of its data directory. `boot_id` is
-  // random, and distinguishes starts whose numbers repeat because the directory was restored from a
-  // copy.
+  // These two identify the latest known run of the node's process. `start` counts how often a
+  // process has started on the node's data directory. `boot_id` is random, and distinguishes starts
+  // whose numbers repeat because the directory was restored from a copy.
   std::uint64_t start = 0;
   std::uint64_t boot_id = 0;
   // The kCommandVersion that the node has reported.
   std::uint32_t command_version = 0;
-  // Nodes in one zone may fail together. Empty: the node is its own zone.
+  // Nodes in one zone may fail together. A node with an empty name here is its own zone.
   std::string zone{};
   // True if the node is being emptied: its replicas are moved to other nodes.
   bool draining = false;
@@ -93,7 +96,8 @@ struct NodeRoute {
 struct GroupRoute {
   // The preferred leader first.
   std::vector<ReplicaId> replicas;
-  // The initial voters of the group. Empty: the initial members of the cluster.
+  // The initial voters of the group. If the list is empty, they are the initial members of the
+  // cluster.
   std::vector<ReplicaId> first_members;
   friend bool operator==(const GroupRoute&, const GroupRoute&) = default;
 };
@@ -104,10 +108,12 @@ class RoutingTable {
   static constexpr std::size_t kParts = 256;
 
   RoutingTable() = default;
+  // `groups` lists the groups that store shards, in ascending order.
   RoutingTable(Epoch epoch, std::vector<GroupId> groups,
                const std::map<StreamId, StreamRoute>& streams);
-  // Returns this table after a change. The streams in `changed` are taken from `streams`, and
-  // removed if they are not there. The name of a stream never changes.
+  // Returns a copy of this table with the new `epoch` and some streams updated. The streams in
+  // `changed` are taken from `streams`, and removed if they are not there. The name of a stream
+  // never changes.
   [[nodiscard]] RoutingTable changed(Epoch epoch, std::span<const StreamId> changed,
                                      const std::map<StreamId, StreamRoute>& streams) const;
 
@@ -122,7 +128,8 @@ class RoutingTable {
   void set_group_routes(GroupRoutes routes) {
     group_routes_ = std::make_shared<const GroupRoutes>(std::move(routes));
   }
-  // True if the stream may have been created after this table, so that it may exist.
+  // True if `id` was not yet assigned when this table was made, so that the table cannot tell
+  // whether the stream exists.
   [[nodiscard]] bool too_old_for(StreamId id) const { return id >= next_stream_; }
   [[nodiscard]] bool is_deleted(StreamId id) const {
     return !too_old_for(id) && find(id) == nullptr;
@@ -141,20 +148,20 @@ class RoutingTable {
   [[nodiscard]] std::vector<const StreamRoute*> streams() const;
   [[nodiscard]] bool has_streams() const;
   // Returns the streams that were created, changed or deleted since `older`, in ascending order. If
-  // this table was derived from it by changed(), the cost depends on their number; otherwise all
-  // streams count as changed.
+  // this table was derived from `older` by changed(), the cost depends on their number; otherwise
+  // all streams count as changed.
   [[nodiscard]] std::vector<StreamId> changed_since(const RoutingTable& older) const;
   // Calls `visit` for the streams whose names are greater than `after`, in the byte order of the
-  // names, until it returns false. The cost depends on the number of visited streams, not on the
-  // size of the table. The empty name is less than all others.
+  // names, until `visit` returns false. The cost depends on the number of visited streams, not on
+  // the size of the table. The empty name is less than all others.
   void visit_after(std::string_view after,
                    const std::function<bool(const StreamRoute&)>& visit) const;
   // Returns null if there is no such stream. Valid as long as the table.
   [[nodiscard]] const StreamRoute* find(std::string_view name) const;
   [[nodiscard]] const StreamRoute* find(StreamId id) const;
-  // Also null if the stream has no such shard.
+  // Returns the stream of `shard`, or null if the stream or the shard does not exist.
   [[nodiscard]] const StreamRoute* find(ShardKey shard) const;
-  // Returns the group that takes the shard's appends; empty if there is no such shard.
+  // Returns the group that takes the shard's appends, or nullopt if there is no such shard.
   [[nodiscard]] std::optional<GroupId> group_of(ShardKey shard) const;
 
  private:

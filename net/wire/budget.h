@@ -4,9 +4,9 @@
 // trust each other. See docs/design/0031-budgets.md.
 //
 // A Budget is one such pool; the servers of a node use budgets for admission control. A Grant is a
-// reservation of units that one operation holds, and returns them when it is destroyed. Each grant
-// belongs to an account, normally one user's reads or writes, and one rule decides what an account
-// gets:
+// reservation of units that one operation holds. Destroying the grant returns the units to the
+// pool. Each grant belongs to an account, normally one user's reads or writes, and one rule decides
+// what an account gets:
 //
 //     An account may take units if, afterwards, it holds no more than remains free.
 //
@@ -44,8 +44,8 @@ struct Account {
 
 class Grant;
 
-// A handle: copies refer to the same pool, which lives as long as any handle or grant. Safe from
-// any thread.
+// A handle to a pool: copies refer to the same pool, which lives as long as any handle or grant.
+// Safe from any thread.
 class Budget {
  public:
   struct Options {
@@ -55,7 +55,8 @@ class Budget {
     std::size_t units = 0;
     // True if the units are bytes. Only affects the text of errors.
     bool bytes = false;
-    // The setting that enlarges the pool, for errors. Empty if there is none.
+    // The name of the configuration setting that enlarges the pool, for error messages. Empty if
+    // there is none.
     std::string setting;
   };
 
@@ -84,9 +85,10 @@ class Budget {
 
   // Takes `units` as soon as the rule allows it. If the returned grant is not ready(), `wake` is
   // called when it becomes ready. Destroying the grant cancels the wait; that is how callers
-  // implement deadlines. The account that holds least is served first, and each account in order.
-  // Never wait while holding another grant of the same pool: holders would deadlock.
-  // Errors: kTooLarge if `units` exceeds largest_grant().
+  // implement deadlines. Among waiting grants, those of the account that holds least are served
+  // first, and the grants of one account in order of arrival. Never wait while holding another
+  // grant of the same pool: holders would deadlock. Errors: kTooLarge if `units` exceeds
+  // largest_grant().
   [[nodiscard]] Result<Grant> acquire(const Account& account, std::size_t units, Wake wake) const;
 
   // Takes `units` now, or fails as Grant::grow() does. Always succeeds for 0 units.
@@ -98,7 +100,7 @@ class Budget {
   [[nodiscard]] const Options& options() const;
   // The most that one grant can ever hold: all but an eighth of the pool.
   [[nodiscard]] std::size_t largest_grant() const;
-  // Lists at most `accounts` accounts.
+  // Returns the current usage, with at most `accounts` entries in Usage::largest.
   [[nodiscard]] Usage usage(std::size_t accounts = 0) const;
   // Returns the most units that were held at once since the previous call.
   [[nodiscard]] std::size_t take_peak() const;
@@ -121,7 +123,8 @@ class Grant {
   Grant(const Grant&) = delete;
   Grant& operator=(const Grant&) = delete;
 
-  // False while the grant waits. The functions below require a ready grant (CHECKed).
+  // False while the grant waits for its units. grow(), grow_up_to(), overdraw() and shrink()
+  // require a ready grant (CHECKed).
   [[nodiscard]] bool ready() const;
   [[nodiscard]] std::size_t units() const { return units_; }
 
@@ -130,10 +133,10 @@ class Grant {
   [[nodiscard]] Result<void> grow(std::size_t units);
   // Takes as many units as the rule allows now, at most `units`, and returns their number.
   [[nodiscard]] std::size_t grow_up_to(std::size_t units);
-  // Records units that are in use already, even if that breaks the rule. Only for small amounts
-  // that something else bounds.
+  // Adds `units` to the grant even if that breaks the rule, because they are in use already. Only
+  // for small amounts that another limit bounds.
   void overdraw(std::size_t units);
-  // Returns units to the pool; at most units().
+  // Gives `units`, which must not exceed units(), back to the pool.
   void shrink(std::size_t units);
 
  private:
@@ -145,7 +148,7 @@ class Grant {
   struct AccountState;
   AccountState* account_state_ = nullptr;
   std::size_t units_ = 0;
-  // Position in the account's queue, until the grant is known to be ready. 0: ready.
+  // Position in the account's queue, or 0 once the grant is known to be ready.
   mutable std::uint64_t ticket_ = 0;
 };
 
@@ -158,9 +161,9 @@ struct Budgets {
   Budget internal_memory;
   // Running HTTP handlers.
   Budget workers;
-  // HTTP requests that follow a stream, like `tail -f`.
+  // HTTP requests that keep waiting for new records, like `tail -f`.
   Budget follows;
-  // Running steps of searches. A step is one read of one shard.
+  // Running searches (reads that query or count records). Each read of one shard takes one unit.
   Budget searches;
   // Authenticated connections.
   Budget connections;

@@ -16,12 +16,14 @@
 
 namespace lignum::net {
 
-// Received bytes that have not been parsed yet. Its owner knows where messages end.
+// Received bytes that have not been parsed yet. The caller knows where messages end. It reads from
+// the socket into prepare() and calls commit(). It then parses the message size from unread(),
+// calls await() with that size and, once the message is complete, cut() and pop().
 //
-// Small messages share one chunk, which is reused. It starts at kFirstChunkBytes and grows while
-// reads fill it, so a quiet connection needs little memory. A larger message gets its own buffer,
-// which grows with the bytes received and not with the size that was announced: to at most 4 times
-// the bytes received (16 times below one MiB), or the size of the previous message.
+// Small messages share one reused buffer, the chunk. It starts at kFirstChunkBytes and grows up to
+// kChunkBytes while reads fill it, so a quiet connection needs little memory. A larger message gets
+// its own buffer, which grows with the bytes received and not with the size that was announced: to
+// at most 4 times the bytes received (16 times below one MiB), or the size of the previous message.
 class ReadBuffer {
  public:
   static constexpr std::size_t kFirstChunkBytes = std::size_t{4} << 10;
@@ -35,21 +37,24 @@ class ReadBuffer {
 
   // Returns free space for the next read; never empty.
   [[nodiscard]] std::span<std::byte> prepare();
-  // `n` bytes were written to the space from prepare().
+  // Records that the caller has written `n` bytes to the space from prepare().
   void commit(std::size_t n);
 
-  // Valid until the next prepare() or release().
+  // Returns the received bytes that pop() has not consumed. The view is valid until the next
+  // prepare(), trim() or release().
   [[nodiscard]] Bytes unread() const { return {buffer_.get() + begin_, filled()}; }
-  // Sets the size of the message at the front. Returns true if it has been received completely.
+  // Sets the size of the message at the front of unread(), including its prefix. Returns true if it
+  // has been received completely.
   [[nodiscard]] bool await(std::size_t bytes);
-  // Returns `bytes` bytes of unread(), starting at `at`, as a Payload that the caller may keep.
-  // Below kCopyMax it is a copy, so that it does not keep the chunk alive.
+  // Returns `bytes` bytes of unread(), starting at `at`, as a Payload that the caller may keep. A
+  // payload smaller than kCopyMax is a copy, so that it does not keep the chunk alive.
   [[nodiscard]] Payload cut(std::size_t at, std::size_t bytes);
   // Consumes the message for which await() returned true.
   void pop();
-  // After pop(): replaces the buffer of a large message, so that only its payload keeps it alive.
+  // Call after pop(). If no unread bytes remain, gives up the buffer of a large message, so that
+  // the buffer is freed together with the payloads from cut().
   void trim();
-  // The memory that does not belong to a large message.
+  // Returns the size of the chunk, or 0 while a large message's own buffer replaces it.
   [[nodiscard]] std::size_t chunk_capacity() const {
     return capacity_ > kChunkBytes ? 0 : capacity_;
   }
@@ -57,7 +62,7 @@ class ReadBuffer {
   // Size of the message that is being received, if it needs its own buffer; otherwise 0.
   [[nodiscard]] std::size_t large_message() const { return wanted_ > kChunkBytes ? wanted_ : 0; }
   [[nodiscard]] bool empty() const { return begin_ == end_; }
-  // Frees the buffer, so that an idle connection uses no memory. It must be empty().
+  // Frees the buffer, so that an idle connection uses no memory. empty() must be true.
   void release();
   [[nodiscard]] bool holds_buffer() const { return buffer_ != nullptr; }
   [[nodiscard]] std::size_t capacity() const { return capacity_; }
@@ -88,7 +93,8 @@ class ReadBuffer {
 // The queue of bytes to send. Small writes are coalesced; large payloads are not copied.
 class SendQueue {
  public:
-  // Calls `append` with a buffer, to which it appends bytes.
+  // Calls `append` with a std::vector<std::byte>&. The bytes that `append` adds to its end are
+  // queued.
   template <class Append>
   void write(Append append) {
     std::vector<std::byte>& own = open_buffer();
@@ -106,12 +112,13 @@ class SendQueue {
 
   // The number of queued bytes that are not sent yet.
   [[nodiscard]] std::size_t bytes() const { return bytes_; }
-  // Total since the connection was opened.
+  // The total number of bytes sent since the connection was opened.
   [[nodiscard]] std::uint64_t bytes_sent() const { return bytes_sent_; }
-  // The memory that is kept for the next reply.
+  // The capacity of the spare buffer, which was sent completely and is kept for the next write().
   [[nodiscard]] std::size_t spare_bytes() const { return spare_.capacity(); }
+  // Discards all queued bytes.
   void clear();
-  // Frees the buffer that is kept for the next reply.
+  // Frees the spare buffer.
   void release_idle() { spare_ = std::vector<std::byte>(); }
 
  private:
@@ -132,12 +139,13 @@ class SendQueue {
   std::uint64_t bytes_sent_ = 0;
 };
 
-// Detects stalls: tracks a counter and the time at which it last advanced.
+// Detects stalls: tracks a counter (`position`), such as the bytes sent, and the time at which it
+// last advanced (`since`, which is nullopt before the first stalled()).
 struct Progress {
   std::uint64_t position = 0;
   std::optional<MonotonicTime> since;
-  // Records that the counter has the value `now_at`. Returns true if it has not advanced for
-  // `deadline`.
+  // Records that the counter has the value `now_at`. Returns true if the counter has not advanced
+  // for the duration `deadline`.
   [[nodiscard]] bool stalled(std::uint64_t now_at, MonotonicTime now, Duration deadline);
 };
 

@@ -1,7 +1,7 @@
 #pragma once
 
-// The server's end of a native client's connection: RpcSession passes requests to a handler and
-// collects the replies, which may come from any thread.
+// The server's end of a connection that uses Lignum's own (native) client protocol: RpcSession
+// passes requests to a handler and collects the replies, which may come from any thread.
 //
 // A connection runs on one reactor (event loop thread). Its first message is the hello, which
 // carries the client's name and credentials. Each request holds a grant, a reservation in the
@@ -52,16 +52,18 @@ class Inbox {
   }
 
   // The remaining methods are called on the reactor only. Between hold() and collect(), put() does
-  // not wake the reactor, because it will call collect() anyway.
+  // not wake the reactor, because the reactor will call collect() anyway.
   void hold() EXCLUDES(mutex_) {
     const MutexLock lock(mutex_);
     awake_ = true;
   }
+  // Removes and returns all queued items, oldest first.
   [[nodiscard]] std::vector<Item> collect() EXCLUDES(mutex_) {
     const MutexLock lock(mutex_);
     awake_ = false;
     return std::exchange(items_, {});
   }
+  // Drops the queued items and all later ones. `wake` is not called after this returns.
   void close() EXCLUDES(mutex_) {
     // Destroyed after the lock is released: payloads may be large, and `wake` may own objects that
     // wait for the lock.
@@ -93,7 +95,8 @@ struct PostedReply {
 };
 using ReplyBox = Inbox<PostedReply>;
 
-// The function object in a Reply. If it is destroyed without a call, it replies kInternal.
+// The callable that a Reply (below) holds: it posts the reply to the request `id` to `box`. If it
+// is destroyed without a call, it posts the error kInternal.
 class PendingReply {
  public:
   PendingReply(std::shared_ptr<ReplyBox> box, std::uint64_t id,
@@ -117,8 +120,9 @@ class PendingReply {
 
 // The origin of a request. Cheap to copy; may outlive the connection.
 struct RequestContext {
+  // The sequence number of the connection within its listener.
   std::uint64_t connection = 0;
-  // host:port
+  // The client's address, as host:port.
   std::string peer;
   // The client runs on this machine.
   bool local = false;
@@ -132,13 +136,15 @@ struct RequestContext {
   std::shared_ptr<const Login> login;
   // The client acts on behalf of other users; each request names one.
   bool acts_for_others = false;
+  // The number of the reactor that runs the connection.
   std::size_t reactor = 0;
   // Becomes true when the connection closes: work for it may be dropped.
   std::shared_ptr<const std::atomic<bool>> closed;
-  // The request's grant, which may be grown for the reply until that is sent. Null for a hello.
+  // The request's grant, which the handler may grow for the reply until it sends the reply. Null
+  // for a hello.
   std::shared_ptr<Grant> memory{};
-  // Null unless the request is a search. Becomes true when the client cancels it or the connection
-  // closes.
+  // Null unless the request is a search (a read that queries or counts records). Becomes true when
+  // the client cancels it or the connection closes.
   std::shared_ptr<const std::atomic<bool>> cancelled{};
 };
 
@@ -153,9 +159,10 @@ class RequestHandler {
   // True if the key of `login` is no longer valid, in which case its connections are closed. Called
   // on a connection's reactor every few seconds. Must not block.
   [[nodiscard]] virtual bool is_revoked(const Login& /*login*/) const { return false; }
-  // Decides whether to accept the client of a new connection. A failure in the response ends the
-  // connection; otherwise the response is ignored. Called once on the connection's reactor, before
-  // any request. Must not block or throw.
+  // Decides whether to accept the client of a new connection. To refuse the client, pass `reply` a
+  // response with a failure, which ends the connection; any other response accepts the client and
+  // is not sent. Called once on the connection's reactor, before any request. Must not block or
+  // throw.
   virtual void greet(const RequestContext& /*context*/, Reply reply) {
     reply(wire::Response(), {});
   }
@@ -173,13 +180,14 @@ class RequestHandler {
 // the replies. Replies may come from any thread and in any order.
 class RpcSession final : public Session {
  public:
-  // Shared by all sessions of a server, and outlives them.
+  // State that all sessions of a server share. It must outlive them.
   struct Shared {
     Shared(const ServerSession::Options& session, RequestHandler& requests)
         : options(session), handler(requests) {}
 
     const ServerSession::Options options;
     RequestHandler& handler;
+    // The number of requests received by all sessions.
     std::atomic<std::uint64_t> requests{0};
     // Number of open sessions whose clients presented neither credentials nor the cluster token.
     // Shared with those sessions, because some are destroyed after this object.
@@ -187,6 +195,8 @@ class RpcSession final : public Session {
         std::make_shared<std::atomic<std::uint32_t>>(0);
   };
 
+  // `wake` must make the reactor call advance() soon, and may be called from any thread. The
+  // overridden methods are documented in session.h.
   RpcSession(Shared& shared, const ConnectionInfo& info, std::move_only_function<void()> wake);
   ~RpcSession() override;
 
@@ -228,7 +238,10 @@ class RpcSession final : public Session {
   Shared& shared_;
   RequestContext context_;
   RevocationTimer revocation_;
+  // True if the connection was accepted above a connection limit, so the client must authenticate
+  // to stay.
   const bool provisional_;
+  // Returns true when advance() has used up its time slice on the reactor. May be null.
   const std::function<bool()> turn_is_over_;
   // Shared::without_login if this session is counted there; otherwise null.
   std::shared_ptr<std::atomic<std::uint32_t>> without_login_;

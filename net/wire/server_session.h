@@ -5,15 +5,17 @@
 // It serves one client connection, without the socket: it consumes bytes and the time, and produces
 // requests and bytes. The handshake is the client's first request, the hello, and its reply.
 //
-// Owned by an RpcSession and called only on the connection's reactor (event loop thread). It never
-// blocks, reads no clock and owns no socket, so tests and the simulator run the same class.
+// Owned by an RpcSession, which has the socket, and called only on the connection's reactor (event
+// loop thread). It never blocks, reads no clock and owns no socket, so tests and the simulator run
+// the same class.
 //
 // Memory: before the handshake, messages are limited by MessageLimits::before_handshake(), and
 // until a login by kUnauthenticatedBytesMax. Each request holds a grant: a reservation in the
 // node's memory pool that is charged to the client's user (budget.h). The session stops reading
 // while it waits for that grant, or while it has too many outstanding requests or unsent bytes. TCP
 // then slows the client down; nothing is dropped. A large reply that gets no memory is replaced by
-// kOverloaded.
+// a kOverloaded error. A user is the account that a client logs in to, and each user may hold only
+// a share of a pool.
 //
 // An internal connection, which a node opens to send requests on behalf of users, serves many
 // users, so it does not wait for any of them: a request that exceeds its user's share of the
@@ -25,7 +27,10 @@
 //
 //     kHello --hello--> kGreeted --accept_client()--> kServing --drain()--> kDraining --> finished
 //
-// reject_client(), or an error in any state, makes the session broken() and then finished().
+// The states are kHello (waiting for the hello), kGreeted (waiting for the owner to accept or
+// reject the client), kServing, and kDraining (completing the outstanding requests, those without a
+// reply yet). reject_client(), or an error in any state, makes the session broken() and then
+// finished().
 
 #include <cstddef>
 #include <cstdint>
@@ -55,26 +60,29 @@ class ServerSession {
   static constexpr std::size_t kUngatedReplyBytesMax = std::size_t{16} << 10;
 
   struct Options {
+    // The maximum sizes of a message's header and payload.
     MessageLimits limits;
     // The reply to a client's hello.
     wire::HelloReply hello;
-    // Limit for the requests without a reply.
+    // The maximum number of outstanding requests.
     std::size_t outstanding_max = 4096;
-    // Limit for their headers and payloads together.
+    // The maximum total size of the outstanding requests, headers and payloads together.
     std::size_t outstanding_bytes_max = std::size_t{32} << 20;
     // Limit for the replies that are not sent yet. Above it, the session stops reading.
     std::size_t output_bytes_max = std::size_t{32} << 20;
-    // Replies to earlier requests may exceed that limit. Above this one, the connection is closed.
+    // Replies to requests that were already read may exceed `output_bytes_max`. Above this limit,
+    // the connection is closed.
     std::size_t output_bytes_hard_max = std::size_t{256} << 20;
-    // The pools that all sessions share.
+    // The memory pools that all sessions share.
     Budgets budgets = unlimited_budgets();
-    // Time from the first tick to the end of the handshake.
+    // The maximum time from the first on_tick() to the end of the handshake.
     Duration handshake_deadline = 5 * kSecond;
-    // Time from the first byte of a message to its last one. Also the time in which a client must
-    // read some of its replies, and the longest wait for memory.
+    // The maximum time from the first byte of a message to its last one. Also the time in which a
+    // client must read some of its replies, and the longest wait for memory.
     Duration stall_deadline = 60 * kSecond;
   };
 
+  // A request from the client: its protobuf header, and the raw bytes that follow the header.
   struct Incoming {
     wire::Request request;
     Payload payload;
@@ -84,7 +92,8 @@ class ServerSession {
   };
 
   // `options` are shared by all sessions and must outlive them. `wake` is called on any thread,
-  // possibly after the session was destroyed, when memory has arrived: call next_request().
+  // possibly after the session was destroyed, when an awaited grant has become available. The owner
+  // must then call next_request().
   ServerSession(const Options& options, std::function<void()> wake);
 
   // Sets the client's identity, which is initially anonymous. Ends the connection if the user has
@@ -97,20 +106,24 @@ class ServerSession {
   [[nodiscard]] std::size_t buffer_bytes() const;
   [[nodiscard]] bool charge_buffers(std::size_t bytes) { return account_.charge_buffers(bytes); }
 
-  // Reading: prepare(), commit(n), then next_request() until it returns nothing. The first request
-  // is the client's hello. Nothing is read after it until accept_client() or reject_client() is
+  // To read, receive from the socket into the space that prepare() returns, pass the number of
+  // bytes to commit(), then call next_request() until it returns nullopt. The first request is the
+  // client's hello. No further request is returned until accept_client() or reject_client() is
   // called.
   [[nodiscard]] std::span<std::byte> prepare() { return reader_.prepare(); }
   void commit(std::size_t n) { reader_.commit(n); }
   [[nodiscard]] std::optional<Incoming> next_request();
-  // False at a limit, and after an error. When it becomes true again, call next_request() even if
-  // nothing was read: a complete request may be waiting.
+  // True if the owner should read from the socket. False at a limit, and after an error. When it
+  // becomes true again, call next_request() even if nothing was read: a complete request may be
+  // waiting.
   [[nodiscard]] bool wants_read() const;
   // Frees empty buffers.
   void release_idle();
+  // True if a read buffer is allocated.
   [[nodiscard]] bool holds_buffer() const { return reader_.holds_buffer(); }
 
-  // Completes the handshake, or ends the connection with an error.
+  // The owner answers the hello with one of these. accept_client() completes the handshake, and
+  // reject_client() ends the connection with the error `why`.
   void accept_client();
   void reject_client(Error why);
   // Sends the reply to the request `id`, which must be outstanding (CHECKed). Sets the id of the
@@ -119,28 +132,28 @@ class ServerSession {
   void reply(std::uint64_t id, wire::Response response, std::vector<Payload> payload,
              std::shared_ptr<Grant> memory);
 
-  // Writing: fills `buffers` from the front with the bytes to send next and returns how many it
-  // filled. The views are valid until the next call of reply(), next_request() or sent().
+  // Fills `buffers` from the front with the bytes to send next and returns how many it filled. The
+  // views are valid until the next call of reply(), next_request() or sent().
   [[nodiscard]] std::size_t output(std::span<Bytes> buffers) const {
     return output_.output(buffers);
   }
-  // The first `bytes` of the output were sent.
+  // Reports that the first `bytes` of the output were sent.
   void sent(std::size_t bytes);
   [[nodiscard]] std::size_t output_bytes() const { return output_.bytes(); }
 
-  // Checks the deadlines. True if the client missed one: close the socket. broken() says which one.
-  // Called when the connection opens and then regularly; a deadline is noticed at the first call
-  // after it.
+  // Checks the deadlines. Returns true if the client has missed one; the owner must then close the
+  // socket, and broken() names the deadline. Call it when the connection opens and then regularly;
+  // a deadline is noticed at the first call after it.
   [[nodiscard]] bool on_tick(MonotonicTime now);
 
-  // Requests that are read from now on get kShuttingDown. Outstanding requests still get their
-  // replies. Idempotent.
+  // Begins a graceful shutdown. Requests that are read from now on fail with kShuttingDown.
+  // Outstanding requests still get their replies. Idempotent.
   void drain() { draining_ = true; }
   // True if nothing is left to do: the socket may be closed.
   [[nodiscard]] bool finished() const;
   [[nodiscard]] bool handshaken() const { return handshaken_; }
   [[nodiscard]] std::size_t outstanding() const { return outstanding_.size(); }
-  // The reason for which the connection ends, if there is an error.
+  // Returns the error that ends the connection, or nullopt if there is none.
   [[nodiscard]] const std::optional<Error>& broken() const { return broken_; }
 
  private:
@@ -162,7 +175,7 @@ class ServerSession {
   const Options& options_;
   SessionAccount account_;
   MessageReader reader_;
-  // The client has sent a key in its hello.
+  // The client has sent login credentials in its hello.
   bool has_key_ = false;
   // Id of the hello that awaits accept_client() or reject_client().
   std::optional<std::uint64_t> pending_hello_;
@@ -175,6 +188,7 @@ class ServerSession {
   SendQueue output_;
   std::uint64_t messages_read_ = 0;
   std::optional<MonotonicTime> started_;
+  // When reading and writing last advanced, for `stall_deadline`.
   Progress reading_;
   Progress writing_;
 };

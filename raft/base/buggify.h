@@ -18,7 +18,8 @@
 
 namespace lignum {
 
-// The name says what happens. kBuggifyPoints describes each point.
+// One value per point, that is, per rare choice. The name is the layer (Raft, Storage, Server or
+// Net) followed by the rare behavior, which kBuggifyPoints describes.
 enum class Buggify : std::uint8_t {
   kRaftShortFetch,
   kRaftShortSupply,
@@ -69,6 +70,10 @@ struct BuggifyPoint {
   std::string_view what;
 };
 
+// The descriptions use these terms. The tail cache holds a log's newest entries in memory, whereas
+// a tail is a client that reads several shards in time order. A sync marker records in the log how
+// far the log was flushed. To clean a segment is to remove its deleted records. A checkpoint writes
+// a Raft group's state to LevelDB.
 inline constexpr std::array<BuggifyPoint, 40> kBuggifyPoints = {{
     {.point = Buggify::kRaftShortFetch,
      .name = "raft-short-fetch",
@@ -192,7 +197,7 @@ inline constexpr std::array<BuggifyPoint, 40> kBuggifyPoints = {{
      .what = "too many requests are in flight to a node"},
 }};
 
-// In the order of the enum.
+// kBuggifyPoints must be in the order of the enum.
 static_assert([] {
   for (std::size_t i = 0; i < kBuggifyPoints.size(); ++i) {
     if (std::to_underlying(kBuggifyPoints[i].point) != i) return false;
@@ -200,7 +205,8 @@ static_assert([] {
   return true;
 }());
 
-// Decides for all code on one thread. Owned by the simulator.
+// Answers the buggify() calls of one thread: decide() returns true to take the rare choice. Owned
+// by the simulator.
 class BuggifyDecider {
  public:
   virtual ~BuggifyDecider() = default;

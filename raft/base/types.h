@@ -5,7 +5,8 @@
 // An id is constructed explicitly from a number and read with value(). An `Id` is opaque; a
 // `Position` also has a successor and a distance. Different types do not convert into each other:
 // an Offset (position of a record in a shard) is never computed from an Index (position of an entry
-// in a group's Raft log).
+// in a group's Raft log). A group is a Raft group. A stream is a named log and a shard one of its
+// ordered parts, like Kafka's topic and partition.
 
 #include <array>
 #include <compare>
@@ -42,7 +43,7 @@ class Position {
   friend constexpr Position operator+(Position p, std::uint64_t n) {
     return Position(p.value_ + n);
   }
-  // Distance. Precondition: a >= b.
+  // Returns the distance from b to a. Precondition: a >= b.
   friend constexpr std::uint64_t operator-(Position a, Position b) { return a.value_ - b.value_; }
 
  private:
@@ -54,7 +55,8 @@ using Term = Position<struct TermTag>;
 using Index = Position<struct IndexTag>;
 // Position of a record in a shard. The first record has offset 0.
 using Offset = Position<struct OffsetTag>;
-// Version of the routing table. Each change increases it by one.
+// Version of the routing table, which lists the cluster's nodes, streams and shard placements. Each
+// change increases it by one.
 using Epoch = Position<struct EpochTag>;
 
 using NodeId = Id<struct NodeIdTag, std::uint32_t>;
@@ -71,7 +73,8 @@ using StreamId = Id<struct StreamIdTag, std::uint64_t>;
 using ShardNumber = Id<struct ShardNumberTag, std::uint32_t>;
 // Identifies a segment, one file of a group's log.
 using SegmentId = Id<struct SegmentIdTag, std::uint64_t>;
-// Allocated in blocks by the metadata group. The Kafka format stores it as a signed 64-bit number.
+// Identifies an idempotent producer. The metadata group allocates these ids in ranges. The Kafka
+// format stores the id as a signed 64-bit number.
 using ProducerId = Id<struct ProducerIdTag, std::int64_t>;
 
 inline constexpr GroupId kMetaGroup{0};
@@ -86,7 +89,8 @@ struct ShardKey {
   friend constexpr auto operator<=>(const ShardKey&, const ShardKey&) = default;
 };
 
-// One node's member of a group. A node with a wiped disk has a new incarnation.
+// Identifies a replica, the member of a group on one node. A node with a wiped disk has a new
+// incarnation.
 struct ReplicaId {
   NodeId node;
   NodeIncarnation incarnation;

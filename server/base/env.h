@@ -18,28 +18,28 @@
 
 namespace lignum::server {
 
-// One reading of both clocks. The wall clock is for append times and retention, the monotonic clock
-// for timeouts.
+// One reading of both clocks. The wall clock is for the timestamps of entries and for retention,
+// the monotonic clock for timeouts.
 struct Now {
   WallTime wall{};
   MonotonicTime monotonic{};
 };
 
-// Runs once, on a reactor.
+// A function that runs once, on a reactor.
 using Task = std::move_only_function<void()>;
-// Runs once, on a thread of a pool. Must not touch the state of a reactor.
+// A function that runs once, on a thread of a pool. It must not touch data that a reactor uses.
 using Work = std::move_only_function<Result<void>()>;
-// Runs once, on the reactor that submitted the work.
+// Receives the result of a Work item, once, on the reactor that submitted it.
 using WorkDone = std::move_only_function<void(Result<void>)>;
 
 // Selects the thread pool that runs a Work item.
 enum class Pool : std::uint8_t {
-  kFlush,       // writes and syncs of live data, for several groups at a time
-  kRead,        // reads from disk; never wait for a flush
-  kBackground,  // checkpoints, snapshot files, cleaning; one thread, in order
-  kPrepare,     // zero-fills future segments; one thread, in order. Appends may wait for it
+  kFlush,       // writes and syncs of logs, terms and votes, for several groups at a time
+  kRead,        // reads from disk, which thus never queue behind writes
+  kBackground,  // saves state machines and reclaims log space; one thread, in order
+  kPrepare,     // preallocates log files; one thread, in order. Appends may wait for it
   kIdle,        // search indexing and compression; one thread, in order, only on an idle CPU
-  kSearch,      // searches of records; one thread per slot of net::Budgets::searches
+  kSearch,      // searches of records; one thread per concurrent search (net::Budgets::searches)
 };
 
 enum class Severity : std::uint8_t { kDebug, kInfo, kWarn, kError };
@@ -88,10 +88,10 @@ class Env {
   // calls. May be called from any thread.
   virtual void post(Task task) = 0;
 
-  // Runs `work` on a pool, then `done` on this reactor. Work for kFlush runs and completes in
-  // submission order, one item at a time, and is never refused. After a failure no further work for
-  // kFlush runs (see disk_failed). The queues of the other pools are bounded: if one is full,
-  // `work` does not run and `done` receives kOverloaded.
+  // Runs `work` on a pool, then `done` on this reactor. The work that one Env submits to kFlush
+  // runs and completes in submission order, one item at a time, and is never refused. After a
+  // failure no further work for kFlush runs (see disk_failed). The queues of the other pools are
+  // bounded: if one is full, `work` does not run and `done` receives kOverloaded.
   virtual void run(Pool pool, Work work, WorkDone done) = 0;
 
   // Like run() above, but passes the value that `job` returns to `done`. `done` receives an error
@@ -122,8 +122,9 @@ class Env {
   // further ones are dropped. May be called by several threads concurrently.
   virtual void send(net::PeerMessage message) = 0;
 
-  // A write or sync of live data failed. In production this does not return: the process stops
-  // (docs/operating/disk-failure.md). In a simulation it kills the node.
+  // Reports that a write or sync of data that the replica depends on, such as its log, failed. In
+  // production this does not return: the process stops (docs/operating/disk-failure.md). In a
+  // simulation it kills the node.
   virtual void disk_failed(std::string text) = 0;
 
   // Logs a message for the operator. Never blocks for long; never fails.

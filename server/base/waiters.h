@@ -1,7 +1,9 @@
 #pragma once
 
 // Queues of requests that wait for an entry to be applied, for a read index, or for a metadata
-// change. Each queue is used on one reactor (event-loop thread), that of its Raft group.
+// change. Each queue is used on one reactor (event-loop thread), that of its Raft group. A waiter
+// is a callback with a deadline. The queues have no timers: the owner calls expire() when
+// earliest_deadline() is reached. To end a waiter is to call its callback and remove it.
 
 #include <atomic>
 #include <cstddef>
@@ -45,7 +47,8 @@ class Waiters {
   // entry of its first attempt.
   void add(LogId id, MonotonicTime deadline, Callback callback);
 
-  // The entry `id` was applied. Ends every waiter at or below its index.
+  // The entry `id` was applied. Its waiters end with kApplied, and all others at or below its index
+  // end with kLost.
   void applied(LogId id);
   // A snapshot replaced the log up to `index`. Waiters up to there end with kUnknown.
   void skipped_to(Index index);
@@ -53,7 +56,7 @@ class Waiters {
   void fail_all();
   // Waiters whose deadline is at or before `monotonic` end with kUnknown.
   void expire(MonotonicTime monotonic);
-  // A lower bound for all deadlines. Empty if there are no waiters.
+  // A lower bound for all deadlines. Returns nullopt if there are no waiters.
   [[nodiscard]] std::optional<MonotonicTime> earliest_deadline() const;
 
  private:
@@ -68,8 +71,9 @@ class Waiters {
   MonotonicTime earliest_;
 };
 
-// Pending linearizable reads. A read first waits until the Raft core confirms that this replica
-// still leads (Raft thesis 6.4), and then until the state is applied up to the confirmed index.
+// Pending linearizable reads. A read first waits until the Raft algorithm (raft::Core) confirms
+// that this replica still leads (Raft thesis 6.4), and then until the state is applied up to the
+// confirmed index.
 //
 // Owned by a replica; called on its reactor. Holds at most kReadWaitersMax reads;
 // raft::Options::reads_max limits the unconfirmed ones. Each callback is called exactly once: with
@@ -83,15 +87,19 @@ class ReadWaiters {
   [[nodiscard]] bool full() const { return size() >= kReadWaitersMax; }
   [[nodiscard]] std::size_t size() const { return unconfirmed_.size() + ready_.size(); }
 
-  // Precondition: !full(); `id` is new.
+  // Adds a read. `id` identifies the caller's read index request to Raft, and comes back in
+  // raft::ReadState. Precondition: !full(), and `id` is not in use.
   void add(std::uint64_t id, MonotonicTime deadline, Callback callback);
-  // The core has confirmed the leadership for a read, or reported its loss.
+  // Called when Raft has confirmed the leadership for a read, or has reported that the leadership
+  // is lost. `applied` is the last applied index.
   void on_read_ready(const raft::ReadState& read, Index applied);
-  // The state has been applied up to this index.
+  // Reports that the state is applied up to `index`, which ends the confirmed reads up to there.
   void applied(Index index);
+  // Reads whose deadline is at or before `monotonic` end with kTimeout.
   void expire(MonotonicTime monotonic);
+  // All reads end with `error`.
   void fail_all(const Error& error);
-  // A lower bound for all deadlines. Empty if no read waits.
+  // A lower bound for all deadlines. Returns nullopt if no read waits.
   [[nodiscard]] std::optional<MonotonicTime> earliest_deadline() const;
 
  private:
@@ -107,9 +115,9 @@ class ReadWaiters {
 
 // Clients that wait for newer cluster metadata: the long poll behind `logctl cluster watch`.
 //
-// Owned by the metadata group, called on its reactor. Each waiter ends exactly once: when the
-// metadata epoch (the version of the cluster metadata) is above the one that the client knows, at
-// its deadline, or when the group stops.
+// Owned by the metadata group (the Raft group that stores the cluster metadata), called on its
+// reactor. Each waiter ends exactly once: when the metadata epoch (the version of the cluster
+// metadata) is above the one that the client knows, at its deadline, or when the group stops.
 class EpochWaiters {
  public:
   static constexpr std::size_t kEpochWaitersMax = 1000;
@@ -124,16 +132,16 @@ class EpochWaiters {
     std::move_only_function<void(Result<void>)> callback;
   };
 
-  // After stop() the waiter completes immediately. Waiters whose connection has closed are evicted
-  // to make space.
+  // Adds a waiter; after stop(), ends it immediately. Waiters whose connection has closed are
+  // dropped to make space, without a call to their callbacks.
   void add(Waiter waiter);
-  // Completes the waiters that are satisfied by the new metadata epoch.
+  // Reports a new metadata epoch, and ends the waiters whose `above` is less than `epoch`.
   void reached(Epoch epoch);
   // Ends the waiters whose deadline is at or before `monotonic`.
   void expire(MonotonicTime monotonic);
   // Ends all waiters.
   void stop();
-  // Empty if there are no waiters.
+  // Returns nullopt if there are no waiters.
   [[nodiscard]] std::optional<MonotonicTime> earliest_deadline() const;
 
  private:

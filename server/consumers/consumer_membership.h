@@ -2,7 +2,8 @@
 
 // The membership and rebalance state machine of a consumer group, used by its coordinator
 // (coordinator.h). As in Kafka, each rebalance starts a new generation. Streams and shards are
-// Kafka's topics and partitions.
+// Kafka's topics and partitions. "Leader" means the member that computes the assignment, not a Raft
+// leader.
 
 #include <atomic>
 #include <cstddef>
@@ -24,7 +25,7 @@ namespace lignum::server {
 
 // The reason why a consumer's request is refused.
 enum class CoordinatorError : std::uint8_t {
-  kNotCoordinator,    // retry at the leader of the shard that stores the consumer group
+  kNotCoordinator,    // retry at the Raft leader of the shard that stores the consumer group
   kUnavailable,       // retry; a commit may have happened
   kUnknownMember,     // join as a new member
   kOtherGeneration,   // join again
@@ -50,19 +51,20 @@ struct MemberIdentity {
   std::string member{};
   // The static member id, which survives restarts (KIP-345).
   std::optional<std::string> instance{};
+  // The generation that the consumer believes to be current; -1 if it has none.
   std::int32_t generation = -1;
-  // The user who sends a commit. Empty in a cluster without users.
+  // The authenticated user who commits offsets. An empty string in a cluster without users.
   std::string user{};
 };
 
 struct JoinParams {
-  // The joining member, without an assignment. Its id is empty if it is new.
+  // The joining member, without an assignment. A new member has an empty id.
   schema::ConsumerMember member;
   // Must be the same for all members, such as "consumer" or "connect".
   std::string protocol_type;
   // Becomes true when the client has disconnected. May be null.
   std::shared_ptr<const std::atomic<bool>> closed{};
-  // The user who sends the request. Empty in a cluster without users.
+  // The authenticated user who sends the request. An empty string in a cluster without users.
   std::string user{};
 };
 
@@ -71,8 +73,9 @@ struct Generation {
   std::int32_t number = 0;
   // The assignment protocol that was chosen.
   std::string protocol;
-  // The member that assigns the shards, and the one that gets this reply.
+  // The id of the member that assigns the shards.
   std::string leader;
+  // The id of the member that gets this reply.
   std::string member;
   struct Peer {
     std::string id;
@@ -80,7 +83,7 @@ struct Generation {
     // The member's metadata for `protocol`.
     std::string data;
   };
-  // Filled in only for the leader.
+  // All members of the generation. Filled in only in the reply to the leader.
   std::vector<Peer> peers;
 };
 
@@ -89,7 +92,7 @@ struct Assignment {
   std::string member;
   // Opaque to the server.
   std::string data;
-  // The shards that the front end decoded from `data`, for display.
+  // The shards that the Kafka protocol handler decoded from `data`, for display.
   std::vector<ShardKey> shards{};
 };
 
@@ -110,9 +113,11 @@ class ConsumerMembership {
   enum class Phase : std::uint8_t { kEmpty, kJoining, kAssigning, kStable };
 
   static constexpr std::size_t kMembersMax = 1000;
+  // Maximum number of assignment protocols that one member may offer.
   static constexpr int kProtocolsMax = 32;
   // Maximum total size of the members' join metadata.
   static constexpr std::size_t kBytesMax = std::size_t{2} << 20;
+  // The range of session timeouts that a member may request.
   static constexpr std::int32_t kSessionMinMs = 1000;
   static constexpr std::int32_t kSessionMaxMs = 3'600'000;
   // Delay of the first rebalance, so that members that start together share it.
@@ -124,15 +129,17 @@ class ConsumerMembership {
   // Resumes a stored generation. All session timeouts restart.
   ConsumerMembership(const schema::ConsumerMembers& stored, MonotonicTime now);
 
-  // A new member gets `new_id`, which must never have been used. Replies when the rebalance is
-  // complete.
+  // Handles Kafka's JoinGroup. A new member gets `new_id`, which must never have been used. Replies
+  // when the rebalance is complete.
   void join(JoinParams params, std::string new_id, MonotonicTime now,
             CoordinatorCallback<Generation> callback);
-  // Replies with the member's assignment. Only the leader's `assignments` count.
+  // Handles Kafka's SyncGroup. Replies with the member's Assignment::data. `assignments` is ignored
+  // unless the member is the leader.
   void sync(const MemberIdentity& claim, std::vector<Assignment> assignments, MonotonicTime now,
             CoordinatorCallback<std::string> callback);
+  // Renews the member's session. Fails with kRebalancing if the member must join again.
   [[nodiscard]] CoordinatorResult<void> heartbeat(const MemberIdentity& claim, MonotonicTime now);
-  // The claim needs an id or an instance; its generation does not matter.
+  // Removes a member. `claim` must have a member id or an instance id; its generation is ignored.
   [[nodiscard]] CoordinatorResult<void> leave(const MemberIdentity& claim, MonotonicTime now);
   // Checks whether offsets may be committed: by a member of this generation, or by any client while
   // there are no members.
@@ -141,13 +148,14 @@ class ConsumerMembership {
 
   // Removes members whose sessions have expired, and ends phases that have timed out.
   void on_timer(MonotonicTime now);
-  // Returns the earliest time at which on_timer() may have work. Empty: never.
+  // Returns the earliest time at which on_timer() may have work, or nullopt if there is none.
   [[nodiscard]] std::optional<MonotonicTime> deadline() const;
-  // Replies to all pending requests. Only the destructor may be called afterwards.
+  // Fails all pending requests with kNotCoordinator. Only the destructor may be called afterwards.
   void resign();
 
-  // Returns the members, encoded as StoredConsumers::members, if they need to be stored. Returns
-  // nothing more until the owner reports the outcome with saved().
+  // If the membership must be stored, returns the value for StoredConsumers::members: record()
+  // serialized, or an empty string if there are no members. Otherwise returns nullopt, as it also
+  // does until the owner has reported the outcome of the previous write with saved().
   [[nodiscard]] std::optional<std::string> take_unsaved(MonotonicTime now);
   void saved(CoordinatorResult<void> outcome, MonotonicTime now);
   // True if there are no members and nothing is left to store.
@@ -159,8 +167,10 @@ class ConsumerMembership {
   [[nodiscard]] schema::ConsumerMembers record() const;
   // The approximate memory use of the members, excluding their assignments.
   [[nodiscard]] std::size_t bytes() const { return bytes_; }
+  // Returns the amount that `member` adds to bytes().
   [[nodiscard]] static std::size_t bytes_of(const schema::ConsumerMember& member);
-  // Returns the size of the member that `member` would replace by joining.
+  // Returns bytes_of() for the existing member that `member` would replace by joining, which has
+  // the same member id or instance id. Returns 0 if there is none.
   [[nodiscard]] std::size_t bytes_replaced_by(const schema::ConsumerMember& member) const;
 
  private:

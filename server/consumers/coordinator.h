@@ -2,7 +2,9 @@
 
 // The coordinator of consumer groups, which handles membership and committed offsets as in Kafka.
 // Each consumer group is stored in one shard (partition) of an internal stream, called its home.
-// The leader of the data group, the Raft group that stores that shard, is the coordinator.
+// The leader of the data group, the Raft group that stores that shard, is the coordinator. A
+// ConsumerKey is a consumer group's name together with its home. A member is a consumer in a
+// consumer group, and its session lasts while it sends heartbeats.
 
 #include <cstddef>
 #include <cstdint>
@@ -39,8 +41,8 @@ struct ConsumerGroupLocation {
   ConsumerKey key;
   GroupId group;
 };
-// Returns where the consumer group `name` is stored. Empty if `table` does not have
-// kConsumersStream.
+// Returns where the consumer group `name` is stored. Returns nullopt if the internal stream
+// (kConsumersStream) is not in `table`.
 [[nodiscard]] std::optional<ConsumerGroupLocation> find_home(const net::RoutingTable& table,
                                                              const std::string& name);
 
@@ -49,18 +51,19 @@ struct ConsumerGroupView {
   ConsumerMembership::Phase phase = ConsumerMembership::Phase::kEmpty;
   schema::ConsumerMembers members;
   CommittedOffsets offsets;
-  // Time of the last commit or rebalance.
+  // Time of the last offset commit or rebalance.
   WallTime active{};
 };
 
 // Memory limits for consumer groups on a node, in bytes.
 struct ConsumerLimits {
-  // The stored offsets and members in one shard.
+  // The limit for the offsets and members that are stored in one shard.
   std::size_t shard_bytes = ConsumerTable::kShardBytesMax;
-  // The live members in one data group. Rejoining members may use up to twice as much.
+  // The limit for the live members, those with a session, in one data group. Rejoining members may
+  // raise the total to twice this limit.
   std::size_t member_bytes = std::size_t{32} << 20;
-  // Every replica charges the memory of stored data and live members to this pool. Empty: no
-  // accounting.
+  // Every replica charges the memory of stored data and live members to this pool. If unset, the
+  // memory is not charged.
   std::optional<net::Budget> memory{};
 };
 
@@ -72,25 +75,30 @@ struct ConsumerLimits {
 // election causes no rebalance.
 //
 // Every request fails with kNotCoordinator if this replica is not the leader, and with kUnavailable
-// if the shard is not open.
+// if the home shard has not been created in this data group. A `claim` is the identity that the
+// requesting consumer states. Each callback is called exactly once, on the reactor, and must not
+// call back into this object.
 class Coordinator {
  public:
   // Offsets expire after this long without members or commits.
   static constexpr std::int64_t kOffsetRetentionMs = std::int64_t{7} * 24 * 3'600'000;
   // A consumer group without members or offsets expires after this long, as in Kafka.
   static constexpr std::int64_t kEmptyRetentionMs = 600'000;
-  // Timeout for a commit or a leadership confirmation.
+  // Timeout for committing a Raft entry or confirming the leadership.
   static constexpr Duration kDeadline = 5 * kSecond;
+  // How often expired consumer groups and the offsets of deleted streams are removed.
   static constexpr Duration kCleanupInterval = 60 * kSecond;
 
+  // The functions that the owning data group provides.
   struct Hooks {
     // Proposes a command to the Raft log. EntryUse says whether the entry takes or frees disk
     // space; a full disk still accepts the latter.
     std::function<Result<LogId>(Payload, EntryUse)> propose;
     // True if it is certain that the stream was deleted.
     std::function<bool(StreamId)> is_deleted;
-    // Returns the highest append time of the entries that are at least `age_ms` old; empty if
-    // unknown. Age is measured by monotonic clocks, so a wrong wall clock expires nothing.
+    // Returns the highest append time (the leader's timestamp) of the entries that are at least
+    // `age_ms` old, or nullopt if it is unknown. Age is measured by monotonic clocks, so a wrong
+    // wall clock expires nothing.
     std::function<std::optional<WallTime>(std::int64_t age_ms)> appended_before;
   };
 
@@ -102,13 +110,15 @@ class Coordinator {
   void begin();
   // Fails pending joins and syncs, and drops the sessions. Called when the leadership ends.
   void end();
-  // Expires sessions and idle consumer groups. Returns when to call it next.
+  // Expires sessions and idle consumer groups. Returns when to call it next, or nullopt if this
+  // replica does not lead or no member has a deadline.
   std::optional<MonotonicTime> on_timer(const Now& now);
 
   // Updates the charge to the memory pool. Called on every replica after its state has changed.
   void charge_memory();
 
-  // Kafka's JoinGroup, SyncGroup, Heartbeat and LeaveGroup; see ConsumerMembership.
+  // Kafka's JoinGroup, SyncGroup, Heartbeat and LeaveGroup; see ConsumerMembership. The callback of
+  // sync() receives the member's assignment.
   void join(const ConsumerKey& key, JoinParams params, CoordinatorCallback<Generation> callback);
   void sync(const ConsumerKey& key, const MemberIdentity& claim,
             std::vector<Assignment> assignments, CoordinatorCallback<std::string> callback);
@@ -116,25 +126,27 @@ class Coordinator {
                                                   const MemberIdentity& claim);
   [[nodiscard]] CoordinatorResult<void> leave(const ConsumerKey& key, const MemberIdentity& claim);
 
-  // Replies when the offsets are on a majority of disks.
+  // Kafka's OffsetCommit. Calls `callback` when the offsets are on a majority of disks.
   void commit(const ConsumerKey& key, const MemberIdentity& claim, const CommittedOffsets& offsets,
               CoordinatorCallback<void> callback);
-  // Deletes a consumer group without members.
+  // Deletes a consumer group and its offsets. Fails with kHasMembers if it has members, and with
+  // kNotFound if it does not exist.
   void forget(const ConsumerKey& key, CoordinatorCallback<void> callback);
-  // Deletes the consumer group's offsets in `shards`. Replies when that is on a majority of disks.
+  // Deletes the consumer group's offsets in `shards`. Calls `callback` when the deletion is on a
+  // majority of disks.
   void forget_offsets(const ConsumerKey& key, const std::set<ShardKey>& shards,
                       CoordinatorCallback<void> callback);
 
   // Calls `callback` once this replica has confirmed its leadership. Only then are view() and
   // names() current: a partitioned leader would send consumers back to old offsets.
   void when_current(CoordinatorCallback<void> callback);
-  // Empty if the consumer group does not exist.
+  // Returns the state of a consumer group, or nullopt if it does not exist.
   [[nodiscard]] std::optional<ConsumerGroupView> view(const ConsumerKey& key) const;
   // These return single fields of view() at lower cost. The protocol type is empty if the consumer
   // group has never had members.
   [[nodiscard]] ConsumerMembership::Phase phase(const ConsumerKey& key) const;
   [[nodiscard]] std::string protocol_type(const ConsumerKey& key) const;
-  // The consumer groups in a shard, ascending.
+  // Returns the names of the consumer groups in a shard, in ascending order.
   [[nodiscard]] std::vector<std::string> names(ShardKey home) const;
 
  private:
@@ -152,7 +164,7 @@ class Coordinator {
   [[nodiscard]] bool has_capacity(const ActiveGroup& live,
                                   const schema::ConsumerMember& member) const;
   // Called after each membership change: stores the members, updates the accounting and sets the
-  // timer. Removes the entry if is_over().
+  // timer. Removes the map entry once its ConsumerMembership::is_over().
   void settle(ActiveGroups::iterator live);
   // Returns the members of a consumer group as they are stored.
   [[nodiscard]] schema::ConsumerMembers stored_members(const ConsumerKey& key) const;

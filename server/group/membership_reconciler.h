@@ -1,7 +1,9 @@
 #pragma once
 
 // Drives a Raft group's membership and leadership towards the placement in the cluster metadata.
-// Each group runs these classes on its reactor (event-loop thread).
+// The placement lists the nodes that should hold the group's replicas; a RoutingTable is an
+// immutable copy of that metadata. Each group runs these classes on its reactor (event-loop
+// thread).
 
 #include <cstdint>
 #include <functional>
@@ -25,23 +27,25 @@ namespace lignum::server {
 struct DesiredMembers {
   std::vector<ReplicaId> voters;
   std::vector<ReplicaId> learners;
-  // All other nodes are drained or removed, so the single entry of `voters` must vote alone.
+  // True if all other nodes are removed or being drained (emptied of their replicas), so the single
+  // entry of `voters` must vote alone.
   bool single_voter = false;
 };
 
-// Returns the next change from the membership `now` towards the desired one, or nothing if no
-// change is needed or possible yet. If fewer than three voters are desired, a second member stays a
-// learner, because as a voter it would only reduce availability. Learners are promoted once all of
-// them respond and are at most `lag_max` entries behind `last`. They are promoted in one change, so
-// that a group of one grows directly to three. A group shrinks only to `single_voter`, and only
-// while that replica responds.
+// Returns the next changes from the current membership `now` towards the desired one, `metadata`.
+// The list is empty if no change is needed or possible yet. `peers` is the leader's view of the
+// other members, and `last` is the leader's last index. If fewer than three voters are desired, a
+// second member stays a learner, because as a voter it would only reduce availability. Learners are
+// promoted once all of them respond and are at most `lag_max` entries behind `last`. They are
+// promoted in one change, so that a group of one grows directly to three. A group goes below three
+// voters only if `single_voter` is set, and only while the remaining voter responds.
 [[nodiscard]] std::vector<raft::MemberChange> next_member_changes(
     const raft::Membership& now, const DesiredMembers& metadata,
     std::span<const raft::PeerStatus> peers, Index last, std::uint64_t lag_max);
 
 // Returns the members that the cluster metadata assigns to `group`, except those whose address is
 // not known yet. Every node has a replica of the metadata group (the group that stores the cluster
-// metadata); those that should not vote are learners. Empty if `table` is null.
+// metadata); those that should not vote are learners. The lists are empty if `table` is null.
 [[nodiscard]] DesiredMembers desired_members(const net::RoutingTable* table, GroupId group);
 
 // Returns `wanted`, with existing members substituted for other replicas on the same nodes.
@@ -56,9 +60,10 @@ struct DesiredMembers {
 // Changes a group's membership to match the cluster metadata. Each new replica joins as a learner
 // and becomes a voter once it has caught up.
 //
-// Owned by a group; called on its reactor. Only the leader acts. It takes one step at a time and
-// retries every kTick until the membership matches. A member that is no longer desired stays
-// until its successor votes; the two are swapped in one joint consensus change.
+// Owned by a group; called on its reactor. Only the leader acts. It proposes one membership change
+// at a time and retries every kTick until the membership matches. A member that is no longer
+// desired stays until its replacement can become a voter; the two are swapped in one joint
+// consensus change.
 class MembershipReconciler {
  public:
   static constexpr Duration kTick = kSecond;
@@ -68,12 +73,13 @@ class MembershipReconciler {
 
   // The reconciler's access to the cluster metadata.
   struct ClusterMetadata {
-    // Returns the desired members according to the local metadata; empty if they are unknown.
+    // Returns the desired members according to the local metadata. The lists are empty if the
+    // members are unknown.
     std::function<DesiredMembers()> wanted = [] { return DesiredMembers(); };
     // Runs the task on this reactor once `wanted` reflects everything committed before the call.
     // Never runs it if that cannot be confirmed.
     std::function<void(Task)> when_current = [](const Task& /*task*/) {};
-    // Called once per tick for each learner that should become a voter but does not reply.
+    // Called once per kTick for each learner that should become a voter but does not reply.
     std::function<void(NodeId)> stalled = [](NodeId /*node*/) {};
   };
 
@@ -82,8 +88,8 @@ class MembershipReconciler {
 
   // True if the membership is the desired one.
   [[nodiscard]] bool complete() const;
-  // Takes the next step if this replica leads and a step is due. Returns when to call it again, or
-  // nothing if no member is missing.
+  // Starts the next membership change if one is due. Returns when to call it again, or nullopt if
+  // complete() is true or this replica is not serving as leader.
   std::optional<MonotonicTime> on_timer(const Now& now);
 
  private:
@@ -110,9 +116,9 @@ class MembershipReconciler {
 //
 // Every group has a preferred leader: the first replica that the cluster metadata assigns to it or,
 // if there is none, a voter chosen by the group's number. Any other leader transfers leadership
-// after the preferred leader has been ready for 30 s. This delay doubles each time, so a node that
-// keeps giving up leadership (because of a slow disk or a wrong clock) receives it less and less
-// often.
+// after the preferred leader has been ready, that is responsive and caught up, for 30 s. This delay
+// doubles after each transfer, so a node that keeps giving up leadership (because of a slow disk or
+// a wrong clock) receives it less and less often.
 //
 // Owned by a group; called on its reactor.
 class LeaderBalancer {
@@ -121,8 +127,8 @@ class LeaderBalancer {
   // The initial and the longest delay before leadership is transferred.
   static constexpr Duration kPause = 30 * kSecond;
   static constexpr Duration kPauseMax = kHour;
-  // The preferred leader may seem inactive for this long, because a leader forgets at every
-  // election timeout which members have replied.
+  // The preferred leader may seem unready for this long without restarting the delay, because a
+  // leader forgets at every election timeout which members have replied.
   static constexpr Duration kSilence = 2 * kSecond;
 
   // `wanted` returns the replicas that the cluster metadata specifies, the preferred leader first.
@@ -133,7 +139,7 @@ class LeaderBalancer {
   void on_tick(const Now& now);
 
  private:
-  // Another replica should lead, and can take over without a delay.
+  // True if `preferred` is another replica that is responsive and caught up.
   [[nodiscard]] bool successor_ready(ReplicaId preferred) const;
 
   [[nodiscard]] ReplicaId preferred() const;

@@ -5,8 +5,9 @@
 // A shard is Kafka's partition. A section is the contiguous offset range of a shard that one group
 // stores; moving the shard seals its section and starts a new one. A group's closed time is the
 // append time (the leader's timestamp) of its last applied entry; all later entries have later
-// times. A shard's hash chain is a running hash over its batches, used to compare logs. A reactor
-// is an event-loop thread; each group runs on one.
+// times. A shard's hash chain is a running hash over its batches, used to compare logs. A data
+// group is a group that stores shards. A trim deletes the oldest records of a shard. A reactor is
+// an event-loop thread; each group runs on one.
 
 #include <algorithm>
 #include <atomic>
@@ -49,7 +50,8 @@ struct ShardBounds {
   Offset next;  // the watermark: first offset not yet committed
   // Append time of the record before `next`, if there ever was one.
   std::optional<WallTime> last_append = std::nullopt;
-  // Append time of the record before `start`, if an older section has handed it over.
+  // Append time of the record before `start`. Set only if that record is the last one of the
+  // previous section and its time was passed on when the shard moved.
   std::optional<WallTime> before_start = std::nullopt;
   // The next section of the shard. Set if the bounds belong to a sealed section.
   std::optional<net::Section> successor = std::nullopt;
@@ -57,7 +59,8 @@ struct ShardBounds {
   // time in this shard.
   Duration event_time_lead{};
 
-  // The closed time of the shard, given that of its group.
+  // Returns the closed time of the shard, given that of its group. For a sealed section it is at
+  // most the time at which the next section begins.
   [[nodiscard]] WallTime closed_time(WallTime of_group) const {
     return successor ? std::min(of_group, successor->after) : of_group;
   }
@@ -83,31 +86,35 @@ struct Refusal {
 // The reply to a request that succeeded and returns no data.
 struct Done {};
 
-// Called exactly once, on the group's reactor, possibly inside the call that received it.
+// The callback that receives the result of a request. The group calls it exactly once, on the
+// group's reactor, possibly before the method that was given the callback returns.
 template <class T>
 using Reply = std::move_only_function<void(std::expected<T, Refusal>)>;
 
 struct AppendRequest {
   ShardKey shard;
-  // One record batch v2. Not shared, because the group fills in its base offset.
+  // One Kafka record batch (format v2). Its bytes must not be shared, because the group fills in
+  // its base offset.
   Payload batch;
   // The result of batch validation.
   BatchSummary summary;
   // If set, the append fails with kOffsetMismatch unless this is the shard's next offset.
   std::optional<Offset> expected_offset;
   MonotonicTime deadline{};
-  // How the producer continues after the shard has evicted its sequence state.
+  // How the producer continues after the shard has evicted the producer's sequence numbers: with a
+  // new producer ID or, as Kafka clients do, with a new epoch.
   EvictionRecovery eviction_recovery = EvictionRecovery::kNewId;
-  // For a shard that has moved: the records below this offset are known to be deleted.
+  // For a shard that has moved: the records below this offset are known to be deleted. A batch that
+  // is deduplicated by its content may be appended again if its first copy lies below this offset.
   Offset retained_from{};
-  // For clients without sequence numbers, whose batches a refusal would reorder. The append waits
-  // for a shard that is being opened or sealed and for a change of leadership, and follows a moved
-  // shard to its next group on this node.
+  // Set for clients without sequence numbers, whose batches would be reordered if one were refused
+  // and retried. Instead of failing, the append then waits while its shard is being opened or
+  // sealed or the leader changes, and follows a moved shard to its next group on this node.
   bool keeps_order = false;
-  // Once this is true, the append is dropped if it is still queued. May be null.
+  // Once the caller sets this flag, the append is dropped if it is still queued. May be null.
   std::shared_ptr<const std::atomic<bool>> abandoned = {};
-  // The user or client that is charged in fair queueing. The appends of one account keep their
-  // order.
+  // The authenticated user or the client that sent the append. Queued appends are served fairly
+  // across accounts. The appends of one account keep their order.
   std::string account{};
   // The append waits until this time, because its user has exceeded the write quota.
   // These times never decrease for one user, so the order of its appends is preserved.
@@ -121,40 +128,46 @@ struct AppendOutcome {
   Hash128 shard_chain;
   // True if the batch was already in the log, so the outcome is that of the first append.
   bool duplicate = false;
-  // The first offset that the shard keeps. Empty if it may lie in an older section.
+  // The first offset that the shard keeps. It is nullopt if that offset may lie in an older
+  // section.
   std::optional<Offset> start = std::nullopt;
 };
 
 struct ReadRequest {
   ShardKey shard;
   Offset from;
-  // Append time of the record before `from`, if the reader knows it.
+  // Append time of the record before `from`, if the reader knows it. The group compares it with its
+  // own record, to detect that the shard's history differs from what the reader has seen.
   std::optional<WallTime> after = std::nullopt;
+  // The size limit for the batches of the reply.
   std::size_t bytes_max = 0;
-  // Waits at the watermark until this time. Does not wait if it is in the past.
+  // If no committed record exists at `from` yet, the read waits for one until this time. A time in
+  // the past means no waiting.
   MonotonicTime deadline{};
   // One bit per log severity. Batches without a record of these severities are skipped.
   std::uint32_t level_mask = kLevelMaskAll;
-  // Filters the batches. May be null.
+  // A search that selects the batches to return. Null for a plain read.
   std::shared_ptr<SearchStep> search = {};
-  // Also replies once the group's closed time has reached this.
+  // If set, a waiting read also ends, even without records, once the group's closed time has
+  // reached this time.
   std::optional<WallTime> close;
-  // The reply contains everything that was appended before the request, on any node. kTimeout if no
-  // majority confirms that by `confirm_by`.
+  // If true, the reply reflects every append that was acknowledged before the request, on any node.
+  // The read fails with kTimeout if a majority has not confirmed the leader by `confirm_by`.
   bool linearizable = false;
   MonotonicTime confirm_by{};
-  // The reply has no batches. Its bounds show whether there are any.
+  // If true, the reply carries no batches. Its bounds show whether there are records to read.
   bool bounds_only = false;
-  // Once this is true, the read does not wait any more; see DataGroup::wake_reads(). May be null.
+  // The caller sets this flag and calls DataGroup::wake_reads() to end the wait early. May be null.
   std::shared_ptr<const std::atomic<bool>> canceled = {};
   // The request's memory reservation. It is grown for the batches of the reply, on the group's
-  // reactor. If memory is short, the reply has fewer batches, or is kOverloaded. May be null.
+  // reactor. If memory is short, the reply has fewer batches, or the read fails with kOverloaded.
+  // May be null.
   std::shared_ptr<net::Grant> memory = {};
 };
 
 struct ReadOutcome {
   std::vector<Entry> batches;
-  // `from` and `after` of the next read.
+  // The values for ReadRequest::from and ReadRequest::after that continue this read.
   Offset next;
   std::optional<WallTime> next_after;
   ShardBounds bounds;
@@ -166,19 +179,19 @@ struct OffsetsRequest {
   ShardKey shard;
   // Finds the first retained record that was appended at or after this time.
   std::optional<WallTime> at;
-  // The reply reflects everything appended before the request. kTimeout if no majority confirms
-  // that by `confirm_by`.
+  // If true, the reply reflects every append that was acknowledged before the request. The request
+  // fails with kTimeout if a majority has not confirmed the leader by `confirm_by`.
   bool linearizable = false;
   MonotonicTime confirm_by{};
   // Alternative to `at`: find the first retained record at or after this offset.
   std::optional<Offset> from = std::nullopt;
-  // Also returns the size of the shard.
+  // If true, the reply includes the size of the shard (OffsetsOutcome::bytes).
   bool with_bytes = false;
 };
 
 struct OffsetsOutcome {
   ShardBounds bounds;
-  // The offset that `at` or `from` selects. Empty if there is no such record.
+  // The offset that `at` or `from` selects, or nullopt if there is no such record.
   std::optional<Offset> offset;
   WallTime closed_time{};
   // Append time of the record at `offset`, if known.
@@ -187,10 +200,13 @@ struct OffsetsOutcome {
   std::uint64_t bytes = 0;
 };
 
+// The reply to a trim: `start` is the first offset that the shard now keeps.
 struct TrimOutcome {
   Offset start;
 };
 
+// The state of one shard. `last_append` is the append time of its last batch, and `chain` is its
+// hash chain after that batch.
 struct ShardStatusOutcome {
   ShardBounds bounds;
   std::uint64_t bytes = 0;  // also 0 if the size is currently unknown

@@ -3,10 +3,10 @@
 // Routes requests to the Raft groups on this node, and publishes the cluster metadata to all
 // threads.
 //
-// Data groups store shards (Kafka's partitions), and the metadata group stores the cluster
-// metadata. The group host owns all groups of the node, each in a HostedGroup. A reactor is an
-// event-loop thread; each group runs on one. A section is the contiguous offset range of a shard
-// that one group stores; moving the shard seals its section and starts a new one.
+// Data groups store the shards of streams (Kafka's partitions and topics), and the metadata group
+// stores the cluster metadata. The group host owns all groups of the node, each in a HostedGroup. A
+// reactor is an event-loop thread; each group runs on one. A section is the contiguous offset range
+// of a shard that one group stores; moving the shard seals its section and starts a new one.
 
 #include <atomic>
 #include <cstddef>
@@ -40,9 +40,10 @@ class MetaGroup;
 // Finds the group of a request and runs code on that group's reactor. Thread-safe.
 //
 // Owned by the group host; must outlive the connections. Two tables are replaced atomically while
-// the router is in use: the routing table, by the metadata group, and the table of hosted groups,
-// by the host. A reader keeps the version that it obtained. A group that could not be opened has a
-// HostedGroup without a Group; requests to it fail with the reason.
+// the router is in use: the routing table (the streams, and which groups and nodes store them), by
+// the metadata group, and the table of hosted groups, by the host. A reader keeps the version that
+// it obtained. A group that could not be opened has a HostedGroup without a Group; requests to it
+// fail with the reason.
 class Router {
  public:
   using TablePtr = std::shared_ptr<const net::RoutingTable>;
@@ -50,7 +51,8 @@ class Router {
   using HostedGroups = std::map<GroupId, HostedGroup*>;
   using HostedGroupsPtr = std::shared_ptr<const HostedGroups>;
 
-  // Called before any request. `hosted_group` must outlive the router.
+  // Sets the HostedGroup of the metadata group. Called before any request. `hosted_group` must
+  // outlive the router.
   void set_meta(HostedGroup* hosted_group) { meta_ = hosted_group; }
   // Sets the id of this node, and whether the cluster started with this node alone.
   void set_node(NodeId node, bool alone) {
@@ -76,20 +78,22 @@ class Router {
   [[nodiscard]] std::string cluster_token() const EXCLUDES(mutex_);
   // Called before the groups start.
   void set_cluster_token(const std::string& token) EXCLUDES(mutex_);
-  // The state of that token in this node's copy of the metadata group. May be called from any
+  // Whether this node's copy of the cluster metadata records that token as current, as replaced by
+  // a rotation (the operator's change to a new token), or not at all. May be called from any
   // thread.
   [[nodiscard]] TokenState token_state() const { return token_state_.load(); }
   void set_token_state(TokenState state) { token_state_.store(state); }
   // True if a rotation has replaced the token, or this node seems to have missed a rotation because
-  // most members present another key (ClusterLinks). The token then grants nothing here. May be
-  // called from any thread.
+  // most members present a TLS key derived from another token. The token then grants nothing here.
+  // May be called from any thread.
   [[nodiscard]] bool rejects_token() const {
     return missed_rotation_.load() || token_state() == TokenState::kRetired;
   }
   // Records whether this node has missed a token rotation. Returns the previous value.
   bool set_missed_rotation(bool missed) { return missed_rotation_.exchange(missed); }
 
-  // The users of the cluster, as far as this node knows; never null. May be called from any thread.
+  // The user accounts of the cluster with their keys and permissions, as far as this node knows;
+  // never null. May be called from any thread.
   using UsersPtr = std::shared_ptr<const AccessTable>;
   [[nodiscard]] UsersPtr users() const EXCLUDES(mutex_);
   // Called on the metadata group's reactor.
@@ -101,11 +105,12 @@ class Router {
   [[nodiscard]] bool knows_users() const { return users_confirmed_at_.load() != kUnconfirmed; }
   // True if users() contains all changes that were committed more than `age` ago.
   [[nodiscard]] bool knows_users_within(Duration age) const;
-  // Records that the metadata group has confirmed a read index requested at this time.
-  // Called on the metadata group's reactor.
+  // Records that the metadata group has confirmed, with a Raft read index requested at
+  // `requested_at`, that users() was current at that time. Called on the metadata group's reactor.
   void note_users_known(MonotonicTime requested_at) const;
-  // Rate-limits reports of the use of login keys to the metadata group: returns true at most 20
-  // times per second. May be called from any thread.
+  // Returns true if the caller may now report to the metadata group that a user's login key was
+  // used. Returns true at most 20 times per second. `monotonic` is the current time. May be called
+  // from any thread.
   [[nodiscard]] bool may_note_key(MonotonicTime monotonic) const;
 
   // Returns the sections of a shard of `stream`: those in the cluster metadata, and later ones
@@ -113,9 +118,11 @@ class Router {
   // called from any thread.
   [[nodiscard]] std::vector<net::Section> sections(const net::StreamRoute& stream,
                                                    ShardNumber shard) const;
+  // Returns the last of sections().
   [[nodiscard]] net::Section newest_section(const net::StreamRoute& stream,
                                             ShardNumber shard) const;
-  // A group has applied an entry that begins this section. May be called from any thread.
+  // Records that a local group has applied an entry that begins `section`, so that sections()
+  // includes it before the cluster metadata does. May be called from any thread.
   void learn_section(ShardKey shard, const net::Section& section) EXCLUDES(mutex_);
 
   // Sends a request through this node's internal client, which finds leaders and retries. The
@@ -126,9 +133,10 @@ class Router {
   using InternalClient = std::function<void(net::Call, Duration limit)>;
   void set_internal_client(InternalClient client) { internal_client_ = std::move(client); }
 
-  // Runs `use` on the reactor of `group`. If this node has no replica of it the refusal is
-  // kNotLeader and names a node that should have one. kHalted for a group that could not be opened,
-  // kNotFound for one that does not exist. Then `use` is not called.
+  // Runs `use` on the reactor of `group`. Otherwise returns a Refusal (an error with hints for the
+  // client) and does not call `use`. The error is kNotLeader, naming a node that should have a
+  // replica, if this node has none; kHalted if the group could not be opened; and kNotFound if the
+  // group does not exist.
   std::expected<void, Refusal> on_group(GroupId group,
                                         std::move_only_function<void(DataGroup&)> use) const;
   // Runs `use` on the reactor of the metadata group. If that group is not open yet, `use` is
@@ -138,14 +146,14 @@ class Router {
   // The newest table of hosted groups; never null. A hosted group stays valid after it was removed
   // from the table. May be called from any thread.
   [[nodiscard]] HostedGroupsPtr hosted_groups() const EXCLUDES(mutex_);
-  // May be called from any thread.
+  // Replaces the table of hosted groups. May be called from any thread.
   void set_hosted_groups(HostedGroupsPtr hosted_groups) EXCLUDES(mutex_);
   // Returns the HostedGroup of any group, including the metadata group. Null if this node has none.
   [[nodiscard]] HostedGroup* hosted_group(GroupId group) const EXCLUDES(mutex_);
   // The leader of the metadata group, if this node knows it. May be called from any thread.
   [[nodiscard]] std::optional<NodeId> meta_leader() const;
-  // Another node that should have a replica of `group`: each call names the next one. May be called
-  // from any thread.
+  // Returns another node that should have a replica of `group`, or nullopt if there is none.
+  // Successive calls rotate through these nodes. May be called from any thread.
   [[nodiscard]] std::optional<NodeId> other_replica_node(GroupId group) const;
   // The totals appended on this node, for the metrics.
   [[nodiscard]] AppendCounters& appended() { return appended_; }
@@ -171,7 +179,8 @@ class Router {
   AppendCounters appended_;
   mutable Mutex mutex_;
   TablePtr table_ GUARDED_BY(mutex_);
-  // Sections by stored key, until the cluster metadata lists them. Almost always empty.
+  // The sections from learn_section(), by net::stored_key() of shard and section number, until the
+  // cluster metadata lists them. Almost always empty.
   std::map<ShardKey, net::Section> learned_ GUARDED_BY(mutex_);
   std::atomic<bool> has_learned_ = false;
   std::string cluster_token_ GUARDED_BY(mutex_);

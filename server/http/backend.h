@@ -1,8 +1,10 @@
 #pragma once
 
 // State and services shared by all HTTP request handlers. Each handler receives a Backend, through
-// which it reaches the cluster and the node's caches. The internal clients are cluster clients that
-// run inside the node.
+// which it reaches the cluster and the node's caches. The internal clients are instances of the
+// client library (net/client/client.h) that run inside the node. A Caller holds the address and
+// credentials of a request's sender, and a user is the account that the sender has logged in to. A
+// stream is a named log and a shard one of its parts, like Kafka's topic and partition.
 
 #include <atomic>
 #include <chrono>
@@ -33,15 +35,15 @@
 
 namespace lignum::server::http {
 
-// Caches the state of all nodes as JSON. Many browsers may poll it, so the nodes are queried at
+// Caches the status of all nodes as JSON. Many browsers may poll it, so the nodes are queried at
 // most once per second. Thread-safe.
 class ClusterState {
  public:
   // `clients` must outlive this object.
   explicit ClusterState(const InternalClients& clients) : clients_(clients) {}
 
-  // Blocks for up to two seconds for each unresponsive node. `client` acts for the requesting user,
-  // and `own` is the state of this node.
+  // Returns the status of all nodes. Blocks for up to two seconds for each unresponsive node.
+  // `client` acts for the requesting user, and `own` is the status of this node.
   [[nodiscard]] Result<std::string> json(Client& client, const NodeStat& own) EXCLUDES(mutex_);
 
  private:
@@ -65,8 +67,8 @@ class ConsumerLags {
 
   // False until the cluster has had a consumer group. Contacts no other node.
   [[nodiscard]] bool in_use() const;
-  // Blocks for at most kTimeout, and returns null if the consumer groups cannot be listed in that
-  // time. Does not check permissions.
+  // Returns the consumer groups, or null if they cannot be listed within kTimeout. May block for
+  // that long. Does not check permissions.
   [[nodiscard]] Groups groups() EXCLUDES(mutex_);
 
  private:
@@ -80,6 +82,7 @@ class ConsumerLags {
   std::chrono::steady_clock::time_point fresh_until_ GUARDED_BY(mutex_);
 };
 
+// An existing stream and its number of shards.
 struct KnownStream {
   StreamId id;
   std::uint32_t shards = 0;
@@ -91,8 +94,9 @@ class KnownStreams {
  public:
   explicit KnownStreams(AccessLog& log) : log_(log) {}
 
-  // Returns the stream if the client may append to it. If it does not exist, it is created with the
-  // default settings, or the error is kNotFound if `create` is false.
+  // Returns the stream, or an error if the user of `client` may not append to it. A missing stream
+  // is created with the default settings if `create` is true; otherwise the call fails with
+  // kNotFound.
   [[nodiscard]] Result<KnownStream> find(const std::string& name, bool create, UserClient& client)
       EXCLUDES(mutex_);
   // Evicts a stream that an append has found to be deleted.
@@ -124,11 +128,13 @@ class RecentLines {
     Offset offset;
   };
 
-  // The capacity of each of the cache's two generations.
+  // The cache has a newer and an older generation. When the newer one reaches this many lines, it
+  // replaces the older one, whose lines are forgotten.
   static constexpr std::size_t kLinesMax = 100'000;
 
-  // `fingerprint` is a hash of the line, its labels and its time. A writer can craft a line for any
-  // hash, so a line of one stream must never match a line of another.
+  // Returns where the line was appended, or nullopt if it is not cached. `fingerprint` is a hash of
+  // the line, its labels and its time. A writer can craft a line for any hash, so a line of one
+  // stream must never match a line of another.
   [[nodiscard]] std::optional<Position> find(StreamId stream, std::uint64_t fingerprint)
       EXCLUDES(mutex_);
   void add(std::uint64_t fingerprint, const Position& position) EXCLUDES(mutex_);
@@ -143,8 +149,8 @@ class RecentLines {
 
 // Counts the writes that this node has rejected, for the metrics. Thread-safe.
 struct Rejections {
-  // Records in Loki and OTLP requests. Forbidden: the user may not write to the stream. Invalid:
-  // the record is malformed, or its stream cannot be created.
+  // These count records in Loki and OTLP requests. A record is forbidden if the user may not write
+  // to its stream, and invalid if it is malformed or its stream cannot be created.
   std::atomic<std::uint64_t> forbidden_records = 0;
   std::atomic<std::uint64_t> invalid_records = 0;
   // Requests from users above their write quota.
@@ -154,30 +160,31 @@ struct Rejections {
 // The dependencies of one request's handler.
 struct Backend {
   // A cluster client that bootstraps from this node, so every node serves every stream and requests
-  // survive leader changes. It has the caller's permissions.
+  // survive leader changes. It has the permissions of the request's sender.
   UserClient& client;
   KnownStreams& streams;
   RecentLines& recent_lines;
   ClusterState& cluster;
   ConsumerLags& consumers;
-  // Sends a request to the local node on behalf of the caller or of the node itself
+  // Sends a request to the local node on behalf of the given Caller, which may be the node itself
   // (Caller::kNode). Blocks briefly.
   std::function<wire::Response(const Caller&, wire::Request)> call_node;
   const Authenticator& authenticator;
   const Latencies& latencies;
-  // Logs changes made by HTTP clients, because the services see only the internal client.
+  // The handlers log administrative changes here, because the rest of the node sees only the
+  // internal client, not the request's sender.
   AccessLog& log;
   // Returns the number of open HTTP connections.
   std::function<std::size_t()> connections;
-  // Charged for everything that the request decodes and collects.
+  // Tracks the request's memory. The handler charges everything that it decodes and collects.
   net::MemoryMeter& memory;
   // Call this after `memory` has failed with kOverloaded and the handler has freed what it can.
   // Blocks until the request's memory reservation is large enough for another attempt; fails with
   // kOverloaded on timeout.
   std::function<Result<void>()> wait_for_memory;
-  // Counts the decoded records of this request against the user's write quota, and blocks until the
-  // quota allows them. Call it once, before the first append. Returns a reply if the request is
-  // refused instead.
+  // Counts `bytes`, the size of the request's decoded records, against the user's write quota, and
+  // blocks until the quota allows them. Call it once, before the first append. Returns nullopt if
+  // the write may proceed, and otherwise the HTTP reply that refuses it.
   std::function<std::optional<Reply>(std::uint64_t bytes)> admit_write;
   Rejections& rejections;
 
@@ -195,7 +202,7 @@ struct Backend {
     }
   }
 
-  // The state of this node.
+  // Returns the status of this node.
   [[nodiscard]] wire::StatReply stat(const Caller& caller) const {
     wire::Request request;
     request.mutable_stat();

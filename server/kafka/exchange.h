@@ -1,14 +1,16 @@
 #pragma once
 
-// One Kafka request from decoding to reply, and the facilities that its handler uses.
+// An Exchange is one Kafka request from decoding to reply. The connection's session (KafkaSession)
+// creates it, and the handler for the request type (handlers.h) does its work through it.
 //
-// Everything here runs on the connection's reactor. Work that runs elsewhere posts its result back
-// to it, so a handler needs no lock. A handler never accesses a socket or a clock directly.
+// Everything here runs on the connection's reactor (event loop thread). Work that runs elsewhere
+// posts its result back to the reactor, so a handler needs no lock. A handler never accesses a
+// socket or a clock directly.
 //
-// A reactor is an event loop thread. Handlers translate Kafka requests into requests of Lignum's
-// own (native) protocol, in which a topic is a stream and a partition is a shard. A section is the
-// contiguous offset range of a shard that one Raft group stores; moving the shard starts a new
-// section. The metadata group is the Raft group that stores the streams and users.
+// Handlers translate Kafka requests into requests of Lignum's own (native) protocol, in which a
+// topic is a stream and a partition is a shard. A section is the contiguous offset range of a shard
+// that one Raft group stores; moving the shard starts a new section. The metadata group is the Raft
+// group that stores the streams and users.
 
 #include <atomic>
 #include <cstddef>
@@ -66,8 +68,9 @@ struct ConnectionState {
     kAwaitsToken,    // after SaslHandshake 0: the next frame is the token, without a header
     kDone,
   };
-  // A batch of an idempotent producer that was refused, and may be sent again. The batches behind
-  // it get the same error, because librdkafka treats an out-of-order sequence as data loss.
+  // A batch of an idempotent producer that was refused with `error`, and may be sent again. The
+  // batches behind it get the same error, because librdkafka treats an out-of-order sequence as
+  // data loss.
   struct SequenceGap {
     std::int32_t sequence = 0;
     Code error = Code::kNone;
@@ -81,9 +84,11 @@ struct ConnectionState {
     std::size_t batches = 0;
   };
 
+  // The node's services and the state that all Kafka connections share.
   Broker& broker;
   // Limits and memory of all connections.
   const std::shared_ptr<net::RpcSession::Shared> shared;
+  // The client's address and credentials.
   Caller caller;
   // The address of this machine that the client has connected to, without the port.
   const std::string reached_at;
@@ -102,9 +107,11 @@ struct ConnectionState {
   std::string account{};
   // True if a compressed batch was validated since the last yield to the reactor.
   bool has_decompressed = false;
-  // After a reply that was empty for lack of memory: no fetch begins before this time.
+  // No Fetch request is served before this time. Set after a reply that was empty for lack of
+  // memory.
   MonotonicTime fetch_from{};
-  // Requests no longer wait: the node is stopping, or the client has closed its side.
+  // True if requests must no longer wait for records, because the node is stopping, or the client
+  // has closed its side.
   bool draining = false;
   // No further request is served. The connection is closed after the replies so far.
   bool closing = false;
@@ -123,7 +130,8 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   static constexpr Duration kCallTimeout = 5 * kSecond;
 
   // Delivers one result from any thread to the connection's reactor. If it is destroyed without
-  // being called, the result is empty: the group is not on this node, or has just been removed.
+  // being called, it delivers nullopt. That happens if the Raft group that was to reply is not on
+  // this node, or has just been removed.
   template <class T>
   class Completion {
    public:
@@ -152,7 +160,8 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
     Then then_;
   };
 
-  // `permission` is required on the streams that the request names.
+  // `link` is the state of the connection. The client needs `permission` on the streams that the
+  // request names.
   Exchange(std::shared_ptr<ConnectionState> link, RequestHeader header, Permission permission)
       : link_(std::move(link)), header_(std::move(header)), permission_(permission) {}
   virtual ~Exchange() = default;
@@ -161,15 +170,16 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
 
   // ---- For the session.
 
-  // Runs the handler. If the local cluster metadata would deny access or lacks a stream, it is
-  // first confirmed with the metadata group, because the user or the stream may be new.
+  // Runs the handler. If the local cluster metadata would deny access or lacks a stream, calls
+  // confirm() first, because the user or the stream may be new.
   void start();
   // True once the handler has dispatched the entire request, so that a later request cannot
   // overtake it.
   [[nodiscard]] bool is_dispatched() const { return started_ && !yielded_; }
-  // Null until the reply is ready. Empty if the client expects no reply.
+  // Returns the encoded reply, or null until it is ready. The vector is empty if the client expects
+  // no reply.
   [[nodiscard]] std::vector<Payload>* reply() { return reply_ ? &*reply_ : nullptr; }
-  // Ends a wait for records.
+  // Makes a handler that waits for new records reply now (see on_stop_waiting()).
   void stop_waiting_now();
 
   // The request's reservation in the node's memory pool. It is held until the request has ended,
@@ -189,17 +199,20 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   // only when confirm() completes.
   [[nodiscard]] const net::RoutingTable& table() const { return *table_; }
 
-  // False if table() or the users may be stale, because the metadata group has not responded.
+  // False if table() or the local list of users may be stale, because the metadata group has not
+  // responded.
   [[nodiscard]] bool is_current() const { return current_; }
   // Checks that the client satisfies `requirement`, and logs a refusal. If the metadata may be
   // stale, the error code is retriable.
   [[nodiscard]] Checked<void> check(const Requirement& requirement) const;
   // Returns the stream if the client has this request's permission on it.
   [[nodiscard]] Checked<const net::StreamRoute*> find_stream(const std::string& name) const;
-  // The milliseconds for which the client should pause, because its user is above its quota.
+  // The milliseconds for which the client should pause, because its user is above its byte rate
+  // quota for the direction `flow`.
   [[nodiscard]] std::int32_t throttle_ms(RateLimits::Flow flow) const;
 
-  // Returns a callback that delivers its result to `then` on the reactor.
+  // Starts a pending operation. Returns a callback for any thread, which passes its argument to
+  // `then` on the reactor and thereby completes the operation.
   template <class T>
   [[nodiscard]] Completion<T> back(Completion<T>::Then then) {
     ++open_;
@@ -207,11 +220,12 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   }
   // Calls `next`, instead of replying, once all operations started so far have completed.
   void then(Task next) { next_ = std::move(next); }
-  // Yields to the reactor, and then calls `rest`. Later requests wait for it.
+  // Lets the reactor run other work, and then calls `rest`. Later requests of the connection do not
+  // start before that call.
   void yield(Task rest);
   // Sets the callback that stop_waiting_now() calls, at most once.
   void on_stop_waiting(Task end_wait) { end_wait_ = std::move(end_wait); }
-  // Sets the reply, which is otherwise the handler's response.
+  // Sends these encoded bytes as the reply, instead of encoding Job::response.
   void reply_with(std::vector<Payload> buffers) { own_reply_ = std::move(buffers); }
 
   // Serves a native protocol request on this node, with the client's permissions. If `section` is
@@ -219,8 +233,9 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   void call_node(wire::Request request, Payload payload,
                  std::move_only_function<void(const wire::Response&)> then,
                  std::optional<net::Section> section = std::nullopt);
-  // Sends a native request to the node that can serve it, and retries as `call` specifies. It acts
-  // for the client's user, unless it names Caller::kNode.
+  // Sends a native request to the node that can serve it, and retries as `call` specifies. The
+  // request has the permissions of the client's user, unless its `acts_for` is set, for example to
+  // Caller::kNode for the permissions of the node itself.
   void call_cluster(net::Call call, Duration time_limit,
                     std::move_only_function<void(Result<wire::Response>)> then);
   // Checks with the metadata group that the local copy of the streams and users is current, and
@@ -250,7 +265,8 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   std::optional<std::vector<Payload>> reply_;
 };
 
-// An exchange with its messages. Its handler is the overload of serve() in handlers.h.
+// An Exchange with the decoded request and the response that the handler fills in. Its handler is
+// the overload of serve() in handlers.h.
 template <class Request>
 class Job final : public Exchange {
  public:
@@ -288,7 +304,8 @@ class Job final : public Exchange {
   void write_response(Writer& writer) override { writer(response); }
 };
 
-// Returns a shard of a stream that find_stream() has returned, or its error.
+// Returns the shard for `partition` of a stream that find_stream() has returned. Fails with a Kafka
+// error code if find_stream() failed or the partition does not exist.
 [[nodiscard]] std::expected<ShardKey, Code> shard_of(const Checked<const net::StreamRoute*>& stream,
                                                      std::int32_t partition);
 

@@ -4,7 +4,7 @@
 //
 // The session owns no socket: its connection feeds it bytes and sends its output through the
 // net::Session interface. A grant is a reservation in the node's memory pool, and an account is the
-// user or host that the reservation is charged to.
+// user or client IP address that the reservation is charged to.
 
 #include <atomic>
 #include <cstddef>
@@ -33,25 +33,31 @@ namespace lignum::server::kafka {
 // The server side of a Kafka connection (docs/kafka.md). See net::Session.
 //
 // Replies are sent in request order. As in Kafka, a request starts once all earlier ones have been
-// answered. Only Produce requests overlap, so that their batches share flushes.
+// answered. Only Produce requests overlap, so that their batches share disk flushes. A decoded
+// request is *waiting* until its predecessors and the rate quotas of its user allow it to start,
+// and then *running* as an Exchange.
 //
 //     bytes ─► ReadBuffer ─► waiting ─ quotas ─► running (exchange.h) ─► SendQueue ─► bytes
 //
 // Each request holds a memory grant of the client's account. The session stops reading while it
-// waits for a grant or is at a limit. It closes the connection only if it cannot reply, because a
-// request is malformed or too large, and then logs the reason.
+// waits for a grant or has reached one of the limits below. It closes the connection only if it
+// cannot reply, because a request is malformed or too large, and then logs the reason.
 class KafkaSession final : public net::Session {
  public:
   // The largest Produce request, as in Kafka; franz-go sends requests up to this size.
   static constexpr std::size_t kProduceBytesMax = std::size_t{100} << 20;
   // The largest request of any other type.
   static constexpr std::size_t kRequestBytesMax = std::size_t{8} << 20;
-  // Limits for requests in progress, and for replies that the client has not read yet.
+  // Limits for the number and the total size of the open (waiting or running) requests.
   static constexpr std::size_t kOpenMax = 64;
   static constexpr std::size_t kOpenBytesMax = std::size_t{32} << 20;
+  // No further request starts while this many bytes of replies have not been sent.
   static constexpr std::size_t kOutputBytesMax = std::size_t{64} << 10;
 
-  // `broker` must outlive all calls except that of the destructor.
+  // `broker` must stay alive while methods are called, but may be destroyed before the session.
+  // `shared` has the limits and memory pools of all connections. `wake` must make the connection
+  // call advance() soon, and may be called from any thread. The overridden methods are documented
+  // in net/wire/session.h.
   KafkaSession(Broker& broker, std::shared_ptr<net::RpcSession::Shared> shared,
                const net::ConnectionInfo& info, std::move_only_function<void()> wake);
   ~KafkaSession() override;
@@ -102,7 +108,8 @@ class KafkaSession final : public net::Session {
   [[nodiscard]] bool is_below_limits() const;
   // Updates the client's identity. Closes the connection if the user has too many connections.
   void update_identity();
-  // Starts the first request that waits. False if it has to wait longer.
+  // Starts the first request that waits. Returns false if there is none, or if it has to wait
+  // longer.
   [[nodiscard]] bool start_next();
   [[nodiscard]] bool is_within_rate(const Waiting& next);
   void start(Waiting request);
@@ -112,6 +119,7 @@ class KafkaSession final : public net::Session {
 
   const std::shared_ptr<ConnectionState> link_;
   net::SessionAccount account_;
+  // Returns true when advance() has used up its time slice on the event loop. May be null.
   const std::function<bool()> turn_is_over_;
   net::ReadBuffer input_;
   std::deque<Waiting> waiting_;
@@ -125,8 +133,10 @@ class KafkaSession final : public net::Session {
   bool broken_ = false;
   // True while the connection is counted as unauthenticated.
   bool unauthenticated_ = true;
+  // The number of requests received so far.
   std::uint64_t received_ = 0;
   net::RevocationTimer revocation_;
+  // These two detect a client that has stalled while sending a request or reading replies.
   net::Progress reading_;
   net::Progress writing_;
 };

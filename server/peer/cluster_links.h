@@ -43,16 +43,18 @@ namespace lignum::server {
 // Connects the groups of this node to those of the other nodes: sends and receives their messages,
 // and tracks the addresses and the clocks of the nodes.
 //
-// Owned by App. Created after the groups are opened and before they start; stopped after them.
+// Owned by App, the server's top-level object. Created after the groups are opened and before they
+// start; stopped after them.
 class ClusterLinks {
  public:
   struct Deps {
     // Runs this node's replicas of the groups. Must outlive this object.
     GroupHost& host;
+    // The node's reactors. send() selects one by its position in this vector.
     const std::vector<boost::asio::io_context*>& reactors;
     // host:port at which other nodes reach this one.
     std::string address;
-    // This node's failure domain. If it is empty, the node is its own zone.
+    // This node's failure domain, such as a rack. If the string is empty, the node is its own zone.
     std::string zone;
     // Identifies this start of the node, so that others can detect a stale copy of its data
     // directory.
@@ -61,20 +63,21 @@ class ClusterLinks {
     storage::Directory& root;
     // Addresses of the members, if this node has just joined.
     std::vector<std::pair<NodeId, std::string>> addresses;
-    // host:port where a member may be found if the addresses are out of date; may be empty.
+    // The host:port of a member to contact if the known addresses are out of date. May be empty.
     std::string seed_address;
     // Determines when unencrypted peers are trusted.
     AccessPolicy access;
-    // Protects connections to other nodes. Never returns null.
+    // Returns the current TLS settings for connections to other nodes. Never returns null.
     std::function<std::shared_ptr<const net::TlsClient>()> tls;
-    // The reply to a hello.
+    // The reply that this node sends to another node's hello.
     wire::HelloReply hello;
-    // Writes a line to the node's log.
+    // Writes a line to the node's diagnostic log.
     std::function<void(std::string)> report;
-    // The clocks of the machine.
+    // Reads the machine's wall clock and monotonic clock.
     std::function<Now()> clock;
-    // Receives how far the wall clock is ahead of the cluster's time. Empty if it is correct or the
-    // offset is unknown.
+    // Called periodically with how far this node's wall clock is ahead of the cluster's time, which
+    // is derived from the gossiped clock readings. The argument is nullopt if the clock is correct
+    // or its error is unknown.
     std::function<void(std::optional<Duration>)> correct_clock;
     // Called if this node runs on a stale copy of its data directory and must exit.
     std::function<void(const Error&)> outdated;
@@ -85,18 +88,19 @@ class ClusterLinks {
   // Sends a message to another node; it may be lost. Must be called on the reactor with the index
   // `reactor`.
   void send(std::size_t reactor, const net::PeerMessage& message) { peers_.send(reactor, message); }
-  // Returns the factory of sessions for nodes that connect to this one. This object must outlive
-  // the sessions.
+  // Returns the factory of sessions. A session handles one connection that another node has opened
+  // to this one. This object must outlive the sessions.
   [[nodiscard]] net::SessionFactory sessions() const;
   // Announces this node's address to the others. Called once the groups have started and
   // connections are accepted.
   void announce();
-  // Returns host:port, if it is known. May be called from any thread.
+  // Returns the host:port of `node`, or nullopt if it is unknown. May be called from any thread.
   [[nodiscard]] std::optional<std::string> address_of(NodeId node) const;
-  // False if the node has sent no gossip for more than two gossip periods. May be called from any
-  // thread.
+  // False if the node has sent no gossip for more than two gossip periods (12 seconds). May be
+  // called from any thread.
   [[nodiscard]] bool is_alive(NodeId node) const;
-  // How far this node's clock is ahead of those of the others, in µs; empty if there are none.
+  // Returns how far this node's wall clock is ahead of the cluster's time, or nullopt if there is
+  // no recent reading from another node.
   [[nodiscard]] std::optional<Duration> clock_ahead() const { return clocks_.own(clock_()); }
   // Gossips with the other nodes, and stores their addresses if they have changed. Called by the
   // main thread about once a second.
@@ -107,8 +111,10 @@ class ClusterLinks {
  private:
   GroupHost& host_;
   const net::NodeRoute self_;
-  // The gossip period after the first ticks, in which each node learns which clocks are wrong.
+  // A tick is one call of on_tick(). This is the gossip period, except that a new process gossips
+  // at each of its first ticks, to learn quickly which clocks are wrong.
   static constexpr int kTicksPerGossip = 5;
+  // The ticks without any message before report_silence() first logs, and between its repetitions.
   static constexpr int kTicksToSilence = 10;
   static constexpr int kTicksPerSilence = 60;
   static constexpr std::size_t kRefusalsMax = 100;
@@ -122,6 +128,7 @@ class ClusterLinks {
   void store_addresses();
   // Logs that no other node is reachable, after ten seconds and then every minute.
   void report_silence();
+  // Returns true if this reason for refusing a node should be logged; see refusals_.
   [[nodiscard]] bool is_new(const std::string& refusal) EXCLUDES(mutex_);
   // Decides whether the other end of an inbound connection may act as a node of the cluster.
   [[nodiscard]] Result<void> admit(const net::ConnectionInfo& info) const;

@@ -2,10 +2,11 @@
 
 // Outbound peer connections: PeerLink manages one, and Peers holds them all.
 //
-// ClusterLinks sends all messages to other nodes through them. A reactor is an event loop thread
-// that runs some of the node's Raft groups. A hello is the first message on a connection. To greet
-// a node is to connect to it and send it gossip: the addresses that this node knows, and a clock
-// reading. The token is the cluster's shared secret, from which the TLS keys are derived.
+// ClusterLinks, the node's component for all traffic with other nodes, sends every message through
+// them. A reactor is an event loop thread that runs some of the node's Raft groups. A hello is the
+// first message on a connection. To greet a node is to connect to it and send it gossip: the
+// addresses that this node knows, and a clock reading. The token is the cluster's shared secret,
+// from which the TLS keys are derived.
 
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/io_context.hpp>
@@ -40,7 +41,7 @@ struct DialedNode {
   bool loopback = false;
   // True if the node has refused a plaintext connection, because it requires proof of the token.
   bool wants_proof = false;
-  // The last attempt found a node with the key of another cluster.
+  // True if the last attempt found a node with the key of another cluster.
   bool had_other_key = false;
 };
 
@@ -61,18 +62,19 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   // Maximum number of connection attempts made only to greet a node.
   static constexpr int kGreetingsMax = 10;
 
-  // Must outlive the link. The functions are called on the reactor. They are copies of the
-  // functions in Peers::Options, which documents them.
+  // What a link needs from its owner; it must outlive the link. The functions are called on the
+  // reactor. They are copies of the functions in Peers::Options below, which documents them.
   struct Deps {
     boost::asio::io_context& reactor;
-    // The hello to a node.
+    // Returns the hello to send to a node.
     std::function<wire::Request(NodeId)> hello;
     std::function<std::vector<std::string>(NodeId)> addresses_of;
     std::function<void(const std::string&)> answered;
     std::function<net::PeerMessage(NodeId)> gossip;
     std::function<void(NodeId)> lost;
     std::function<void(NodeId)> gone;
-    // The other nodes refuse this one permanently (kCorrupt), because it is an old copy.
+    // Called if the other nodes refuse the local node permanently, because it runs on a stale copy
+    // of its data directory.
     std::function<void(const Error&)> outdated;
     std::function<Result<std::shared_ptr<const net::TlsClient>>(const DialedNode&)> protection;
     std::function<void(std::string)> report;
@@ -81,6 +83,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
 
   PeerLink(const Deps& deps, NodeId to);
 
+  // Sends `message`, and connects first if necessary. The message may be lost.
   void send(const net::PeerMessage& message);
   // Connects if necessary and sends gossip. Gives up after kGreetingsMax attempts.
   void greet();
@@ -97,17 +100,18 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
     kRefused,
     kEstablished,  // the connection was established and has since ended
   };
-  // Opens a TCP connection. Returns nothing if that fails.
+  // Opens a TCP connection. Returns nullopt if that fails.
   static boost::asio::awaitable<std::optional<boost::asio::ip::tcp::socket>> dial(
       std::shared_ptr<PeerLink> self, std::string address);
   // Runs one connection from dialing to its end.
   static boost::asio::awaitable<End> run_connection(std::shared_ptr<PeerLink> self,
                                                     std::string address);
-  // Returns the factory of the session on a connection that is open, encrypted or not.
+  // Decides whether the open `socket` needs TLS. Returns `plain`, or a factory that runs the same
+  // session inside TLS.
   [[nodiscard]] Result<net::SessionFactory> protect(const boost::asio::ip::tcp::socket& socket,
                                                     const std::string& address,
                                                     net::SessionFactory plain);
-  // The connection cannot be protected, so nothing was sent over it.
+  // Called if the connection needs TLS but cannot have it, so that nothing was sent over it.
   void on_unprotected(const std::string& address, const Error& why);
   void on_refusal(const std::string& address, const Error& why);
   void report_once(const std::string& problem);
@@ -123,7 +127,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   bool open_ = false;
   // The last attempt to dial was reset.
   bool reset_ = false;
-  // Accepted by the other node, or refused.
+  // Whether the other node has accepted the hello, and whether it has refused it.
   bool welcome_ = false;
   bool refused_ = false;
   // See DialedNode.
@@ -150,26 +154,29 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
 // The connections from this node to the others: one for each reactor and node, so that a group
 // sends from its own reactor without a lock.
 //
-// Owned by App; must outlive the groups. The functions in Options are called on reactors.
+// Owned by App, the server's top-level object; must outlive the groups. The functions in Options
+// are called on reactors.
 class Peers {
  public:
   struct Options {
-    // The hello to a node (inbound_session.h).
+    // Returns the hello to send to a node (inbound_session.h).
     std::function<wire::Request(NodeId)> hello;
     // Returns the candidate addresses of a node as host:port, best first (address_book.h).
     std::function<std::vector<std::string>(NodeId)> addresses_of;
-    // A member of the cluster has replied at this host:port.
+    // Called when a member of the cluster has replied at this host:port.
     std::function<void(const std::string&)> answered;
     // Returns the gossip message that greets a node.
     std::function<net::PeerMessage(NodeId)> gossip;
-    // Messages to this node were lost.
+    // Called when messages to the given node were lost.
     std::function<void(NodeId)> lost;
-    // The process of this node has ended: its machine refuses connections.
+    // Called when the process of the given node has ended: its machine refuses connections.
     std::function<void(NodeId)> gone;
-    // Another node reports that this node runs on a stale copy of its data directory.
+    // Called when another node reports that the local node runs on a stale copy of its data
+    // directory.
     std::function<void(const Error&)> outdated;
-    // Decides how to protect a connection. Null: plaintext. An error is reported, and the node
-    // counts as unreachable. Empty: always plaintext.
+    // Returns the TLS settings for a connection, or a null pointer for plaintext. If it returns an
+    // error, the error is reported and the dialed node counts as unreachable. If this function is
+    // not set, all connections use plaintext.
     std::function<Result<std::shared_ptr<const net::TlsClient>>(const DialedNode&)> protection;
     // Logs why a node cannot be reached, once per reason, and then that it is reachable again.
     // Called on the first reactor, which greets every node.
@@ -178,8 +185,8 @@ class Peers {
 
   Peers(const Options& options, const std::vector<boost::asio::io_context*>& reactors);
 
-  // Called on the reactor with the index `reactor`. The message is sent immediately or lost; see
-  // Env::send.
+  // Called on the reactor with the index `reactor`. Sends the message to the node that it is
+  // addressed to. Delivery is not guaranteed.
   void send(std::size_t reactor, const net::PeerMessage& message);
   // Connects to the node if necessary and sends it gossip. Gives up after PeerLink::kGreetingsMax
   // attempts. May be called from any thread.
@@ -193,7 +200,7 @@ class Peers {
     std::map<NodeId, std::shared_ptr<PeerLink>> links;
     bool stopped = false;
   };
-  // On the reactor; null once stopped.
+  // Returns the link to `node`, or null after stop(). Call on the reactor.
   [[nodiscard]] static PeerLink* link_to(ReactorLinks& reactor, NodeId node);
 
   net::ConnectionCounters counters_;

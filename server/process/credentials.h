@@ -3,8 +3,10 @@
 // The secrets of a node: the cluster token, the keys derived from it, and the certificate for
 // third-party clients.
 //
-// The token is the secret that all nodes of a cluster share, and it grants full access. A token
-// file contains 64 lowercase hexadecimal digits, optionally followed by white space.
+// The token is the secret that all nodes of a cluster share, and it grants full access. Third-party
+// clients are those that use ordinary TLS certificates, such as browsers and Kafka clients. App,
+// the server's top-level object, sets up all three at startup. A token file contains 64 lowercase
+// hexadecimal digits, optionally followed by white space.
 
 #include <functional>
 #include <memory>
@@ -35,14 +37,15 @@ namespace lignum::server {
 // file on every machine, so a node never overwrites it with a token received from a peer.
 class TokenFile {
  public:
-  // `path` is the path of `root`, which must outlive this object.
+  // `root` is the data directory, and `path` is its path. `root` must outlive this object.
   TokenFile(storage::Directory& root, std::string path) : root_(root), path_(std::move(path)) {}
 
   // Loads the token. `given` is the path from --token-file, and may be empty. That file is used if
   // the data directory has no token file or the node belongs to no cluster yet; otherwise the data
   // directory's file is used. Fails like read_token().
   [[nodiscard]] Result<void> load(const std::string& given);
-  // Writes the file, unless the data directory has one. An empty token is not written.
+  // Writes `token` to the data directory, unless load() has used the file there or an earlier call
+  // has written it. An empty token is not written.
   [[nodiscard]] Result<void> store(const std::string& token);
 
   // The token from the data directory or --token-file; empty if there is neither.
@@ -70,11 +73,12 @@ class NodeKeys {
 
   // The TLS settings for accepted connections.
   [[nodiscard]] const std::shared_ptr<net::TlsServer>& server() const { return server_; }
-  // For connections to other nodes of the cluster. Null without keys.
+  // The TLS settings for connections to other nodes. Null until learn() has received a token.
   [[nodiscard]] std::shared_ptr<const net::TlsClient> client() const EXCLUDES(mutex_);
-  // Null without a token.
+  // The keys derived from the token. Null until learn() has received a token.
   [[nodiscard]] std::shared_ptr<const net::ClusterKeys> keys() const EXCLUDES(mutex_);
-  // The cluster's public key, for connection strings. Empty without a token.
+  // The cluster's public key, which clients put into their connection strings to verify the
+  // cluster. Empty until learn() has received a token.
   [[nodiscard]] std::string public_key() const EXCLUDES(mutex_);
 
  private:
@@ -85,13 +89,15 @@ class NodeKeys {
 };
 
 // Returns the names and addresses by which clients reach this node: localhost, the machine's name,
-// the hosts of `listen`, `advertise` and `http`, and tls.names.
+// the hosts in the options `listen`, `advertise` and `http`, and the entries of `tls_names`.
 [[nodiscard]] std::vector<std::string> names_of_node(const Options& options);
 
 // Manages the certificate that a node presents to third-party clients such as browsers and curl:
-// either the operator's, which is reloaded when its files change, or one signed by the cluster.
+// either the operator's, which is reloaded when its files change, or one that the node signs with
+// the cluster's keys.
 //
-// A chain that has expired, is not yet valid or expires soon is reported, but still served.
+// A certificate chain that has expired, is not yet valid or expires soon is reported, but still
+// served.
 //
 // Owned by App. Not thread-safe, except for status().
 class CertificateManager {
@@ -100,14 +106,16 @@ class CertificateManager {
   CertificateManager(const Options& options, net::TlsServer& server,
                      std::function<void(const std::string&)> report);
 
-  // Installs the first certificate. Fails with kInvalidArgument if the files cannot be used. `keys`
-  // may be null; the node then serves no third-party clients until it has keys.
+  // Installs the first certificate in `server`. Fails with kInvalidArgument if the operator's
+  // certificate files cannot be used. `keys` may be null; without such files the node then serves
+  // no third-party clients until on_tick() receives keys. `now` is the wall-clock time.
   [[nodiscard]] Result<void> start(const net::ClusterKeys* keys, TimeMs now);
-  // Called every few seconds. If changed files are invalid, reports that and keeps the old
-  // certificate.
+  // Reloads or renews the certificate if necessary. Called every few seconds. If changed files are
+  // invalid, reports that and keeps the old certificate.
   void on_tick(const net::ClusterKeys* keys, TimeMs now);
 
-  // The state at the last tick. Empty while there is no certificate. Any thread may call it.
+  // Returns the certificate's validity as of the last start() or on_tick(), or nullopt while there
+  // is no certificate. Any thread may call it.
   [[nodiscard]] std::optional<wire::CertificateStatus> status() const EXCLUDES(mutex_);
 
  private:
@@ -137,7 +145,7 @@ class CertificateManager {
   std::string reported_;
   // The validity period of the chain in use.
   std::optional<net::ChainValidity> validity_;
-  // The last warning about it, and when that was reported.
+  // The last warning about that period, and when that was reported.
   std::string warning_;
   TimeMs warned_at_ = 0;
   mutable Mutex mutex_;

@@ -4,6 +4,9 @@
 // divided.
 //
 // A group is a Raft group. Data groups store the records and the state of Kafka consumer groups.
+// The state database is the node's LevelDB database. Callers are the external clients of the
+// server, and internal clients are the node's own front ends, such as HTTP, which send requests for
+// those callers. The server creates one Resources object at startup.
 
 #include <cstddef>
 #include <cstdint>
@@ -33,8 +36,8 @@ namespace lignum::server {
 // The user that the process runs as: its name, or its number if it has none.
 [[nodiscard]] std::string user_name();
 
-// Returns `path` as an absolute path, for logs and `stat`, whose readers have other working
-// directories.
+// Returns `path` as an absolute path, for log messages and status output, whose readers have other
+// working directories.
 [[nodiscard]] std::string absolute_path(const std::string& path);
 
 // The soft limit on open files, before and after raise_file_limit().
@@ -45,7 +48,7 @@ struct FileLimit {
 // Raises the soft limit to the hard limit. Call it early; child processes inherit the limit.
 FileLimit raise_file_limit();
 
-// File descriptors reserved for storage: one per 64 MiB segment, two per group, and some for the
+// File descriptors reserved for storage: one per 64 MiB log file, two per group, and some for the
 // state database.
 inline constexpr std::size_t kReservedFiles = 4096;
 
@@ -57,7 +60,7 @@ inline constexpr std::size_t kReservedFiles = 4096;
 // The memory limits of the process and its components. limits.memory covers the whole process and
 // is divided once, at startup:
 //
-//     fixed         code, threads, the state database, log indexes
+//     fixed         code, threads, the state database, tables that locate log entries
 //     scratch       batches that the I/O threads decompress for validation
 //     cache         the newest records of every group, for tailing readers
 //     search_index  the search index that is being built
@@ -74,15 +77,17 @@ struct MemoryPlan {
 
   // The memory limit of the process. All sizes here are in bytes.
   std::uint64_t total = kDefault;
-  // The sum of the parts. It exceeds `total` if `total` cannot hold the smallest useful pools.
+  // The sum of the parts in the table above. It exceeds `total` if `total` cannot hold the smallest
+  // useful pools.
   std::uint64_t planned = 0;
+  // These four are the parts of the same names in the table above.
   std::size_t callers = 0;
   std::size_t internal = 0;
   std::size_t logins = 0;
   std::size_t search_index = 0;
   // The size of the record cache of each group.
   std::size_t cache = 0;
-  // The limit for the stored offsets and members of consumer groups in one shard.
+  // The limit for the stored offsets and members of consumer groups in one shard (partition).
   std::size_t consumer_shard = 0;
   // The limit for the live members of consumer groups in one data group.
   std::size_t consumer_members = 0;
@@ -91,7 +96,7 @@ struct MemoryPlan {
 };
 
 // Divides the memory among the components of a node with `groups` groups. `requested` is the
-// setting limits.memory. If it is empty, the total is kDefault, but at most three quarters of
+// setting limits.memory. If it is nullopt, the total is kDefault, but at most three quarters of
 // `limit`, the result of memory_limit().
 [[nodiscard]] MemoryPlan plan_memory(std::optional<std::uint64_t> requested, std::uint64_t limit,
                                      std::uint32_t groups);
@@ -104,8 +109,8 @@ void trim_malloc(const MemoryPlan& plan);
 
 // Returns the memory of the machine, or the limit of its control group (container or service) if
 // that is lower. Control groups are nested, and the lowest limit counts. Reads versions 1 and 2,
-// also side by side. `root` contains /proc and the mounted control groups; tests use another one.
-// 0: unknown.
+// also side by side. `root` contains /proc and the mounted control groups; tests pass another
+// directory. Returns 0 if the limit is unknown.
 [[nodiscard]] std::uint64_t memory_limit(const std::filesystem::path& root = "/");
 
 // Raises the open file limit and divides the memory. Warns if the settings exceed what is
@@ -120,11 +125,12 @@ class Resources {
   // The maximum number of client connections.
   [[nodiscard]] std::size_t connections() const { return connections_; }
   [[nodiscard]] const MemoryPlan& memory() const { return memory_; }
-  // The resource pools shared by all callers.
+  // The limits on memory and concurrent work that all connections share.
   [[nodiscard]] const net::Budgets& budgets() const { return budgets_; }
 
-  // Returns memory that malloc retains after a burst to the OS. `traffic` is the total of bytes
-  // received and sent since startup. Called about once a second.
+  // Gives the freed memory that malloc retains back to the OS, if the node is nearly idle or uses
+  // more than two thirds of its memory limit. `traffic` is the total of bytes received and sent
+  // since startup. Called about once a second.
   void release_memory(std::uint64_t traffic);
 
  private:

@@ -1,11 +1,13 @@
 #pragma once
 
-// Back pressure on a replica whose log cannot grow.
+// Back pressure on a replica (one node's member of a Raft group) whose log cannot grow.
 //
-// The log grows by segment files, which are prepared (zero-filled) in the background. A checkpoint
+// The log grows by segment files, which are prepared (preallocated) in the background. A checkpoint
 // is a synced write of the replica's state to LevelDB, and its backlog is the log applied since the
-// last one. An entry is staged once it has been handed to the log. The core is the Raft state
-// machine, and the reactor is the event loop thread that runs the replica.
+// last one. An entry is staged once it has been handed to the log. The core is the Raft algorithm
+// (raft::Core), and the reactor is the event loop thread that runs the replica. The reserve is a
+// small area at the end of every segment, kept for entries that must fit on a full disk, such as a
+// trim (a deletion of old records).
 
 #include <cstddef>
 #include <cstdint>
@@ -25,17 +27,17 @@ namespace lignum::server {
 // Decides whether a replica's log has space for more entries, and handles the lack of it.
 //
 // There is no space while the next segment is being prepared, while the checkpoint backlog is too
-// large, and on a full disk. Entries from the leader wait here if space is expected. Otherwise they
-// are dropped, and the leader retransmits them. A failed segment preparation is reported and
+// large, and on a full disk. Entries from the leader wait here if space is expected soon. Otherwise
+// they are dropped, and the leader retransmits them. A failed segment preparation is reported and
 // retried.
 //
 // Part of a replica; called on its reactor.
 class DiskSpaceGuard {
  public:
-  // Limit for entries from the leader that wait while a segment is prepared. Further ones are
-  // dropped; the leader sends them again.
+  // Limit for the bytes of entries from the leader that wait while a segment is prepared. Further
+  // ones are dropped; the leader sends them again.
   static constexpr std::size_t kIncomingBytesMax = std::size_t{32} << 20;
-  // How often the waiting entries are retried.
+  // How often the waiting entries are retried: every 500 microseconds.
   static constexpr Duration kIncomingPoll = Duration(500);
   // Pause before a failed preparation of a segment is repeated.
   static constexpr Duration kPrepareRetry = kSecond;
@@ -48,9 +50,9 @@ class DiskSpaceGuard {
     virtual ~Host() = default;
     // Passes a message to the core.
     virtual void step(raft::Message message) = 0;
-    // An entry found no space, so a wait for the disk begins.
+    // Called when an entry finds no space, so that the replica can time the wait for the disk.
     virtual void on_space_unavailable() = 0;
-    // The disk has made progress towards providing space.
+    // Called when the disk has made progress towards providing space.
     virtual void on_space_progress() = 0;
     // Requests that the replica wake up no later than this time.
     virtual void wake_by(MonotonicTime monotonic) = 0;
@@ -68,7 +70,7 @@ class DiskSpaceGuard {
 
   // Returns whether the log has space for another `bytes` of entries, in addition to the proposed
   // entries that are not staged yet. `use` says whether the entry eventually frees space, as a trim
-  // does; such an entry may use a reserve even if the disk is full.
+  // does; such an entry may use the reserve even if the disk is full.
   [[nodiscard]] storage::SpaceStatus space(std::size_t bytes, EntryUse use = EntryUse::kTakesSpace);
   // Counts the bytes of a proposed entry until on_staged() reports that all proposals are staged.
   void on_proposed(std::size_t bytes) { unstaged_bytes_ += bytes; }
@@ -77,13 +79,15 @@ class DiskSpaceGuard {
   // The error for requests refused because space() returned kNoSpace or kFailed.
   [[nodiscard]] Error error() const;
 
-  // True if an entry found no space and awaited() has not found any since.
+  // True from the time that space() returns anything but kReady until awaited() finds that the
+  // space has become available or has been refused.
   [[nodiscard]] bool missed() const { return missed_.has_value(); }
-  // Checks again for the missing space. Returns true if the disk may still provide it, because a
-  // segment or a checkpoint is being written.
+  // Checks again for the space that was missing (missed()). Returns true if the disk may still
+  // provide it, because a segment or a checkpoint is being written.
   [[nodiscard]] bool awaited();
 
-  // Passes a message on as soon as its entries have space, in the order of arrival.
+  // Passes a message from another replica to Host::step(). A message with entries is passed on once
+  // they have space, in the order of arrival, or is dropped if no space is expected.
   void receive(raft::Message message);
   // Passes on the waiting messages that now have space.
   void receive_waiting();
@@ -96,7 +100,8 @@ class DiskSpaceGuard {
   // Called when the preparation of a segment has failed, or works again. Logs the change, and
   // schedules a retry after a failure.
   void on_preparation();
-  // Repeats a failed preparation if that is due. Returns the time of the next attempt.
+  // Repeats a failed preparation if that is due. Returns the time of the next attempt, or nullopt
+  // if none is needed.
   [[nodiscard]] std::optional<MonotonicTime> retry_preparation(const Now& now);
 
  private:
@@ -113,7 +118,7 @@ class DiskSpaceGuard {
 
   // Bytes of the entries that are proposed and not staged.
   std::size_t unstaged_bytes_ = 0;
-  // The bytes that found no space, and the log's count of preparation steps at the last check.
+  // The bytes that found no space, and the value of Log::preparation_steps() at the last check.
   std::optional<std::size_t> missed_;
   std::uint64_t preparation_steps_ = 0;
 

@@ -1,11 +1,13 @@
 #pragma once
 
-// Background maintenance of a Replica: checkpoints and log cleaning.
+// Background maintenance of a Replica, one node's member of a Raft group: checkpoints and log
+// cleaning.
 //
 // A checkpoint is a synced write of the changes in a group's state to the state store (LevelDB). A
 // snapshot file holds a group's whole state at one index, so that the state can be rebuilt if the
 // store is lost. Cleaning frees the log segments that neither readers nor such a rebuild need any
-// more.
+// more. A snapshot is what a leader sends to a lagging follower: a snapshot file and the retained
+// log. Invariants such as D1 are listed in docs/invariants.md.
 
 #include <cstddef>
 #include <cstdint>
@@ -23,12 +25,12 @@
 
 namespace lignum::server {
 
-// The effect of a proposed log entry on disk usage: an append takes space, whereas a trim
-// eventually frees some. Entries that free space are still admitted if the disk is full
-// (storage::Log::housekeeping_space).
+// The effect of a proposed log entry on disk usage: an append takes space, whereas a trim, which
+// deletes old records, eventually frees some. Entries that free space are still accepted if the
+// disk is full (storage::Log::housekeeping_space).
 enum class EntryUse : std::uint8_t { kTakesSpace, kFreesSpace };
 
-// Bytes added to the payload of an entry when log bytes are counted.
+// The assumed overhead of one entry in bytes. An entry counts as its payload size plus this.
 inline constexpr std::size_t kLogEntryWeight = 192;
 
 // Schedules the checkpoints of a replica's state and the cleaning of its log.
@@ -36,18 +38,19 @@ inline constexpr std::size_t kLogEntryWeight = 192;
 // Part of a replica; called on its reactor (event-loop thread). A checkpoint starts once
 // kCheckpointLogBytes of log have been applied since the last one. The log after the last durable
 // checkpoint must be replayed at the next start and cannot be cleaned, and its state changes stay
-// in memory. It is therefore bounded (invariant D1): at the limit, new entries must wait
-// (backlogged()).
+// in memory. This backlog is therefore bounded (invariant D1): at kCheckpointBacklogMax, new
+// entries must wait (backlogged()).
 //
-// A routine checkpoint includes a snapshot file only if the log has segments to free, which
-// requires two snapshot files that are newer than those segments (invariant D2), or after
-// kCheckpointsPerSnapshotFileMax checkpoints without one.
+// A routine checkpoint includes a snapshot file in two cases. Either the log has segments to free,
+// which requires two snapshot files that are newer than those segments (invariant D2), or
+// kCheckpointsPerSnapshotFileMax checkpoints would otherwise pass without a snapshot file.
 class Housekeeper {
  public:
   static constexpr std::size_t kCheckpointLogBytes = std::size_t{32} << 20;
   static constexpr std::size_t kCheckpointBacklogMax = 2 * kCheckpointLogBytes;
   // Bounds the log that is replayed if the state store is lost: 1 GiB.
   static constexpr int kCheckpointsPerSnapshotFileMax = 32;
+  // The pause before a failed checkpoint is retried.
   static constexpr Duration kCheckpointRetry = kSecond;
 
   struct Deps {
@@ -57,9 +60,10 @@ class Housekeeper {
     StateMachine& machine;
     // The last entry applied to `machine`. Read at the start of each checkpoint.
     const AppliedPosition& applied;
+    // Writes the checkpoints and snapshot files.
     std::unique_ptr<Checkpoints> checkpoints;
     // Returns the index above which entries must not be cleaned, because a follower that is
-    // receiving a snapshot needs them next. Empty if there is none.
+    // receiving a snapshot needs them next. Returns nullopt if there is no such follower.
     std::function<std::optional<Index>()> pinned;
     // Called on the reactor after each checkpoint or cleaning.
     std::function<void()> ended;
@@ -72,19 +76,22 @@ class Housekeeper {
   void checkpoint_if_due();
   // Starts a checkpoint with a snapshot file, unless one is running or snapshot_file_current().
   void checkpoint();
-  // The newest checkpoint and the newest snapshot file have everything that is applied.
+  // True if the newest checkpoint and the newest snapshot file contain everything that is applied.
   [[nodiscard]] bool snapshot_file_current() const;
-  // Like checkpoint(), even if nothing was applied. Used when there is no usable snapshot file.
+  // Like checkpoint(), even if nothing was applied since the last one, but at most once per
+  // kCheckpointRetry. Used when there is no usable snapshot file.
   void make_snapshot_file();
-  // Starts nothing until restored(), because a snapshot is about to replace log and state.
+  // Suspends new checkpoints and cleaning until restored(), because a snapshot is about to replace
+  // log and state.
   void hold() { held_ = true; }
-  // The snapshot is installed. The state is that of `applied` and has its own snapshot file.
+  // Ends hold() once the snapshot is installed. The state is then that of Deps::applied and already
+  // has a snapshot file.
   void restored();
-  // Starts cleaning the log, unless it is running already.
+  // Starts cleaning the log, unless a cleaning is already running.
   void clean();
   // Starts no further cleaning. Checkpoints are still made.
   void stop() { stopping_ = true; }
-  // Starts nothing any more, because the replica has halted.
+  // Starts no further checkpoint or cleaning, because the replica has stopped for good.
   void halt() { halted_ = true; }
 
   // True if so much log waits for a checkpoint that new entries of the kind `use` must not be
@@ -94,7 +101,7 @@ class Housekeeper {
   // ago. Returns when to try again.
   MonotonicTime force_checkpoint();
   // If entries must wait (backlogged()) and the last checkpoint failed, returns its error: kNoSpace
-  // or kUnavailable.
+  // or kUnavailable. Otherwise returns nullopt.
   [[nodiscard]] std::optional<Error> stall() const;
   // The last checkpoint failed. A stopping replica then does not wait for a final checkpoint.
   [[nodiscard]] bool failed() const { return error_.has_value(); }

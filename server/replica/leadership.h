@@ -1,7 +1,7 @@
 #pragma once
 
 // Proactive leadership transfers and fast failover. Each Replica owns a Leadership object and
-// reports ticks, disk progress and the exit of other nodes to it.
+// reports Raft ticks, disk progress and the exit of other nodes to it.
 
 #include <cstddef>
 #include <cstdint>
@@ -24,25 +24,27 @@ namespace lignum::server {
 // stuck (an operation has not completed for too long), and when its node lacks current cluster
 // metadata. Followers would not notice the last two cases, because heartbeats continue. A follower
 // campaigns immediately when the leader's process has exited. All of this is only advice to the
-// core; safety does not depend on it.
+// core (raft::Core, the replica's Raft implementation); safety does not depend on it. A hand-over
+// is a leadership transfer.
 //
 // Part of a replica; called on its reactor (event-loop thread).
 class Leadership {
  public:
-  // How long a stop may spend on handing leadership over: enough for two attempts.
+  // How long a replica that is shutting down may spend on handing leadership over: enough for two
+  // attempts.
   static constexpr Duration kHandOverTimeout = kSecond;
-  // How many other voters a leader with a stuck disk asks to take over before it steps down. Each
-  // one gets an election timeout.
+  // How many other voters a leader with a stuck disk asks to take over before it steps down. The
+  // leader waits one election timeout for each voter.
   static constexpr std::size_t kStuckHandOversMax = 2;
   // Ticks until a leader with a stuck disk tries another transfer, if it did not have to step down.
   static constexpr raft::Ticks kStuckHandOverAgain = 100;
   // Delay between the exit of the leader's process and the first campaign. By then all members have
   // noticed the exit.
   static constexpr Duration kSuccessorNotice = 10 * kMillisecond;
-  // Time between the campaigns of two members.
+  // After such an exit the members campaign one after another, this far apart.
   static constexpr Duration kSuccessorPace = 60 * kMillisecond;
-  // How often one member campaigns after the leader's process has exited. The first campaign fails
-  // if another member has not noticed the exit yet.
+  // How many times one member campaigns after the leader's process has exited. The first campaign
+  // fails if another member has not noticed the exit yet.
   static constexpr std::uint32_t kSuccessorCampaigns = 4;
 
   // The disk operations that the replica is waiting for.
@@ -55,7 +57,7 @@ class Leadership {
     bool snapshot = false;
     // The number of completed snapshot reads, which shows progress.
     std::uint64_t snapshot_reads = 0;
-    // An entry has found no space in the log.
+    // An entry is waiting for disk space in the log.
     bool space = false;
     // This replica receives or installs a snapshot.
     bool restore = false;
@@ -69,7 +71,8 @@ class Leadership {
     // True if an entry has found no log space and the disk may still provide it, because a segment
     // or a checkpoint is being written.
     [[nodiscard]] virtual bool awaits_space() = 0;
-    // The core has received input, so its output must be drained.
+    // Asks the replica to process the core's pending output, because Leadership has called the
+    // core.
     virtual void schedule_pump() = 0;
     // Requests a call of on_timer() at this time or earlier.
     virtual void wake_by(MonotonicTime monotonic) = 0;
@@ -82,6 +85,7 @@ class Leadership {
     Duration tick{};
     Env& env;
     raft::Core& core;
+    // Decides when a wait for the disk has lasted too long.
     DiskWatchdog& disk;
   };
   Leadership(const Deps& deps, Host& host);
@@ -94,33 +98,39 @@ class Leadership {
   // Starts a leadership transfer, if this replica leads a group with other members.
   void begin_hand_over();
   [[nodiscard]] bool handing_over() const { return hand_over_until_.has_value(); }
-  // Tries the next candidate if the last one has failed. Gives up after kHandOverTimeout.
+  // Asks the next voter to take over if the previous transfer has failed. Gives up after
+  // kHandOverTimeout.
   void continue_hand_over();
+  // Ends the attempts, so that handing_over() returns false.
   void end_hand_over() { hand_over_until_.reset(); }
 
-  // The wall clock has stepped by this much against the monotonic one since the last entry.
+  // Reports that the wall clock has jumped by `by`, relative to the monotonic clock, since the last
+  // log entry. Logs a warning, and transfers leadership if another voter can take over.
   void on_clock_step(Duration by);
 
   // ---- A stuck disk (disk_watchdog.h).
 
   // Called every tick. If the disk is stuck, a leader transfers leadership, and steps down if no
-  // voter takes over. Other replicas do not campaign until the disk works again.
+  // voter takes over. A follower whose disk is stuck does not campaign until the disk works again.
   void watch_disk();
   // Reports that a disk operation of the kind `what` has completed.
   void on_disk_completion(DiskWait what);
-  // True if this replica has waited too long for its disk, which has been logged.
+  // True if this replica has waited too long for its disk. The condition has then been logged.
   [[nodiscard]] bool stuck() const { return stuck_; }
   // Describes the stuck disk for the operator.
   [[nodiscard]] std::string stuck_text() const;
-  // The replica has halted, so its waits no longer count for the node.
+  // Removes this replica from the DiskWatchdog's count of stuck replicas. Called when the replica
+  // has halted, that is, stopped after an error.
   void forget_disk();
 
   // ---- Exit of the leader's process.
 
-  // The process of `node` has exited. If that node led the group, schedules a campaign.
+  // Reports that the process of `node` has exited. If that node led the group, schedules a
+  // campaign.
   void on_gone(NodeId node);
+  // Reports that this replica's Raft role or known leader has changed.
   void on_role_change(const raft::RoleChange& change);
-  // Campaigns if that is due. Returns when to call this again.
+  // Campaigns if that is due. Returns when to call this again; nullopt if nothing is scheduled.
   [[nodiscard]] std::optional<MonotonicTime> on_timer(const Now& now);
 
  private:

@@ -1,11 +1,13 @@
 #pragma once
 
-// The write path of a replica's log, with group commit. A Replica passes the Raft core's persist
-// operations (entries, hard state, truncations, snapshots) to its LogWriter.
+// The write path of a replica's log, which batches many writes into one sync. The Raft algorithm
+// (raft::Core) requests disk writes as persist operations: entries, hard state (term and vote),
+// truncations and snapshots. A Replica passes them to its LogWriter.
 //
 // To stage an operation is to add it to the log in memory. A flush writes and syncs all staged
 // operations on a worker thread. The hash chain is a running hash over a group's entries, by which
-// replicas compare their logs.
+// replicas compare their logs. To restore is to install a snapshot from the leader, which replaces
+// the log. An entry's append time is when the leader accepted it.
 
 #include <atomic>
 #include <cstddef>
@@ -37,12 +39,12 @@ namespace lignum::server {
 //           no flush is running
 //
 // At most Log::kFlushesInFlightMax flushes run at a time, and they complete in order. Operations
-// staged meanwhile share the next flush (group commit).
+// staged meanwhile share the next flush.
 //
 // The installation of a snapshot (PersistOp.restore) is a flush of its own; no other flush runs at
 // the same time. When it is done, the new log replaces the old one, and the entries of the
-// operation are appended. If the disk has no space for it, the log must be opened again
-// (on_unreadable).
+// operation are appended. If the disk has no space for the snapshot, the replica must open the log
+// again (Events::on_unreadable).
 //
 // If a write fails, the process stops. If a flush lacks disk space or file descriptors, it is
 // retried every second; later flushes wait for it, and nothing is acknowledged meanwhile.
@@ -50,10 +52,11 @@ namespace lignum::server {
 // Owned by a replica; called on its reactor (event-loop thread).
 class LogWriter {
  public:
-  // The steps that install a snapshot. They run on a flush worker, one after the other.
+  // The work that installs a snapshot. A flush worker runs `before`, `job` and `after` in this
+  // order, and stops at the first error.
   struct Restore {
     Work before;
-    // From Log::take_restore().
+    // Makes the snapshot's log durable in place of the old log. From Log::take_restore().
     std::unique_ptr<storage::FlushJob> job;
     Work after;
   };
@@ -61,15 +64,16 @@ class LogWriter {
   class Events {
    public:
     virtual ~Events() = default;
-    // The entry is in the log, in memory. `chain` is the group's hash chain after it.
+    // The entry is in the log, in memory. `chain` is the hash chain's value after the entry.
     virtual void on_staged(const Entry& entry, const Hash128& chain) = 0;
     // The log was truncated and now ends with `last_kept`.
     virtual void on_truncated(Index last_kept) = 0;
     // `operation` and all earlier ones are durable. Its entries have been moved to the log.
     virtual void on_persisted(raft::PersistOp operation) = 0;
-    // True if nothing else uses the log, so a snapshot can be installed. Otherwise retry() is
-    // called later.
+    // True if nothing else uses the log, so a snapshot can be installed. After returning false, the
+    // replica must call retry() once the log is unused.
     [[nodiscard]] virtual bool may_restore() const = 0;
+    // Returns the work that installs the snapshot. Called after may_restore() returned true.
     [[nodiscard]] virtual Restore begin_restore() = 0;
     // The snapshot is durable, and its log has replaced the old one.
     virtual void on_restored() = 0;
@@ -82,7 +86,7 @@ class LogWriter {
     virtual void on_unreadable(const Error& error) = 0;
     // A write or sync of live data failed (after Env::disk_failed).
     virtual void on_disk_failed() = 0;
-    // Call on_timer() at this time.
+    // Asks the replica to call on_timer() no later than `monotonic`.
     virtual void wake_by(MonotonicTime monotonic) = 0;
   };
 
@@ -101,14 +105,16 @@ class LogWriter {
   // term were created here, so the writer stores the preceding hash chain value in them. All other
   // entries came from a leader; they must continue the log's chain and have rising append times.
   void stage(raft::PersistOp operation, std::optional<Term> own);
-  // Tries held operations again, after Events::may_restore returned false.
+  // Stages and flushes the operations that were held back because Events::may_restore returned
+  // false.
   void retry();
   // Starts a flush of the staged operations, unless the log prefers to wait for more.
   void launch();
 
-  // A flush is running.
+  // True if a flush is running.
   [[nodiscard]] bool flushing() const { return !flushes_.empty(); }
-  // The running flush installs a snapshot. Its duration depends on the size of the snapshot.
+  // True if the running flush installs a snapshot. Its duration depends on the size of the
+  // snapshot.
   [[nodiscard]] bool restoring() const {
     return !flushes_.empty() && flushes_.front().restored.has_value();
   }
@@ -116,7 +122,9 @@ class LogWriter {
   // flush. Returns false if none is needed.
   bool write_sync_marker();
 
-  // Does the work that is due. Returns the time at which to call it again, if any.
+  // Does what is due: retries a flush, writes a sync marker, or deletes the preallocated next
+  // segment of an idle log. Returns when to call on_timer() again, or nullopt if nothing is
+  // scheduled.
   std::optional<MonotonicTime> on_timer(const Now& now);
 
  private:
@@ -163,7 +171,7 @@ class LogWriter {
   std::vector<raft::PersistOp> staged_;
   // Running flushes, in order; at most Log::kFlushesInFlightMax.
   std::deque<PendingFlush> flushes_;
-  // How many of them wait for another attempt, and when it is.
+  // The number of flushes that wait for another attempt, and the time of that attempt.
   std::size_t waiting_ = 0;
   std::optional<MonotonicTime> retry_at_;
   // Set by the worker whose flush must wait, so that later flushes do not start.

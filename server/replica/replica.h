@@ -2,11 +2,15 @@
 
 // The replica: drives the Raft core of one group on one node.
 //
-// Terms used below. A reactor is an event-loop thread; each group runs on one. An entry's append
+// Terms used below. The core is raft::Core, the Raft algorithm without I/O; the state machine is
+// what committed entries are applied to. An entry is staged once it is handed to the log, and
+// durable once a flush has written and synced it. A trim deletes the oldest records of a shard
+// (Kafka's partition). A reactor is an event-loop thread; each group runs on one. An entry's append
 // time is the timestamp that the leader gives it; append times increase strictly within a group. A
 // checkpoint is a synced write of the group's state to LevelDB. A snapshot file holds a group's
 // whole state at one index. A replica admits entries while it leads and accepts proposals. A halted
-// replica has stopped for good, for example on corruption, while its node keeps running.
+// replica has stopped for good, for example on corruption, while its node keeps running. Invariants
+// such as A2 are listed in docs/invariants.md.
 
 #include <cstddef>
 #include <cstdint>
@@ -54,7 +58,7 @@ namespace lignum::server {
 class ReplicaOwner {
  public:
   virtual ~ReplicaOwner() = default;
-  // The known leader has changed. Empty if no leader is known.
+  // The known leader has changed. `leader` is nullopt if no leader is known.
   virtual void on_leader(std::optional<ReplicaId> leader) = 0;
   // This replica leads and has applied its own no-op, so admission may begin (invariant A2).
   virtual void on_admitting() = 0;
@@ -63,22 +67,25 @@ class ReplicaOwner {
   virtual void on_leadership_lost() = 0;
   // The replica has halted and will not serve again.
   virtual void on_halted() = 0;
-  // `entry` was applied to the state machine. Its waiters are called right after this.
+  // `entry` was applied to the state machine. Its waiters, the callbacks given to
+  // Replica::wait_for(), are called right after this.
   virtual void on_applied(const Entry& entry) = 0;
   // A snapshot replaced state and log, up to Replica::applied().
   virtual void on_restored() = 0;
-  // The timer has fired. Returns when to call this again. Empty: not needed.
+  // The replica's timer, which the owner shares (Replica::wake_by()), has fired. Returns when to
+  // call this again, or nullopt if no call is needed.
   virtual std::optional<MonotonicTime> on_timer(const Now& now) = 0;
 };
 
 // The dependencies and settings of a replica.
 struct ReplicaDeps {
   GroupId group;
-  // The result of read_initial_state() (initial_state.h).
+  // What the core starts from, as read from disk by read_initial_state() (initial_state.h).
   raft::InitialState boot;
   std::unique_ptr<storage::Log> log;
   // Makes a hard state durable. Called from a flush worker.
   std::function<Result<void>(const raft::HardState&)> save_hard_state;
+  // Writes the group's checkpoints and snapshot files.
   std::unique_ptr<Checkpoints> checkpoints;
   raft::Options raft;
   // Length of a tick of the core.
@@ -91,11 +98,12 @@ struct ReplicaDeps {
   TransferRateLimiter& pace;
   DiskWatchdog& disk;
   MaxAppendTime& max_append_time;
-  // How long the wall clock must keep a stable distance from the group's monotonic time before
-  // retention trusts it (ConfirmedClock). Only tests change this.
+  // How long the wall clock must keep a stable distance from the group's confirmed time (its age as
+  // measured by monotonic clocks) before retention trusts the wall clock (ConfirmedClock). Only
+  // tests change this.
   Duration clock_proof = ConfirmedClock::kProof;
-  // The log was repaired. It may lack records that other replicas had already deleted after a trim,
-  // although this replica's state does not contain that trim yet.
+  // True if the log was repaired from other members. It may lack records that other replicas had
+  // already deleted after a trim, although this replica's state does not contain that trim yet.
   bool repaired = false;
   // How fast the log is reread in the background to find corruption.
   ScrubRate scrub;
@@ -111,13 +119,15 @@ struct ReplicaStatus {
   Index applied;
   // The last entry that is synced to this node's disk.
   Index durable;
+  // The first and the last index that can be read from the log.
   Index log_first;
   Index log_last;
   // While a snapshot is being received: the last of its entries that has arrived. Otherwise 0.
   Index received;
   storage::Log::Usage usage;
   std::string corruption;  // empty if there is none
-  // Why the log cannot grow now, or that the disk is stuck. Empty if neither is true.
+  // Why the log cannot grow now, or a note that the disk is stuck. Empty if the log can grow and
+  // the disk responds.
   std::string error;
 };
 
@@ -167,11 +177,12 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   // reports when the replica can serve.
   void start();
   // Stops the replica: refuses proposals, transfers leadership if there are other voters (for at
-  // most a second), waits for running flushes, writes a final checkpoint and a sync marker, then
-  // calls `done`. Called once.
+  // most a second), waits for running flushes, writes a final checkpoint and a sync marker (a note
+  // in the log of how far it is flushed), then calls `done`. Called once.
   void stop(Task done);
 
-  // Handles a message from another replica of this group. It has been verified.
+  // Handles a message from another replica of this group. The caller must have verified the
+  // message.
   void receive(net::PeerMessage received);
   // The connection to `node` was lost, with the messages in flight.
   void unreachable(NodeId node);
@@ -181,26 +192,29 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
 
   [[nodiscard]] bool admitting() const { return admitting_ && !stopping_ && corruption_.empty(); }
   [[nodiscard]] bool halted() const { return !corruption_.empty(); }
-  // Why nothing is admitted: kNotLeader, kShuttingDown, or kHalted if the group has no other
-  // members.
+  // Returns the error for requests while admitting() is false: kNotLeader, kShuttingDown, or
+  // kHalted if the replica has halted and the group has no other members.
   [[nodiscard]] Error refusal() const;
-  // The node that leads the group. Empty if this replica leads or no leader is known.
+  // Returns the node that leads the group, or nullopt if this replica leads or no leader is known.
   [[nodiscard]] std::optional<NodeId> other_leader() const;
   // This replica is the only member of the group.
   [[nodiscard]] bool alone() const { return core_.alone(); }
   // This replica is the only member and admits appends. So its applied state contains everything
-  // that was ever acknowledged. (After all other members have left, it must be elected first.)
+  // that was ever acknowledged. (After all other members have left, the replica must be elected
+  // first.)
   [[nodiscard]] bool leads_alone() const { return alone() && admitting(); }
 
   // Returns whether the log has space for another `bytes` of entries, in addition to the proposed
-  // entries that are not staged yet. Also kPreparing while too much log waits for a checkpoint
-  // (kCheckpointBacklogMax).
+  // entries that are not staged yet. Returns kPreparing (retry soon) while the next log segment is
+  // being preallocated, and while too much log waits for a checkpoint (kCheckpointBacklogMax).
+  // `use` says whether the entry eventually frees space, as a trim does; such an entry may fit even
+  // on a full disk.
   [[nodiscard]] storage::SpaceStatus space(std::size_t bytes,
                                            EntryUse use = EntryUse::kTakesSpace) {
     return space_guard_.space(bytes, use);
   }
-  // If too much log waits for a checkpoint and the last attempt failed: its error, kNoSpace or
-  // kUnavailable. Otherwise empty. The next attempt follows within a second.
+  // Returns the error of the last checkpoint (kNoSpace or kUnavailable) if it failed and too much
+  // log waits for a checkpoint; otherwise nullopt. The next attempt follows within a second.
   [[nodiscard]] std::optional<Error> checkpoint_stall() const { return housekeeper_.stall(); }
   // The last checkpoint failed.
   [[nodiscard]] bool checkpoint_failed() const { return housekeeper_.failed(); }
@@ -215,8 +229,8 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   // Like propose(), with an append time of at least `time`. Used for entries whose purpose is to
   // advance closed_time().
   Result<LogId> propose_at_least(WallTime time, Entry entry);
-  // Calls `callback` with the outcome of the entry `id`. Fails with kOverloaded if there are too
-  // many waiters.
+  // Calls `callback` with the outcome of the proposed entry `id`: applied, definitely not in the
+  // log, or unknown, as at `deadline`. Fails with kOverloaded if there are too many waiters.
   Result<void> wait_for(LogId id, MonotonicTime deadline, Waiters::Callback callback);
   // Calls `callback` when the applied state contains everything that was committed in the group
   // before this call (Raft thesis 6.4), or with the error that prevents this. May call it
@@ -230,7 +244,8 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   // Makes the timer fire at this time or earlier.
   void wake_by(MonotonicTime monotonic) override;
 
-  // Halts the replica. `why` names file and byte if they are known.
+  // Halts the replica. `why` is the reason that status() shows; it should name the corrupt file and
+  // byte if they are known.
   void halt(std::string why);
   // Halts the replica because its log could not be read: it is corrupt, or the disk failed,
   // possibly transiently. The whole log is then scanned, and repaired if necessary.
@@ -240,19 +255,20 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   // True if the log was repaired from other members before this replica was created.
   [[nodiscard]] bool repaired() const { return repaired_; }
   // Closes the log and its files and frees the state. Called after a stop, when another Replica has
-  // taken over. Nothing else may be called after it.
+  // taken over. No other method may be called afterwards.
   void retire();
 
   // Starts a checkpoint with a snapshot file, unless one is running or snapshot_file_current().
   void checkpoint() { housekeeper_.checkpoint(); }
   // True if the newest checkpoint and the newest snapshot file contain everything that is applied.
   [[nodiscard]] bool snapshot_file_current() const { return housekeeper_.snapshot_file_current(); }
-  // Starts freeing the log segments that are no longer needed, unless it is running already.
+  // Starts freeing the log segments that are no longer needed, unless that work is already running.
   void clean() { housekeeper_.clean(); }
 
   [[nodiscard]] GroupId group() const { return group_; }
   // Distinguishes this group from an earlier one that had the same id.
   [[nodiscard]] GroupIncarnation incarnation() const { return incarnation_; }
+  // The index and term of the last applied entry.
   [[nodiscard]] LogId applied() const { return applied_.id; }
   // Append time of the last applied entry. Every later entry has a later one.
   [[nodiscard]] WallTime closed_time() const { return applied_.append_time; }
@@ -264,7 +280,7 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   // instead of wall clocks, which may be wrong.
   [[nodiscard]] ConfirmedClock& confirmed_clock() { return confirmed_clock_; }
   // Returns the largest amount by which the wall clocks of a majority of the voters are ahead of
-  // confirmed time. Empty if no majority has reported.
+  // confirmed time. Returns nullopt if no majority has reported.
   [[nodiscard]] std::optional<Duration> agreed_wall_ahead(const Now& now) const {
     return confirmed_clock_.agreed_ahead(core_.membership(), core_.self(), now);
   }
@@ -273,6 +289,7 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   [[nodiscard]] const Checkpoints& checkpoints() const { return housekeeper_.checkpoints(); }
   [[nodiscard]] const raft::Core& core() const { return core_; }
   [[nodiscard]] ReplicaStatus status() const;
+  // Returns the sizes of the replica's queues of unfinished work.
   [[nodiscard]] PendingCounts pending_counts() const;
   // Number of snapshots that followers have installed since this replica started.
   [[nodiscard]] std::uint64_t snapshots_sent() const { return sender_.sent(); }
@@ -335,9 +352,11 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   void send_or_defer(raft::Message message);
   // Sends the deferred messages if they are due. Otherwise returns when they will be.
   std::optional<MonotonicTime> send_commit_updates(const Now& now);
+  // Gives the core the entries that it asked for in order to send them to a follower.
   void supply(const raft::Fetch& fetch, Result<std::vector<Entry>> entries);
+  // Confirms to a former member that the committed membership no longer contains it.
   void on_leave_request(const net::LeaveRequest& request);
-  // The whole snapshot is staged and verified.
+  // The whole snapshot has been received and verified, but is not installed yet.
   void on_snapshot_ready(const net::SnapshotOffer& offer);
 
   void on_timer();
@@ -353,6 +372,8 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   }
   // Schedules the next tick if one is needed and none is scheduled.
   void count_time();
+  // Does all pending work: drains the core, starts a flush, applies committed entries and continues
+  // a stop. schedule_pump() runs it from a posted task.
   void pump();
   void on_role_change(const raft::RoleChange& change);
   void apply_committed();
@@ -372,6 +393,7 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   void observe_time(const net::PeerMessage& message);
   // The replica is stopping and no longer exchanges messages.
   [[nodiscard]] bool quiet() const { return stopping_ && !leadership_.handing_over(); }
+  // The phases of stop(): transfer leadership, end all message exchange, finish the disk work.
   void continue_hand_over();
   void go_quiet();
   void advance_stop();
@@ -406,8 +428,9 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   // Append time of the newest proposed entry.
   WallTime last_proposed_;
   // In the current leadership, the entries up to this index have an append time, or one reserved in
-  // early_append_times_. That list, oldest first, is for entries created by the core that a
-  // proposal followed before they were staged.
+  // early_append_times_. The core creates some entries itself, without a time. If a proposal
+  // follows such an entry before it is staged, an earlier time is reserved for the entry in that
+  // list, oldest first.
   Index timestamped_;
   std::vector<WallTime> early_append_times_;
   bool pump_posted_ = false;
@@ -419,7 +442,7 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   raft::Output output_;
   bool started_ = false;
   bool admitting_ = false;
-  // At most one for each follower.
+  // The messages that send_or_defer() has deferred, at most one for each follower.
   std::vector<raft::Message> commit_updates_;
   MonotonicTime commit_updates_at_;
   std::optional<MonotonicTime> tick_at_;

@@ -29,11 +29,12 @@ enum class LogFormat : std::uint8_t { kHuman, kJson, kLogfmt };
 inline constexpr std::array<std::string_view, 5> kLogLevels = {"trace", "debug", "info", "warn",
                                                                "error"};
 
+// The value of each setting. The initializers are the defaults.
 struct Options {
   // host:port on which the node accepts clients and other nodes.
   std::string listen = "127.0.0.1:7400";
-  // host:port for HTTP; "off" for none; "auto": port 7402 on the host of `listen` if that has port
-  // 7400, else none.
+  // host:port on which the node serves HTTP, or "off". With "auto", the node uses port 7402 on the
+  // host of `listen` if `listen` has port 7400, and otherwise serves no HTTP.
   std::string http = "auto";
   // The data directory.
   std::string data = "./lignum-data";
@@ -43,68 +44,71 @@ struct Options {
   // A file with the cluster's token, the shared secret by which nodes authenticate each other.
   // Needed by a node that has no token in its data directory.
   std::string token_file;
-  // host:port at which other nodes and clients reach this node. Empty: `listen`.
+  // host:port at which other nodes and clients reach this node. If empty, `listen` is used.
   std::string advertise;
   // The failure domain of this node, such as a rack or data center. If empty, the node is its own
   // failure domain.
   std::string zone;
   // The replicas of a node that has been unreachable for this long are rebuilt on other nodes.
   std::chrono::milliseconds replace_after = std::chrono::minutes(10);
-  // A node stops serving users if the metadata group (the Raft group that stores the users) has not
-  // confirmed for this long that the node's copy of the users is current. Empty: no limit.
+  // A node stops serving logged-in users if the metadata group (the Raft group that stores the user
+  // accounts) has not confirmed for this long that the node's copy of the accounts is current. If
+  // unset, there is no limit.
   std::optional<std::chrono::milliseconds> access_max_staleness = std::chrono::minutes(1);
   // Allows access without encryption or authentication.
   bool insecure = false;
   // PEM files with the certificate for third-party clients, such as browsers, and its private key.
-  // If empty, the cluster signs a certificate.
+  // If empty, the node uses a certificate signed with the cluster's own key.
   std::string tls_certificate;
   std::string tls_key;
   // Additional names and addresses for the cluster-signed certificate, separated by commas.
   std::string tls_names;
-  // Number of data groups (Raft groups that store shards) in a new data directory; an existing one
-  // keeps its number.
+  // Number of data groups (Raft groups that store shards, which are Kafka's partitions) in a new
+  // data directory; an existing one keeps its number.
   std::uint32_t groups = 8;
-  // Number of event-loop threads that run connections and groups. 0: one fewer than there are
-  // cores, but at least one.
+  // Number of event-loop threads that run connections and groups. 0 means one fewer than there are
+  // CPU cores, but at least one.
   std::uint32_t reactors = 0;
   // Number of threads that write and sync logs.
   std::uint32_t flush_workers = 8;
-  // Whether to build search indexes and compress sealed segments. Existing search indexes and
-  // compressed segments are used either way.
+  // Whether to build search indexes for finished log files (segments), and to compress those files.
+  // Existing search indexes and compressed segments are used either way.
   bool search_indexes = true;
   bool compress_segments = true;
-  // File to which the bound port is written, for scripts. Empty: none.
+  // File to which the bound port is written, for scripts. If empty, no file is written.
   std::string port_file;
 
+  // The level (one of kLogLevels) and format of logd's own diagnostic messages.
   std::string log_level = "info";
   LogFormat log_format = LogFormat::kHuman;
 
-  // Defaults for new streams: the number of shards, and the age and size limits. An empty limit
-  // means that there is none.
+  // Defaults for new streams (Kafka's topics): the number of shards, and the age and size above
+  // which old records are deleted. An unset limit does not apply.
   std::uint32_t stream_shards = 4;
   std::optional<std::chrono::milliseconds> stream_retention = std::chrono::days(7);
   std::optional<std::uint64_t> stream_retention_bytes;
 
-  // Where backups are written: a directory or an S3 URL. Empty: the node makes no backups.
+  // Where backups are written: a directory or an S3 URL. If empty, the node makes no backups.
   std::string backup_to;
-  // The file of backup keys (net/client/backup/encryption_key_file.h). Empty: backups are not
-  // encrypted.
+  // The file with the keys that encrypt backups (net/client/backup/encryption_key_file.h). If
+  // empty, backups are not encrypted.
   std::string backup_key_file;
   std::chrono::milliseconds backup_every = std::chrono::days(1);
-  // How long backups are kept. Empty: backups are never deleted.
+  // How long backups are kept. If unset, backups are never deleted.
   std::optional<std::chrono::milliseconds> backup_keep = std::chrono::days(30);
-  // The speed limit of a backup, in bytes of records per second. Empty: no limit.
+  // The speed limit of a backup, in bytes of records per second. If unset, there is no limit.
   std::optional<std::uint64_t> backup_rate = std::uint64_t{20} << 20;
 
   std::uint32_t connections_max = 4096;
-  // Memory limit of the whole process. Empty: depends on the machine or its container
-  // (resources.h).
+  // Memory limit of the whole process, in bytes. If unset, the limit is derived from the memory of
+  // the machine or its container (resources.h).
   std::optional<std::uint64_t> memory_max;
   // Time limit of an HTTP query until its reply begins.
   std::chrono::milliseconds query_time = std::chrono::minutes(2);
 };
 
-// The source of a value: "default", "/etc/lignum/logd.toml:3", "LOGD_LISTEN", "--listen".
+// Maps the name of a setting to where its value came from, such as "default",
+// "/etc/lignum/logd.toml:3", "LOGD_LISTEN", "--listen".
 using Sources = std::map<std::string, std::string, std::less<>>;
 
 struct Settings {
@@ -119,15 +123,16 @@ struct SettingInfo {
   std::string flag;       // "--log-level"
   std::string variable;   // "LOGD_LOG_LEVEL"
   std::string_view help;
-  // The flag needs no value on the command line.
+  // True if the flag needs no value on the command line.
   bool is_switch = false;
 };
 
 // All settings, in the order in which --print-config prints them.
 [[nodiscard]] std::vector<SettingInfo> setting_infos();
 
-// Sets one value from text. Fails with kInvalidArgument; the message has the source, the name, the
-// invalid value and what is valid.
+// Parses `value` into the setting `name`, such as "log.level", and records `source` (see Sources).
+// Fails with kInvalidArgument if the name or value is invalid; the message has the source, the
+// name, the invalid value and what is valid.
 Result<void> apply_setting(Settings& settings, std::string_view name, std::string_view value,
                            const std::string& source);
 // Checks constraints that involve more than one setting.
@@ -147,7 +152,7 @@ struct HostPort {
 // Parses "127.0.0.1:7400", "[::1]:7400", "localhost:0".
 [[nodiscard]] Result<HostPort> parse_host_port(std::string_view text);
 [[nodiscard]] bool is_loopback(std::string_view host);
-// Returns the HTTP address, or nothing if HTTP is disabled. `options` must be valid.
+// Returns the HTTP address, or nullopt if HTTP is disabled. `options` must be valid.
 [[nodiscard]] std::optional<HostPort> http_address(const Options& options);
 
 }  // namespace lignum::server

@@ -13,8 +13,8 @@
 // Base offset and leader epoch are outside the CRC, so the server assigns an offset by writing 8
 // bytes. A record consists of: length, attributes i8 = 0, timestamp delta, offset delta, key,
 // value, headers. Numbers are zigzag varints; a length of -1 means null. Lignum adds one
-// convention: the header "level" is the record's severity, and all other headers are its fields
-// (docs/log_format.md).
+// convention: the header "level" of a record is its log severity, and all its other headers are the
+// named fields that queries can filter by (docs/log_format.md).
 //
 // Everything here is pure and safe from any thread.
 
@@ -50,9 +50,10 @@ struct BatchLimits {
   std::size_t decompressed_bytes_max = kDecompressedBytesMax;
 };
 
-// Ids from here on are never allocated to a producer. Such a content id is derived from the records
-// of a batch and stands for this batch alone, so that the server recognizes a repeated request even
-// if its sender keeps no state (docs/design/0015-content-ids.md).
+// Producer ids at or above this value are content ids, which are never allocated to a producer. A
+// content id is derived from the records of a batch and stands for this batch alone, so that the
+// server recognizes a repeated request even if its sender keeps no state
+// (docs/design/0015-content-ids.md).
 inline constexpr ProducerId kContentIds{std::int64_t{1} << 62};
 [[nodiscard]] constexpr bool is_content_id(ProducerId id) { return id >= kContentIds; }
 
@@ -81,9 +82,9 @@ struct BatchHeader {
   std::int32_t base_sequence = 0;
   std::int32_t record_count = 0;
 
-  // Empty for the codec numbers 5, 6 and 7, which are not assigned.
+  // Returns nullopt for the codec numbers 5, 6 and 7, which are not assigned.
   [[nodiscard]] std::optional<Codec> codec() const;
-  // Empty for the producer id -1.
+  // Returns nullopt for the producer id -1, which means that the producer is not idempotent.
   [[nodiscard]] std::optional<ProducerInfo> producer() const;
 };
 
@@ -94,15 +95,18 @@ inline constexpr std::uint16_t kBatchTransactionalBit = 0x10;
 inline constexpr std::uint16_t kBatchControlBit = 0x20;
 inline constexpr std::uint16_t kBatchDeleteHorizonBit = 0x40;
 
-// Decodes the header and checks only its shape, not the CRC. kInvalidArgument if there are fewer
-// than 61 bytes or `length` does not match the end of `batch`; kUnsupported for another magic.
+// Decodes the header and checks only its shape, not the CRC. Fails with kInvalidArgument if there
+// are fewer than 61 bytes or `length` does not match the end of `batch`, and with kUnsupported if
+// the magic is not 2.
 [[nodiscard]] Result<BatchHeader> parse_batch_header(Bytes batch);
 
-// kCorrupt if the bytes from 21 on do not match the header's CRC.
+// Fails with kCorrupt if the bytes from 21 on do not match the header's CRC.
 [[nodiscard]] Result<void> check_batch_crc(Bytes batch, const BatchHeader& header);
 
 // Decompresses the records of a batch whose codec is not kNone. parse_batch_header() must have
-// accepted `batch`. kCorrupt, kTooLarge if they exceed the limits, or the error of `check`.
+// accepted `batch`. Fails with kCorrupt if the compressed data is invalid, and with kTooLarge if
+// the records exceed `limits`. If set, `check` is called with the number of bytes that
+// decompression is about to hold; its error aborts the decompression and is returned.
 [[nodiscard]] Result<std::vector<std::byte>> decompress_records(Bytes batch, Codec codec,
                                                                 const BatchLimits& limits,
                                                                 const MemoryCheck& check = {});
@@ -114,17 +118,18 @@ struct BatchSummary {
   // The range of the records' timestamps.
   TimeMs event_time_min = 0;
   TimeMs event_time_max = 0;
-  // The levels that occur, as level_bit() values. Bit 0 is set if a record has no level.
+  // The log severities that occur, as level_bit() values. Bit 0 is set if a record has no level.
   std::uint32_t level_mask = 0;
   std::optional<ProducerInfo> producer;
   Codec codec = Codec::kNone;
+  // The size of the batch as sent, header included.
   std::size_t bytes = 0;
   // How many more bytes the batch has after decompression.
   std::size_t saved_bytes = 0;
 };
 
-// Validates a batch before it is admitted (invariant A6). The server does not validate the records
-// again. Allocates memory only to decompress.
+// Validates a batch before the leader appends it to the log (docs/invariants.md, A6). The server
+// does not validate the records again. Allocates memory only to decompress.
 //
 // Checks lengths, magic, CRC, attributes, base offset 0, leader epoch -1, the producer fields, the
 // record count, offset deltas 0 .. n-1, and the structure and size of every record.

@@ -11,7 +11,7 @@
 // - The size of a file becomes durable together with the bytes that extended it.
 // - After a failed sync, or a write that failed with kIo, the affected bytes are permanently
 //   undefined: the caller stops the process and never retries. A write that failed from resource
-//   exhaustion (is_shortage()) can be retried in full.
+//   exhaustion (kNoSpace, kTooManyFiles or kOverloaded) can be retried in full.
 //
 // Paths are single components relative to a Directory and cannot escape it.
 
@@ -34,8 +34,8 @@
 
 namespace lignum::storage {
 
-// The unit of direct writes. Buffers for a direct File are aligned to it, and so are positions
-// and lengths.
+// The size of a block, the unit of direct writes (O_DIRECT), which bypass the page cache. Buffers
+// for a direct File are aligned to it, and so are positions and lengths.
 inline constexpr std::size_t kBlockBytes = 4096;
 
 // An open file. write_at, sync and resize are called by one thread at a time; read_at by any
@@ -60,6 +60,8 @@ class File {
   [[nodiscard]] virtual bool direct() const = 0;
 };
 
+// Whether the file must already exist, and whether its I/O is buffered (uses the page cache) or
+// direct. kCreate creates the file.
 enum class OpenMode : std::uint8_t {
   kRead,         // must exist; buffered
   kReadWrite,    // must exist; buffered
@@ -72,8 +74,8 @@ enum class OpenMode : std::uint8_t {
 class DirectoryLock {
  public:
   virtual ~DirectoryLock() = default;
-  // Fails with kNotFound if the lock file was removed or replaced, so that another process could
-  // also lock the directory.
+  // Fails with kNotFound if the lock file was removed or replaced, in which case another process
+  // could also lock the directory.
   [[nodiscard]] virtual Result<void> check() const = 0;
 };
 
@@ -81,7 +83,7 @@ class DirectoryLock {
 class Directory {
  public:
   virtual ~Directory() = default;
-  // Fails with kNotFound, kAlreadyExists, kNoSpace or kIo.
+  // Opens or creates the file `name`. Fails with kNotFound, kAlreadyExists, kNoSpace or kIo.
   virtual Result<std::unique_ptr<File>> open(std::string_view name, OpenMode mode) = 0;
   // Atomically replaces `to` if it exists.
   virtual Result<void> rename(std::string_view from, std::string_view to) = 0;
@@ -98,14 +100,14 @@ class Directory {
   [[nodiscard]] std::optional<Error> sync_error() const EXCLUDES(sync_mutex_);
   // Opens a subdirectory. If it does not exist, creates it and syncs this directory.
   virtual Result<std::unique_ptr<Directory>> open_directory(std::string_view name) = 0;
-  // Fails with kLocked when another process holds the lock.
+  // Locks the directory for this process. Fails with kLocked when another process holds the lock.
   virtual Result<std::unique_ptr<DirectoryLock>> lock() = 0;
   // Bytes that can still be written to this file system.
   [[nodiscard]] virtual Result<std::uint64_t> free_bytes() const = 0;
   // Fails with kNotFound if path() no longer refers to this directory because it was removed, moved
   // or replaced.
   [[nodiscard]] virtual Result<void> check_path() const = 0;
-  // For messages only: never parsed.
+  // Returns the directory's path, for use in messages only.
   [[nodiscard]] virtual std::string path() const = 0;
 
  private:
@@ -123,7 +125,6 @@ class Directory {
 [[nodiscard]] Result<void> replace_file(Directory& directory, const std::string& name, Bytes bytes);
 
 // Rounds up to the alignment of direct writes (O_DIRECT).
-
 [[nodiscard]] constexpr std::size_t round_up_to_block(std::size_t bytes) {
   return (bytes + kBlockBytes - 1) / kBlockBytes * kBlockBytes;
 }
@@ -136,7 +137,8 @@ class AlignedBuffer {
   explicit AlignedBuffer(std::size_t bytes) : AlignedBuffer(for_overwrite(bytes)) {
     std::fill_n(memory_.get(), size_, std::byte{0});
   }
-  // The same without the zeros: the caller must write every byte that it uses.
+  // Returns an uninitialized buffer of the same size as the constructor would: the caller must
+  // write every byte that it uses.
   [[nodiscard]] static AlignedBuffer for_overwrite(std::size_t bytes) {
     AlignedBuffer buffer;
     buffer.size_ = round_up_to_block(bytes);
@@ -162,7 +164,6 @@ class AlignedBuffer {
 
 // A block that read_readable_blocks() could not read. In files that hold two copies of their data,
 // such a block must not hide the other copy.
-
 struct UnreadableBlock {
   std::uint64_t position = 0;
   Error error;
@@ -173,8 +174,8 @@ inline constexpr std::size_t kUnreadableBlocksMax = 32;
 // Fills `out` from `position`, which must be the start of a block. Bytes after the end of the file
 // are zeros. If the disk fails to read the whole range, each block is read separately. Blocks that
 // still fail are filled with zeros and returned in order; the caller must not assume that they
-// contain no newer data. kIo if there are more than kUnreadableBlocksMax of them; other errors of
-// the read are returned.
+// contain no newer data. Fails with kIo if more than kUnreadableBlocksMax blocks are unreadable;
+// other errors of the read are returned.
 [[nodiscard]] Result<std::vector<UnreadableBlock>> read_readable_blocks(const File& file,
                                                                         std::uint64_t position,
                                                                         std::span<std::byte> out);

@@ -9,9 +9,10 @@
 //
 // The segment is split into 2 MiB windows. The frames (encoded log entries) of a window are sorted
 // by shard (Kafka's partition), so that a reader of one shard decompresses little else; the
-// window's map records their original order. The result is split into 128 KiB chunks, each
+// window's map records their original order. The sorted bytes are split into 128 KiB chunks, each
 // compressed independently. The table gives the position and checksum of every map and chunk, and
-// is stored at both ends of the file. docs/log_format.md describes the format.
+// is stored at both ends of the file, next to a fixed-size header ("head"). docs/log_format.md
+// describes the format.
 
 #include <array>
 #include <cstddef>
@@ -43,18 +44,21 @@ class CompressedFile final : public File {
   static constexpr std::size_t kWindowChunks = 16;
   static constexpr std::size_t kWindowBytes = kWindowChunks * kChunkBytes;
 
-  // Wraps `file` if it is compressed and a copy of its table is intact; otherwise returns `file`
-  // itself. Returns kIo if a read error prevents the decision.
+  // Returns a CompressedFile that owns `file`, if `file` is compressed and a copy of its table is
+  // intact; otherwise returns `file` itself. Fails with kIo if a read error leaves it unclear
+  // whether the file is compressed.
   [[nodiscard]] static Result<std::unique_ptr<File>> wrap_if_compressed(std::unique_ptr<File> file);
 
-  // Compresses the segment `from`, whose frames `index` lists, into the empty file `to`, without
-  // syncing it. `check_cancelled` is called before each window; an error from it aborts the work.
+  // Compresses the segment `from` into the empty file `to`, without syncing `to`. `index` is the
+  // segment's table of frames, which gives their shards and byte positions. `check_cancelled` is
+  // called before each window; an error from it aborts the work.
   [[nodiscard]] static Result<void> compress_segment(
       const File& from, const SegmentIndex& index, File& to,
       const std::function<Result<void>()>& check_cancelled);
   // Estimates from a sample how many bytes compress_segment() would write.
   [[nodiscard]] static Result<std::uint64_t> estimate(const File& from);
 
+  // read_at() and size() refer to the original, uncompressed bytes. The methods that write fail.
   Result<std::size_t> read_at(std::uint64_t position, std::span<std::byte> out) const override
       EXCLUDES(mutex_);
   Result<std::uint64_t> size() const override { return table_.segment_bytes; }
@@ -71,11 +75,11 @@ class CompressedFile final : public File {
     std::uint64_t bytes = 0;
   };
   // Reads the whole file on the disk, and returns the ranges that fail their checksums. Fails with
-  // kIo.
+  // kIo if the file cannot be read.
   [[nodiscard]] Result<std::vector<Range>> check() const;
 
  private:
-  // A map or a chunk.
+  // The location and checksum of a part, that is, of a map or a chunk, in the compressed file.
   struct Stored {
     std::uint64_t position = 0;
     std::uint32_t bytes = 0;
@@ -104,12 +108,12 @@ class CompressedFile final : public File {
 
   CompressedFile(std::unique_ptr<File> file, std::uint64_t stored_bytes, Table table);
   [[nodiscard]] static Result<void> refuse();
-  // Returns nullopt unless this copy is intact.
+  // Returns nullopt unless this copy of the table is intact.
   [[nodiscard]] static Result<std::optional<Table>> read_table(const File& file, Copy copy);
   [[nodiscard]] static std::vector<Run> runs_of(Bytes map, std::size_t window_bytes);
 
   [[nodiscard]] std::size_t window_bytes(std::uint64_t window) const;
-  // Returns nothing if the part fails its checksum.
+  // Returns nullopt if the part fails its checksum.
   [[nodiscard]] Result<std::optional<Payload>> read_part(const Stored& part) const;
   // Makes `window` the cached window.
   [[nodiscard]] Result<void> enter(std::uint64_t window) const REQUIRES(mutex_);
@@ -126,11 +130,11 @@ class CompressedFile final : public File {
   mutable Window window_ GUARDED_BY(mutex_);
 };
 
-// Opens a segment for reading, whether or not it is compressed. Fails as Directory::open() and
-// CompressedFile::wrap_if_compressed().
+// Opens a segment for reading, whether or not it is compressed. Fails with the errors of
+// Directory::open() and CompressedFile::wrap_if_compressed().
 [[nodiscard]] Result<std::unique_ptr<File>> open_segment(Directory& directory,
                                                          std::string_view name);
-// Returns null unless the file is compressed.
+// Returns `file`, a result of open_segment(), as a CompressedFile, or null if it is not compressed.
 [[nodiscard]] inline const CompressedFile* as_compressed(const File& file) {
   return dynamic_cast<const CompressedFile*>(&file);
 }

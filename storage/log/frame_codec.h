@@ -4,9 +4,11 @@
 // header block and frames. Used by everything that writes, reads, repairs or verifies a log.
 //
 // A frame is the checksummed on-disk form of an entry, of a sync marker (which records how far the
-// log was flushed) or of a skip (which replaces entries that the cleaner removed). The group chain
-// is a running hash over all entries of the group. An incarnation is an ID that distinguishes a
-// recreated group or data directory from its predecessor.
+// log was flushed) or of a skip (a placeholder for entries that the cleaner, the log's garbage
+// collector, has removed). The group chain is a running hash over all entries of the group. A
+// segment is sealed when the log moves on to the next file; a footer that lists its entries is then
+// written. An incarnation is an ID that distinguishes a recreated group or data directory from its
+// predecessor.
 
 #include <cstddef>
 #include <cstdint>
@@ -31,8 +33,10 @@ namespace lignum::storage {
 //
 //     | header block 4096 | frame | frame | ... | zeros, or old bytes | footer (once sealed) |
 //
-// A frame is an envelope, a body and a payload, padded with zeros to 8 bytes. Any change of the
-// format must raise kSegmentVersion.
+// A frame is an envelope (where and when this replica wrote it), a body that depends on its kind
+// and, for an entry, the payload. It is padded with zeros to a multiple of 8 bytes. The manifest is
+// a separate file that lists the log's segments. Any change of the format must raise
+// kSegmentVersion.
 
 inline constexpr std::uint32_t kSegmentMagic = 0x53474C4C;   // "LLGS"
 inline constexpr std::uint32_t kFrameMagic = 0x464C4C4C;     // "LLLF"
@@ -41,7 +45,7 @@ inline constexpr std::uint32_t kManifestMagic = 0x4D4C4C4C;  // "LLLM"
 inline constexpr std::uint32_t kSegmentVersion = 2;
 
 inline constexpr std::size_t kFrameAlignment = 8;
-// Position of the first frame. The block before it holds the segment header.
+// Byte position of the first frame. The block before it holds the segment header.
 inline constexpr std::size_t kFramesStart = kBlockBytes;
 
 // Envelope: magic u32, CRC u32 (of the rest of envelope and body), kind u8, 7 zero bytes, node
@@ -79,11 +83,11 @@ inline constexpr std::size_t kSegmentBytesMin = std::size_t{256} << 10;
 inline constexpr std::size_t kSegmentBytesMax = std::size_t{64} << 20;
 inline constexpr std::size_t kSegmentGrowth = 4;
 // Space reserved at the end of every segment for small entries, which must fit even when the disk
-// is full. Half is for entries that free space (a trim, a dropped shard), the rest for a leader's
-// no-op and sync markers.
+// is full. Half is for entries that free space (those that delete old records or a whole shard),
+// the rest for a leader's no-op and sync markers.
 inline constexpr std::size_t kSegmentReserve = std::size_t{32} << 10;
-// Upper limit of one flush: the raft core's uncommitted_bytes_max plus one batch. So a torn tail is
-// never longer.
+// Upper limit for the bytes of one flush: raft::Options::uncommitted_bytes_max plus one batch. The
+// partly written data that a crash leaves at the end of the log is therefore never longer.
 inline constexpr std::size_t kInFlightWindowMax = std::size_t{32} << 20;
 
 static_assert(kSegmentReserve * 2 < kSegmentBytesMin);
@@ -92,11 +96,12 @@ static_assert(kPayloadBytesMax < kInFlightWindowMax && kInFlightWindowMax < kSeg
 // The part of a frame that belongs to one replica's disk. It is neither replicated nor hashed.
 struct Envelope {
   FrameKind kind = FrameKind::kEntry;
+  // The incarnation of the data directory in which the frame was written.
   NodeIncarnation node;
   SegmentId segment;
   // The frame's own byte position in the segment file.
   std::uint64_t position = 0;
-  // How many times the log had been truncated when the frame was written.
+  // How many times Raft had truncated the end of the log when the frame was written.
   std::uint64_t truncation = 0;
   // When this frame was written, all bytes of the segment below this position were flushed.
   std::uint64_t flushed = 0;
@@ -110,8 +115,9 @@ struct SyncMarker {
   Hash128 chain;
 };
 
-// Replaces the entries [first, last], which the cleaner removed to free disk space. `append_time`
-// is that of the last removed entry.
+// Replaces the entries [first, last], which the cleaner removed to free disk space. `chain_before`
+// and `chain_after` are the group chain before the first and after the last of them. `append_time`
+// is the time at which the leader accepted the last of them.
 struct Skip {
   GroupIncarnation group;
   Index first;
@@ -128,7 +134,7 @@ struct Frame {
   // Length of the whole frame, payload and padding included.
   std::size_t bytes = 0;
 
-  // The position of the payload within an entry frame.
+  // The byte position of the payload within an entry frame.
   [[nodiscard]] std::size_t payload_at() const { return kEnvelopeBytes + kEntryHeaderBytes; }
 };
 
@@ -137,23 +143,25 @@ void encode_entry_header(const EntryHeader& header, std::span<std::byte, kEntryH
 // Returns the group chain after an entry with this header.
 [[nodiscard]] Hash128 chain_after(const EntryHeader& header);
 
-// Returns the position in the log after an entry with this header.
+// Returns the logical state of the log after an entry with this header: its term and index, and the
+// values that the next entry must continue, such as the group chain. This is not a byte position.
 [[nodiscard]] LogPosition position_after(const EntryHeader& header);
 
-// Each writes a complete frame, padding included, to the front of `out` and returns its length.
-// `out` must hold at least frame_bytes().
+// The next three functions write a complete frame, padding included, to the front of `out` and
+// return its length. `out` must hold at least frame_bytes().
 std::size_t encode_entry(const Envelope& envelope, const Entry& entry, std::span<std::byte> out);
 std::size_t encode_sync_marker(const Envelope& envelope, const SyncMarker& marker,
                                std::span<std::byte> out);
 std::size_t encode_skip(const Envelope& envelope, const Skip& skip, std::span<std::byte> out);
 
-// Decodes the frame at the front of `bytes`. Returns nothing if the magic number or CRC is wrong,
-// or if the envelope names another segment or position. Does not check the payload, which may
-// extend beyond the end of `bytes`.
+// Decodes the frame at the front of `bytes`. Returns nullopt if the magic number or CRC is wrong,
+// or if the envelope does not name `segment` and the byte position `position`. Does not check the
+// payload, which may extend beyond the end of `bytes`.
 [[nodiscard]] std::optional<Frame> decode_frame(Bytes bytes, SegmentId segment,
                                                 std::uint64_t position);
 
-// Returns the group that wrote the frame. Segments of different groups can have the same number.
+// Returns the incarnation of the group that wrote the frame. Callers must check it, because
+// segments of different groups can have the same id.
 [[nodiscard]] GroupIncarnation group_of(const Frame& frame);
 
 // True if the payload has the length and CRC that the header names.
@@ -161,7 +169,6 @@ std::size_t encode_skip(const Envelope& envelope, const Skip& skip, std::span<st
 
 // The first block of a segment file, which identifies its owner. Frames repeat the segment id, so a
 // lost header is harmless; a mismatching one shows that a file was copied from elsewhere.
-
 struct SegmentHeader {
   GroupId group;
   GroupIncarnation incarnation;
@@ -171,8 +178,8 @@ struct SegmentHeader {
   friend bool operator==(const SegmentHeader&, const SegmentHeader&) = default;
 };
 
-// One block: magic u32, CRC u32 (of the rest of the block), version u32, group u32, incarnation
-// u64, segment u64, node incarnation u64, zeros.
+// Encodes the header as one block: magic u32, CRC u32 (of the rest of the block), version u32,
+// group u32, incarnation u64, segment u64, node incarnation u64, zeros.
 [[nodiscard]] AlignedBuffer encode_segment_header(const SegmentHeader& header);
 // Returns nullopt if the block is invalid.
 [[nodiscard]] std::optional<SegmentHeader> decode_segment_header(Bytes block);

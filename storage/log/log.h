@@ -4,19 +4,22 @@
 // log holds the record batches of many shards (Kafka's partitions). Entries are stored once and can
 // be read by Raft index or by shard offset.
 //
-// The log is a series of segment files: the newest is active and the others are sealed. The cleaner
-// removes entries whose records were trimmed, which leaves holes in the range of indexes. The group
-// chain is a running hash over all entries. An entry's append time is when the leader accepted it.
+// The log is a series of segment files: the newest is active and the others are sealed (read-only).
+// The next segment is preallocated in the background; method names call this "preparation" and the
+// file a "spare". A trim deletes the records of a shard below some offset. Entries that are still
+// needed are live, and the others dead. The cleaner removes dead entries, which leaves holes in the
+// range of indexes. The hash chain is a running hash over all entries. An entry's append time is
+// when the leader accepted it.
 //
 // A Log belongs to one replica and is called on that replica's reactor (event loop) thread. It does
-// not block on the disk, except to read a single footer (a sealed segment's index) or frame (an
-// encoded entry). FlushJobs and ReadPlans perform all other I/O and may run on any thread.
-// docs/log_format.md describes the format, and segmented_log.h the files.
+// not block on the disk, except to read a single footer (the table that locates the entries of a
+// sealed segment) or frame (an encoded entry). FlushJobs and ReadPlans perform all other I/O and
+// may run on any thread. docs/log_format.md describes the format, and segmented_log.h the files.
 //
-// Durability: append() and truncate_after() only stage changes. take_flush() returns everything
-// staged as one job, which is run once on another thread. complete_flush() is then called on the
-// reactor thread and advances durable(). Changes staged while a job is running are written by the
-// next job (group commit).
+// Durability: append() and truncate_after() only stage changes, that is, buffer them in memory.
+// take_flush() returns everything staged as one job, which is run once on another thread.
+// complete_flush() is then called on the reactor thread and advances durable(). Changes staged
+// while a job is running are written by the next job (group commit).
 
 #include <atomic>
 #include <cstddef>
@@ -39,15 +42,15 @@ namespace lignum::storage {
 class FlushJob {
  public:
   virtual ~FlushJob() = default;
-  // An error means that a write or sync of live data failed: the caller must stop the process.
-  // After resource exhaustion (is_shortage()), a job from take_flush() may be run again and resumes
-  // where it stopped.
+  // An error means that a write or sync of the log in use failed: the caller must stop the process.
+  // After resource exhaustion (is_shortage()), such as a lack of file descriptors, a job from
+  // take_flush() may be run again and resumes where it stopped.
   virtual Result<void> run() = 0;
 };
 
 // Why a read returned less than was requested.
 struct ReadError {
-  // kCorrupt, which names file and byte, kIo or kTooManyFiles.
+  // The code is kCorrupt (the message then names the file and byte), kIo or kTooManyFiles.
   Error error;
   // The unreadable offsets [from, to). Set by shard reads, unless the error is resource exhaustion.
   struct Offsets {
@@ -75,7 +78,7 @@ enum class SpaceStatus : std::uint8_t {
   kReady,
   kPreparing,  // a segment is being preallocated; retry soon
   kNoSpace,    // the disk is full: refuse appends, continue to serve reads and trims
-  kFailed,     // a segment cannot be prepared for another reason; handle it as kNoSpace
+  kFailed,     // preallocation failed for another reason; handle it as kNoSpace
 };
 
 struct ShardReadOptions {
@@ -85,31 +88,38 @@ struct ShardReadOptions {
   Offset below;
   // At least one entry is returned if there is one, even if it is larger.
   std::size_t bytes_max = 1 << 20;
-  // One bit for each log level (level_bit()). Entries without a record of these levels are skipped.
+  // One bit for each record severity, such as info or error (level_bit()). Entries without a record
+  // of these levels are skipped.
   std::uint32_t level_mask = kLevelMaskAll;
 };
 
-// Each reads from disk, may run on any thread and is called once. It keeps the segments that it
-// needs open. Fails with kCorrupt (naming file and byte) or kIo.
+// The deferred reads that Log::read_retained() and Log::find_position() return. Such a function
+// reads from disk, may run on any thread and is called once. It keeps the segments that it needs
+// open, and fails with kCorrupt (naming the file and byte) or kIo. A RetainedItem is an entry or a
+// hole. A LogPosition identifies a point in the log by the entry before it and the hash chain
+// there.
 using RetainedRead = std::move_only_function<Result<std::vector<RetainedItem>>()>;
 using PositionSearch = std::move_only_function<Result<std::optional<LogPosition>>()>;
 
 // The result of a search (log_search.h).
 struct SearchResult {
-  // The batches that the collector selected.
+  // The batches selected by the BatchCollector, the caller's filter in Log::search_shard().
   std::vector<Entry> wanted;
-  // The last batch that the search processed. Empty if it made no progress.
+  // The offset after the last batch that the search processed, and that batch's append time. `last`
+  // is nullopt if the search made no progress.
   struct Last {
     Offset end;
     WallTime append_time{};
   };
   std::optional<Last> last;
 };
-// May run on any thread and is called once. It keeps the segments that it needs open.
+// The deferred search that Log::search_shard() returns. It may run on any thread, is called once,
+// and keeps the segments that it needs open.
 using SearchPlan = std::move_only_function<SearchResult()>;
 
-// Builds a search index or compresses a segment (idle_jobs.h). Accesses no reactor state, and may
-// outlive the log but not its directory. Failures are harmless.
+// Low-priority work on a sealed segment: compresses it, or builds its search index, a file that
+// lets searches skip batches (idle_jobs.h). Accesses no reactor state, and may outlive the log but
+// not its directory. Failures are harmless.
 class IdleJob {
  public:
   virtual ~IdleJob() = default;
@@ -118,7 +128,7 @@ class IdleJob {
   // Installs the result after a successful run(). Runs on a thread that other work may wait for.
   // Must not be started once the log is closed.
   virtual Result<void> publish() = 0;
-  // Makes run() end soon. Any thread.
+  // Makes run() end soon. May be called from any thread.
   void cancel() { cancelled_ = true; }
   [[nodiscard]] bool cancelled() const { return cancelled_; }
 
@@ -136,47 +146,50 @@ class Log {
   // The contents of the log, staged entries included.
   [[nodiscard]] virtual Index first_index() const = 0;   // lowest index that can be read
   [[nodiscard]] virtual LogId last() const = 0;          // index 0 if the log is empty
-  [[nodiscard]] virtual Hash128 last_chain() const = 0;  // group chain after last()
+  [[nodiscard]] virtual Hash128 last_chain() const = 0;  // hash chain after last()
   [[nodiscard]] virtual WallTime last_append_time() const = 0;
   // The last index that is flushed to disk.
   [[nodiscard]] virtual Index durable() const = 0;
 
-  // Reports whether there is space for `bytes` of entries (headers included), before they are
-  // admitted. Starts preallocating a segment if one will be needed.
+  // Reports whether there is space for `bytes` of entries (headers included), before the caller
+  // accepts them. Starts preallocating a segment if one will be needed.
   [[nodiscard]] virtual SpaceStatus space(std::size_t bytes) = 0;
-  // The same for a small entry that frees space (a trim, a dropped shard). It may use half of the
-  // reserve for the node's own entries, so that a full disk does not refuse it.
+  // Like space(), for a small entry that frees space (a trim, a dropped shard). Such an entry fits
+  // even on a full disk, because it may use half of the 32 KiB kept free at the end of every
+  // segment.
   [[nodiscard]] virtual SpaceStatus housekeeping_space(std::size_t bytes) = 0;
   // Stages entries. Their indexes must continue last(), and each header's previous_chain must equal
   // the current hash chain value (CHECKed). The caller must have called space().
   virtual void append(std::span<const Entry> entries) = 0;
-  // Why the last attempt to preallocate a segment failed; empty after a success. It is set as soon
-  // as the attempt fails, while space() still returns kReady until the active segment is full.
+  // Why the last attempt to preallocate a segment failed; nullopt after a success. It is set as
+  // soon as the attempt fails, while space() still returns kReady until the active segment is full.
   [[nodiscard]] virtual const std::optional<Error>& prepare_error() const = 0;
-  // Number of preallocation steps that have finished or failed since the log was opened. While
-  // space() is not kReady, a step is running: if this number does not change, the disk is not
-  // responding.
+  // A segment is preallocated in several steps, each a background I/O task. Returns the number of
+  // steps that have finished or failed since the log was opened. While space() is not kReady, a
+  // step is running: if this number does not change, the disk is not responding.
   [[nodiscard]] virtual std::uint64_t preparation_steps() const = 0;
   // The error if a sync of the directory failed (Directory::sync_error()). The process must then be
   // stopped.
   [[nodiscard]] virtual std::optional<Error> sync_error() const { return std::nullopt; }
-  // Tries again to prepare a segment after a failure. Without this call, only an append that needs
-  // the segment tries again.
+  // Tries again to preallocate a segment after a failure. Without this call, only an append that
+  // needs the segment tries again.
   virtual void retry_preparation() = 0;
   // Sets a callback that runs on the reactor thread whenever prepare_error() is set or cleared.
   virtual void on_preparation(std::function<void()> changed) = 0;
-  // Stops the preparation of segments, because the log will be opened again and this object is only
-  // read until then. A step that is already running still finishes.
+  // Stops preallocating segments, because the log will be opened again and this object is only read
+  // until then. A step that is already running still finishes.
   virtual void stop_preparing() {}
   // Stages the removal of all entries above `last_kept`. `last_kept` must not be below the commit
   // index or first_index() - 1. Everything else must be flushed and no job running (CHECKed). Reads
-  // the last kept entry from disk. kCorrupt, kIo or kTooManyFiles; then nothing has changed.
+  // the last kept entry from disk. If that read fails, returns kCorrupt, kIo or kTooManyFiles and
+  // leaves the log unchanged.
   [[nodiscard]] virtual Result<void> truncate_after(Index last_kept) = 0;
 
-  // Returns null if nothing is staged, or if it is better to batch more while earlier jobs run. At
-  // most kFlushesInFlightMax jobs are outstanding. They must be run sequentially, in the order in
-  // which they were taken, and none after a failed one.
+  // The maximum number of jobs from take_flush() that are not completed yet.
   static constexpr std::size_t kFlushesInFlightMax = 2;
+  // Returns a job that writes the staged changes. Returns null if nothing is staged, or if it is
+  // better to batch more while earlier jobs run. The caller must run the jobs sequentially, in the
+  // order in which they were taken, and none after a failed one.
   [[nodiscard]] virtual std::unique_ptr<FlushJob> take_flush() = 0;
   // Called on the reactor thread after `job` succeeded, in the order in which jobs were taken.
   virtual void complete_flush(std::unique_ptr<FlushJob> job) = 0;
@@ -190,7 +203,7 @@ class Log {
   // for a while.
   virtual void release_spare() = 0;
 
-  // Returns index and term of an entry. Returns nothing below first_index() - 1 and above last().
+  // Returns index and term of an entry. Returns nullopt below first_index() - 1 and above last().
   [[nodiscard]] virtual std::optional<LogId> id_at(Index index) const = 0;
   // Reads the entries [from, to]. Stops when `bytes_max` is exceeded, but returns at least one
   // entry.
@@ -200,23 +213,24 @@ class Log {
   // returned.
   [[nodiscard]] virtual std::unique_ptr<ReadPlan> read_shard(ShardKey shard,
                                                              const ShardReadOptions& options) = 0;
-  // Searches the same entries, and returns those that `collector` selects.
+  // Searches the entries that read_shard() would read. `collector` is the caller's filter: it
+  // decides which batches are read and returned (log_search.h).
   [[nodiscard]] virtual SearchPlan search_shard(ShardKey shard, const ShardReadOptions& options,
                                                 std::shared_ptr<BatchCollector> collector) = 0;
   // Returns the first offset of the first entry of the shard whose append time is at or after
-  // `time`, or nothing if there is no such entry.
+  // `time`, or nullopt if there is no such entry.
   [[nodiscard]] virtual std::optional<Offset> find_time(ShardKey shard, WallTime time) const = 0;
   // Returns the append time of the entry that holds `offset`, or nullopt if the offset is not in
-  // the log or its segment index cannot be read.
+  // the log or its segment's footer cannot be read.
   [[nodiscard]] virtual std::optional<WallTime> append_time_at(ShardKey shard,
                                                                Offset offset) const = 0;
   // Returns the index of the first record batch appended after `time`, or the one after last() if
-  // there is none. If a footer cannot be read, an earlier index.
+  // there is none. If a footer cannot be read, the result may be an earlier index.
   [[nodiscard]] virtual Index index_at(WallTime time) const = 0;
 
   // Declares the records of `shard` below `start` as no longer needed. (An entry that contains
-  // `start` is retained in full.) `at` is the log entry that made this change; it must never
-  // decrease. For a dropped shard, `start` is the highest offset.
+  // `start` is retained in full.) `at` is the index of the entry that made this change, and must
+  // never decrease. For a dropped shard, `start` is the highest offset.
   virtual void set_shard_start(ShardKey shard, Offset start, Index at) = 0;
   // Returns a job that deletes sealed segments without live data and rewrites those that are less
   // than half live, or null if there is nothing to do. The job may run on any thread.
@@ -229,8 +243,8 @@ class Log {
   // Called on the reactor thread after `job` ran. If it failed, the log is unchanged.
   virtual void complete_clean(std::unique_ptr<FlushJob> job, bool ok) = 0;
 
-  // Returns the next job for entries up to `applied`, or null if there is nothing to do now. At
-  // most one job is outstanding.
+  // Returns the next IdleJob for a segment with entries up to the index `applied`, or null if there
+  // is nothing to do now. At most one job is outstanding.
   [[nodiscard]] virtual std::unique_ptr<IdleJob> take_idle(Index /*applied*/) { return nullptr; }
   // Called on the reactor thread with the outcome of the job. Returns its error if the log gives up
   // on the segment; after resource exhaustion the job is retried.
@@ -241,27 +255,30 @@ class Log {
 
   // ---- Snapshots: sending a log with holes to another replica, and replacing this log by one.
 
-  // Returns the ends of sealed segments, newest first, at most `count_max`.
+  // Returns the positions at the ends of sealed segments, newest first, at most `count_max`.
   [[nodiscard]] virtual std::vector<LogPosition> boundaries(std::size_t count_max) const = 0;
   // Finds the first of `known` (newest first) that is also a position of this log. Both logs are
-  // then equal up to that position. Returns nothing if no such position can be confirmed.
+  // then equal up to that position. The search returns nullopt if no such position can be
+  // confirmed.
   [[nodiscard]] virtual PositionSearch find_position(std::vector<LogPosition> known) = 0;
-  // Reads the remaining entries and holes of (after, to] in order. Returns about `bytes_max` bytes,
-  // but at least one item; two holes never follow each other. `to` must be durable, above `after`,
-  // and not inside a hole.
+  // Reads the index range (after, to] in order: the entries that the cleaner has left, and the
+  // holes. Returns about `bytes_max` bytes, but at least one item; two holes never follow each
+  // other. `to` must be durable, above `after`, and not inside a hole.
   [[nodiscard]] virtual RetainedRead read_retained(Index after, Index to,
                                                    std::size_t bytes_max) = 0;
-  // Begins a staged log, a set of segments written beside the live ones, that continues this log at
-  // `after` (one of boundaries(), or index 0) and later replaces the rest of it. This log is
-  // unchanged until take_restore().
+  // Begins a replacement log (StagedLog, unrelated to the staged changes of append()): segments
+  // that are written beside the current ones, continue this log at `after` (one of boundaries(), or
+  // index 0), and later replace everything after that position. This log is unchanged until
+  // take_restore().
   [[nodiscard]] virtual std::unique_ptr<StagedLog> begin_stage(const LogPosition& after) = 0;
-  // Gives the stage a new segment id if it needs one. Must be called on the reactor thread before
-  // every StagedLog::add().
+  // Gives the replacement log a new segment id if it needs one. Must be called on the reactor
+  // thread before every StagedLog::add().
   virtual void extend(StagedLog& stage) = 0;
-  // Returns a job that replaces everything after stage->after() by the staged entries. The stage
-  // must be finished, everything flushed and no job of any kind running (CHECKed). The switch is
-  // atomic: after a crash the log is either the old one or the new one. Until complete_restore()
-  // this object still shows the old log, and nothing may be appended or truncated.
+  // Returns a job that replaces everything after stage->after() by the entries of the replacement
+  // log `stage`. The replacement log must be finished, everything flushed and no job of any kind
+  // running (CHECKed). The switch is atomic: after a crash the log is either the old one or the new
+  // one. Until complete_restore() this object still shows the old log, and nothing may be appended
+  // or truncated.
   [[nodiscard]] virtual std::unique_ptr<FlushJob> take_restore(
       std::unique_ptr<StagedLog> stage) = 0;
   // Called on the reactor thread after `job` succeeded.
@@ -277,7 +294,7 @@ class Log {
     // Disk usage of segments and search indexes, and the search indexes' share of it.
     std::uint64_t disk_bytes = 0;
     std::uint64_t search_index_bytes = 0;
-    // Sealed segments that still await indexing or compression.
+    // Sealed segments that still await a search index or compression.
     std::uint64_t waiting_segments = 0;
   };
   [[nodiscard]] virtual Usage usage() const = 0;
@@ -285,7 +302,7 @@ class Log {
   // finds out here for which dropped shards it must call set_shard_start() again.
   [[nodiscard]] virtual std::vector<ShardKey> shards() const = 0;
   // Returns how many bytes a trim of the shard to `offset` would free: its entries that end at or
-  // below `offset` and are still live. Returns nothing if a footer cannot be read.
+  // below `offset` and are still live. Returns nullopt if a footer cannot be read.
   [[nodiscard]] virtual std::optional<std::uint64_t> shard_bytes_below(ShardKey shard,
                                                                        Offset offset) const = 0;
 };

@@ -2,8 +2,9 @@
 
 // Repairs a corrupt log from its intact frames (entries on disk) and from entries that other
 // replicas still have (docs/invariants.md, section I). The caller, server/replica/repair, fetches
-// those entries. The hash chain, a running hash over the group's entries, proves that they are the
-// right ones. The manifest is the file that lists the log's segments.
+// those entries. The hash chain, a running hash over the group's entries, proves that the fetched
+// entries are the right ones. A position (LogPosition) is an entry's term, index and append time,
+// with the hash chain after it. The manifest is the file that lists the log's segments.
 //
 //     scan ──── advance ──► missing: entries after a position, up to a known hash ► add ─┐
 //                  ▲                                                                     │
@@ -16,20 +17,20 @@
 // One manifest edit then replaces the old segment with the new ones, and the old file is removed.
 // If the node crashes before that edit, the old log is unchanged and the new files are orphans.
 //
-// A peer may have removed the missing entries after a trim, and then sends a hole (a range without
-// entries) instead. The hole is accepted only if a copy of the state machine that is durable on
-// this node already covers those entries (LogEvidence); otherwise they would be lost. A segment
-// with a hole is never replayed (Log::first_index), so entries that the durable state does not
-// cover go into another segment.
+// A peer may have removed the missing entries after a trim (a deletion of old records), and then
+// sends a hole (a range without entries) instead. The hole is accepted only if a copy of the state
+// machine that is durable on this node already covers those entries (LogEvidence); otherwise they
+// would be lost. A segment with a hole is never replayed (Log::first_index), so entries that the
+// durable state does not cover go into another segment.
 //
-// If no replica has the missing entries, the log is rebuilt up to a state machine snapshot (the
-// state) that another replica sent (begin_rebuild), which covers everything committed up to that
-// point. All entries and holes up to it are added from the beginning. Later entries of this log are
-// retained if they continue it. One manifest edit replaces all segments. The caller holds the state
-// and installs it once the log is complete (storage/node/snapshot_file_transfer.h).
+// If no replica has the missing entries, the caller fetches a state machine snapshot from another
+// replica and calls begin_rebuild(). The caller then adds all entries and holes from the start of
+// the log up to the snapshot. Later entries of the old log are retained if they continue the new
+// hash chain. One manifest edit replaces all segments. The caller holds the snapshot and installs
+// it once the log is complete (storage/node/snapshot_file_transfer.h).
 //
-// Used while the log is closed, from any thread, one call at a time. After an error, begin a new
-// repair; segments that were already replaced stay repaired.
+// A LogRepair is used while the log is closed, from any thread, one call at a time. After an error,
+// begin a new repair; segments that were already replaced stay repaired.
 
 #include <cstddef>
 #include <cstdint>
@@ -51,20 +52,23 @@ namespace lignum::storage {
 
 // The entries to add next.
 struct MissingRange {
+  // The range starts with the entry that follows this position.
   LogPosition after;
-  // Last index of the range, and the group chain after it. Empty if it is unknown how far the log
-  // reached.
+  // The last index of a range, and the hash chain after that entry.
   struct End {
     Index index;
     Hash128 chain;
   };
+  // Nullopt if it is unknown how far the log reached. The caller then adds entries until it can
+  // call end_here().
   std::optional<End> end;
 };
 
 class LogRepair {
  public:
-  // Scans the log. `directory` must outlive the repair. Fails with kCorrupt if the manifest is lost
-  // or belongs to another group, or with kIo.
+  // Scans the log. `evidence` says up to which entry a durable copy of the state machine proves
+  // that the log was flushed. `directory` must outlive the repair. Fails with kCorrupt if the
+  // manifest is lost or belongs to another group, or with kIo.
   [[nodiscard]] static Result<std::unique_ptr<LogRepair>> begin(Directory& directory,
                                                                 const SegmentedLogOptions& options,
                                                                 const LogEvidence& evidence);
@@ -78,27 +82,28 @@ class LogRepair {
   }
 
   // Continues the repair until entries are missing, and returns their range. Returns nullopt when
-  // the log is complete. Errors: kNoSpace, kIo, or kCorrupt if the added entries do not chain to
-  // the next intact frame.
+  // the log is complete. Fails with kNoSpace or kIo, or with kCorrupt if the added entries do not
+  // chain to the next intact frame.
   [[nodiscard]] Result<std::optional<MissingRange>> advance();
+  // The result of add(). kTaken means that the items were accepted.
   enum class Added : std::uint8_t {
     kTaken,
     kHole,     // the items contain a hole that cannot be accepted; nothing was added
     kForeign,  // the items are corrupt or from another history; nothing was added
   };
-  // Adds items that follow the start of the missing range; those past its end are ignored. Errors:
-  // kNoSpace, kIo. Call advance() next.
+  // Adds entries and holes, beginning right after MissingRange::after. Items past the end of the
+  // range are ignored. Fails with kNoSpace or kIo. Call advance() next.
   [[nodiscard]] Result<Added> add(std::span<const RetainedItem> items);
   // True from begin_rebuild() until the new log has replaced the old one.
   [[nodiscard]] bool is_rebuilding() const { return rebuild_target_.has_value(); }
-  // Starts rebuilding the log up to `state`. Fails as begin(), or with kNoSpace if there is no disk
-  // space for both logs. Call advance() next.
+  // Starts rebuilding the log up to `state`, the position of the fetched snapshot. Fails like
+  // begin(), or with kNoSpace if there is no disk space for both logs. Call advance() next.
   [[nodiscard]] Result<void> begin_rebuild(const LogPosition& state);
   // Ends the log after the last entry added. Call this only if a leader has confirmed that no
   // committed entry follows.
   void end_here();
-  // Removes files that the manifest does not list yet, which would otherwise be orphaned. No other
-  // method may be called afterwards.
+  // Abandons the repair and removes the new files that the manifest does not list yet, which would
+  // otherwise be orphaned. No other method may be called afterwards.
   void discard();
   // True if the failed operation was a write or sync of the manifest. The state on disk is then
   // unknown, and the process must be stopped.
@@ -112,9 +117,11 @@ class LogRepair {
   [[nodiscard]] const ScannedSegment& segment() const {
     return corruption_map_->segments()[segment_at_];
   }
+  // Starts stage_, the replacement segments, at the position `after`.
   void begin_stage(const LogPosition& after);
   Result<std::optional<MissingRange>> advance_rebuild();
-  // True if this log's entries after the state have another history. They were never committed.
+  // True if this log's entries after the snapshot belong to another history. They were never
+  // committed.
   [[nodiscard]] bool diverges_from_state() const;
   // Last entry that a durable state contains.
   [[nodiscard]] Index contained() const;
@@ -128,7 +135,7 @@ class LogRepair {
   // Replaces the segments [from, segment_at_] of the corruption map with the staged ones.
   Result<void> replace_segments(std::size_t from);
   Result<SegmentRecord> make_active();
-  // Returns the part of a hole that can be accepted, or nothing.
+  // Returns the part of a hole that can be accepted, or nullopt.
   [[nodiscard]] std::optional<LogPosition> clipped(const LogPosition& hole) const;
   [[nodiscard]] bool continues(const LogPosition& at, const Entry& entry) const;
   [[nodiscard]] Result<void> check_space() const;

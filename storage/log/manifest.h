@@ -2,12 +2,13 @@
 
 // The manifest, which lists the segment files of a Raft group's log. The log (segmented_log.h)
 // edits it whenever it adds, replaces or removes a segment. Unlisted segment files are orphans,
-// which are deleted at startup.
+// which are deleted at startup. The cleaner is the background task that rewrites segments without
+// the entries whose records were deleted.
 //
 // The file `manifest` is always replaced atomically: it is written under another name, synced and
-// renamed, and the directory is synced. It holds two checksummed copies in different blocks, so it
-// survives one bad block. If both copies are bad, this node's replica of the group stops, because a
-// shorter list would silently lose records. docs/log_format.md describes the format.
+// renamed, and the directory is synced. It holds two checksummed copies in different 4 KiB blocks,
+// so it survives one bad block. If both copies are bad, this node's replica of the group stops,
+// because a shorter list would silently lose records. docs/log_format.md describes the format.
 
 #include <cstddef>
 #include <cstdint>
@@ -30,24 +31,27 @@ namespace lignum::storage {
 inline constexpr const char* kManifestName = "manifest";
 
 // The manifest's entry for one segment. The newest segment is active; all others are sealed, which
-// means that they are complete and end with a footer that indexes them.
+// means that they are complete and end with a footer, a table of the byte positions of their
+// entries.
 struct SegmentRecord {
   SegmentId id;
-  // The position in the log before the segment's first entry.
+  // The term, index, append time and running hash of the entry that precedes the segment.
   LogPosition before;
   // The file must be at least this long.
   std::uint64_t file_bytes = 0;
   // The fields from here on are set only for sealed segments.
   bool sealed = false;
-  // The segment contains skip frames, which replace entries that the cleaner removed.
+  // True if the cleaner removed entries from the segment. A marker (skip frame) stands for each
+  // removed range.
   bool holes = false;
-  // The log was truncated to `after`. The file may still contain removed frames after frames_end,
-  // and the footer may list them.
+  // True if Raft truncated the log inside this segment, so that the segment ends at `after`. The
+  // file may still contain removed frames after frames_end, and the footer may list them.
   bool cut = false;
-  // The position in the log after the segment's last entry.
+  // Like `before`, but for the segment's last entry.
   LogPosition after;
-  // Byte positions in the file: the end of the frames (encoded entries), and the footer.
+  // The byte position in the file at which the frames (encoded entries) end.
   std::uint64_t frames_end = 0;
+  // The byte position and the length of the footer.
   std::uint64_t footer_at = 0;
   std::uint64_t footer_bytes = 0;
   friend bool operator==(const SegmentRecord&, const SegmentRecord&) = default;
@@ -57,7 +61,7 @@ struct Manifest {
   GroupId group;
   // Distinguishes the group from an earlier group with the same id.
   GroupIncarnation incarnation;
-  // Number of times the log was truncated (invariant B3).
+  // Number of times the log was truncated (B3 in docs/invariants.md).
   std::uint64_t truncation = 0;
   // Segment ids below this one have been used.
   SegmentId next_segment;
@@ -67,13 +71,15 @@ struct Manifest {
 };
 
 inline constexpr std::string_view kSegmentSuffix = ".seg";
+// Suffix of a segment's search index, the file that speeds up queries on its records.
 inline constexpr std::string_view kSearchIndexSuffix = ".find";
 // Suffix of a search index or compressed segment that is being written.
 inline constexpr std::string_view kUnfinishedSuffix = ".part";
+// Return the name of the file of segment `id` with each of the three suffixes above.
 [[nodiscard]] std::string segment_file_name(SegmentId id);
 [[nodiscard]] std::string search_index_file_name(SegmentId id);
 [[nodiscard]] std::string unfinished_file_name(SegmentId id);
-// True if a log created the file `name` but `manifest` does not reference it.
+// True if `name` is a file name that a log uses, but `manifest` does not reference it.
 [[nodiscard]] bool is_orphan_file(const std::string& name, const Manifest& manifest);
 
 // The result of read_manifest().
@@ -88,9 +94,9 @@ struct ManifestRead {
   std::vector<Copy> good;
   std::uint64_t file_bytes = 0;
 };
-// Reads the manifest and changes nothing. kNotFound if there is no manifest; kCorrupt, naming file
-// and byte, if neither copy is intact; kIo if neither is intact and the disk could not read all of
-// them.
+// Reads the manifest and changes nothing. Fails with kNotFound if there is no manifest. If neither
+// copy is intact, fails with kIo if part of the file was unreadable, and otherwise with kCorrupt,
+// naming the file and the byte.
 [[nodiscard]] Result<ManifestRead> read_manifest(Directory& directory);
 
 // Loads, creates and replaces the manifest of one directory. Safe from any thread: a flush and the
@@ -99,7 +105,8 @@ class ManifestFile {
  public:
   struct Loaded {
     std::unique_ptr<ManifestFile> file;
-    // Set if one of the two copies was bad or unreadable. Says whether the file was rewritten.
+    // Set if one of the two copies was bad or unreadable. The message says whether the file was
+    // rewritten.
     std::optional<std::string> warning;
   };
   // Loads the manifest as read_manifest() does, and rewrites the file if one copy is bad.
@@ -112,8 +119,9 @@ class ManifestFile {
   // Applies `change` to a copy of the manifest, makes it durable and then makes it current. After
   // an error the manifest is unchanged, in the file and in current().
   Result<void> edit(const std::function<void(Manifest&)>& change) EXCLUDES(mutex_);
-  // Prepares the file for the next edit, so that this edit needs no disk space: a full disk must
-  // not stop the log from starting its next segment. Fails with kNoSpace or kIo.
+  // Preallocates the file (kManifestSpareName) that the next edit() writes, so that the edit needs
+  // no more disk space: a full disk must not stop the log from starting its next segment. Fails
+  // with kNoSpace or kIo.
   Result<void> reserve() EXCLUDES(mutex_);
 
  private:
@@ -125,7 +133,7 @@ class ManifestFile {
   Directory& directory_;
   mutable Mutex mutex_;
   Manifest manifest_ GUARDED_BY(mutex_);
-  // An open file of zeros with the name kManifestSpareName.
+  // The preallocated file, filled with zeros, with the name kManifestSpareName.
   std::unique_ptr<File> spare_ GUARDED_BY(mutex_);
   std::uint64_t spare_bytes_ GUARDED_BY(mutex_) = 0;
 };

@@ -1,12 +1,15 @@
 #pragma once
 
-// The read side of a segment, one file of a Raft group's log: the file, its position in the log,
-// and its index. A segment holds frames (encoded entries) of many shards (Kafka's partitions). It
-// is sealed when the log moves on to the next file; its index is then written to a footer. The
-// reactor thread is the event loop thread that owns the log.
+// The read side of a segment, one file of a Raft group's log: the file, the range of the log that
+// it holds, and its segment index, which lists the byte position of each entry. A segment holds
+// frames (encoded entries) of many shards (Kafka's partitions). It is sealed when the log moves on
+// to the next file; the segment index is then written to the end of the file, as the footer. A
+// search index is a separate, optional file that lets text searches skip records. The reactor
+// thread is the event loop thread that owns the log.
 //
-// Shared by the log and by in-progress ReadPlans, so a segment that the cleaner removed to free
-// space stays readable until the last reference is dropped. Immutable and thread-safe once sealed.
+// A Segment is shared by the log and by ReadPlans (reads in progress on other threads), so a
+// segment that was removed from the log to free space stays readable until the last reference is
+// dropped. Once it is sealed, its entries do not change, and methods are thread-safe unless noted.
 
 #include <atomic>
 #include <cstddef>
@@ -68,10 +71,12 @@ class Segment {
     // `in_memory_indexed_until`.
     std::vector<Payload> in_memory_indexes{};
     Index in_memory_indexed_until{};
-    // A job has failed. No other one is tried until the log is opened again.
+    // True if a compression or indexing job has failed. No other job is tried for this segment
+    // until the log is opened again.
     bool job_failed = false;
   };
 
+  // `record` is the segment's entry in the manifest, the file that lists the log's segments.
   // `directory` must outlive the segment. If `file` is given, it stays open until release().
   // Otherwise the file is opened for each read, so that a log does not hold a descriptor per
   // segment.
@@ -86,41 +91,44 @@ class Segment {
 
   [[nodiscard]] const SegmentOwner& owner() const { return owner_; }
   [[nodiscard]] SegmentId id() const { return id_; }
-  // The segment's entry in the manifest, the log's list of segments. Reactor thread only, until the
-  // segment is sealed.
+  // The segment's entry in the manifest. Reactor thread only, until the segment is sealed.
   [[nodiscard]] const SegmentRecord& record() const { return record_; }
   [[nodiscard]] const std::string& path() const { return path_; }
+  // The shards that have batches in this segment. Empty until seal().
   [[nodiscard]] const std::map<ShardKey, ShardSummary>& shards() const { return shards_; }
-  // Bytes of entry frames.
+  // The total size of the frames that hold entries; 0 until seal().
   [[nodiscard]] std::uint64_t entry_bytes() const { return entry_bytes_; }
 
   // The next four methods are for the reactor thread only.
   [[nodiscard]] Extras& extras() { return extras_; }
   [[nodiscard]] const Extras& extras() const { return extras_; }
+  // Records that a search index file of this size exists, and drops the in-memory search indexes.
   void set_search_index(std::uint64_t bytes);
   [[nodiscard]] bool has_search_index() const {
     return extras_.search_index_bytes != 0 && !search_index_lost_;
   }
-  // Fails as Directory::open().
+  // Opens the search index file for reading. Fails with the errors of Directory::open().
   [[nodiscard]] Result<std::unique_ptr<File>> open_search_index() const;
   // Flags the search index as missing or corrupt, so that it is rebuilt.
   void lose_search_index() { search_index_lost_ = true; }
 
-  // Called on the reactor thread before other threads see the segment as sealed. The footer may not
-  // be on disk yet, so `index` stays in memory until release().
+  // Marks the segment as sealed, with its final manifest entry and segment index. Called on the
+  // reactor thread before other threads see the segment as sealed. The footer may not be on disk
+  // yet, so `index` stays in memory until release().
   void seal(const SegmentRecord& record, std::shared_ptr<const SegmentIndex> index);
-  // Drops the resident index and closes the file, once the manifest lists the segment as sealed.
-  // Later reads go to disk.
+  // Drops the in-memory segment index and closes the file, once the manifest lists the segment as
+  // sealed. Later reads go to disk.
   void release() EXCLUDES(mutex_);
   // Keeps the file open permanently, for a segment that is about to be removed but still has
-  // readers. Fails as open().
+  // readers. Fails with the errors of open().
   [[nodiscard]] Result<void> hold_open() EXCLUDES(mutex_);
-  // True from seal() to release(): the manifest does not list it as sealed yet.
+  // True while the segment index is in memory, from seal() to release(). During that time the
+  // manifest may not list the segment as sealed yet.
   [[nodiscard]] bool index_resident() const EXCLUDES(mutex_);
 
-  // Returns the verified index of a sealed segment, from memory or from the footer, without
-  // truncated entries. Errors: kCorrupt (also if the file belongs to another group), kIo,
-  // kTooManyFiles.
+  // Returns the verified segment index of a sealed segment, from memory or from the footer. It
+  // omits entries that a truncation of the Raft log has removed. Errors: kCorrupt (also if the file
+  // belongs to another group), kIo, kTooManyFiles.
   [[nodiscard]] Result<std::shared_ptr<const SegmentIndex>> load_index() const EXCLUDES(mutex_);
 
   // The result of read(): the entries up to the first unreadable one.
@@ -130,9 +138,9 @@ class Segment {
     // kTooManyFiles.
     std::optional<Error> error;
   };
-  // Reads the entries at `locations`, in ascending order. Verifies every checksum, and that this
-  // segment's owner wrote the frames, because files may be swapped while the process runs. Stops
-  // once `bytes_max` is exceeded, but reads at least one entry.
+  // Reads the entries at `locations`, which must be in ascending order. Verifies every checksum,
+  // and that this segment's owner wrote the frames, because files may be swapped while the process
+  // runs. Stops once `bytes_max` is exceeded, but reads at least one entry.
   [[nodiscard]] Reading read(std::span<const Location> locations, std::size_t bytes_max) const;
   // Like read(), but uses a file returned by open(), for repeated reads.
   [[nodiscard]] Reading read(const File& file, std::span<const Location> locations,
@@ -143,7 +151,8 @@ class Segment {
   // Like read(), but fails if an entry cannot be read.
   [[nodiscard]] Result<std::vector<Entry>> read_intact(std::span<const Location> locations,
                                                        std::size_t bytes_max) const;
-  // Fills `out` from `position`. Returns kCorrupt if the file is too short.
+  // Fills `out` with the bytes of the file from `position` on. Fails with kCorrupt if the file is
+  // too short.
   [[nodiscard]] Result<void> read_exactly(std::uint64_t position, std::span<std::byte> out) const;
 
  private:
@@ -173,11 +182,13 @@ using SegmentPtr = std::shared_ptr<Segment>;
 // startup. Thread-safe.
 void remove_segment_file(Directory& directory, const SegmentPtr& segment);
 
-// An LRU cache of segment footers, shared by the ReadPlans of one log. Keyed by segment id and last
-// index, so that a truncation invalidates the entry. Thread-safe.
+// An LRU cache of segment indexes (decoded footers), shared by the ReadPlans of one log. Keyed by
+// segment id and the Raft index of the segment's last entry, so that a truncation of the log
+// invalidates the cached value. Thread-safe.
 class FooterCache {
  public:
   static constexpr std::size_t kFootersMax = 4;
+  // Returns the result of segment.load_index(), from the cache if possible.
   [[nodiscard]] Result<std::shared_ptr<const SegmentIndex>> get(const Segment& segment)
       EXCLUDES(mutex_);
 

@@ -1,9 +1,10 @@
 #pragma once
 
 // The options of a SegmentedLog, and background preallocation of its segments (log files). The log
-// appends to its active segment and, when that is full, rolls to a spare one that was prepared
-// here. A flush is one write and sync of the staged entries. The reactor thread is the event loop
-// thread that owns the log.
+// appends to its active segment and, when that is full, rolls to the spare segment: a file that was
+// preallocated (created at its full size) in advance. A flush is one write and sync of the entries
+// that are buffered in memory. An orphan is a file that the log does not list; it is removed at the
+// next startup. The reactor thread is the event loop thread that owns the log.
 
 #include <algorithm>
 #include <cstddef>
@@ -30,13 +31,14 @@ namespace lignum::storage {
 using BackgroundRunner = std::function<void(std::move_only_function<Result<void>()> work,
                                             std::move_only_function<void(Result<void>)> done)>;
 
-// While one flush is in progress, a second one is taken once this much is staged, so that the disk
-// does not idle between them. Below this size it is better to wait and batch more entries.
+// While one flush is in progress, a second one starts once this many bytes are buffered, so that
+// the disk does not idle between them. Below this size it is better to wait and batch more entries.
 inline constexpr std::size_t kEarlyFlushBytes = std::size_t{320} << 10;
 
-// At or above this flush size, segments are preallocated by reserving blocks instead of writing
-// zeros: the first write to a reserved block costs a journal commit (measured at 90 us), which is
-// less than writing every byte twice (docs/design/0002-segmented-log.md).
+// At or above this flush size, segments are preallocated by reserving disk blocks (the file system
+// allocates them without writing them) instead of writing zeros: the first write to a reserved
+// block costs a journal commit (measured at 90 us), which is less than writing every byte twice
+// (docs/design/0002-segmented-log.md).
 inline constexpr std::size_t kReserveFromBytes = std::size_t{32} << 10;
 
 // Size of each group's cache of recent entries, which serves tailing readers.
@@ -55,6 +57,7 @@ struct SegmentedLogOptions {
   // The size of the first segment, and the limit to which later segments grow.
   std::size_t segment_bytes_min = kSegmentBytesMin;
   std::size_t segment_bytes_max = kSegmentBytesMax;
+  // These three, and in_memory_index_bytes, are described at their default constants above.
   std::size_t tail_cache_bytes = kTailCacheBytes;
   std::size_t early_flush_bytes = kEarlyFlushBytes;
   std::size_t reserve_from_bytes = kReserveFromBytes;
@@ -64,12 +67,14 @@ struct SegmentedLogOptions {
   // search indexes are built.
   DescribeBatch describe{};
   std::size_t in_memory_index_bytes = kInMemoryIndexBytes;
+  // The memory limit for writing one search index.
   std::size_t search_index_memory_bytes = SearchIndexWriter::kMemoryBytes;
-  // Called by IdleJob::publish() before each compressed segment is installed; an error prevents the
-  // installation. The server raises its data format version here. If unset, no segments are
-  // compressed.
+  // Called by IdleJob::publish() before a compressed segment replaces its original; an error
+  // prevents the replacement. The server raises its data format version here. If unset, no segments
+  // are compressed.
   std::function<Result<void>()> before_compression{};
 
+  // Returns the IDs that mark a segment file as belonging to this log.
   [[nodiscard]] SegmentOwner owner() const { return {.group = incarnation, .node = node}; }
 };
 
@@ -90,7 +95,8 @@ struct LogFiles {
 // the file at once would stall a busy log (docs/design/0002-segmented-log.md). Zeros are therefore
 // written between flushes: one chunk after each flush, sized so that the segment is ready in time.
 // While no flush is in progress, small chunks are written back to back, or large ones if the log is
-// waiting for the segment.
+// waiting for the segment. A step is one background job: creating the file, writing one chunk, or
+// the final sync.
 //
 // Owned by a log and called on its reactor thread; the I/O runs on the BackgroundRunner.
 class SegmentPreallocator final : public std::enable_shared_from_this<SegmentPreallocator> {
@@ -100,6 +106,7 @@ class SegmentPreallocator final : public std::enable_shared_from_this<SegmentPre
     kZeroed,
     kReserved,  // zeroed only where the file system cannot reserve
   };
+  // The segment to preallocate. `bytes` is its file size, a multiple of kBlockBytes.
   struct Plan {
     SegmentId id;
     std::size_t bytes = 0;
@@ -119,6 +126,7 @@ class SegmentPreallocator final : public std::enable_shared_from_this<SegmentPre
 
   // Starts the work. `flushing` is true if a flush of the log is in progress.
   void start(bool flushing);
+  // Reports that a flush of the log has started.
   void on_flush_taken() { flushing_ = true; }
   // Reports a completed flush. `flush_bytes` is the average flush size, `space` is the number of
   // bytes left before the segment is needed, and `flushing` is true if another flush is in
@@ -133,8 +141,8 @@ class SegmentPreallocator final : public std::enable_shared_from_this<SegmentPre
   [[nodiscard]] const Plan& plan() const { return plan_; }
   // Number of steps that have finished or failed.
   [[nodiscard]] std::uint64_t steps() const { return steps_; }
-  // Return the new file, opened for writing and for reading. Each may be called once, after the
-  // segment is ready.
+  // take_writer() returns the new file opened for writing, and take_reader() returns it opened for
+  // reading. Each function may be called once, after `done` has reported success.
   [[nodiscard]] std::unique_ptr<File> take_writer() { return std::move(file_); }
   [[nodiscard]] std::unique_ptr<File> take_reader() { return std::move(reader_); }
 
@@ -187,6 +195,7 @@ class SpareSegments {
   // The state of the active segment and its flushes, which determines the size of the spare and how
   // it is preallocated.
   struct Demand {
+    // The size of the active segment, in bytes.
     std::size_t capacity = 0;
     // Bytes still available for entries.
     std::size_t available = 0;
@@ -202,27 +211,31 @@ class SpareSegments {
 
   // Returns an unused segment id.
   [[nodiscard]] SegmentId take_id();
+  // Returns the id that take_id() would return, without using it up.
   [[nodiscard]] SegmentId next_id() const { return next_id_; }
   // Called at startup to skip the ids below `id`, which are already used.
   void skip_to(SegmentId id) { next_id_ = std::max(next_id_, id); }
 
   // Reports whether `needed` bytes can be appended now, and starts a preallocation if one will be
-  // needed. `needed` includes the encoded entries and their share of the segment's index.
+  // needed. `needed` includes the encoded entries and their share of the table that locates entries
+  // in the segment. The result kPreparing means that the caller must wait for the preallocation.
   [[nodiscard]] SpaceStatus space(std::size_t needed, const Demand& demand);
+  // True if a spare segment is completely preallocated.
   [[nodiscard]] bool ready() const { return spare_.has_value(); }
+  // Hands the spare segment to the caller, or returns nullopt if none is ready.
   [[nodiscard]] std::optional<Spare> take() { return std::exchange(spare_, std::nullopt); }
-  // Removes the spare that is ready.
+  // Deletes the file of the spare segment, if one is ready, to free its disk space.
   void release();
 
   // The log reports the start and end of each flush, because zeros are written between flushes.
   void on_flush_taken();
   void on_flushed(const Demand& demand);
 
-  // Why the last preallocation failed; empty after a success.
+  // Why the last preallocation failed; nullopt if it did not fail.
   [[nodiscard]] const std::optional<Error>& error() const { return error_; }
   // Number of background steps that have finished or failed, over all preallocations.
   [[nodiscard]] std::uint64_t steps() const;
-  // Tries again after a failure.
+  // Starts another preallocation if the last one failed.
   void retry(const Demand& demand);
   // Sets a callback that runs whenever error() is set or cleared.
   void on_change(std::function<void()> changed) { changed_ = std::move(changed); }

@@ -2,8 +2,14 @@
 
 // The on-disk implementation of Log (log.h): one directory of segment files per Raft group. A frame
 // is the checksummed on-disk form of an entry, of a sync marker (which records how far the log was
-// flushed) or of a skip (which replaces entries that the cleaner removed). A footer is the index at
-// the end of a finished segment. Data is live until its records are trimmed.
+// flushed) or of a skip (which replaces entries that the cleaner removed). A footer is the lookup
+// table at the end of a finished segment. Entries hold the records of many shards (Kafka's
+// partitions). An entry is live until its records are trimmed, that is, deleted from the start of
+// their shard.
+//
+// To stage a change is to buffer it for the next flush. A StagedLog is something else: a
+// replacement for the end of the log, received with a snapshot. A spare is a segment file that was
+// preallocated for later use; method names call preallocation "preparation".
 //
 //     manifest               the live segments, in order (manifest.h)
 //     <segment id>.seg       a segment (frame_codec.h)
@@ -22,9 +28,9 @@
 // segment that contains the truncation point, drops the later segments and lists a new active one;
 // then the dropped files are deleted.
 //
-// A snapshot replaces the end of the log: staged segments (staged_log.h) are written and synced
-// while unlisted, then one manifest edit substitutes them and a new active segment for the old
-// ones.
+// A snapshot replaces the end of the log: the segments of a StagedLog (staged_log.h) are written
+// and synced while the manifest does not list them, then one manifest edit substitutes them and a
+// new active segment for the old ones.
 //
 // After a crash, a preallocated file that the manifest does not list is an orphan. A listed active
 // segment without a valid header block was rolled to but never flushed. A footer without its
@@ -74,7 +80,8 @@ struct LogEvidence {
   Index index;
   // Where the proof comes from, as a noun phrase for messages, such as "the checkpoint".
   std::string source;
-  // The full log position of `index`, if known. A repair may restore up to it (log_repair.h).
+  // The LogPosition (term, index, running hash and append time) of the entry at `index`, if known.
+  // A repair may restore the log up to that entry (log_repair.h).
   std::optional<LogPosition> position = std::nullopt;
   // How far the log was durable when it was last open in this process; not all of that is
   // committed. A repair that finds fewer entries requests the end of the log from its peers.
@@ -89,6 +96,7 @@ struct TornTail {
   Index index;              // of the first discarded entry
 };
 
+// What SegmentedLog::open() found and changed. `scanned_bytes` is how much of the log it scanned.
 struct RecoveryReport {
   std::optional<TornTail> torn;
   // One sentence each, such as a corrupt manifest copy that was rewritten or an orphan file that
@@ -108,12 +116,12 @@ class SegmentedLog final : public Log {
     std::unique_ptr<SegmentedLog> log;
     RecoveryReport report;
   };
-  // Recovers the log, which must reach `evidence`. kCorrupt names the file and byte; in that case
-  // no segment was changed and the group must not be served. `directory` must outlive the log.
-  // Blocks; call only at startup.
+  // Recovers the log, which must reach `evidence`. Fails with kCorrupt, naming the file and byte,
+  // if the log is corrupt; in that case no segment was changed and the group must not be served.
+  // `directory` must outlive the log. Blocks; call only at startup.
   static Result<Opened> open(Directory& directory, const SegmentedLogOptions& options,
                              const LogEvidence& evidence = {});
-  // Writing.
+  // Writing. log.h documents all overridden methods.
   [[nodiscard]] SpaceStatus space(std::size_t bytes) override;
   [[nodiscard]] SpaceStatus housekeeping_space(std::size_t bytes) override;
   void append(std::span<const Entry> entries) override;
@@ -123,12 +131,13 @@ class SegmentedLog final : public Log {
   [[nodiscard]] std::optional<Error> sync_error() const override {
     return files_.directory.sync_error();
   }
-  // First index of the active segment.
+  // Raft index of the first entry of the active segment.
   [[nodiscard]] Index active_first_index() const {
     return contents_.active()->record().before.id.index.next();
   }
 
-  // Replacing the end of the log: log_replacement.cc.
+  // Replacing the end of the log (log_replacement.cc). For a snapshot, begin_stage() creates a
+  // StagedLog, extend() gives it segment IDs, and the job from take_restore() installs it.
   [[nodiscard]] Result<void> truncate_after(Index last_kept) override;
   [[nodiscard]] std::unique_ptr<StagedLog> begin_stage(const LogPosition& after) override;
   void extend(StagedLog& stage) override;
@@ -147,7 +156,9 @@ class SegmentedLog final : public Log {
   void stop_preparing() override { spares_.stop(); }
   void release_spare() override { spares_.release(); }
 
-  // Reading.
+  // Reading. last_chain() is the running hash over all entries. An entry's append time is when the
+  // leader accepted it. A BatchCollector selects the batches that a search returns. boundaries()
+  // are the ends of sealed segments, and read_retained() reads what the cleaner has left.
   [[nodiscard]] Index first_index() const override { return contents_.first_index(); }
   [[nodiscard]] LogId last() const override { return contents_.position.id; }
   [[nodiscard]] Hash128 last_chain() const override { return contents_.position.chain; }
@@ -189,7 +200,8 @@ class SegmentedLog final : public Log {
     return contents_.read_retained(after, to, bytes_max);
   }
 
-  // Cleaning.
+  // Cleaning. set_shard_start() reports a trim, and take_clean() returns a job that frees the
+  // space.
   void set_shard_start(ShardKey shard, Offset start, Index at) override {
     cleaner_.set_shard_start(shard, start, at);
   }
@@ -207,7 +219,7 @@ class SegmentedLog final : public Log {
   // Number of shard start offsets that the cleaner tracks.
   [[nodiscard]] std::size_t starts_known() const { return cleaner_.starts_known(); }
 
-  // Search indexing and compression.
+  // Idle jobs, which build the search index of a sealed segment or compress the segment.
   [[nodiscard]] std::unique_ptr<IdleJob> take_idle(Index applied) override {
     return idle_.take_idle(applied);
   }
@@ -221,13 +233,16 @@ class SegmentedLog final : public Log {
   SegmentedLog(Directory& directory, const SegmentedLogOptions& options,
                std::unique_ptr<ManifestFile> manifest);
 
+  // Returns how full the active segment is and how fast it fills, for the timing of preallocation.
   [[nodiscard]] SpareSegments::Demand demand() const;
   // Returns a segment that the next flush creates, for when none could be preallocated.
   [[nodiscard]] SpareSegments::Spare unprepared_segment();
-  // Bytes still available for entries in the active segment, excluding `reserve`.
+  // Bytes still available for entries in the active segment, if `reserve` bytes are kept free for
+  // entries that must not fail.
   [[nodiscard]] std::size_t active_space(std::size_t reserve) const;
   [[nodiscard]] bool fits(std::size_t frame) const;
   void append_one(const Entry& entry);
+  // Returns the unreplicated part of the next frame: its position, and how far the log is flushed.
   [[nodiscard]] Envelope envelope(FrameKind kind) const;
   // Stages sealing the active segment and switching to the spare.
   void roll();
@@ -248,9 +263,11 @@ class SegmentedLog final : public Log {
   std::unique_ptr<SegmentWriter> writer_;
   // Bytes available for the active segment's frames and footer without growing the file.
   std::size_t capacity_ = 0;
-  // Positions in the active segment: the end of the flushed bytes, and of the latest sync marker.
+  // Byte positions in the active segment: the end of the flushed bytes, and of the latest sync
+  // marker.
   std::uint64_t flushed_end_ = kFramesStart;
   std::uint64_t sync_marker_end_ = 0;
+  // The number of times that the end of the log was truncated or replaced.
   std::uint64_t truncation_ = 0;
   // Staged operations that come before the writer's own bytes, in order.
   std::unique_ptr<LogFlush> staged_;

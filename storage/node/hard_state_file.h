@@ -1,16 +1,17 @@
 #pragma once
 
-// Stores the Raft term and vote of every group of a node in one file (invariant B9). A replica
-// whose state is lost must not vote again under its old identity; it rejoins with a new
-// incarnation, an ID that makes it a different member.
+// Stores the Raft term and vote (the "state") of every Raft group of a node in one file
+// (docs/invariants.md, B9). A replica whose state is lost must not vote again under its old
+// identity; it rejoins with a new incarnation, an ID that makes it a different member.
 //
 //   block 0, 1     header, two copies: how many groups the file holds
 //   then a group:  slot 0 copy 0 | slot 0 copy 1 | slot 1 copy 0 | slot 1 copy 1   (4 KiB each)
 //
-// Every block has its own CRC-32C. The n-th state of a group is written to both copies of slot n
-// mod 2 and acknowledged after both are flushed. The previous state stays intact in the other slot.
-// A crash can therefore corrupt only the slot that is being written, and one bad block never loses
-// a state:
+// A block is 4 KiB and holds one copy. It is good if its CRC-32C and contents are valid, bad if
+// they are not, and unreadable if the disk returns an error. The n-th state of a group is written
+// to both copies of slot n mod 2 and acknowledged after both are flushed. The previous state stays
+// intact in the other slot. A crash can therefore corrupt only the slot that is being written, and
+// one bad block never loses a state:
 //
 //   one slot           other slot          result
 //   a copy is good     a copy is good      the highest good state
@@ -52,14 +53,14 @@ namespace lignum::storage {
 inline constexpr const char* kHardStateFileName = "hard-state";
 // Name of the file while it is being created.
 inline constexpr const char* kHardStateTemporaryName = "hard-state.tmp";
-// Capacity of a new file, in groups. The file grows in steps of this size.
+// Capacity of a new file, in groups. The file grows by this many groups at a time.
 inline constexpr std::uint32_t kHardStateGroupStep = 64;
 inline constexpr std::uint32_t kHardStateGroupsMax = 65536;
 
 class HardStateFile {
  public:
   struct Loaded {
-    // Empty if no state was ever stored for the group.
+    // nullopt if no state was ever stored for the group.
     std::optional<raft::HardState> state;
     // True if a crash interrupted a store(). Its state, which was never acknowledged, is discarded.
     // The caller uses the higher of the term in `state` and the term of the log's last entry.
@@ -68,15 +69,16 @@ class HardStateFile {
     std::vector<std::string> corruption;
   };
 
-  // Creates the file of a new node and makes it durable. kAlreadyExists if the file exists.
+  // Creates the file of a new node and makes it durable. Fails with kAlreadyExists if the file
+  // exists.
   [[nodiscard]] static Result<std::unique_ptr<HardStateFile>> create(Directory& directory);
   // Opens the file of an existing node, repairs bad copies, and makes everything it read durable (a
   // killed process may have left unsynced bytes in the page cache).
   //
-  // kNotFound: the file is missing, and no group of this node may vote under its old incarnation.
-  // kCorrupt: both headers are bad. kIo: one header is unreadable, and the other does not prove how
-  // many groups there are. kUnsupported: the file has another format version. If the file was
-  // truncated, the groups past its end count as corrupt.
+  // Fails with kNotFound if the file is missing; no group of this node may then vote under its old
+  // incarnation. Fails with kCorrupt if both headers are bad, with kIo if one header is unreadable
+  // and the other does not prove how many groups there are, and with kUnsupported if the file has
+  // another format version. If the file was truncated, the groups past its end count as corrupt.
   [[nodiscard]] static Result<std::unique_ptr<HardStateFile>> open(Directory& directory);
 
   // Returns what open() and load() would return for one group. Reads only that group and changes
@@ -86,8 +88,8 @@ class HardStateFile {
   // The result of examine().
   struct Examined {
     struct BadBlock {
-      std::uint64_t position = 0;
-      std::optional<GroupId> group;  // empty: a header
+      std::uint64_t position = 0;    // in bytes, from the start of the file
+      std::optional<GroupId> group;  // nullopt for a header block
     };
     // Capacity of the file, in groups.
     std::uint32_t groups = 0;
@@ -106,25 +108,26 @@ class HardStateFile {
   HardStateFile(const HardStateFile&) = delete;
   HardStateFile& operator=(const HardStateFile&) = delete;
 
-  // Returns the last state stored, or the one found by open(). kCorrupt if the state is lost; kIo
-  // if the disk cannot read blocks that may hold a newer state. The message names the bytes.
+  // Returns the last state stored, or the one found by open(). Fails with kCorrupt if the state is
+  // lost (the last row of the table above), and with kIo if the disk cannot read blocks that may
+  // hold a newer state. The error message names the affected byte positions.
   [[nodiscard]] Result<Loaded> load(GroupId group) const EXCLUDES(mutex_);
 
-  // Reads a group again whose load() fails with kIo, and repairs it if the disk can read it now.
-  // Does nothing for other groups.
+  // If load() fails with kIo for `group`, reads the group's blocks again, and repairs them if the
+  // disk can read them now. Does nothing for other groups.
   [[nodiscard]] Result<void> reread_unreadable_group(GroupId group) EXCLUDES(mutex_);
 
   // Makes the file large enough for `group`, so that store() needs no more space. Called before a
-  // replica is created, because a store() that fails stops the process. kNoSpace changes nothing,
-  // and the call may be repeated. After other errors every store() fails.
+  // replica is created, because a store() that fails stops the process. After the error kNoSpace
+  // nothing has changed, and the call may be repeated. After other errors every store() fails.
   [[nodiscard]] Result<void> make_space(GroupId group) EXCLUDES(mutex_);
 
   // Writes and flushes both copies; the state is durable when this returns ok. Also repairs a group
   // whose load() fails with kCorrupt: a new incarnation starts with its first vote.
   //
-  // kIo or kNoSpace: the state on disk is unknown, and the caller must stop the process. If load()
-  // of this group fails with kIo, so does store(), without writing anything. kInvalidArgument: the
-  // group number is not below kHardStateGroupsMax.
+  // After the error kIo or kNoSpace, the state on disk is unknown, and the caller must stop the
+  // process. If load() of this group fails with kIo, so does store(), without writing anything.
+  // Fails with kInvalidArgument if the group number is not below kHardStateGroupsMax.
   [[nodiscard]] Result<void> store(GroupId group, const raft::HardState& state) EXCLUDES(mutex_);
 
  private:
@@ -162,13 +165,14 @@ class HardStateFile {
   // Called if the disk cannot read one of the two headers.
   [[nodiscard]] Result<void> check_groups_proven(std::uint32_t groups, const Error& refusal) const;
   [[nodiscard]] Result<GroupRecord> read_group(GroupId group) const;
-  // Returns the group's state; kCorrupt if it is lost, kIo if it is hidden.
+  // Returns the group's state. Fails with kCorrupt if record.lost, and with kIo if record.hidden.
   [[nodiscard]] static Result<Loaded> loaded_of(GroupId group, const GroupRecord& record);
   [[nodiscard]] Result<void> heal(const std::map<GroupId, GroupRecord>& groups);
 
+  // Queues a state for the next flush. Returns its ticket, a number that rises with each call.
   std::uint64_t enqueue(GroupId group, const raft::HardState& state) EXCLUDES(mutex_);
-  // Waits until the ticket is done and returns nothing, or returns the batch that this thread must
-  // flush for all callers.
+  // Returns nullopt once another thread has flushed the request with this ticket. If no thread is
+  // flushing, returns the waiting requests instead, which this thread must flush for all callers.
   std::optional<Batch> wait_turn(std::uint64_t ticket) EXCLUDES(mutex_);
   void finish(const Batch& batch, const Result<void>& result) EXCLUDES(mutex_);
   [[nodiscard]] Result<void> outcome() const EXCLUDES(mutex_);

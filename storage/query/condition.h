@@ -25,10 +25,11 @@ class RE2;
 
 namespace lignum::query {
 
-// Memory limit for the program and states of one pattern. RE2 stays linear when it reaches it.
+// Memory limit for one compiled pattern (regular expression) and its cached states. Matching still
+// takes linear time when RE2 reaches this limit.
 inline constexpr std::size_t kPatternBytesMax = std::size_t{1} << 19;
 
-// ASCII letters, digits and '_'.
+// True for ASCII letters, digits and '_'.
 [[nodiscard]] bool is_word_character(char c);
 
 // A number as a double and as it was written. Two numbers that round to the same double are
@@ -58,35 +59,38 @@ struct NumberRange {
   [[nodiscard]] bool contains(const Number& number) const;
 };
 
-// A predicate on one value: any value, a text, a numeric range, or a pattern.
-
+// A predicate on one value, which is a record's message or the text of one of its fields. The
+// factory functions below list the kinds of conditions.
+//
 // Immutable; copies share the compiled pattern. May be used by several threads.
 class Condition {
  public:
   // Matches every value.
   Condition() = default;
-  // Compares the whole value. A '*' matches any text.
+  // Matches if the whole value equals `text`, in which a '*' stands for any characters.
   [[nodiscard]] static Condition equals(std::string_view text);
-  // Non-numeric values are outside every range.
+  // Matches if the value is a number in `range`. Non-numeric values never match.
   [[nodiscard]] static Condition within(NumberRange range);
   // Matches if the phrase (literal words, phrase.h) occurs anywhere in the value.
   [[nodiscard]] static Condition contains(Phrase phrase);
   // An unanchored RE2 pattern that ignores case unless it has a capital letter. A pattern without
-  // metacharacters becomes a Phrase. kInvalidArgument describes an invalid pattern.
+  // metacharacters becomes a Phrase. Fails with kInvalidArgument and the reason if the pattern is
+  // invalid.
   [[nodiscard]] static Result<Condition> pattern(std::string_view pattern);
-  // Matches if the value contains a name with its value, such as id=7.
+  // Matches if the value contains the name-value pair `pair` in its text, such as id=7.
   [[nodiscard]] static Condition contains(InlinePair pair);
 
   // True if `value` meets the condition.
   [[nodiscard]] bool holds(std::string_view value) const;
-  // False if the condition holds for no part of `text`. False positives are possible.
+  // A quick filter for a text that contains several values, such as a whole log line. If it returns
+  // false, no value in `text` meets the condition. True is inconclusive.
   [[nodiscard]] bool may_hold_in(std::string_view text) const;
   // Hashes of tokens (word fragments, tokenizer.h) that every matching value contains. A search
   // looks them up in the search index to skip records. May be empty.
   [[nodiscard]] const std::vector<TokenHash>& needles() const { return needles_; }
-  // A lowercase substring of every matching value, unless the value has a backslash or
-  // may_hide_literals() is true for it. Used to reject records without decoding them. Empty if none
-  // is known.
+  // A lowercase substring of every matching value, unless the value has a backslash or characters
+  // that Unicode normalization changes (may_hide_literals() in unicode.h). Used to reject records
+  // without decoding them. Empty if none is known.
   [[nodiscard]] const std::string& literal() const { return literal_; }
   // True if every value matches.
   [[nodiscard]] bool is_anything() const { return std::holds_alternative<std::monostate>(what_); }
@@ -98,7 +102,8 @@ class Condition {
   [[nodiscard]] bool matches_escaped_text() const {
     return std::holds_alternative<Phrase>(what_) || std::holds_alternative<InlinePair>(what_);
   }
-  // Returns the parts of `text` to highlight, in ascending order. None for whole values.
+  // Returns the parts of `text` to highlight, in ascending order. The result is empty for
+  // conditions on the whole value, such as equals() and within().
   [[nodiscard]] std::vector<Span> find_all(std::string_view text) const;
 
  private:
@@ -113,8 +118,7 @@ class Condition {
   std::vector<TokenHash> needles_;
 };
 
-// The tree of a query: `parse` builds it, `matches` evaluates it.
-
+// A node in the tree of a query. parse() builds the tree, and matches() evaluates it for a record.
 struct Node {
   enum class Kind : std::uint8_t {
     kAll,     // every child matches; true without children
@@ -127,17 +131,17 @@ struct Node {
   };
   Kind kind = Kind::kAll;
   std::vector<Node> children = {};
-  std::uint32_t levels = 0;  // level_bit() of each
+  std::uint32_t levels = 0;  // for kLevels: the OR of level_bit() of the accepted log levels
   // For kField: the name of the field.
   std::string name = {};
   // The search term as written in the query.
   std::string value = {};
   Condition condition = {};
-  // For kField: the fallback for a record that has no value with this name. Its text may contain
-  // the pair, as in "GET /cart?id=7".
+  // For kField: the name and value as a pair to find in the text of a record that has no such
+  // field. For example, id=7 then matches the message "GET /cart?id=7".
   std::optional<InlinePair> written = {};
-  // True if the node compares a whole value for equality. Several such comparisons of one field are
-  // combined with OR.
+  // True if the node compares a whole value for equality. The parser combines several such
+  // comparisons of one field with OR instead of AND.
   bool equality = false;
 };
 

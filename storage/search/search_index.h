@@ -2,16 +2,17 @@
 
 // The search index: a summary of a range of log entries that lets a search avoid reading them.
 //
-// Each entry holds a batch of records of one shard (Kafka's partition), and a block is a run of
+// Each log entry holds a batch of records of one shard (Kafka's partition), and a block is a run of
 // consecutive batches. The index holds the tokens (hashed words) of each block, and the event times
-// (producer timestamps) of each batch and record. Per shard, it also has a column for every field
-// name with few distinct values, which gives each record's value. The index is independent of the
-// query language: tokens are hashes, and names and values are bytes (server/search/index_filter.h
-// interprets them).
+// (producer timestamps) of each batch and record. Per shard, the search index also has a column for
+// every field name with few distinct values, which gives each record's value. The index is
+// independent of the query language: tokens are hashes, and names and values are bytes
+// (server/search/index_filter.h interprets them).
 //
 // A search index is derived data. It consists of parts, byte ranges that are read separately. Each
-// part has a checksum, and a part that fails it yields "unknown". See docs/log_format.md for the
-// format and docs/design/0020-search.md for the design.
+// part has a checksum, and a lookup in a corrupt part answers "unknown" or "may contain", so that
+// the search reads the records instead. See docs/log_format.md for the format and
+// docs/design/0020-search.md for the design.
 
 #include <array>
 #include <cstddef>
@@ -35,8 +36,8 @@
 namespace lignum::storage {
 
 inline constexpr std::uint32_t kSearchIndexMagic = 0x444E464C;  // "LFND"
-// The header: magic u32, search_index_version() u32, key 16 bytes, size of the directory (the table
-// of contents) u32.
+// The size of the header, which consists of: magic u32, search_index_version() u32, key 16 bytes,
+// size of the directory (the table of contents) u32.
 inline constexpr std::size_t kSearchIndexHeadBytes = 28;
 
 // Tokens are stored as one Bloom filter per block, bit-sliced so that a search reads one page per
@@ -48,18 +49,21 @@ struct TokenPosition {
   std::uint64_t page = 0;
   std::array<std::uint16_t, 7> rows{};
 };
-// `token` is a hash; `pages` must not be 0.
+// Returns the Bloom filter bits of `token` in a search index with `pages` pages, which must not be
+// 0.
 [[nodiscard]] TokenPosition position_of_token(std::uint64_t token, std::uint64_t pages);
 
-// The checksum of a part. It also covers the search index's key and the part's position.
+// The checksum of a part. It also covers the part's byte position and the search index's key, a
+// hash that identifies the indexed log entries.
 [[nodiscard]] std::uint32_t search_index_checksum(const Hash128& key, std::uint64_t position,
                                                   Bytes part);
 
-// The values of one name in the records of a shard.
+// The values of one field in the records of a shard, dictionary-encoded: `values` lists distinct
+// values, and each record has a code.
 struct SearchIndexColumn {
-  // The record has no value with this name.
+  // The record does not have the field.
   static constexpr std::uint16_t kMissing = 0;
-  // The record has an unlisted value, or several values.
+  // The record has a value that is not in `values`, or several values.
   static constexpr std::uint16_t kUnlisted = 1;
   // The code of values[0].
   static constexpr std::uint16_t kFirst = 2;
@@ -74,11 +78,11 @@ struct SearchIndexColumn {
 struct SearchIndexBatch {
   Offset base;
   std::uint32_t count = 0;
-  // The position of its first record in the columns and times of its shard.
+  // The subscript of the batch's first record in SearchIndexColumn::codes and SearchIndex::times().
   std::uint32_t first_record = 0;
   // The block whose Bloom filter holds the batch's tokens.
   std::uint32_t block = 0;
-  // Event times.
+  // The lowest and highest event time in the batch.
   TimeMs earliest = 0;
   TimeMs latest = 0;
 };
@@ -87,7 +91,7 @@ struct SearchIndexBatch {
 struct SearchIndexSummary {
   Offset first;
   Offset end;
-  // Every record from `first` to `end` is indexed.
+  // Every record with an offset in [first, end) is indexed, if this is true.
   bool whole = true;
   // When the leader accepted the last batch.
   WallTime last_append{};
@@ -97,30 +101,33 @@ struct SearchIndexSummary {
   std::uint32_t levels = 0;
 };
 
-// Reads one shard's part of a search index, loading each part on first use. Results stay valid as
-// long as this object. Not thread-safe.
+// Reads what a search index holds about one shard, loading each part on first use. Results stay
+// valid as long as this object. Not thread-safe.
 class SearchIndex {
  public:
   // The encoded search index, in memory or in a file.
   using Source = std::variant<Payload, std::unique_ptr<File>>;
-  // `key` identifies the entries that the search index must describe.
+  // `key` identifies the log entries to be searched, and must equal the key in the header.
   SearchIndex(Source source, const Hash128& key, ShardKey shard);
 
-  // Empty if the search index does not cover the shard, is corrupt, or describes other entries. In
-  // that case the lookup methods must not be called.
+  // Returns nullopt if the search index does not cover the shard, is corrupt, or describes other
+  // entries. In that case the lookup methods must not be called.
   [[nodiscard]] const std::optional<SearchIndexSummary>& summary() const { return summary_; }
+  // The number of blocks, which are numbered from 0.
   [[nodiscard]] std::uint32_t blocks() const { return blocks_; }
   // False if no record of the block has the token; false positives are rare. Pass blocks() as
   // `block` to test all blocks.
   [[nodiscard]] bool may_contain(std::uint32_t block, std::uint64_t token);
-  // In ascending order. Batches that are not listed are not indexed.
+  // Returns the shard's indexed batches in offset order. Batches that are not listed are not
+  // indexed.
   [[nodiscard]] std::span<const SearchIndexBatch> batches();
   // Returns the column of a field name, or null if its values are unknown. Call batches() first.
   [[nodiscard]] const SearchIndexColumn* column(std::string_view name);
-  // The event time of each record. Empty if unknown. Call batches() first.
+  // Returns the event time of each record, or an empty span if the times are unknown. Call
+  // batches() first.
   [[nodiscard]] std::span<const TimeMs> times();
 
-  // A part has failed its checksum or could not be read.
+  // True if a part has failed its checksum or could not be read.
   [[nodiscard]] bool corrupt() const { return corrupt_; }
   // Bytes read and decompressed so far.
   [[nodiscard]] std::size_t work() const { return work_; }
@@ -136,7 +143,7 @@ class SearchIndex {
   void read_directory(ShardKey shard);
   // Returns fewer bytes at the end of the search index, and none after an error.
   [[nodiscard]] Payload read(std::uint64_t position, std::size_t bytes);
-  // Both return nothing if the part is corrupt.
+  // Both return nullopt if the part is corrupt.
   [[nodiscard]] std::optional<Payload> checked(std::uint64_t position, std::size_t bytes);
   [[nodiscard]] std::optional<std::vector<std::byte>> decompressed(const Part& part);
   [[nodiscard]] std::optional<SearchIndexColumn> read_column(const Part& part);

@@ -6,7 +6,10 @@
 //
 // A Raft group's log consists of segment files and a manifest that lists them. A frame is the
 // checksummed on-disk form of an entry, of a sync marker (which records how far the log was
-// flushed) or of a skip (which replaces entries that the cleaner removed).
+// flushed) or of a skip (which replaces entries that were removed after their records were
+// deleted). A sealed segment is no longer appended to, and ends with a footer, the table that
+// locates its entries. A snapshot file holds a group's whole state at one index. "The next start"
+// is the next start of the server on this directory.
 
 #include <array>
 #include <cstddef>
@@ -46,9 +49,10 @@ enum class ByteUse : std::uint8_t {
 };
 inline constexpr std::size_t kByteUses = 18;
 
-// "header", "entries", "zero tail" ...
+// Returns the printed name of `use`, such as "header", "entries" or "zero tail".
 [[nodiscard]] std::string_view byte_use_name(ByteUse use);
-// True for ranges in which a changed byte would not be detected. They are printed as "unused: ...".
+// True for kTorn and kUnused, the ranges that the server never reads and in which a changed byte
+// would not be detected. They are printed as "unused: ...".
 [[nodiscard]] bool is_never_read(ByteUse use);
 
 // Bytes [begin, end) of a file.
@@ -77,7 +81,8 @@ struct Finding {
   // whole file.
   std::uint64_t byte = 0;
   std::uint64_t bytes = 0;
-  // The problem, then its consequence for the next start and what to do. One sentence each.
+  // `what` describes the problem. `meaning` gives its consequence for the next start and what the
+  // operator should do. Each is one sentence.
   std::string what;
   std::string meaning;
 };
@@ -90,7 +95,7 @@ struct VerifyTotals {
   std::uint64_t entries = 0;
   std::uint64_t records = 0;
   std::uint64_t snapshot_files = 0;
-  // Indexed by FindingKind and by ByteUse.
+  // The number of findings of each FindingKind, and the number of bytes of each ByteUse.
   std::array<std::uint64_t, 4> findings{};
   std::array<std::uint64_t, kByteUses> used{};
 
@@ -100,7 +105,7 @@ struct VerifyTotals {
   [[nodiscard]] std::uint64_t bytes_of(ByteUse use) const {
     return used.at(static_cast<std::size_t>(use));
   }
-  // Number of bytes that the server does not read, without zero tails.
+  // Returns the number of bytes whose use is_never_read(). kZeroTail is not included.
   [[nodiscard]] std::uint64_t unread_bytes() const;
 };
 
@@ -128,12 +133,13 @@ class ByteAccounting {
   void zeros_until(std::uint64_t end, ByteUse use, Bytes file, std::string_view meaning);
   // Ends the current file at position() and reports its map.
   void end_file();
+  // The byte offset up to which the current file has been accounted for.
   [[nodiscard]] std::uint64_t position() const { return position_; }
   [[nodiscard]] const std::string& path() const { return path_; }
 
   // Counts a finding and passes it to the visitor.
   void find(const Finding& finding);
-  // Reports corruption in the current file.
+  // Reports that `bytes` bytes at the offset `byte` of the current file are corrupt.
   void corruption(std::uint64_t byte, std::uint64_t bytes, std::string what, std::string meaning) {
     find({.kind = FindingKind::kCorruption,
           .path = path_,
@@ -155,9 +161,10 @@ class ByteAccounting {
 // No file of a log is larger than this. Larger files are not read.
 inline constexpr std::size_t kVerifiedFileMax = std::size_t{512} << 20;
 
-// Begins `path` in `accounting` and reads the existing file `name`. Unreadable blocks are reported
-// and returned as zeros. If the file cannot be read at all, reports that, ends the file in
-// `accounting` and returns nullopt.
+// Begins `path` in `accounting` and returns the content of the existing file `name` in `directory`.
+// `path` is the same file relative to the data directory. Unreadable blocks are reported and
+// returned as zeros. If the file cannot be read at all, reports that, ends the file in `accounting`
+// and returns nullopt.
 [[nodiscard]] std::optional<std::vector<std::byte>> begin_file(ByteAccounting& accounting,
                                                                Directory& directory,
                                                                std::string_view name,
@@ -172,9 +179,9 @@ void end_unchecked(ByteAccounting& accounting, std::uint64_t bytes, const Error&
 void account_unread_file(ByteAccounting& accounting, Directory& directory, std::string_view name,
                          const std::string& path, ByteUse use, std::string_view meaning);
 
-// Records a file that the next start removes. If it contains only zeros, it was prepared for later
-// use. Otherwise it is left from unfinished work, and a finding is added with `what` it is and its
-// `meaning`.
+// Records a file that the next start removes. If it contains only zeros, it was preallocated for
+// later use. Otherwise it is left from unfinished work, and a finding is added with the texts
+// `what` and `meaning`.
 void list_leftover(
     ByteAccounting& accounting, Directory& directory, std::string_view name,
     const std::string& path,

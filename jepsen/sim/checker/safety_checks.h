@@ -5,7 +5,8 @@
 //
 // A step is one event of the simulation. A member is a node as Raft identifies it: a node ID plus
 // an incarnation, which changes when the node loses its disk. A hash chain is a running hash over
-// the entries of a log.
+// the entries of a log. A group is a Raft group. The World holds the simulation's clock and events.
+// A replica halts when it stops serving while its node keeps running.
 
 #include <cstddef>
 #include <cstdint>
@@ -67,8 +68,8 @@ class SafetyChecks {
   // Sets the nodes of the cluster. They must outlive this object.
   void watch(std::vector<SimNode*> nodes);
   // Declares that disks will be corrupted at rest: a replica may halt until it is repaired, and
-  // disk contents prove nothing. `beyond` means that the corruption may exceed the cluster's fault
-  // tolerance, so terms and votes may be lost too.
+  // disk contents prove nothing. If true, `beyond` means that the corruption may exceed the
+  // cluster's fault tolerance, so terms and votes may be lost too.
   void expect_corruption(bool beyond) {
     corruption_expected_ = true;
     replicas_last_ = false;
@@ -76,11 +77,13 @@ class SafetyChecks {
   }
   // Declares that running nodes will create and delete replicas.
   void expect_moves() { replicas_last_ = false; }
-  // Called after every event on the node.
+  // Checks the node's replicas. The simulator calls this after every step on the node.
   void observe(SimNode& node);
-  // Called when the node sends a message.
+  // Checks the votes and acknowledgements in a message. The simulator calls this when the node
+  // sends the message.
   void on_send(SimNode& node, const net::PeerMessage& message);
 
+  // Statistics that show how much the run has checked.
   struct Counts {
     // How often disk contents were inspected to verify log entries, and to verify votes.
     std::uint64_t disk_probes = 0;
@@ -93,6 +96,7 @@ class SafetyChecks {
   [[nodiscard]] const Counts& counts() const { return counts_; }
 
  private:
+  // A crash in which no unsynced file data and no unsynced directory change survives.
   static constexpr CrashModel kNothingUnsynced{.data = Survival::kNone, .names = Survival::kNone};
 
   // The state of a replica at the last check.
@@ -108,9 +112,11 @@ class SafetyChecks {
     raft::Role role = raft::Role::kFollower;
     [[nodiscard]] bool leads() const { return role == raft::Role::kLeader; }
     std::uint64_t snapshots = 0;
-    // The last entry written to the replica's log. The Raft core's last entry may be newer.
+    // The last entry written to the replica's log. The last entry of its Raft state machine,
+    // `last`, may be newer.
     LogId written;
     Index durable;
+    // True if the replica's membership is a joint configuration.
     bool joint = false;
     // For a leader: the replication progress of its followers.
     std::vector<raft::PeerStatus> peers{};
@@ -119,12 +125,14 @@ class SafetyChecks {
     LogId promised;
     Term promised_in;
   };
+  // What has been observed of one group, on all nodes.
   struct Group {
     std::map<Term, ReplicaId> leaders;
     // The votes, by voter and term.
     std::map<std::pair<ReplicaId, Term>, ReplicaId> votes;
     // The last log entries of candidates, by candidate and term.
     std::map<std::pair<ReplicaId, Term>, LogId> candidacies;
+    // The hash chain and the membership of a log, by its last entry.
     std::map<LogId, Hash128> chains;
     std::map<LogId, raft::Membership> members;
     CommittedLog committed;
@@ -154,8 +162,9 @@ class SafetyChecks {
   void observe_new_leader(SimNode& node, const server::Replica& replica);
   void observe_log(SimNode& node, const server::Replica& replica, const Seen& seen);
   void take_committed(SimNode& node, const server::Replica& replica, Index from, Index to);
-  // True if a majority of later members holds the entry. A node that was away may not know those
-  // members: its log may end in a joint membership, or before the group moved to other nodes.
+  // True if a majority of later members holds the entry. Later members are those of a newer
+  // membership, which a node that was down may not know: its log may end in a joint membership, or
+  // before the group moved to other nodes.
   [[nodiscard]] bool held_by_successors(GroupId group, LogId applied,
                                         const std::function<bool(const ReplicaId&)>& holds);
   void probe_commit(SimNode& node, const server::Replica& replica);
@@ -169,6 +178,7 @@ class SafetyChecks {
                                          const Seen& seen) {
     return seen.life == node.lives() && seen.replica == &replica;
   }
+  // Decides at random whether to inspect a disk now. `probes` counts the inspections so far.
   [[nodiscard]] bool probe_is_due(std::uint64_t probes);
   // A voter and a term.
   using Ballot = std::pair<ReplicaId, Term>;

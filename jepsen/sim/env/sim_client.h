@@ -2,7 +2,9 @@
 
 // The client library running on the simulated network. The workloads of a simulated run
 // (jepsen/sim/workload) reach the cluster through it. A tail is a streaming read of one or more
-// shards, merged in the order of append times.
+// shards, merged in the order of append times (the leaders' timestamps). A stream that is named by
+// a string is a log, like a Kafka topic, and shards are its partitions. A StreamNumber is
+// unrelated: it identifies a simulated TCP connection.
 
 #include <cstddef>
 #include <cstdint>
@@ -38,6 +40,7 @@ struct SimClientOptions {
   HostNumber host = 0;
   // The addresses of the nodes (node_address() in sim_node.h).
   std::vector<std::string> endpoints;
+  // The name with which the client identifies itself to the nodes.
   std::string name;
   std::uint64_t seed = 0;
   net::ProducerSettings producer;
@@ -48,8 +51,9 @@ struct SimClientOptions {
 
 // The nodes that a tail reads from.
 enum class TailRoute : std::uint8_t {
+  // The leader of each shard.
   kLeaders,
-  // The client's current node, if no leader is needed.
+  // The node that the client is connected to, except for requests that only a leader can serve.
   kAnyNode,
 };
 
@@ -63,19 +67,21 @@ class SimTail {
   const std::uint64_t number;
   const TailRoute route;
   net::TailReader reader;
-  // Called when something has arrived. Read it with reader.next().
+  // Called when the tail may have new items, which the callback reads with reader.next().
   std::function<void(SimTail&)> on_update;
-  // The user sets this to close the tail. The client deletes the tail when it next runs.
+  // The caller of open_tail() sets this to close the tail. The client deletes the tail when it next
+  // runs.
   bool closed = false;
 };
 
-// A client process in a simulated world: runs the real connection, producer and tail cores over the
-// simulated network.
+// A client process in the simulation. It runs the client library's real state machines for
+// connections, the producer and tails over the simulated network.
 //
-// Corresponds to net/client/asio_client.h, which uses Asio: executes effects, delivers outcomes,
-// sets the timer. Owned by its user. Callbacks run from events, or during a call of the user. When
-// it is destroyed, its connections break, as those of a killed process, and no outcomes are
-// reported.
+// The state machines do no I/O. This class performs their I/O, runs their timers and calls the
+// callbacks, as net/client/asio_client.h does in production. Owned by the workload that created it.
+// Callbacks run from simulation events, or from within a call to this object. When the client is
+// destroyed, its connections break like those of a killed process, and pending callbacks are not
+// called.
 class SimClient final : public StreamHandler {
  public:
   // World and network must outlive this object.
@@ -92,15 +98,17 @@ class SimClient final : public StreamHandler {
   // A conditional append: it succeeds only if the shard's next offset is `expected`.
   Result<void> append_expecting(std::string_view stream, ShardNumber shard, Offset expected,
                                 const std::vector<Record>& records, Client::AppendCallback done);
+  // Opens a tail, which the client owns and passes to `on_update` (see SimTail).
   void open_tail(const TailOptions& options, std::function<void(SimTail&)> on_update,
                  TailRoute route = TailRoute::kLeaders);
   // The size of the records whose appends have not completed yet.
   [[nodiscard]] std::size_t buffered_bytes() const { return producer_.buffered_bytes(); }
 
+  // The SimNetwork calls these when a TCP connection opens, receives bytes or closes.
   void on_stream_opened(StreamNumber stream) override;
   void on_stream_bytes(StreamNumber stream, std::vector<std::byte> bytes) override;
   void on_stream_closed(StreamNumber stream) override;
-  // Only nodes receive single messages; clients use byte streams.
+  // Does nothing: the SimNetwork delivers individual messages only to nodes.
   void on_message(std::vector<std::byte> /*bytes*/) override {}
 
  private:
@@ -112,7 +120,7 @@ class SimClient final : public StreamHandler {
     std::vector<std::byte> output;
   };
 
-  // Does all work that is due.
+  // Runs the state machines until no work is due. Each turn_* function runs one of them.
   void turn();
   bool turn_core();
   bool turn_producer();
@@ -123,6 +131,7 @@ class SimClient final : public StreamHandler {
   void resolve(const std::string& name);
   void init_producer();
   void turn_tail(SimTail& tail);
+  // Schedules the next turn() for the earliest deadline.
   void arm();
   void lose(StreamNumber stream, const Error& error);
   [[nodiscard]] net::Producer::Now producer_now() const;

@@ -21,8 +21,8 @@ inline constexpr std::size_t kSectorBytes = 512;
 // Limit for the mutating calls of a run (CHECKed), because every call is remembered.
 inline constexpr std::size_t kDiskCallsMax = std::size_t{1} << 24;
 
-// The kinds of calls to a disk. Calls that change the disk are numbered from 1 (see crash_at());
-// kOpen, kRead and kStat are not.
+// The kinds of calls to a disk. Mutating calls, which change the disk, are numbered from 1 (see
+// crash_at()); kOpen, kRead and kStat are not.
 enum class DiskOp : std::uint8_t {
   kCreate,         // open() with kCreate
   kWrite,          // File::write_at
@@ -31,8 +31,8 @@ enum class DiskOp : std::uint8_t {
   kRename,         // Directory::rename
   kRemove,         // Directory::remove
   kSyncDirectory,  // Directory::sync
-  kMakeDirectory,  // open_directory() of a new one; a kSyncDirectory follows
-  kAnyChange,      // in a fault: any of the above
+  kMakeDirectory,  // open_directory() that creates a directory; a kSyncDirectory follows
+  kAnyChange,      // only for DiskFault::op: matches any of the above
   kOpen,           // open() of an existing file
   kRead,           // File::read_at
   kStat,           // exists(), list(), size(), free_bytes(), check_path(), open_directory()
@@ -44,7 +44,7 @@ enum class DiskOp : std::uint8_t {
 struct DiskCall {
   DiskOp op = DiskOp::kWrite;
   std::string path;            // from the root; for a rename "from -> to"
-  std::uint64_t position = 0;  // of a write; the new size of a resize
+  std::uint64_t position = 0;  // the byte position of a write, or the new size of a resize
   std::uint64_t bytes = 0;
   [[nodiscard]] std::string describe() const;
 };
@@ -70,22 +70,22 @@ struct DiskFault {
   std::uint64_t nth = 1;
   Errc error = Errc::kIo;
   FaultSpan span = FaultSpan::kOnce;
-  // Only calls on paths that contain this; empty: all.
+  // Only calls on paths that contain this text match. An empty text matches all paths.
   std::string path_part{};
-  // Only reads and writes that touch this byte of the file: a bad sector.
+  // If set, only reads and writes that touch this byte of the file match. Simulates a bad sector.
   std::optional<std::uint64_t> byte{};
 };
 
 struct SimDiskOptions {
   // Limit for the sum of all file sizes. Writes beyond it write a part and fail with kNoSpace.
   std::uint64_t capacity_bytes = std::uint64_t{1} << 40;
-  // Limit for the open files. Further ones fail with kTooManyFiles.
+  // Limit for the open files. Opening more fails with kTooManyFiles.
   std::size_t files_max = std::size_t{1} << 20;
   // Whether the disk supports direct I/O. If false, OpenMode::kWriteDirect opens buffered files.
   bool direct = true;
-  // True: syncs report success and make nothing durable.
+  // If true, syncs report success but make nothing durable.
   bool lies = false;
-  // False: calls are counted and not kept; calls() stays empty.
+  // If false, mutating calls are only counted, and SimDisk::calls() stays empty.
   bool keeps_calls = true;
 };
 
@@ -93,8 +93,9 @@ struct SimDiskOptions {
 //
 // A SimDisk is a tree of directories and files. Each has two states: what a process sees now, and
 // what would be there after a crash. Writes, size changes, creations, renames and removals are
-// pending until the right sync. crash() makes the disk that a power cut would leave, from a seed
-// and a choice of what survives. The original is not changed, so one run gives many crash states.
+// *pending* (not durable) until a sync: of the file for writes and sizes, and of the directory for
+// the others. crash() makes the disk that a power cut would leave, from a seed and a choice of what
+// survives. The original is not changed, so one run gives many crash states.
 //
 //   SimDisk disk;
 //   disk.crash_at(17);                          // the 17th mutating call and all later ones fail
@@ -123,19 +124,24 @@ class SimDisk {
 
   // Number of mutating calls so far, including failed ones. The first call has number 1.
   [[nodiscard]] std::uint64_t operations() const;
-  // The calls, in order: calls().at(n - 1) has number n. Empty if they are not kept.
+  // The mutating calls, in order: calls().at(n - 1) has number n. Empty unless
+  // SimDiskOptions::keeps_calls is set.
   [[nodiscard]] std::vector<DiskCall> calls() const;
 
-  // The process dies during call number `operation`. That call may still reach the disk as a
-  // pending change (a sync does not). It and all later calls, including reads, fail with kIo.
+  // Makes the simulated process die during the mutating call number `operation`. That call may
+  // still reach the disk as a pending change (a sync does not). That call and all later ones,
+  // including reads, fail with kIo.
   void crash_at(std::uint64_t operation);
+  // True once the call chosen with crash_at() has been reached.
   [[nodiscard]] bool crashed() const;
   // Restarts after kill -9: the process is gone, but the page cache is not. Pending changes stay
-  // pending; a later crash() may still lose them. Ends crash_at(), faults and locks. The caller
-  // must have dropped all handles of the dead process, and continues with root().
+  // pending; a later crash() may still lose them. Cancels crash_at(), clears the faults and
+  // releases file locks. The caller must have dropped all handles of the dead process, and
+  // continues with root().
   void restart();
-  // Returns the disk after a power cut now, or at crash_at(). It has no pending changes, faults or
-  // locks, the same capacity and options, and its operations() starts at 0.
+  // Returns the disk as a power cut would leave it now, or at the call chosen with crash_at() if
+  // crashed(). The new disk has no pending changes, faults or locks. It has the same capacity and
+  // options, and its operations() starts at 0.
   [[nodiscard]] std::unique_ptr<SimDisk> crash(std::uint64_t seed,
                                                const CrashModel& crash_model) const;
   // Returns an independent copy of what the process sees now, with everything durable, as after a
@@ -143,7 +149,7 @@ class SimDisk {
   [[nodiscard]] std::unique_ptr<SimDisk> clone() const;
 
   // Injects a fault. A failing write writes a part of its bytes. The bytes of a failing sync are
-  // never made durable. Several faults may wait; the first one that matches applies.
+  // never made durable. Several faults may be set at once; the first one that matches applies.
   void fail(const DiskFault& fault);
   void clear_faults();
   // Number of calls that failed because of a fault or the capacity.
@@ -158,7 +164,8 @@ class SimDisk {
 
   // These functions corrupt files silently. The change is immediately durable and is not counted in
   // operations(). Paths are relative to the root, for example "groups/1/segment-3". The file must
-  // exist (CHECKed). erase() removes a directory recursively.
+  // exist (CHECKed). flip() XORs the byte at position `byte` with `mask`. erase() also removes a
+  // directory, recursively.
   void flip(std::string_view path, std::uint64_t byte, std::uint8_t mask);
   void truncate(std::string_view path, std::uint64_t bytes);
   void erase(std::string_view path);

@@ -22,7 +22,8 @@
 namespace lignum::jepsen {
 
 // The state of a SimDisk, shared by the disk and its open handles. Every call of a File or
-// Directory becomes one call here, under one lock. Paths are only for messages and faults.
+// Directory becomes one call here, under one lock. Files are identified by inode; the `path`
+// arguments only appear in error messages and select the injected faults that apply.
 class SimDisk::World : public std::enable_shared_from_this<SimDisk::World> {
  public:
   explicit World(const SimDiskOptions& options) : options_(options) {}
@@ -46,7 +47,8 @@ class SimDisk::World : public std::enable_shared_from_this<SimDisk::World> {
   Result<std::uint64_t> size(const SimInode& inode, const std::string& path) EXCLUDES(mutex_);
   void close(SimInode& inode) EXCLUDES(mutex_);
 
-  // The implementation of storage::Directory.
+  // The implementation of storage::Directory. A DirectoryRef is the directory on which a method was
+  // called, with its path from the root.
   struct DirectoryRef {
     SimDirectory& directory;
     const std::string& path;
@@ -69,23 +71,35 @@ class SimDisk::World : public std::enable_shared_from_this<SimDisk::World> {
   Result<std::uint64_t> free_bytes() EXCLUDES(mutex_);
   Result<void> check_path(const DirectoryRef& ref) EXCLUDES(mutex_);
 
-  // The implementation of the SimDisk methods, which sim_disk.h documents.
+  // The implementation of the SimDisk methods of the same names; sim_disk.h has the details.
+  // operations() counts the calls that change the disk, and calls() lists them.
   [[nodiscard]] std::uint64_t operations() EXCLUDES(mutex_);
   [[nodiscard]] std::vector<DiskCall> calls() EXCLUDES(mutex_);
+  // Kills the simulated process during the changing call with this number, counted from 1. That
+  // call and all later ones fail with kIo.
   void crash_at(std::uint64_t operation) EXCLUDES(mutex_);
+  // Starts a new process, as after kill -9. Unsynced changes are kept, but stay unsynced.
   void restart() EXCLUDES(mutex_);
   [[nodiscard]] bool crashed() EXCLUDES(mutex_);
+  // Returns a copy of the disk after a power cut. `crash_model` and `seed` choose which unsynced
+  // changes survive.
   [[nodiscard]] std::shared_ptr<World> crash(std::uint64_t seed, const CrashModel& crash_model)
       EXCLUDES(mutex_);
+  // Returns a copy in which all changes are durable.
   [[nodiscard]] std::shared_ptr<World> clone() EXCLUDES(mutex_);
+  // Makes the future calls that match `fault` fail.
   void fail(const DiskFault& fault) EXCLUDES(mutex_);
   void clear_faults() EXCLUDES(mutex_);
   [[nodiscard]] std::uint64_t faults_injected() EXCLUDES(mutex_);
   void set_capacity(std::uint64_t bytes) EXCLUDES(mutex_);
   [[nodiscard]] std::uint64_t used_bytes() EXCLUDES(mutex_);
+  // The bytes that can still be written. Unlike free_bytes(), this is not a call of the simulated
+  // process and cannot fail.
   [[nodiscard]] std::uint64_t space_left() EXCLUDES(mutex_);
   void set_files_max(std::size_t files) EXCLUDES(mutex_);
   [[nodiscard]] std::size_t open_files() EXCLUDES(mutex_);
+  // These four change files silently and durably: flip() inverts the bits `mask` of one byte,
+  // erase() removes a file or directory, and put() creates or replaces a file.
   void flip(std::string_view path, std::uint64_t byte, std::uint8_t mask) EXCLUDES(mutex_);
   void truncate(std::string_view path, std::uint64_t bytes) EXCLUDES(mutex_);
   void erase(std::string_view path) EXCLUDES(mutex_);
@@ -94,8 +108,8 @@ class SimDisk::World : public std::enable_shared_from_this<SimDisk::World> {
   [[nodiscard]] std::vector<std::byte> contents(std::string_view path) EXCLUDES(mutex_);
 
  private:
-  // The result of a call. `error` is what it returns. `reaches_disk`: it still changes the disk, as
-  // the last action of a dying process.
+  // The result of a call. `error` is set if the call fails. A failing call with `reaches_disk`
+  // still changes the disk, as the last action of a dying process.
   struct Verdict {
     std::optional<Error> error;
     bool reaches_disk = true;
@@ -112,7 +126,7 @@ class SimDisk::World : public std::enable_shared_from_this<SimDisk::World> {
   };
   // Decides whether a call fails because of an injected crash or fault.
   Verdict admit(const Attempt& attempt) REQUIRES(mutex_);
-  // A call that changes nothing.
+  // Like admit(), for a call that changes nothing.
   Result<void> check_access(const std::string& path) REQUIRES(mutex_);
   std::optional<Error> match_fault(const Attempt& attempt) REQUIRES(mutex_);
   Result<void> refuse_if_dead(const std::string& path) REQUIRES(mutex_);

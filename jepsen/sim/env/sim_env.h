@@ -32,19 +32,21 @@ struct DiskLatency {
   Duration stall = 200 * kMillisecond;
   // The number of flush jobs that can run in parallel.
   std::uint32_t flush_workers = 8;
-  // Rate (per million) at which the pools kRead and kBackground reject work although their queues
-  // are not full.
+  // Rate (per million) at which the read and background pools (see SimThreadPools) reject work
+  // although their queues are not full.
   std::uint32_t refuse_rate = 0;
 };
 
 // The simulated thread pools of a node. Jobs run later, in any order that the real pools allow.
 //
-// Owned by one life of a SimNode, that is, one process from its start to its end. Follows
-// server/base/env.h. Each Env has its own queue of flush jobs, called a line: the kFlush jobs of
-// one line run one at a time, in order, and none runs after a failure. Lines run in parallel on a
-// few workers. The background and preparation pools run jobs in order; the read pool does not.
-// Every job takes time before and after it uses the disk, so a crash can happen before it, during
-// it (SimDisk::crash_at), or before its result is reported.
+// Owned by one life of a SimNode, that is, one process from its start to its end. The pools are
+// those of server::Pool: flush (log writes and syncs), read, background (saving state and freeing
+// log space), prepare (preallocating log files), idle (search indexing and compression) and search.
+// Each Env has its own queue of flush jobs, called a line: the kFlush jobs of one line run one at a
+// time, in order, and none runs after a failure. Lines run in parallel on a few workers. The
+// background and prepare pools run jobs in order; the read pool does not. Every job takes time
+// before and after it uses the disk, so a crash can happen before it, during it
+// (SimDisk::crash_at), or before its result is reported.
 class SimThreadPools {
  public:
   // Limit on the queued jobs of one pool. Further jobs are rejected, except for flushes.
@@ -54,10 +56,11 @@ class SimThreadPools {
   struct Host {
     // Runs an action on the node after a delay, unless the node has died by then.
     std::function<void(Duration delay, EventQueue::Action action)> later;
-    // A write of live data failed.
+    // Called when a write or sync of data that the node depends on has failed.
     std::function<void(std::string what)> disk_failed;
   };
 
+  // `node` is the node's number, and `pace` is the speed of its disk.
   SimThreadPools(World& world, std::uint32_t node, Host host, const DiskLatency& pace);
 
   // Queues `work` on `pool`; `done` later receives its result. `line` identifies the calling Env.
@@ -105,7 +108,8 @@ class SimNode;
 // and disk work goes to the node's SimThreadPools.
 class SimEnv final : public server::Env {
  public:
-  // `line` numbers this Env within one life. The node must outlive it.
+  // `line` is a number that is unique among the Envs of the node's current process. It selects this
+  // Env's queue of flush jobs. `node` must outlive the Env.
   SimEnv(SimNode& node, std::uint32_t line);
   ~SimEnv() override;
   SimEnv(const SimEnv&) = delete;
@@ -121,7 +125,8 @@ class SimEnv final : public server::Env {
   void report(server::Severity severity, std::string text) override;
 
  private:
-  // Shared with its events, which may run after the Env is destroyed.
+  // The timer of on_wake() and wake_at(). It is shared with the events scheduled for it, which may
+  // run after the Env is destroyed.
   struct Timer {
     std::function<void()> callback;
     std::optional<MonotonicTime> due;

@@ -1,7 +1,8 @@
 #pragma once
 
 // A file of SimDisk, the simulator's in-memory file system (sim_disk.h): what a process sees, what
-// is durable, and the changes in between.
+// is durable, and the pending changes: the writes and resizes since the last sync, which a crash
+// may lose.
 
 #include <array>
 #include <cstddef>
@@ -17,15 +18,16 @@
 namespace lignum::jepsen {
 
 // The bytes of a simulated file: a growable array whose copies share their 4 KiB pages until one of
-// them is written to. Pages that contain only zeros need no memory. One thread at a time.
+// them is written to. Pages that contain only zeros need no memory. Not thread-safe.
 class PagedBytes {
  public:
+  // An immutable range of the bytes, together with its position in the file.
   class Part;
 
   [[nodiscard]] std::uint64_t size() const { return size_; }
   // Reads into `out` from `position` on. Returns the number of bytes read.
   std::size_t read(std::uint64_t position, std::span<std::byte> out) const;
-  // Fills with zeros if `position` is beyond the end.
+  // Writes `data` at `position`. If `position` is beyond the end, the hole is filled with zeros.
   void write(std::uint64_t position, Bytes data);
   // Truncates, or extends with zeros.
   void resize(std::uint64_t bytes);
@@ -56,7 +58,8 @@ class PagedBytes::Part {
   Part() = default;
   [[nodiscard]] std::uint64_t position() const { return position_; }
   [[nodiscard]] std::size_t size() const { return size_; }
-  // Returns the bytes from `at` on that are contiguous in memory, up to the end of the page.
+  // Returns the bytes that start `at` bytes into this range, up to the end of their page or of the
+  // range.
   [[nodiscard]] Bytes chunk(std::size_t at) const;
   // Returns the subrange of `bytes` bytes that starts `at` bytes into this range.
   [[nodiscard]] Part part(std::size_t at, std::size_t bytes) const;
@@ -75,9 +78,10 @@ class CrashRandom {
   explicit CrashRandom(std::uint64_t seed) : random_(seed, "crash") {}
   // Returns a random number in [0, bound). `bound` must not be 0.
   std::uint64_t below(std::uint64_t bound) { return random_.below(bound); }
-  // Draws a probability in percent for a group of choices. So in some groups most changes survive,
-  // in others few.
+  // Returns 10, 50 or 90, for use with happens(). A crash draws one such survival probability for
+  // all pending changes of a file, so that some files keep most changes and others few.
   std::uint64_t draw_percent() { return 10 + 40 * below(3); }
+  // Returns true with a probability of `percent` percent.
   bool happens(std::uint64_t percent) { return below(100) < percent; }
 
  private:
@@ -94,18 +98,23 @@ class SimInode {
   std::size_t read(std::uint64_t position, std::span<std::byte> out) const {
     return now_.read(position, out);
   }
-  // `call` numbers the write, so that a crash can identify the last one.
+  // Makes `data` visible, but not yet durable. `call` is the sequence number of the write, by which
+  // a crash identifies the last one.
   void write(std::uint64_t position, Bytes data, std::uint64_t call);
   void resize(std::uint64_t bytes);
+  // Makes the pending changes durable, except for abandoned ones.
   void sync();
-  // A sync failed: the changes that are pending now will never be durable.
+  // Simulates a failed sync: the changes that are pending now stay visible, but no later sync()
+  // makes them durable.
   void abandon_pending();
 
-  // Number of the last pending write. 0 if no write is pending.
+  // Returns the `call` of the last pending write, or 0 if no write is pending.
   [[nodiscard]] std::uint64_t last_pending_write() const;
-  // Returns the file after a crash. `data` selects which pending changes survive. With `tear`, the
-  // last sector of the last pending write is only partly written.
+  // Returns the contents that the file would have after a crash. `data` selects which pending
+  // changes survive: none, all, or a subset chosen with `dice`. With `tear`, the last sector of the
+  // last pending write is only partly written.
   [[nodiscard]] PagedBytes crashed(CrashRandom& dice, Survival data, bool tear) const;
+  // The contents that a process sees, including the pending changes.
   [[nodiscard]] const PagedBytes& current() const { return now_; }
 
   // Sets both the visible and the durable contents, for corruption or a new disk.

@@ -1,8 +1,8 @@
 #pragma once
 
 // The network of the cluster simulator: SimNetwork, and the links between its hosts. Simulated
-// clients reach nodes over byte streams, and nodes send each other single messages. In this file a
-// stream is a TCP-like connection, not a log.
+// clients reach nodes over byte streams, and nodes send each other single messages. A host is a
+// simulated node or client. In this file a stream is a TCP-like connection, not a log.
 
 #include <array>
 #include <cstddef>
@@ -17,23 +17,25 @@
 
 namespace lignum::jepsen {
 
-// The delays and fault rates of a link. Durations are in microseconds, and rates are per million.
+// The delays and fault rates of a link. Durations are in microseconds, and rates are occurrences
+// per million deliveries.
 struct LinkConditions {
   Duration delay_min{50};
   Duration delay_max{500};
-  // At this rate (per million), a delivery takes `tail` longer.
+  // Tail latency: at this rate, a delivery takes up to `tail` longer.
   std::uint32_t tail_rate = 0;
   Duration tail = 50 * kMillisecond;
-  // Messages are lost. Bytes in a stream arrive late, because TCP sends them again.
+  // The rate of packet loss. An affected message is lost. Affected bytes of a stream arrive late
+  // instead, because TCP sends them again.
   std::uint32_t loss_rate = 0;
   // For messages only: the rates at which a message is delivered twice, an old message is delivered
   // again, and a message is reordered.
   std::uint32_t duplicate_rate = 0;
   std::uint32_t replay_rate = 0;
   std::uint32_t reorder_rate = 0;
-  // A bit flips without being noticed by the network.
+  // The rate at which a bit flips without being noticed by the network.
   std::uint32_t corrupt_rate = 0;
-  // Only streams: the connection breaks.
+  // For streams only: the rate at which the connection breaks.
   std::uint32_t reset_rate = 0;
 };
 
@@ -43,7 +45,7 @@ struct LinkConditions {
 // per million.
 struct Link {
   LinkConditions link_conditions;
-  // Nothing gets through.
+  // While true, nothing gets through.
   bool cut = false;
   // Nothing gets through until this time.
   MonotonicTime clogged_until;
@@ -66,7 +68,7 @@ class StreamHandler {
   // The stream is open. Called at both ends.
   virtual void on_stream_opened(StreamNumber stream) = 0;
   virtual void on_stream_bytes(StreamNumber stream, std::vector<std::byte> bytes) = 0;
-  // Refused, broken or closed by the other end.
+  // The stream was refused, has broken, or was closed by the other end.
   virtual void on_stream_closed(StreamNumber stream) = 0;
   // A message from another node.
   virtual void on_message(std::vector<std::byte> bytes) = 0;
@@ -88,9 +90,9 @@ enum class Death : std::uint8_t {
 // or have a flipped bit. When a host dies, its streams end: the other end learns that at once or,
 // after a power cut, only when the host is up again and something is sent to it.
 //
-// Owned by a Run. A user is the StreamHandler of a host. Users are called from simulator events,
-// never during their own calls to the network. A user must outlive the network or leave it with
-// die().
+// Owned by a Run (one simulation). Each host has a StreamHandler. Handlers are called from
+// simulator events, never during their own calls to the network. A handler must outlive the network
+// or leave it with die().
 class SimNetwork {
  public:
   // Limit for the bytes that wait in one direction of a stream. Above it the stream breaks.
@@ -102,9 +104,9 @@ class SimNetwork {
   [[nodiscard]] Link& link(HostNumber from, HostNumber to) {
     return links_[from * hosts_.size() + to];
   }
-  // Connects `user` to the network as this host. Nodes listen, clients connect.
+  // Brings `host` up, with `user` as the handler of its events. Nodes listen, clients connect.
   void join(HostNumber host, StreamHandler& user);
-  // The host is gone, with its ends of all streams, until it joins again.
+  // Takes `host` down, with its ends of all streams, until join() is called again.
   void die(HostNumber host, Death death);
 
   // Opens a stream. The result is reported by on_stream_opened or on_stream_closed.
@@ -114,8 +116,9 @@ class SimNetwork {
   // Closes the end at `host`. The other end is notified after it has received all pending bytes.
   void close(HostNumber host, StreamNumber stream);
 
-  // Sends one message to another host; it may be lost. `kind` is the type of the message
-  // (Link::remembered). Returns false if the link is blocked or the host is down.
+  // Sends one message to another host; it may be lost. `kind` is any number that identifies the
+  // type of the message; the link keeps one old message of each kind to replay. Returns false if
+  // the link is blocked or the host is down.
   bool send_message(HostNumber from, HostNumber to, std::vector<std::byte> bytes,
                     std::size_t kind = 0);
 
@@ -130,7 +133,7 @@ class SimNetwork {
   };
   // The bytes on their way to one end.
   struct Direction {
-    // Waits while the link is blocked.
+    // The items that wait while the link is blocked.
     std::deque<Item> held;
     std::size_t held_bytes = 0;
     MonotonicTime held_since;

@@ -53,15 +53,17 @@ class SimServer;
 struct NodePlan {
   // The number of Raft groups that store records, in addition to the metadata group.
   std::uint32_t data_groups = 2;
+  // The default number of shards (Kafka's partitions) of a new stream (topic).
   std::uint32_t shards = 2;
   server::SegmentStoreOptions segments;
   // The speed of the disk.
   DiskLatency pace;
   SimDiskOptions disk{.capacity_bytes = std::uint64_t{1} << 30, .keeps_calls = false};
-  // Number of nodes that the cluster starts with. Each one is a voter of every group. Others join.
+  // Number of nodes that the cluster starts with. Each one is a voter of every group. Further nodes
+  // must join the running cluster.
   std::uint32_t members = 1;
   raft::Options raft;
-  // Each node waits this much longer than the previous one before it campaigns.
+  // Node number N waits N times this many extra ticks before it campaigns.
   raft::Ticks priority_step = 0;
   // The length of one Raft tick.
   Duration tick = 50 * kMillisecond;
@@ -76,7 +78,7 @@ struct NodePlan {
   Duration clock_proof = server::ConfirmedClock::kProof;
   // Limit on the producers whose state a shard remembers.
   std::size_t producer_sessions_max = server::ProducerTable::kSessionsMax;
-  // Limit for the requests of one connection without a reply.
+  // Maximum number of unanswered requests on one connection.
   std::size_t outstanding_max = 4096;
   // The size of the memory pool.
   std::size_t memory_bytes = std::size_t{256} << 20;
@@ -84,14 +86,15 @@ struct NodePlan {
 
 class SimNode;
 
-// Observes the nodes. Called from events of a node, never during calls of its host, except for
-// on_send.
+// Observes the nodes. Except for on_send(), the methods are never called while a call into the
+// node's GroupHost is in progress.
 class NodeObserver {
  public:
   virtual ~NodeObserver() = default;
-  // Something ran on the node, so its state may have changed.
+  // An event has run on the node, so the node's state may have changed.
   virtual void on_settled(SimNode& node) = 0;
-  // The node sends a message. Called during a call of its host, so it must not change anything.
+  // The node sends a message. Called from inside the node's GroupHost, so the observer must not
+  // change anything.
   virtual void on_send(SimNode& node, const net::PeerMessage& message) = 0;
   // The node went down by itself, because its disk died or failed. Not called after calls such as
   // kill().
@@ -100,7 +103,7 @@ class NodeObserver {
   virtual void on_refused(SimNode& node, const std::string& why) = 0;
   // The node starts and must first repair `groups` of its logs from other nodes.
   virtual void on_repairing(SimNode& node, std::size_t groups) = 0;
-  // The node starts without an identity. It continues when join() is called.
+  // The node starts without a node ID, and waits until SimNode::join() gives it one.
   virtual void on_joining(SimNode& node) = 0;
 };
 
@@ -126,7 +129,8 @@ class SimNode final : public StreamHandler {
   // old identity and is deliberately unsafe, for testing the checkers.
   enum class RejoinMode : std::uint8_t { kAnotherMember, kAnotherNode, kSameMember };
 
-  // All references must outlive the node. `number` is also its host number in the network.
+  // All references must outlive the node. `number` identifies the node in the simulation, and is
+  // its address in the simulated network.
   SimNode(World& world, SimNetwork& network, HostNumber number, const NodePlan& plan,
           NodeObserver& watcher);
   ~SimNode() override;
@@ -137,21 +141,23 @@ class SimNode final : public StreamHandler {
   // The node's current identity. Its initial replicas share this identity; a replica that is added
   // later has a higher incarnation.
   [[nodiscard]] ReplicaId self() const { return self_; }
-  // If false, the node must join first, and only its incarnation is known.
+  // True if the node has a node ID. Otherwise it must join the cluster first, and only the
+  // incarnation in self() is valid.
   [[nodiscard]] bool has_identity() const { return bootstrap_.has_value(); }
   // True if the replica is, or was, on the present disk of this node.
   [[nodiscard]] bool has(const ReplicaId& replica) const { return belongs(replica, self_); }
   [[nodiscard]] const NodePlan& plan() const { return plan_; }
   [[nodiscard]] State state() const { return state_; }
   [[nodiscard]] bool paused() const { return paused_; }
-  // Null while the node is down.
+  // Returns the node's GroupHost, or null while the node is down.
   [[nodiscard]] server::GroupHost* host();
-  // For requests that bypass the network. The node must be serving.
+  // Returns the context for calling request handlers directly, without the network. The node must
+  // be serving.
   [[nodiscard]] const server::ServiceContext& services() const;
   [[nodiscard]] SimDisk& disk() { return *disk_; }
   [[nodiscard]] const SimDisk& disk() const { return *disk_; }
-  // Returns the disk of a current or former member of this node; for a former one, as it was when
-  // it was lost. Null for other members.
+  // Returns the disk that this node has, or had, under the identity `member`. A lost disk is
+  // returned as it was when it was lost. Returns null if the node never had that identity.
   [[nodiscard]] const SimDisk* disk_of(const ReplicaId& member) const;
   // Returns the newest entry of a group's log that a checkpoint or snapshot file proves to have
   // been flushed.
@@ -164,21 +170,22 @@ class SimNode final : public StreamHandler {
   [[nodiscard]] bool snapshot_files_corrupted() const { return snapshot_files_corrupted_; }
   // True if a data directory has been created on the node's disk.
   [[nodiscard]] bool has_data() const { return made_; }
-  // Describes the pending work of one group, such as "group 1: 3 reads parked". Empty if there is
-  // none, or if the node is not serving.
+  // Describes the pending work of one group, such as "group 1: 3 reads parked" (waiting for
+  // records). Returns an empty string if there is none, or if the node is not serving.
   [[nodiscard]] std::string pending_counts();
-  // For work on the data directory while the node is down.
+  // Returns the state store, for work on the data directory while the node is down.
   [[nodiscard]] storage::StateStore& store() { return *store_; }
 
   // Sets the client that later lives use for requests to other nodes.
   void set_internal_client(server::Router::InternalClient client) {
     internal_client_ = std::move(client);
   }
-  // Called when the cluster has admitted the node.
+  // Gives the node the identity that the cluster assigned to it when it was added.
   void join(const server::JoinOutcome& joined);
   // Actions on the node. start() is for a node that is down, power_cut() and wipe() for any node,
   // the others for a node that is not down.
   void start();
+  // Cuts the power. `crash_model` decides which unsynced writes survive.
   void power_cut(const CrashModel& crash_model);
   // Replaces the node's disk by an empty one.
   void wipe(RejoinMode rejoin_mode);
@@ -186,6 +193,7 @@ class SimNode final : public StreamHandler {
   void kill();
   // Starts an orderly shutdown. The node is down when it has completed.
   void stop();
+  // Suspend and continue the process, like SIGSTOP and SIGCONT.
   void pause();
   void resume();
   // Changes the speed of the disk.
@@ -202,8 +210,10 @@ class SimNode final : public StreamHandler {
   // Deletes the state store, as if LevelDB were found corrupt at the next start.
   void lose_state_store() { *store_ = storage::MemoryStateStore(); }
 
-  // The following are used by SimEnv and SimServer.
+  // The following are used by SimEnv and SimServer, the node's simulated runtime and listener.
+  // clocks() reads the node's wall and monotonic clocks.
   [[nodiscard]] server::Now clocks() const { return clock_.read(world_.now()); }
+  // Returns the simulated time until the node's monotonic clock shows `monotonic`.
   [[nodiscard]] Duration delay_until(MonotonicTime monotonic) const {
     return clock_.delay_until(monotonic, world_.now());
   }
@@ -211,12 +221,16 @@ class SimNode final : public StreamHandler {
   void later(Duration delay, EventQueue::Action action);
   [[nodiscard]] SimThreadPools& pools();
   void send(const net::PeerMessage& message);
+  // Reports a fatal disk error, described by `text`. The process ends after the current event.
   void disk_failed(std::string text);
+  // Writes a line of the server's log to the trace of the run.
   void report(server::Severity severity, const std::string& text);
 
+  // Called by the network. A stream here is a client's TCP-like connection, not a topic.
   void on_stream_opened(StreamNumber stream) override;
   void on_stream_bytes(StreamNumber stream, std::vector<std::byte> bytes) override;
   void on_stream_closed(StreamNumber stream) override;
+  // Receives one encoded message from another node.
   void on_message(std::vector<std::byte> bytes) override;
 
  private:
@@ -228,7 +242,7 @@ class SimNode final : public StreamHandler {
   void run(EventQueue::Action action);
   // Called after every event on the node. Ends the life if the node has died.
   void settle();
-  // A disk error has halted one of its groups.
+  // True if a disk error has stopped one of the node's replicas.
   [[nodiscard]] bool lost_a_group();
   void end_process(Death death);
   [[nodiscard]] server::GroupHostDeps deps(Life& life);

@@ -1,7 +1,7 @@
 #pragma once
 
-// The core of the deterministic simulator: virtual time, the event queue, the trace and the node
-// clocks. The simulator (`jepsen sim`) runs a whole cluster with its clients and faults on one
+// The foundation of the deterministic simulator: virtual time, the event queue, the trace and the
+// node clocks. The simulator (`jepsen sim`) runs a whole cluster with its clients and faults on one
 // thread. A run is one such simulation, and a random seed determines all of it.
 
 #include <cstddef>
@@ -30,8 +30,8 @@ class EventQueue {
  public:
   using Action = std::move_only_function<void()>;
 
-  // Limit for the waiting events (CHECKed). Reaching the limit indicates a bug in which events
-  // multiply endlessly.
+  // Maximum number of queued events; exceeding it aborts the process. Reaching the limit indicates
+  // a bug in which events multiply endlessly.
   static constexpr std::size_t kWaitingMax = std::size_t{1} << 22;
 
   // The current virtual time. It is zero at the start of the run.
@@ -43,7 +43,7 @@ class EventQueue {
 
   // Runs the next event. Returns false if no event is left.
   bool step();
-  // When the next event is due.
+  // Returns when the next event is due, or nullopt if the queue is empty.
   [[nodiscard]] std::optional<MonotonicTime> next() const;
   // Events run so far.
   [[nodiscard]] std::uint64_t steps() const { return steps_; }
@@ -67,14 +67,15 @@ class EventQueue {
   std::vector<std::uint32_t> free_slots_;
 };
 
+// The kinds of events in a Trace.
 enum class TraceKind : std::uint8_t {
   kBoot,     // a node opens its data directory
   kServing,  // a node starts to serve
   kCrash,    // power loss, kill or shutdown
   kPause,    // a node is paused or resumed
   kDisk,     // a disk job ran
-  kPacket,   // bytes arrived at an end of a stream, or a message at a node
-  kStream,   // a stream was opened or has ended
+  kPacket,   // bytes arrived at an end of a connection, or a message at a node
+  kStream,   // a connection was opened or has ended
   kFault,    // a fault begins or ends
   kOutcome,  // a client's operation ended
   kCommit,   // a replica applied an entry
@@ -92,10 +93,11 @@ enum class TraceKind : std::uint8_t {
 // is deterministic. Text is created only if it is written somewhere.
 class Trace {
  public:
-  // `out` gets the text and must outlive the trace. Null: no text.
+  // `out` gets the text and must outlive the trace. If `out` is null, only the hash is computed.
   explicit Trace(std::FILE* out) : out_(out) {}
 
-  // `who` is the node or client concerned. The meaning of `a` and `b` depends on `kind`.
+  // Something that happened in the run; unrelated to the scheduled actions of EventQueue. `who` is
+  // the number of the node or client concerned. The meaning of `a` and `b` depends on `kind`.
   struct Event {
     TraceKind kind;
     MonotonicTime at;
@@ -105,6 +107,7 @@ class Trace {
   };
   // Records an event. `text` describes the event and is called only if the trace has an output.
   void note(const Event& event, const std::function<std::string()>& text);
+  // Adds the event to the hash without writing any text.
   void note(const Event& event) { mix(event); }
 
   [[nodiscard]] std::uint64_t hash() const { return hash_; }
@@ -118,7 +121,7 @@ class Trace {
   std::uint64_t hash_ = 0xCBF29CE484222325ULL;
 };
 
-// A stable hash of text, for the numbers of an event.
+// Returns a hash of `text` that is the same in every run, for use as `a` or `b` of a Trace::Event.
 [[nodiscard]] std::uint64_t text_hash(std::string_view text);
 
 // The result of a run. The numbers are exit codes of `jepsen sim` (docs/testing.md). A crash of the
@@ -126,8 +129,8 @@ class Trace {
 enum class Verdict : std::uint8_t {
   kClean = 0,
   kSafety = 3,    // a safety invariant was violated
-  kLiveness = 4,  // everything was healed, but the cluster did not recover in time
-  kCrash = 5,     // a CHECK or a signal
+  kLiveness = 4,  // all faults had ended, but the cluster did not recover in time
+  kCrash = 5,     // a failed CHECK or a fatal signal
 };
 
 [[nodiscard]] std::string_view verdict_name(Verdict verdict);
@@ -143,8 +146,8 @@ struct InvariantViolation {
 // result.
 //
 // Owned by a Run; one thread. The parts (nodes, clients, network, faults) hold a reference and must
-// not outlive it. Random numbers come from named streams of one seed, so drawing more from one
-// stream does not change the others.
+// not outlive it. Random numbers come from named generators derived from one seed (stream()), so
+// drawing more from one generator does not change the others.
 class World {
  public:
   // `trace_output` receives the trace as text. May be null.
@@ -161,7 +164,7 @@ class World {
   // The time since the start of the world.
   [[nodiscard]] Duration elapsed() const { return now().time_since_epoch(); }
   [[nodiscard]] std::uint64_t seed() const { return seed_; }
-  // Returns an independent stream of random numbers. Equal names give equal streams.
+  // Returns an independent random number generator. Equal names give equal sequences.
   [[nodiscard]] Random stream(std::string_view name) const { return Random(seed_, name); }
 
   // Ends the run with a violation. Only the first one is kept, because later ones may be its
@@ -189,13 +192,14 @@ class World {
   std::optional<InvariantViolation> violation_;
 };
 
-// Uniform in [least, most], which must not be empty.
+// Returns a uniformly distributed value in [least, most]. Requires least <= most.
 [[nodiscard]] std::int64_t draw_between(Random& random, std::int64_t least, std::int64_t most);
 [[nodiscard]] Duration draw_between(Random& random, Duration least, Duration most);
 // True `per_million` times out of a million.
 [[nodiscard]] bool draw_chance(Random& random, std::uint32_t per_million);
 
-// The two clocks of a simulated node. They can run fast or slow, and the wall clock can jump.
+// The wall clock and the monotonic clock of a simulated node. They can run fast or slow, and the
+// wall clock can jump.
 class SimClock {
  public:
   // The start of the wall clock: 2023-11-14.
@@ -207,8 +211,8 @@ class SimClock {
     const MonotonicTime reading = monotonic(now);
     return {.wall = kEpoch + wall_offset_ + reading.time_since_epoch(), .monotonic = reading};
   }
-  // Returns the time until the monotonic clock shows `due`, at its current rate. 0 if that has
-  // passed.
+  // Returns the time until the monotonic clock shows `due`, at its current rate. Returns 0 if `due`
+  // has passed.
   [[nodiscard]] Duration delay_until(MonotonicTime due, MonotonicTime now) const {
     const Duration left = due - monotonic(now);
     if (left <= Duration::zero()) return Duration::zero();
@@ -221,7 +225,7 @@ class SimClock {
     drift_ppm_ = ppm;
   }
   void jump_wall(Duration by) { wall_offset_ += by; }
-  // The machine restarts: the monotonic clock starts at any value, the wall clock continues.
+  // The machine restarts: the monotonic clock restarts at `start`, and the wall clock continues.
   void reboot(MonotonicTime start, MonotonicTime now) {
     wall_offset_ += monotonic(now) - start;
     base_ = start;

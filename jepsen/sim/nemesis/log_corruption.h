@@ -3,10 +3,13 @@
 // Injects corruption into the logs and snapshot files of simulated nodes, for the simulator's fault
 // injector (sim_nemesis.h).
 //
-// A log consists of segment files, and the active segment is the one that is being appended to. A
-// frame is the on-disk form of an entry or marker; its header records how far the log had been
-// flushed. A snapshot file holds a group's state at one index, and a checkpoint holds that state in
-// the node's state store (LevelDB in production).
+// Each Raft group's log consists of segment files, which its manifest lists; the active segment is
+// the one that is being appended to. A frame is the on-disk form of an entry or of a sync marker (a
+// frame without data). Every frame header records how far the log had been flushed, and so proves
+// that the frames up to there were complete. A torn write (or torn tail) is a write at the end of
+// the log that a crash interrupted; recovery discards it. Cleaning removes entries whose records
+// were deleted. A snapshot file holds a group's state at one index, and a checkpoint holds that
+// state in the node's state store (LevelDB in production).
 
 #include <cstddef>
 #include <cstdint>
@@ -34,8 +37,8 @@ inline constexpr std::string_view kDiskErrorInRecovery = "disk error in recovery
 // True if any of these three faults has occurred, so data on a disk may be unreadable.
 [[nodiscard]] bool disk_faults_injected(const World& world);
 
-// Corrupts simulated disks at rest: flipped bits, lost and misdirected sector writes, and missing
-// segments.
+// Corrupts data that is already on the simulated disks ("at rest"): flipped bits, lost and
+// misdirected sector writes, and missing segments.
 //
 // By default it stays within the cluster's fault tolerance. Before each injection it reads the
 // disks of all other nodes, and corrupts a range only if a majority of them have intact copies of
@@ -47,7 +50,8 @@ inline constexpr std::string_view kDiskErrorInRecovery = "disk error in recovery
 // Snapshot files are corrupted on one node only, which can fetch them from any other.
 //
 // With Reach::beyond any copy may be corrupted, including manifests and snapshot files. Groups may
-// then halt, permanently if no node has the missing data, but their replies must still be correct.
+// then halt (stop serving), permanently if no node has the missing data, but their replies must
+// still be correct.
 //
 // Owned by the SimNemesis. Deterministic.
 class CorruptionInjector {
@@ -58,22 +62,20 @@ class CorruptionInjector {
     bool beyond = false;
     // Also corrupt the end of an active segment where nothing proves that it was flushed.
     bool unproven = false;
-    // Also corrupt the snapshot files of the last node.
+    // Also corrupt the snapshot files of the last node in `nodes`.
     bool snapshot_files = false;
   };
   CorruptionInjector(std::vector<SimNode*> nodes, const Reach& reach)
       : nodes_(std::move(nodes)), reach_(reach) {}
 
-  // Corrupts the disk of `node` once. The node may be up or down. Returns the kind of corruption,
-  // or empty if no suitable target was found.
+  // Corrupts the disk of `node` once. The node may be up or down. Returns the name of the kind of
+  // corruption, or an empty string if no suitable target was found.
   std::string_view inject(SimNode& node, Random& random);
   // Corrupts the last entry of a log, if a checkpoint or snapshot file proves that it was flushed.
-  // The node must not lose its state store afterwards. Returns the kind of corruption, or empty if
-  // there was no target.
+  // The node must not lose its state store afterwards. Returns the same as inject().
   std::string_view corrupt_log_end(SimNode& node, Random& random) const;
-  // Corrupts the last entry before a torn write, whose header is the only proof that the entry was
-  // flushed. The node must be down. Returns the kind of corruption, or empty if there was no
-  // target.
+  // Corrupts the last entry before a torn write. The frame header of the torn write is then the
+  // only proof that the entry was flushed. The node must be down. Returns the same as inject().
   std::string_view corrupt_before_torn(SimNode& node, Random& random) const;
 
   // Returns true if all logs of all nodes are intact on disk. Otherwise `where` names the first
@@ -81,12 +83,13 @@ class CorruptionInjector {
   [[nodiscard]] bool healed(std::string& where) const;
 
  private:
-  // A frame on a disk.
+  // A frame on a disk. It occupies the bytes [begin, end) of its segment, and its header says that
+  // the segment was flushed up to the byte `flushed`.
   struct Frame {
     std::uint64_t begin = 0;
     std::uint64_t end = 0;
     std::uint64_t flushed = 0;
-    // Set for an entry.
+    // The Raft index, if the frame holds an entry.
     std::optional<Index> index;
     // The entries that the frame stands for (one entry, or a range that cleaning has removed).
     std::optional<Index> first;
@@ -139,7 +142,7 @@ class CorruptionInjector {
   // Turns the last entry into a torn write, if others have it and the entry before it. Returns
   // false if it did nothing.
   [[nodiscard]] bool tear_last(SimNode& node, Target& target, Random& random) const;
-  // True if a majority can do without this node's copy.
+  // True if enough other nodes have intact copies of the entries in `injected` to form a majority.
   [[nodiscard]] bool others_hold(SimNode& node, GroupId group,
                                  const CorruptedRange& injected) const;
   std::string_view corrupt_other_file(SimNode& node, Random& random) const;

@@ -2,7 +2,9 @@
 
 // Membership faults in a simulated cluster: lost disks, configuration changes and leadership
 // transfers. A member is a node as Raft identifies it (ReplicaId): a node ID plus an incarnation,
-// which changes when the node loses its disk.
+// which changes when the node loses its disk. A group is a Raft group, and a World holds the
+// simulation's clock, network and other shared state. SimNemesis, the simulator's fault injector,
+// decides when each fault happens.
 
 #include <cstdint>
 #include <map>
@@ -27,16 +29,17 @@ namespace lignum::jepsen {
 // excuses a safety violation. With too many losses, however, a group cannot make progress. Disk
 // losses and membership changes therefore preserve one invariant:
 //
-//     in every set of voters that may still have to decide, more than half are not lost.
+//     in every set of voters whose quorum may still be needed, more than half are not lost.
 //
 // Then every committed entry is on one of the remaining voters, which form a majority, and one of
 // those that have the entry can be elected. An in-flight message from a lost member is harmless,
 // because it was true when it was sent.
 //
-// The sets that may still decide are the members at the newest commit index that any node knows,
-// because every later leader has them in its log; and the members of every later change that a
-// leader has appended, even if no log contains it any more. (The members after a joint change are
-// one half of it.) Nodes that are merely down count as present.
+// Those sets come from two kinds of configuration. The first is the one at the newest commit index
+// that any node knows, because every later leader has it in its log. The second is every later
+// configuration that a leader has appended, even if no log contains it any more. (A joint
+// configuration already includes the voters of the configuration that follows it.) Nodes that are
+// merely down count as present.
 //
 // Owned by the SimNemesis.
 class DiskLosses {
@@ -47,12 +50,12 @@ class DiskLosses {
 
   // True if the node of `member` has lost its disk, so that `member` is gone for good.
   [[nodiscard]] bool lost(const ReplicaId& member) const;
-  // A leader has appended `members` to its group's log at `index`. Must be called for every
-  // requested change.
+  // Records that a leader has appended the configuration `members` to its group's log at `index`.
+  // Must be called for every requested change.
   void on_change(GroupId group, Index index, const raft::Membership& members);
 
-  // True if the disk of `node` may be lost. False if a group has no running replica, because then
-  // its members are unknown.
+  // True if `node` may lose its disk without breaking the invariant above. Returns false if a group
+  // has no running replica, because then its members are unknown.
   [[nodiscard]] bool may_lose(const SimNode& node) const;
   // True if a voter of some group has lost its disk, and was not replaced yet.
   [[nodiscard]] bool any_missing() const;
@@ -76,29 +79,30 @@ class DiskLosses {
 
 // Changes the members and leaders of the groups in a simulated cluster.
 //
-// Sends its requests to the leaders, as an operator would. restore() adds every removed node again,
-// which then catches up from the fully retained log. No group is left with a single voter, because
-// that voter would start cleaning (garbage-collecting) its log. A lost member is removed from its
-// groups, and the new member on the same node is added as a voter or first as a learner. Until
-// then, no group is given a voter set of which half are lost (see DiskLosses). Owned by the
-// SimNemesis.
+// The class sends its requests to the leaders, as an operator would. restore() adds every removed
+// node again, which then catches up from the fully retained log. No group is left with a single
+// voter, because that voter would start cleaning (garbage-collecting) its log. A lost member is
+// removed from its groups, and the new member on the same node is added as a voter or first as a
+// learner. Until then, no group is given a voter set of which half are lost (see DiskLosses). Owned
+// by the SimNemesis.
 class MembershipChurn {
  public:
   // All arguments must outlive this object.
   MembershipChurn(World& world, std::vector<SimNode*> nodes, DiskLosses& losses);
 
-  // Changes the voters and learners of a random group. If `only` is set, the group is one that this
-  // node leads. Returns the leader of the group whose members change, or null. Does nothing if no
-  // group has a leader.
+  // Changes the voters and learners of a random group. If `only` is not null, the group is one that
+  // the node `only` leads. Returns the group's leader, or null if no change was started, for
+  // example because no group has a leader or the cluster has fewer than three nodes.
   SimNode* change(Random& random, const SimNode* only = nullptr);
   // Requests an invalid configuration: no voters, or too many members.
   void request_invalid_change(Random& random);
   // Transfers the leadership of a random group. Does nothing if no group has a leader.
   void transfer(Random& random);
-  // Does one step in every group with a leader to replace lost members by the new members on their
-  // nodes.
+  // Requests at most one change in every group with a leader: it replaces lost members by the new
+  // members on their nodes, or promotes such new members from learner to voter. Call it repeatedly.
   void replace_lost(Random& random);
-  // From now on, converges on groups whose voters are exactly the current nodes.
+  // Undoes the changes: from now on, keeps requesting changes until the voters of every group are
+  // exactly the current members of all nodes.
   void restore();
   // Returns a random node that leads a group, or null if no node leads one.
   [[nodiscard]] SimNode* draw_leader(Random& random) const;
@@ -123,10 +127,10 @@ class MembershipChurn {
   bool restoring_ = false;
 };
 
-// Makes a node the leader of a group soon after it has installed a snapshot, so that its replies
-// depend only on that snapshot.
+// Makes a node the leader of a group soon after it has installed a snapshot, so that clients are
+// served from the installed state and the checker notices any defect in it.
 //
-// Owned by a Run. Uses its own stream of random numbers.
+// Owned by a Run (one simulation). Has its own random number generator.
 class LeaderPromoter {
  public:
   // World and nodes must outlive this object.

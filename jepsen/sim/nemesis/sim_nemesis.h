@@ -1,8 +1,9 @@
 #pragma once
 
 // The fault injector (a nemesis, in Jepsen's terms) of the deterministic cluster simulator, and its
-// plan. Each run (jepsen/sim/run.h) has one. A state store is the key-value store (LevelDB in
-// production) in which a node checkpoints the state of its Raft groups.
+// plan. Each run (one simulation of a cluster; jepsen/sim/run.h) has one nemesis. An injection is
+// one occurrence of a fault. A state store is the key-value store (LevelDB in production) in which
+// a node checkpoints the state of its Raft groups.
 
 #include <compare>
 #include <cstddef>
@@ -26,7 +27,8 @@
 
 namespace lignum::jepsen {
 
-// Identifies the n-th injection of one kind of fault.
+// Identifies one injection: `kind` is a position in the list of fault kinds in sim_nemesis.cc, and
+// `number` counts the injections of that kind.
 struct InjectionId {
   std::size_t kind = 0;
   std::uint64_t number = 0;
@@ -41,13 +43,14 @@ struct InjectionRecord {
   HostNumber node = 0;
 };
 
-// For each kind of fault, the mean time between injections across the cluster (0 disables it), and
-// its parameters.
+// Selects the faults of a run. Each Duration that is named after a fault is the mean time between
+// injections of that fault across the cluster; 0 disables the fault. The other fields are
+// parameters.
 struct FaultPlan {
   // Nodes.
   Duration power_cut{};
-  Duration power_cut_in_call{};  // in the middle of the next disk calls
-  Duration blackout{};           // all nodes at once, most of them during a disk call
+  Duration power_cut_in_call{};  // the power fails during one of the next disk calls
+  Duration blackout{};           // all nodes lose power, most of them during a disk call
   Duration kill{};               // as kill -9
   Duration stop{};               // an orderly shutdown
   Duration pause{};              // the process is frozen, as by SIGSTOP
@@ -57,42 +60,47 @@ struct FaultPlan {
   // Changes of a Raft group's members, and leadership transfers (membership_churn.h).
   Duration members{};
   Duration transfer{};
-  // Disks.
-  // How long disk work takes while things go wrong.
+  // Disks. `pace` is the normal speed of disk work while faults are being injected. `slow_disk`
+  // makes one disk much slower for a while.
   DiskLatency pace;
   Duration slow_disk{};
-  Duration disk_error{};  // a call fails
+  Duration disk_error{};  // a disk call returns an error
   // `disk_error` affects only calls whose paths contain this text. Empty: any call.
   std::string_view disk_error_part;
   Duration disk_full{};
-  Duration fd_exhaustion{};  // no descriptor is left (resource_faults.h)
-  // Corruption at rest, if a majority of the other nodes have intact copies (log_corruption.h).
+  Duration fd_exhaustion{};  // no file descriptor is left (resource_faults.h)
+  // Corruption of log data that is already on a disk, only if a majority of the other nodes have
+  // intact copies (log_corruption.h).
   Duration corruption{};
   // Corruption of the files that a node keeps in two copies, one copy at a time
   // (node_file_corruption.h). If `corruption` is enabled too, this fault also corrupts the ends of
   // logs.
   Duration files{};
-  // Also corrupt the last node's snapshot files. Incompatible with holding nodes down at the end.
+  // Also corrupt the snapshot files (saved states of groups) of the node with the highest number.
+  // SimNemesis::end() must then be called with `held` = 0.
   bool snapshot_files = false;
-  // Corrupt any number of copies. Groups may then be lost, but must never reply incorrectly.
+  // Go beyond the cluster's fault tolerance: corrupt any number of copies. Groups may then be lost,
+  // but must never reply incorrectly.
   bool beyond = false;
   // Also inject corruption that is indistinguishable from a torn write, so that entries are lost
   // silently. For testing the checkers.
   bool unproven = false;
   // A whole disk is lost, if the groups can survive it (membership_churn.h). The node returns as a
-  // new Raft member, which replaces the lost member before the run ends. Incompatible with holding
-  // nodes down at the end.
+  // new Raft member, which replaces the lost member before the run ends. SimNemesis::end() must
+  // then be called with `held` = 0.
   Duration wipe{};
-  // Once, for an even number of nodes and unchanged members: half of the nodes are lost, and the
-  // groups are recovered on the others (quorum_loss.h). The lost nodes come back with their old
-  // data, or stay away, until they are recreated and added as new members.
+  // Loss of the quorum. It occurs at most once, and only if the number of nodes is even and the
+  // members are unchanged: half of the nodes are lost, and the groups are recovered on the others
+  // (quorum_loss.h). The lost nodes come back with their old data, or stay away, until they are
+  // recreated and added as new members.
   Duration quorum{};
-  // The cluster places its own replicas (placement_workload.h). Incompatible with `members`,
-  // `wipe`, `quorum` and corruption at rest.
+  // Events after which the cluster itself moves or places replicas, such as a lost disk, a drained
+  // node or a new group (placement_workload.h). Incompatible with `members`, `wipe`, `quorum` and
+  // `corruption`.
   Duration placement{};
   // The identity with which a node returns after `wipe`.
   SimNode::RejoinMode rejoin_mode = SimNode::RejoinMode::kAnotherMember;
-  // Clocks.
+  // A node's wall clock jumps, or its clocks begin to run fast or slow.
   Duration clock_jump{};
   Duration clock_drift{};
   // Network partitions, and clogs, which block one direction of one link for a while.
@@ -101,8 +109,8 @@ struct FaultPlan {
   // How long a node stays down or paused, a link cut, or a disk slow.
   Duration duration_min = 5 * kMillisecond;
   Duration duration_max = 3 * kSecond;
-  // Per million restarts: the state store is lost; the power fails again during recovery; a disk
-  // call fails.
+  // Out of a million restarts of a node, the number in which its state store is lost, in which the
+  // power fails again during recovery, and in which a disk call fails during recovery.
   std::uint32_t lose_state_rate = 0;
   std::uint32_t crash_in_recovery_rate = 0;
   std::uint32_t error_in_recovery_rate = 0;
@@ -128,10 +136,11 @@ class SimNemesis {
 
   // Starts injecting faults.
   void begin();
-  // With some chance, makes one of the disk calls of the coming start fail.
+  // Call before `node` starts. At FaultPlan::error_in_recovery_rate, makes one of the disk calls of
+  // that start fail.
   void fail_while_starting(SimNode& node);
   // Ends all faults and starts the nodes that are down, except for `held` random nodes, which stay
-  // disabled in various ways until release().
+  // out of service until release(): down, with a stuck disk, or cut off in one direction.
   void end(std::size_t held);
   // Brings back the nodes that end() or hold_down() has kept out of service.
   void release();
@@ -142,7 +151,9 @@ class SimNemesis {
   }
   // Restarts a node that went down, after a delay.
   void restart_later(SimNode& node);
+  // Returns the injections so far.
   [[nodiscard]] const std::vector<InjectionRecord>& injected() const { return injected_; }
+  // Returns the workload that carries out FaultPlan::placement.
   [[nodiscard]] PlacementWorkload& placement() { return placement_; }
   // Returns true if all corruption at rest has been repaired. Otherwise `where` says what is still
   // corrupt.
@@ -157,6 +168,7 @@ class SimNemesis {
 
   void plan_next(std::size_t kind, std::uint64_t number);
   void inject(InjectionId id);
+  // Returns a random duration of a fault, between FaultPlan::duration_min and duration_max.
   [[nodiscard]] Duration draw_span() { return draw_span(random_); }
   [[nodiscard]] Duration draw_span(Random& random) const;
   [[nodiscard]] CrashModel draw_crash_model();
@@ -205,7 +217,8 @@ class SimNemesis {
   MembershipChurn churn_;
   PlacementWorkload placement_;
   CorruptionInjector corruption_;
-  // For the current injection.
+  // Random number generators: one for the current injection, and one for each kind of decision
+  // outside an injection.
   Random random_;
   Random restarts_;
   Random recoveries_;
@@ -215,12 +228,13 @@ class SimNemesis {
   std::vector<Random> schedules_;
   std::vector<InjectionRecord> injected_;
   std::set<HostNumber> held_;
-  // Lost with a quorum, and not recreated yet.
+  // The nodes that the `quorum` fault has removed and that were not recreated yet.
   std::vector<SimNode*> gone_;
   bool quorum_lost_ = false;
   // Nodes whose logs lose their ends before the next start. Only the state store then proves where
   // those logs ended.
   std::set<HostNumber> ends_corrupted_;
+  // Nodes that are exempt from FaultPlan::lose_state_rate.
   std::set<HostNumber> stores_kept_;
   bool injecting_ = false;
 };

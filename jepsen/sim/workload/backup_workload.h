@@ -1,6 +1,8 @@
 #pragma once
 
-// The backup and restore workload of the simulator, and the in-memory object store that it uses.
+// The backup and restore workload of the simulator, and the in-memory object store that it uses. A
+// Run (one simulation of a cluster) uses the workload to check that backups taken during faults
+// restore correctly. A shard is Kafka's partition, and a group is a Raft group that stores shards.
 
 #include <cstddef>
 #include <cstdint>
@@ -34,6 +36,7 @@ namespace lignum::jepsen {
 // An in-memory object store whose objects, clock and faults a test controls.
 class MemoryStore final : public storage::ObjectStore {
  public:
+  // The contents of each object, by its full name. A repository is a top-level directory of names.
   std::map<std::string, std::vector<std::byte>> objects;
   // When each object was last written.
   std::map<std::string, WallTime> written;
@@ -42,9 +45,11 @@ class MemoryStore final : public storage::ObjectStore {
   // If true, list() omits objects that were written at the current value of `clock`.
   bool lists_late = false;
 
+  // The operation for which `fault` is asked. kRead stands for both get() and find().
   enum class Call : std::uint8_t { kList, kRead, kPut, kRemove };
-  // kFails and kRefused fail a call without an effect, with kUnavailable and kPermissionDenied.
-  // With kReplyIsLost the call takes effect and then fails with kUnavailable.
+  // With kFails a call has no effect and fails with kUnavailable. With kRefused it has no effect
+  // and fails with kPermissionDenied. With kReplyIsLost the call takes effect and then fails with
+  // kUnavailable.
   enum class Fault : std::uint8_t { kNone, kFails, kReplyIsLost, kRefused };
   // If set, chooses the fault for each call. It is called at the start of the call, with the name
   // of the object or directory, and may use the store.
@@ -106,18 +111,20 @@ class MemoryStore final : public storage::ObjectStore {
 
 // Takes backups of the cluster during faults, expires old ones, and restores each new one.
 //
-// The store fails, loses replies, replays old writes, lists objects late and loses objects. Days
-// pass on its clock between backups. The power fails during a restore, which is then repeated.
+// The object store fails, loses replies, replays old writes, lists objects late and loses objects.
+// Days pass on its clock between backups. The power fails during a restore, which is then repeated.
 //
 // A backup holds all records up to one point in time, so each restored shard is added to the
 // history (the record of all client operations) as a linearizable read of the entire shard. The
 // final check then finds missing, changed or duplicated records. Owned by a Run.
 class BackupWorkload {
  public:
-  // All arguments must outlive this object. `moves`: shards move between groups.
+  // All arguments must outlive this object. `workload` is the simulation's client workload, which
+  // owns the history. `moves` is true if the simulation moves shards between groups.
   BackupWorkload(World& world, std::vector<SimNode*> nodes, Workload& workload, bool moves);
 
-  // Takes backups back to back until `end` or a violation. Runs the world's events.
+  // Takes backups back to back until the simulated time `end`, or until an invariant is violated.
+  // The call itself runs the simulation's events meanwhile.
   void make_until(MonotonicTime end);
 
  private:

@@ -2,8 +2,8 @@
 
 // The complete client workload of one run of the cluster simulator (jepsen/sim/run.h), and its
 // plan. A user is a simulated application with its own client. A tail is a streaming read of one or
-// more shards, merged in the order of append times. A trim deletes a shard's records before an
-// offset.
+// more shards, merged in the order of append times. A stream is a named log and a shard one of its
+// parts, like Kafka's topic and partition. A trim deletes a shard's records before an offset.
 
 #include <cstddef>
 #include <cstdint>
@@ -27,7 +27,7 @@
 
 namespace lignum::jepsen {
 
-// Operations in percent. The rest are appends.
+// The share of each kind of operation, in percent. The remaining operations are plain appends.
 struct WorkloadMix {
   // Appends that succeed only if the shard ends at an expected offset.
   std::uint32_t conditional = 5;
@@ -35,6 +35,7 @@ struct WorkloadMix {
   std::uint32_t trim = 0;
 };
 
+// The parameters of a workload.
 struct WorkloadPlan {
   // True if reads from disks may fail, so tails may skip unreadable records.
   bool unreadable = false;
@@ -42,7 +43,7 @@ struct WorkloadPlan {
   std::uint32_t streams = 1;
   // Shards per stream.
   std::uint32_t shards = 2;
-  // Pause between two operations of a user.
+  // The range of the pause between two operations of a user.
   Duration pause_min = 2 * kMillisecond;
   Duration pause_max = 60 * kMillisecond;
   // Limit on the pending appends of a user.
@@ -56,12 +57,13 @@ struct WorkloadPlan {
   // How often the client process of a user is killed, per million operations.
   std::uint32_t kill_rate = 0;
   net::ProducerSettings producer;
-  // Whether there is a stream that is deleted and created again, and one with a limited size
-  // (trim_workload.h). Empty: in one of four seeds each.
+  // Whether the run has an extra stream that is repeatedly deleted and created again
+  // (trim_workload.h). If unset, one in four runs has it.
   std::optional<bool> recreates{};
+  // Whether the run has an extra stream with a size limit. If unset, one in four runs has it.
   std::optional<bool> retains{};
-  // Retention time of the stream in retention_workload.h; 0: no such stream. Set it only if the
-  // monotonic clocks of the run do not drift.
+  // The retention time of an extra stream that tests expiry by age (retention_workload.h). With 0,
+  // the run has no such stream. Set it only if the monotonic clocks of the run do not drift.
   Duration retention_time{};
   // Number of readers that keep resuming their tails from saved positions (resuming_reader.h).
   std::uint32_t resuming_readers = 0;
@@ -70,7 +72,8 @@ struct WorkloadPlan {
 struct WorkloadCounts {
   // Successful append calls.
   std::uint64_t acked = 0;
-  // Acknowledged requests. Each one has a batch with the records of one or more calls.
+  // Acknowledged append requests. Each request carries one batch, with the records of one or more
+  // append calls.
   std::uint64_t requests = 0;
   // Acknowledged records.
   std::uint64_t records = 0;
@@ -102,8 +105,8 @@ class ResumingReader;
 // producer, append conditionally, read linearizably, follow tails, and trim. Owned by a Run.
 class Workload {
  public:
-  // Network hosts nodes .. nodes + users - 1 belong to the users, and the following ones to the
-  // resuming readers.
+  // `nodes` is the number of cluster nodes, which occupy the first host numbers of `network`. The
+  // users get the next `plan.users` host numbers, and the resuming readers those after them.
   Workload(World& world, SimNetwork& network, HostNumber nodes, const WorkloadPlan& plan);
   ~Workload();
   Workload(const Workload&) = delete;
@@ -113,19 +116,23 @@ class Workload {
   void begin();
   // Adds an existing stream to the streams that the users work with.
   void add(WorkloadStream stream) { streams_.push_back(std::move(stream)); }
+  // True once begin() has created the streams and started the users.
   [[nodiscard]] bool running() const { return running_; }
-  // Starts no new operations.
+  // Makes the users and readers stop starting new operations.
   void quiet();
-  // Every user appends once to every shard. Calls `done` when all appends are acknowledged.
+  // Tests that the cluster is available: every user appends once to every shard. Calls `done` when
+  // all appends are acknowledged.
   void probe(std::function<void()> done);
   // True if every append has its outcome.
   [[nodiscard]] bool idle() const;
-  // Records all pending appends with an unknown outcome. Called last.
+  // Records the outcome of every pending append as unknown in the history. Call it at the end of
+  // the run.
   void finish();
   // Kills the client process of a user.
   void kill_client(std::uint32_t user);
 
   [[nodiscard]] History& history() { return history_; }
+  // Returns the registry of all appended records, with which the results of reads are compared.
   [[nodiscard]] RecordRegistry& registry() { return registry_; }
   [[nodiscard]] const WorkloadCounts& counts() const { return counts_; }
   [[nodiscard]] const std::vector<WorkloadStream>& streams() const { return streams_; }
@@ -143,7 +150,8 @@ class Workload {
   void settle();
   void create(std::size_t stream);
   void begin_trim_workloads();
-  // The client of the first user was killed. The separate streams use it, too.
+  // Called when the client of the first user was killed. The workloads of the extra streams also
+  // use that client.
   void client_lost();
   [[nodiscard]] std::uint32_t new_client() { return next_client_++; }
   // Returns the number of a new tail in the history.
@@ -158,7 +166,7 @@ class Workload {
   WorkloadCounts counts_;
   RecordRegistry registry_;
   std::vector<WorkloadStream> streams_;
-  // Must outlive the clients, which call them back.
+  // These workloads must outlive the clients, which hold callbacks into them.
   std::vector<std::unique_ptr<TrimWorkload>> trim_workloads_;
   std::unique_ptr<RetentionWorkload> retention_workload_;
   std::vector<std::unique_ptr<ClientWorkload>> users_;

@@ -22,16 +22,18 @@ struct NodeGroupStat {
   // The Raft role, or "halted" if the replica has stopped, for example on corruption.
   std::string role;
   Term term;
-  // Raft indexes: the last committed, applied and flushed entry, and the bounds of the log.
+  // Raft indexes of the last committed, the last applied and the last flushed entry, and of the
+  // first and the last entry of the log.
   Index commit, applied, durable, first, last;
   // The last entry received of an incoming snapshot. 0 if no transfer is in progress.
   Index received;
-  // Uncompressed size of the log, and of the entries that are still needed.
+  // Uncompressed size of the whole log, and of those entries whose records have not been deleted.
   std::uint64_t log_bytes = 0, live_bytes = 0;
   // Size of the log on disk, and how much of that is search indexes.
   std::uint64_t disk_bytes = 0, search_index_bytes = 0;
+  // The number of segment files in the log, and the number of shards that the group stores.
   std::uint32_t segments = 0, shards = 0;
-  // Segments that are waiting to be indexed or compressed.
+  // Segment files that are waiting for their search index or for compression.
   std::uint32_t waiting_segments = 0;
   // Node IDs of the voting and non-voting members.
   std::vector<NodeId> voters, learners;
@@ -46,8 +48,8 @@ struct NodeBackupStat {
   // The backup location (the setting backup.to), and the interval between backups.
   std::string to;
   std::chrono::milliseconds every{0};
-  // True if a complete backup exists. `age` is measured from its start or, if there is none, from
-  // when the node began waiting for one.
+  // True if a complete backup exists. `age` is the time since the newest one began or, if there is
+  // none, since the node began waiting for one.
   bool exists = false;
   std::chrono::milliseconds age{0};
   // What the newest backup is missing, the last backup error on this node, and the progress of the
@@ -59,7 +61,7 @@ struct NodeBackupStat {
 struct NodeCertificateStat {
   // Time until the first certificate in the chain expires. Negative after expiry.
   std::chrono::milliseconds remaining{0};
-  // False if it has expired or is not valid yet.
+  // False if the chain has expired or is not valid yet.
   bool valid = false;
   // A problem that needs operator action. Empty if there is none.
   std::string error;
@@ -69,9 +71,10 @@ struct NodeCertificateStat {
 struct NodePoolStat {
   // How much of the resource one caller holds.
   struct Account {
-    // A user or an IP address. Empty unless it is the caller, or the caller may list users.
+    // A user or an IP address. Empty unless the account belongs to the client that requested the
+    // status, or that client may list users.
     std::string name;
-    // "read", "write" or "connections".
+    // What the resource is held for: "read", "write" or "connections".
     std::string use;
     std::uint64_t used = 0;
   };
@@ -79,8 +82,10 @@ struct NodePoolStat {
   std::string name;
   // True if `size` and `used` are bytes.
   bool in_bytes = false;
+  // The capacity of the resource, and the amount in use.
   std::uint64_t size = 0, used = 0;
-  // Requests currently waiting, followed by totals since the node started.
+  // `waiting` counts the requests that wait for the resource now. `waits` and `refusals` count the
+  // requests that had to wait, and that were refused, since the node started.
   std::uint64_t waiting = 0, waits = 0, refusals = 0;
   // The callers that hold the most: at most five, largest first.
   std::vector<Account> largest{};
@@ -98,7 +103,7 @@ struct NodeStat {
   // The resident memory of the process, and the CPU time that it has used.
   std::uint64_t resident_bytes = 0;
   Duration cpu{};
-  // How far the node's wall clock is ahead of the other nodes' clocks (negative if behind). Empty
+  // How far the node's wall clock is ahead of the other nodes' clocks (negative if behind). Unset
   // if there is no measurement.
   std::optional<Duration> clock_ahead;
   std::uint32_t connections = 0;
@@ -109,13 +114,14 @@ struct NodeStat {
   // Totals since the node started.
   std::uint64_t appended_records = 0, appended_bytes = 0;
   std::vector<NodeGroupStat> groups;
-  // Empty if backup.to is not set on the node.
+  // Unset if backup.to is not set on the node.
   std::optional<NodeBackupStat> backup{};
-  // Empty while the node has no certificate.
+  // Unset while the node has no certificate.
   std::optional<NodeCertificateStat> certificate{};
   std::vector<NodePoolStat> pools{};
 };
 
+// A node of the cluster, as the cluster metadata records it.
 struct ClusterMember {
   NodeId node;
   // host:port. Empty until the node has reported it.
@@ -149,12 +155,13 @@ struct ShardLoad {
   double records = 0, batches = 0;
 };
 
+// The shards with the highest append rates in the cluster.
 struct ShardLoads {
   // Busiest first.
   std::vector<ShardLoad> shards;
   // True if less busy shards also had appends but were omitted.
   bool more = false;
-  // One message for each node that did not respond. Its appends are not included.
+  // One message for each node that did not respond. The appends on those nodes are not included.
   std::vector<std::string> missing{};
 };
 
@@ -182,18 +189,20 @@ struct Balance {
     WallTime time{};  // set only for completed moves
   };
   struct Group {
+    // The Raft group whose placement and load the following fields describe.
     GroupId id;
-    // As of the last measurement, up to ten seconds ago. Unresponsive nodes are omitted.
+    // The group's leader and the nodes of its replicas, as of the last measurement, up to ten
+    // seconds ago. Unresponsive nodes are omitted.
     std::optional<NodeId> leader;
     std::vector<NodeId> nodes;
-    // Bytes per second, as computed by the balancer.
+    // The group's append load in bytes per second, as computed by the balancer.
     std::uint64_t load = 0;
   };
   // True if the balancer is enabled.
   bool on = false;
   // Messages that describe what the balancer is doing or waiting for.
   std::vector<std::string> warnings;
-  // Recent moves, oldest first, and the moves planned for the current load.
+  // `done` has the recent moves, oldest first. `next` has the moves planned for the current load.
   std::vector<Move> done, next;
   // True if the balancer is enabled and not blocked, so it is carrying out `next`.
   bool acts = false;
@@ -209,6 +218,7 @@ struct AccessRule {
   friend bool operator==(const AccessRule&, const AccessRule&) = default;
 };
 
+// An account with which clients log in, with its permissions and quotas.
 struct User {
   std::string name;
   std::vector<AccessRule> rules;
@@ -239,7 +249,8 @@ struct NewKey {
 // clients and may contain arbitrary bytes.
 struct ConsumerGroup {
   std::string name;
-  // empty, joining, assigning or stable.
+  // One of "empty" (no members), "joining" (members are joining for a rebalance), "assigning"
+  // (members await their shards) and "stable".
   std::string state;
   // The assignment strategy, such as "range".
   std::string protocol;
@@ -256,9 +267,9 @@ struct ConsumerGroup {
     std::string stream;
     StreamId stream_id;
     ShardNumber number;
-    // The next offset to read. Empty if nothing was committed; the lag is unknown then.
+    // The next offset to read. Unset if nothing was committed, in which case the lag is unknown.
     std::optional<Offset> committed{};
-    // The id of the member that reads it. May be empty.
+    // The id of the member that reads the shard. May be empty.
     std::string member{};
     // If set, the reason why the following fields are unknown.
     std::optional<Error> unavailable{};
@@ -280,11 +291,12 @@ struct ConsumerList {
   std::optional<Error> missing{};
 };
 
-// Selects the consumer group offsets to reset.
+// Selects the offsets that Client::seek_consumers() resets: those of the consumer group `name` in
+// `stream`.
 struct ConsumerSeek {
   std::string name;
   std::string stream;
-  // Empty: all shards.
+  // If unset, all shards of the stream are selected.
   std::optional<ShardNumber> shard{};
   // Compute the offsets without committing them.
   bool dry_run = false;

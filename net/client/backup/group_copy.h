@@ -1,9 +1,11 @@
 #pragma once
 
-// Copies one Raft group into a backup for make_backup(), and verifies that each shard continues the
-// previous backup. The records are stored in bundles: objects that hold the group's compressed
-// batches for one range of append times. A backup contains the records appended up to its cutoff
-// time.
+// Copies one Raft group into a backup for make_backup(), and verifies that each of its shards
+// (Kafka's partitions) continues the previous backup. The store is the object store that holds the
+// backups. The records are stored in bundles: objects that hold the group's compressed batches for
+// one range of append times, the times at which the leader accepted them. A backup contains the
+// records appended up to its cutoff time. A group's state (schema::GroupState) holds the contents
+// of its state machine and, for each shard, the offset range and a running hash.
 
 #include <cstddef>
 #include <cstdint>
@@ -35,22 +37,23 @@ namespace lignum::net {
 // between were deleted, the chain restarts from the group's value.
 class ShardChainTracker {
  public:
-  // `last` is the state in the last backup, or an empty one. `now` was read from the group.
+  // `last` is the group's state in the last backup; default-constructed for a first backup. `now`
+  // is the state that was read from the live group before the cutoff.
   ShardChainTracker(const schema::GroupState& last, const schema::GroupState& now);
 
   // Adds a batch appended after the last backup. Batches must be added in append time order.
   void add(const Entry& batch);
   // Returns each shard's state after the last batch, with its start offset from `now`.
   [[nodiscard]] std::map<ShardKey, schema::ShardEnd> ends() const;
-  // A shard whose chain did not match: the group has diverged from the last backup, or its replicas
-  // differ.
+  // Returns a shard whose chain did not match, or nullopt. A mismatch means that the group has
+  // diverged from the last backup, or its replicas differ.
   [[nodiscard]] const std::optional<ShardKey>& differs() const { return differs_; }
 
  private:
   // The position that the copy has reached in one shard.
   struct Step {
     Offset next;
-    // Empty if unknown.
+    // The hash chain before the offset `next`; nullopt if unknown.
     std::optional<Hash128> chain = Hash128{};
     WallTime last_append{};
     // The end of the shard as the group reported it.
@@ -68,14 +71,14 @@ class ShardChainTracker {
 //
 // Reuses the bundles of the last backup and copies the time ranges that they do not cover. A bundle
 // is copied again if the store has lost it, if less than half of it belongs to records that the
-// cluster still retains, or if it is one of many small bundles. Single use.
+// cluster still retains, or if it is one of many small bundles. Call copy() only once per object.
 class GroupCopy {
  public:
   struct Deps {
     ClusterReader& cluster;
     BackupRepository& repository;
     GroupId group;
-    // False if the store has lost a bundle of the last backup.
+    // Returns false if the store has lost the named bundle of the last backup.
     std::function<bool(const schema::ObjectName&)> object_exists;
     // A bundle is closed once its batches reach this size.
     std::size_t bundle_bytes = 0;
@@ -87,16 +90,18 @@ class GroupCopy {
   };
   explicit GroupCopy(const Deps& deps) : deps_(deps) {}
 
-  // The group's part of the last backup. Empty if there was none.
+  // The group's bundles and state in the last backup. Default-constructed if there was no backup.
   struct Last {
     schema::BundleList list;
     schema::GroupState state;
   };
+  // The group's bundles and state in the new backup.
   struct Copied {
     schema::BundleList list;
     // The state that was passed to copy() as `now`, with the offsets advanced to the cutoff time.
     schema::GroupState state;
-    // Describes records that neither the cluster nor the last backup has. Empty if there are none.
+    // Describes records that neither the cluster nor the last backup has. An empty string if there
+    // are none.
     std::string missing;
     // True if a stream was deleted before its records were copied, as reported in `missing`.
     bool overtaken = false;
@@ -104,11 +109,11 @@ class GroupCopy {
     std::vector<std::string> warnings;
   };
   // Copies everything up to the cutoff time `moment`. `now` is the group's state, and must have
-  // been read before the cutoff. kOtherHistory if the group has diverged from the last backup; the
-  // caller then retries without `last`.
+  // been read before the cutoff. Fails with kOtherHistory if the group has diverged from the last
+  // backup; the caller then retries with a default-constructed `last`.
   [[nodiscard]] Result<Copied> copy(const Last& last, const schema::GroupState& now,
                                     WallTime moment);
-  // Set if copy() failed because of the store.
+  // True if copy() failed because of the store rather than the cluster.
   [[nodiscard]] bool store_failed() const { return store_failed_; }
 
  private:
@@ -128,10 +133,10 @@ class GroupCopy {
   void append(const schema::BundleRecord& bundle);
   // Reads the shards' current start offsets.
   [[nodiscard]] Result<void> read_starts();
-  // kOtherHistory if the group lacks the newest batch of `last` that it should still have. Two
-  // histories of a log that have a batch in common also have all earlier ones.
+  // Fails with kOtherHistory if the group lacks the newest batch of `last` that it should still
+  // have. Two histories of a log that have a batch in common also have all earlier ones.
   [[nodiscard]] Result<void> check_newest_batch(const schema::BundleList& last);
-  // kOtherHistory if the list has records that the group does not have.
+  // Fails with kOtherHistory if list_ has records that the group does not have.
   [[nodiscard]] Result<void> check_history() const;
   // Compares the list with the ends of the shards.
   [[nodiscard]] Result<void> settle(Copied& copied);

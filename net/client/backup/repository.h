@@ -15,13 +15,15 @@
 // the backup's cutoff time (the append time up to which it has records) in UTC, adjusted to be
 // later than that of the previous backup.
 //
-// With a backup key, the objects in data/ are encrypted (backup_crypto.h). The other files end with
-// a seal, encoded as field 15 of their message:
+// With a backup key (a secret of the operator), the objects in data/ are encrypted
+// (backup_crypto.h). The objects in backups/ and open/ end with a seal, which authenticates them
+// and is encoded as field 15 of their message:
 //
 //     0x7a 0x60 | signature by `cluster_key` (64 bytes) | HMAC by key `key_id`, or zeros (32 bytes)
 //
-// The signature and the HMAC both cover the SHA-256 of "CLUSTER/backups" or "CLUSTER/open/NAME", a
-// line feed and the message.
+// `cluster_key` (the cluster's public key) and `key_id` (the ID of the backup key) are fields of
+// the same message. The signature and the HMAC both cover the SHA-256 of "CLUSTER/backups" or
+// "CLUSTER/open/NAME", a line feed and the message.
 
 #include <cstddef>
 #include <cstdint>
@@ -48,10 +50,11 @@ inline constexpr std::uint32_t kBackupFormat = 1;
 
 // Formats a time for use in a backup name, such as "20261222T115252123456Z".
 [[nodiscard]] std::string backup_time(WallTime moment);
-// Convert between a cluster ID and its directory name, as returned by clusters().
+// cluster_name() converts a binary cluster ID to its hexadecimal directory name, as returned by
+// BackupRepository::clusters(). cluster_id() is the inverse.
 [[nodiscard]] std::string cluster_name(std::string_view id);
 [[nodiscard]] std::string cluster_id(std::string_view name);
-// Describes the records missing from a backup. Empty if it is complete.
+// Describes the records missing from a backup. Returns "" if the backup is complete.
 [[nodiscard]] std::string missing_in(const schema::BackupRecord& backup);
 [[nodiscard]] bool is_complete(const schema::BackupRecord& backup);
 // Returns the time in the backup's name, which orders backups.
@@ -59,12 +62,13 @@ inline constexpr std::uint32_t kBackupFormat = 1;
 // When a backup began, by the clock of the store.
 [[nodiscard]] WallTime backup_start_time(const schema::BackupRecord& backup);
 
-// True if a BackupRepository error concerns the object itself: it is corrupt, missing, archived,
-// from a newer version, or its key is missing. Other errors are store failures and say nothing
-// about the object.
+// True if a BackupRepository error concerns the object itself: it is corrupt, missing, archived (in
+// a storage class that cannot be read directly), from a newer version, or encrypted with an unknown
+// key. Other errors are store failures and say nothing about the object.
 [[nodiscard]] bool is_corruption(const Error& error);
 
-// Returns the cluster's signature of a digest, as ClusterReader::sign() does.
+// Has the cluster sign `digest` with its private key, and returns the signature.
+// ClusterReader::sign() is such a function.
 using BackupSigner = std::function<Result<std::string>(const std::string& digest)>;
 
 // Reads and writes the objects of one cluster. Every read verifies size, hash and encoding. Errors
@@ -72,7 +76,7 @@ using BackupSigner = std::function<Result<std::string>(const std::string& digest
 // archived, from a newer version, or encrypted with an unknown key.
 //
 // A seal is checked against the keys named in its own message, which a forger can choose. Callers
-// that rely on the content must also compare those with trusted keys; see BackupKeys::check().
+// that rely on the content must also compare those keys with trusted ones; see BackupKeys::check().
 class BackupRepository {
  public:
   // `cluster` is the cluster's directory name. `store` must outlive this object.
@@ -88,24 +92,26 @@ class BackupRepository {
   [[nodiscard]] Result<std::vector<std::string>> backups();
   // Reads the manifest with this name, which comes from backups().
   [[nodiscard]] Result<schema::BackupRecord> backup(const std::string& name);
-  // Signs and writes the manifest, and returns its name. kUnavailable if `sign` does not use the
-  // key that the record names.
+  // Signs and writes the manifest, and returns its name. Fails with kUnavailable if the signature
+  // from `sign` does not match `backup.cluster_key`.
   [[nodiscard]] Result<std::string> put_backup(const schema::BackupRecord& backup,
                                                const BackupSigner& sign);
 
-  // The ObjectStore operations, scoped to one of the three directories.
+  // A Part selects one of the directories data/, backups/ and open/. In that directory, objects()
+  // lists the objects, find() returns the metadata of one, and remove() deletes one.
   enum class Part : std::uint8_t { kData, kBackups, kOpen };
   [[nodiscard]] Result<storage::StoredObjects> objects(Part part);
   [[nodiscard]] Result<storage::StoredObject> find(Part part, const std::string& name);
   [[nodiscard]] Result<void> remove(Part part, const std::string& name);
 
-  // The name of an object within Part::kData.
+  // Returns the name in data/ of the object that `object` refers to, for find() and remove().
   [[nodiscard]] static std::string name_of(const schema::ObjectName& object);
   // Reads an object in data/, and decrypts it if necessary.
   [[nodiscard]] Result<std::vector<std::byte>> get_data(const schema::ObjectName& object);
   // Asks the store to protect the object from deletion until `until` (ObjectStore::lock()).
   [[nodiscard]] Result<void> lock(const schema::ObjectName& object, WallTime until);
-  // These three write an object to data/ and return its name.
+  // These three write an object to data/ and return a reference to it, which includes its hash and
+  // size.
   [[nodiscard]] Result<schema::ObjectName> put_data(Bytes bytes);
   [[nodiscard]] Result<schema::ObjectName> put_state(const schema::GroupState& state);
   [[nodiscard]] Result<schema::ObjectName> put_list(const schema::BundleList& list);
@@ -120,7 +126,8 @@ class BackupRepository {
   [[nodiscard]] Result<std::vector<Entry>> bundle(GroupId group,
                                                   const schema::BundleRecord& record);
 
-  // Read and write the file in open/ that describes an unfinished backup.
+  // open_backup() reads the object `name` in open/, which describes an unfinished backup.
+  // put_open() seals and writes such an object.
   [[nodiscard]] Result<schema::OpenBackup> open_backup(const std::string& name);
   [[nodiscard]] Result<void> put_open(const std::string& name, const schema::OpenBackup& open,
                                       const BackupSigner& sign);
@@ -134,12 +141,13 @@ class BackupRepository {
   const BackupKeys keys_;
 };
 
-// The contiguous range [first, end) of a shard that a bundle list covers.
+// The last contiguous offset range [first, end) of a shard (Kafka's partition) that a bundle list
+// covers.
 struct ShardCoverage {
   Offset first;
   Offset end;
-  // True if an offset appears in two bundles, which then belong to different histories of the
-  // shard.
+  // True if an offset appears in two bundles, which then come from diverged versions of the shard's
+  // log.
   bool doubled = false;
 };
 using ListCoverage = std::map<ShardKey, ShardCoverage>;
@@ -148,8 +156,8 @@ void cover(ListCoverage& covered, const schema::BundleRecord& bundle);
 [[nodiscard]] ShardKey key_of(const schema::BundleShard& shard);
 [[nodiscard]] ShardKey key_of(const schema::ShardEnd& shard);
 
-// Checks that a list contains [start, next) of each shard in the group's state exactly once. The
-// error names the first shard that fails the check.
+// Checks that a list contains each record that the group's state retains, the offsets [start, next)
+// of each shard, exactly once. The error names the first shard that fails the check.
 [[nodiscard]] Result<void> check_coverage(const schema::BundleList& list,
                                           const schema::GroupState& state);
 

@@ -1,7 +1,7 @@
 #pragma once
 
 // A structured logger for C++ programs. Messages have a level and fields, and are appended to a
-// stream, printed on stderr, or both.
+// stream (a named log in a Lignum cluster, like a Kafka topic), printed on stderr, or both.
 //
 //     lignum::Logger log({.stream = "app"});
 //     log.info("user logged in", {{"user", "ada"}, {"attempt", 2}});
@@ -40,17 +40,19 @@ enum class LogFormat : std::uint8_t { kShort, kLogfmt, kJson };
 struct LoggerOptions {
   // The destination stream, created if it does not exist. If empty, records are only printed.
   std::string stream;
-  // host:port, tried in turn.
+  // The host:port addresses of cluster nodes, which are tried in order.
   std::vector<std::string> endpoints = {"127.0.0.1:7400"};
-  // A connection string, as in ClientOptions.
+  // The credentials: a connection string as printed by `logctl users add`. Any addresses in it
+  // replace `endpoints`.
   std::string login;
   // Settings of the stream if it is created.
   StreamOptions new_stream;
   // Records below this level are ignored. See Logger::set_level.
   Level level = Level::kInfo;
-  // Also print records on stderr. Without a stream, kShort is the default.
+  // If set, records are also printed on stderr in this format. If neither this nor `stream` is set,
+  // they are printed as kShort.
   std::optional<LogFormat> to_stderr;
-  // Add the field "source", such as "cart.cc:42".
+  // Add the field "source" with the file and line of the logging call, such as "cart.cc:42".
   bool source = false;
   // Maximum bytes of buffered records. Applies separately to the stream and to stderr.
   std::size_t buffer_bytes_max = std::size_t{16} << 20;
@@ -71,9 +73,9 @@ struct LogMessage {
   std::chrono::system_clock::time_point time = std::chrono::system_clock::now();
 };
 
-// A handle to a log. Copies share the log, and the last one to be destroyed flushes it for at most
-// flush_timeout (plus one second if a node has stopped responding). Thread-safe. No method throws
-// or fails.
+// A handle for logging. Copies share the buffer and the background threads, and the last copy to be
+// destroyed flushes the buffer for at most flush_timeout (plus one second if a node has stopped
+// responding). Thread-safe. No method throws or fails.
 //
 // After fork(), only the parent may use it, because the child has none of the logger's threads.
 // Create the logger after the last fork().
@@ -123,8 +125,9 @@ class Logger {
   [[nodiscard]] Level level() const { return level_->load(std::memory_order_relaxed); }
   void set_level(Level level) { level_->store(level, std::memory_order_relaxed); }
 
-  // Blocks until all earlier records are durable on a majority and printed, or counted as dropped.
-  // Returns false if that takes longer than `timeout` (default: flush_timeout).
+  // Blocks until all earlier records are durable on a majority of the stream's replicas and
+  // printed, or counted as dropped. Returns false if that takes longer than `timeout` (default:
+  // flush_timeout).
   bool flush() const;
   bool flush(std::chrono::milliseconds timeout) const;
 
@@ -139,7 +142,7 @@ class Logger {
 
   std::shared_ptr<Core> core_;
   std::atomic<Level>* level_;
-  // The fields of with(). Null: none.
+  // The fields added by with(), or null if there are none.
   std::shared_ptr<const Bound> bound_;
 };
 

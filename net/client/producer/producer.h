@@ -1,6 +1,9 @@
 #pragma once
 
 // The client's idempotent producer: partitioning, buffering and stream lookup, free of I/O.
+// AsioClient, the network client, performs the I/O that the producer requests. A stream and its
+// shards correspond to a Kafka topic and its partitions. To resolve a stream is to look up its ID
+// and shards by name. An append's outcome is ok, failed (definitely not stored) or unknown.
 
 #include <cstddef>
 #include <cstdint>
@@ -25,8 +28,8 @@
 
 namespace lignum::net {
 
-// Selects each record's shard, encodes the record into that shard's open batch on the caller's
-// thread, and keeps a ProducerShard for each shard.
+// Selects each record's shard, encodes the record into that shard's open batch (the one being
+// filled) on the caller's thread, and keeps a ProducerShard for each shard.
 //
 // Owned by AsioClient, which calls it from any thread under one lock. It never runs callbacks: the
 // owner takes the outcomes and delivers them without the lock. Options::buffer_bytes_max limits the
@@ -41,6 +44,7 @@ class Producer {
   struct Options {
     ProducerSettings settings;
     std::size_t buffer_bytes_max = std::size_t{64} << 20;
+    // Seeds the random delays between retries.
     std::uint64_t seed = 0;
   };
 
@@ -50,6 +54,7 @@ class Producer {
     TimeMs wall = 0;
   };
 
+  // The work that the owner must do: requests to send, and outcomes to deliver to their waiters.
   struct Output {
     // Stream names to resolve. The owner reports each result with on_stream() or
     // on_stream_failed().
@@ -64,18 +69,19 @@ class Producer {
   // Largest number of streams that one client appends to. Appends to further streams fail with
   // kOverloaded.
   static constexpr std::size_t kStreamsMax = 65536;
-  // Counted for each record in addition to its bytes.
+  // Bytes that each record counts against Options::buffer_bytes_max in addition to its own size.
   static constexpr std::size_t kRecordOverhead = 64;
 
   explicit Producer(Options options);
 
-  // Accepts one record. `waiter` then receives exactly one outcome: ok, failed or unknown. On an
-  // error it was not accepted: kOverloaded (the buffer is full), kTooLarge or kInvalidArgument.
+  // Accepts one record. `waiter` then receives exactly one outcome: ok, failed or unknown. If the
+  // call itself fails, with kOverloaded (the buffer is full), kTooLarge or kInvalidArgument, the
+  // record was not accepted.
   [[nodiscard]] Result<void> append(std::string_view stream, const BorrowedRecord& record,
                                     AppendWaiter waiter, Now now);
   // Appends the records only if `expected` is the shard's next offset. `waiter` gets the single
-  // outcome. The stream must have been resolved: otherwise kNotFound, or kOverloaded if there are
-  // too many streams.
+  // outcome. The stream must have been resolved: otherwise the call fails with kNotFound, or with
+  // kOverloaded if there are too many streams.
   [[nodiscard]] Result<void> append_expecting(std::string_view stream, ShardNumber shard,
                                               Offset expected, const std::vector<Record>& records,
                                               AppendWaiter waiter, Now now);
@@ -87,10 +93,12 @@ class Producer {
   void on_stream(const wire::StreamInfo& stream, Now now);
   // Another part of the client has looked up this stream. Ignored if nothing is appended to it.
   void on_stream_changed(const wire::StreamInfo& stream, Now now);
-  // Reports a failed lookup. kNotFound: the stream does not exist, and its records fail with this
-  // error. kTimeout: the name is resolved again for records whose deadline has not passed.
+  // Reports a failed lookup. If `error` is kNotFound, the stream does not exist, and its records
+  // fail with this error. If it is kTimeout, the name is resolved again for records whose deadline
+  // has not passed.
   void on_stream_failed(std::string_view name, const Error& error);
-  // Report the result of the request for a producer ID (Output::init_producer).
+  // These two report the result of the request for a producer ID (Output::init_producer). The ID
+  // and its epoch, called the identity, let the server detect duplicate batches, as in Kafka.
   void on_identity(ProducerId id, std::int16_t epoch);
   void on_identity_failed(MonotonicTime now);
   // A request for a stream or a producer id failed and is repeated. Records that expire while they
@@ -99,13 +107,17 @@ class Producer {
   // Reports the result of the SendBatch with this shard and attempt number.
   void on_reply(ShardKey shard, std::uint64_t attempt, const CallResult& result, MonotonicTime now);
 
+  // Does all work that is due at `now`, and adds the resulting requests and outcomes to the output.
   void turn(MonotonicTime now);
+  // Returns the output accumulated since the last call.
   [[nodiscard]] Output take_output();
+  // Returns when turn() must be called next, or MonotonicTime::max() if no timer is pending.
   [[nodiscard]] MonotonicTime next_wakeup() const { return next_wakeup_; }
   // True if turn() has something to do now.
   [[nodiscard]] bool wants_turn() const { return wants_turn_; }
 
-  // Ends all records: with kCancelled, or with kUnknownOutcome if they may have been appended.
+  // Gives every pending record its outcome: it fails with kCancelled, or with kUnknownOutcome if it
+  // may have been appended.
   void stop();
   // Prepares for stop(): batches that are pending now are not sent again.
   void stop_retrying();
@@ -114,8 +126,9 @@ class Producer {
   // into an unknown outcome.
   [[nodiscard]] bool retrying_rejected_batch() const;
 
-  // Returns why a pending batch failed its last attempt. Empty if none has failed.
+  // Returns why a pending batch failed its last attempt. Returns nullopt if none has failed.
   [[nodiscard]] std::optional<Error> error() const;
+  // The accounted size of the records that await an outcome. idle() is true if there are none.
   [[nodiscard]] std::size_t buffered_bytes() const { return buffered_bytes_; }
   [[nodiscard]] bool idle() const { return buffered_bytes_ == 0; }
 
@@ -141,7 +154,8 @@ class Producer {
     // Empty until the stream is known.
     std::vector<ProducerShard*> shards;
     std::vector<Staged> staged;
-    // flush() was called while records were staged, so they must not linger.
+    // flush() was called while records were staged, so they must be sent without waiting for a
+    // batch to fill.
     bool flush_staged = false;
   };
   struct NameHash {
@@ -157,7 +171,7 @@ class Producer {
   void forget_unused(const Stream& stream);
   void want_stream(Stream& stream);
   [[nodiscard]] Result<void> check_capacity(std::size_t bytes) const;
-  // True if a record can go straight to its shard, without being staged.
+  // True if a record can go straight to its shard, without waiting in Stream::staged.
   [[nodiscard]] bool direct(const Stream& stream) const;
   [[nodiscard]] Result<void> add(Stream& stream, const BorrowedRecord& record, AppendWaiter waiter,
                                  std::size_t bytes, Now now);
@@ -197,7 +211,7 @@ class Producer {
   std::optional<ProducerIdentity> identity_;
   std::uint64_t next_generation_ = 1;
   bool identity_requested_ = false;
-  // From on_setup_retry(), until no record waits for such a request.
+  // The error passed to on_setup_retry(). Kept until no record waits for a stream or a producer ID.
   std::optional<Error> setup_error_;
   std::optional<MonotonicTime> identity_retry_at_;
   Backoff identity_backoff_;

@@ -1,6 +1,8 @@
 #pragma once
 
-// The per-shard state of the idempotent producer: batching, sequence numbers and retries.
+// The per-shard state of the idempotent producer: batching, sequence numbers and retries. A shard
+// is Kafka's partition. The *owner* is Producer (producer.h), which has one ProducerShard for each
+// shard that it appends to. An *attempt* is one request that sends a batch.
 
 #include <cstddef>
 #include <cstdint>
@@ -27,6 +29,7 @@ struct ProducerSettings {
   // A batch is sent when it reaches `batch_bytes`, or when it has waited for `linger`.
   std::size_t batch_bytes = std::size_t{256} << 10;
   Duration linger{};
+  // The total time for an append, including all attempts.
   Duration append_deadline = 30 * kSecond;
   // Timeout of one attempt. The batch is then sent again.
   Duration attempt_timeout = 10 * kSecond;
@@ -35,15 +38,16 @@ struct ProducerSettings {
   Backoff::Options backoff;
   // After the first append that ends without an acknowledgement, fail all further records.
   bool stop_at_failure = false;
-  // If a shard no longer knows this producer's last batch, fail the next append instead of
-  // resetting the producer state.
+  // If the server no longer knows this producer's last batch, fail the refused batch instead of
+  // sending it again under a new epoch or producer ID.
   bool stop_at_lost_session = false;
-  // Keep retrying appends to a Raft group that has halted on corruption, instead of failing them.
+  // Keep retrying appends to a Raft group that has stopped serving because its log is corrupt,
+  // instead of failing them.
   bool wait_while_halted = false;
 };
 
 // A producer id that the cluster allocated. `generation` numbers the ids that this client received.
-// Each shard continues with its own epochs from `epoch`.
+// Each shard starts at `epoch` and increments its own copy when its sequence breaks.
 struct ProducerIdentity {
   ProducerId id;
   std::int16_t epoch = 0;
@@ -63,8 +67,10 @@ struct SendBatch {
 struct ProducerOutput {
   std::vector<SendBatch> sends;
   std::vector<AppendOutcome> outcomes;
-  // Bytes of the append buffer that finished batches have freed.
+  // The sum of the `accounted_bytes` of the batches that have ended. The owner no longer counts
+  // these bytes against the producer's buffer limit.
   std::size_t released_bytes = 0;
+  // The next value of SendBatch::attempt; unique across all shards.
   std::uint64_t next_attempt = 1;
   // True after any append has failed.
   bool failed = false;
@@ -74,11 +80,12 @@ struct ProducerOutput {
 // epoch and sequence number, and keeps at most five unacknowledged. It retries each batch unchanged
 // until the batch is acknowledged, permanently refused, or expired. The protocol follows KIP-98. A
 // batch is *admitted* when it passes the leader's check of its sequence number and enters the log
-// (docs/ARCHITECTURE.md). The outcome is always exact: ok, failed or unknown.
+// (docs/ARCHITECTURE.md). The outcome of an append is ok, failed (definitely not in the log) or
+// unknown.
 //
-// Owned by Producer and called under its owner's lock; does no I/O. A record gets a new sequence
-// number or ID only if every earlier attempt was definitely refused, so no record is ever
-// duplicated in the log.
+// Owned by Producer and called under the lock that guards the Producer; does no I/O. A record gets
+// a new sequence number or ID only if every earlier attempt was definitely refused, so no record is
+// ever duplicated in the log.
 //
 //     append --> [open] --> closed ... closed --number, send--> sent (<= 5) --ack--> outcome
 //                              ^                                 |
@@ -102,13 +109,14 @@ class ProducerShard {
   // flight.
   static constexpr std::size_t kEagerMax = 2;
 
-  // `settings` and `spares` must outlive the object.
+  // `settings` and `spares`, the pool of reusable batch builders, must outlive the object.
   ProducerShard(const ProducerSettings& settings, BatchBuilderPool& spares, ShardKey key,
                 std::uint64_t seed)
       : settings_(settings), spares_(spares), key_(key), backoff_(settings.backoff, seed) {}
 
-  // Encodes the record into the open batch. After kTooLarge or kInvalidArgument nothing has
-  // changed.
+  // Encodes the record into the open batch, the one that still accepts records. `waiter` gets the
+  // outcome. `accounted_bytes` is what the owner has counted against its buffer limit for the
+  // record. Fails with kTooLarge or kInvalidArgument, and then changes nothing.
   [[nodiscard]] Result<void> append(const RecordInput& record, AppendWaiter waiter,
                                     std::size_t accounted_bytes, MonotonicTime now);
   // Appends the records as a separate batch, which the server refuses unless `expected` is the
@@ -127,7 +135,7 @@ class ProducerShard {
                               ProducerOutput& output);
 
   // Performs all due work: fails expired batches, retries batches, and numbers and sends new ones.
-  // `identity` is the newest producer ID.
+  // `identity` is the newest producer ID, or nullopt if the cluster has not allocated one yet.
   void turn(const std::optional<ProducerIdentity>& identity, MonotonicTime now,
             ProducerOutput& output);
 
@@ -138,12 +146,13 @@ class ProducerShard {
   // True while a batch is in flight again after a halted group or a full disk rejected it.
   [[nodiscard]] bool retrying_rejected_batch() const;
 
-  // If batches are waiting for a new producer id: the generation that the new one must exceed.
+  // If batches are waiting for a new producer ID, returns the ProducerIdentity::generation that the
+  // new ID must exceed; otherwise nullopt.
   [[nodiscard]] std::optional<std::uint64_t> wants_identity_after() const;
   // True if a batch can be sent now, so that the owner should call turn().
   [[nodiscard]] bool ready() const;
   [[nodiscard]] bool idle() const { return queue_.empty() && sent_.empty(); }
-  // When turn() must be called next without an event; MonotonicTime::max(): never.
+  // When turn() must be called next if nothing else happens, or MonotonicTime::max() for never.
   [[nodiscard]] MonotonicTime next_wakeup() const;
   // The error of the last attempt of the oldest batch, if one failed.
   [[nodiscard]] std::optional<Error> error() const;
@@ -153,6 +162,7 @@ class ProducerShard {
   bool active = false;
 
  private:
+  // The state of the current run of sequence numbers under one producer ID and epoch.
   enum class Session : std::uint8_t {
     kNone,       // no producer id yet
     kOpen,       // batches can be sent
@@ -162,7 +172,8 @@ class ProducerShard {
 
   ProducerBatch& open_batch(MonotonicTime now);
   [[nodiscard]] bool may_send(const ProducerBatch& batch, MonotonicTime now) const;
-  // Ends the batch if it cannot be built.
+  // Assigns sequence numbers to the next queued batch and sends it. Fails the batch if it cannot be
+  // encoded.
   void sequence_and_send(const ProducerIdentity& identity, MonotonicTime now,
                          ProducerOutput& output);
   void send(ProducerBatch& batch, MonotonicTime now, ProducerOutput& output);

@@ -2,7 +2,9 @@
 
 // The client's side of a counting query, for `logctl count` and the HTTP API. Each node counts its
 // records grouped by the keys in a CountBy, like SQL's GROUP BY; this file merges those partial
-// counts and prints the result.
+// counts and prints the result. A CountBy can group by time interval, by log level and by up to two
+// record fields. CountBy::of optionally names a field whose numbers are aggregated (sum,
+// percentiles). Below, a value is the content of the grouping fields.
 
 #include <cstddef>
 #include <cstdint>
@@ -37,41 +39,47 @@ class CountTable {
   // Empty time intervals are shown unless the table would exceed this many rows.
   static constexpr std::size_t kRowsMax = 1'000;
 
-  // Parses a comma-separated list of "level", a duration such as 1m, and up to two field names
-  // (docs/query.md). kInvalidArgument if it is malformed.
+  // Parses a comma-separated list of grouping keys, such as "1m,level,host". A key is the word
+  // "level", a duration, or one of up to two field names (docs/query.md). Fails with
+  // kInvalidArgument if the list is malformed.
   [[nodiscard]] static Result<CountBy> parse_by(std::string_view text);
 
   // If nothing is set in `by`, only the total is counted. Intervals are aligned to local time in
-  // `zone`. `by.origin` must be 0.
+  // `zone`. `by.origin`, which would set another alignment, must be 0.
   CountTable(CountBy by, TimeZone zone, std::size_t bytes_max = kBytesMax);
 
   // The grouping to request from the nodes. Its interval may be shorter than that of `by`.
   [[nodiscard]] const CountBy& request() const { return request_; }
-  // Returns the start of the row that a time belongs to.
+  // Returns the start of the interval that contains `time`.
   [[nodiscard]] WallTime start_of(WallTime time) const { return buckets_.start_of(time); }
-  // Adds counts grouped by request(). kTooLarge if the rows that have no field value, which cannot
-  // be evicted, exceed twice `bytes_max`.
+  // Adds counts grouped by request(). Fails with kTooLarge if the rows that have no field value,
+  // which cannot be evicted, exceed twice `bytes_max`.
   [[nodiscard]] Result<void> add(const Counts& counts);
   // An upper bound on the records of any one value that eviction has moved to "others". 0 if the
   // counts are exact.
   [[nodiscard]] std::uint64_t error_max() const { return error_max_; }
   // Keeps the `count` most frequent values, and counts the others together.
   void keep_most_frequent(std::size_t count);
-  // Estimate the table's memory usage, and the additional memory that rows() and json() need.
+  // bytes() estimates the table's memory usage, and output_bytes() the additional memory that
+  // rows() and json() need.
   [[nodiscard]] std::size_t bytes() const { return value_bytes_ + without_.bytes + others_.bytes; }
   [[nodiscard]] std::size_t output_bytes() const;
+  // The number of records counted.
   [[nodiscard]] std::uint64_t total() const { return total_; }
   // The number of records with a numeric value in CountBy::of.
   [[nodiscard]] std::uint64_t with_numbers() const { return with_numbers_; }
 
-  // Returns a grouping field that none of the counted records has, if any were counted.
+  // Returns the name of a grouping field that none of the counted records has. Returns nullopt if
+  // there is no such field, or if no record was counted.
   [[nodiscard]] std::optional<std::string> missing_field() const;
-  // Returns some field names seen in records that lack CountBy::field, to suggest to the user.
+  // Returns some field names seen in records that lack the first grouping field, to suggest to the
+  // user.
   [[nodiscard]] const std::set<std::string, std::less<>>& other_fields() const { return names_; }
 
   struct Row {
+    // The row's key: the start of its interval, its level and its value.
     RecordGroup group;
-    // Stands for all values that are not kept.
+    // True if the row sums up the values that were evicted or not kept.
     bool others = false;
     std::uint64_t records = 0;
     // The maximum undercount of `records`. For the "others" row, this is error_max().
@@ -81,10 +89,11 @@ class CountTable {
   };
   // Returns the rows ordered by time, then by descending severity, then by descending frequency.
   [[nodiscard]] std::vector<Row> rows() const;
-  // Renders a table, or only the total. Rows have bars unless they have numeric aggregates.
-  // Footnotes explain any approximation.
+  // Renders the rows as a text table, or only the total if nothing is grouped. Each row has a
+  // histogram bar unless it has numeric aggregates. `zone` selects local time or UTC. Footnotes
+  // explain any approximation.
   [[nodiscard]] std::string chart(Zone zone) const;
-  // One JSON object per line (docs/cli.md).
+  // Renders the rows as one JSON object per line (docs/cli.md).
   [[nodiscard]] std::string json() const;
 
  private:

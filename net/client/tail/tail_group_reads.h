@@ -1,8 +1,10 @@
 #pragma once
 
 // Reads the shards of a wide tail with one request per Raft group instead of one per shard
-// (docs/design/0029-many-streams.md). A tail is a reader that merges several shards in append time
-// order; it is wide if it has many shards (TailReader::Options::narrow_shards_max).
+// (docs/design/0029-many-streams.md). A tail is a reader that merges several shards (Kafka's
+// partitions) in order of append time, the timestamp that the leader gives each batch. One Raft
+// group stores many shards. A tail is wide if it has many shards
+// (TailReader::Options::narrow_shards_max).
 //
 // The closed time of a Raft group is the append time of its last applied entry; all later records
 // of the group have later append times. A *watch* is a long-polling request that returns the closed
@@ -29,13 +31,17 @@ namespace lignum::net {
 
 // The requests of a tail with too many shards to keep a read in flight for each one.
 //
-// Owned by TailReader; does no input or output. Each group has at most three requests in flight.
-// The *fetch* is a bulk read of the shards that may have records, earliest first. The *poll* is a
-// watch that waits for changes. The *close* is a watch that also advances the closed time.
+// Owned by TailReader. This class does no I/O: it appends requests to the caller's vector, and the
+// caller sends them and passes the replies to on_reply(). Each group has at most three requests in
+// flight. The *fetch* is a bulk read of the shards that may have records, earliest first. The
+// *poll* is a watch that waits for changes. The *close* is a watch that also asks the group to
+// advance its closed time, so that an idle group does not hold back the merge.
 //
-// A followed shard that has caught up becomes *quiet*. It then costs nothing until a watch names
-// it, and the closed time of its group's last watch is its bound in the merge. A shard that a node
-// declines (it has moved, was trimmed, is forbidden ...) sends one read of its own.
+// If the tail follows new records, a shard that has caught up becomes *quiet*. It is then not
+// fetched until a watch reports that it has changed, and the closed time of its group's last watch
+// is its bound in the merge. If a node declines a shard in a fetch, for example because the shard
+// has moved, its records were deleted or access is denied, that shard is read with a separate
+// request.
 class TailGroups {
  public:
   // A token is the 64-bit ID that matches a reply to its request. These upper 32 bits mark the
@@ -46,8 +52,11 @@ class TailGroups {
     // Limit for the bytes of batches in memory. Above it only the group that blocks the merge is
     // fetched.
     std::size_t buffer_bytes_max = 0;
+    // Keep waiting for new records after the existing ones, like `tail -f`.
     bool follow = false;
+    // If set, the tail ends before this append time.
     std::optional<WallTime> until;
+    // The delays between retries of a group's failed requests, and the seed of their jitter.
     Backoff::Options backoff;
     std::uint64_t seed = 0;
   };
@@ -56,9 +65,10 @@ class TailGroups {
   struct Outcome {
     // True if a shard has advanced.
     bool progress = false;
-    // The group keeps failing, so its shards may have moved: resolve the names again.
+    // The group keeps failing, so its shards may have moved. The caller should look up the shards'
+    // groups in the cluster metadata again.
     bool resolve = false;
-    // Ends the tail.
+    // If set, the tail must end with this error.
     std::optional<Error> error;
   };
 
@@ -66,25 +76,30 @@ class TailGroups {
   // shard.
   TailGroups(TailShards& shards, TailMerge& merge, const Options& options);
 
-  // Drops all state and schedules every shard. Replies to earlier requests are ignored.
+  // Starts or restarts reading: drops all state and schedules every shard. `follow` replaces
+  // Options::follow. Replies to earlier requests are ignored.
   void begin(bool follow);
-  // Call after every change of a shard: queues it for a fetch if it wants one.
+  // Queues the shard for a fetch if it needs more records (TailShard::wants_read()). Call it after
+  // every change of a shard.
   void schedule(TailShard& shard);
   // Called when the cluster metadata assigns the shard to `group`.
   void regroup(TailShard& shard, GroupId group);
 
-  // Sends the fetches and polls that are due.
+  // Appends the fetches and polls that are due at `now` to `requests`.
   void turn(MonotonicTime now, std::vector<TailRequest>& requests);
   // Asks the groups with quiet shards to advance their closed time to `target`. Call after turn().
   void request_close(WallTime target, MonotonicTime now, std::vector<TailRequest>& requests);
   // Handles the reply to a request of this class, and adds any follow-up requests to `requests`.
   [[nodiscard]] Outcome on_reply(std::uint64_t token, const CallResult& result, MonotonicTime now,
                                  std::vector<TailRequest>& requests);
+  // Returns when turn() must be called again even if no reply arrives; MonotonicTime::max() if
+  // never.
   [[nodiscard]] MonotonicTime next_wakeup() const { return wakeup_; }
 
-  // All later batches of quiet shards have later append times than this. Empty if none is quiet.
+  // Returns the lowest bound of the quiet shards: all their unfetched batches have later append
+  // times. Returns nullopt if no shard is quiet.
   [[nodiscard]] std::optional<WallTime> quiet_bound() const;
-  // Returns the errors that are blocking groups.
+  // Returns the last error of each group that the tail needs and whose requests are being retried.
   [[nodiscard]] std::vector<Error> stalled() const;
 
  private:
@@ -99,19 +114,19 @@ class TailGroups {
   struct Group {
     GroupId id;
     Backoff backoff;
-    // Shards that want a fetch, as (bound, index). Entries may be out of date.
+    // Shards that want a fetch, as (bound, TailShard::index()). Elements may be out of date.
     std::set<std::pair<WallTime, std::uint32_t>> pending = {};
     // The shards of the fetch in flight.
     std::vector<std::uint32_t> fetching = {};
     std::set<std::uint32_t> quiet = {};
-    // Watches have reported every change after `origin` and up to `since`. `since` is empty before
-    // the first fetch.
+    // Watches have reported every change after `origin` and up to `since`. `since` is nullopt
+    // before the first fetch.
     WallTime origin{};
     std::optional<WallTime> since = {};
     // The shards that watches have named, each with the closed time of the last such watch. An
     // older fetch does not show that the shard has caught up.
     std::map<std::uint32_t, WallTime> changed = {};
-    // The checksum of the user's access rules, from the last reply.
+    // The checksum of the authenticated user's access rules, from the last reply.
     std::uint32_t access_version = 0;
     Channel fetch = {};
     Channel poll = {};
@@ -144,6 +159,7 @@ class TailGroups {
                                      MonotonicTime now);
   // The shard had no unfetched records at the closed time `closed`.
   void on_caught_up(Group& group, TailShard& shard, WallTime closed);
+  // Ends the quiet state of a shard, so that it is fetched again.
   void wake(Group& group, TailShard& shard);
   void wake_all(Group& group);
   // Wakes all quiet shards, and lets the watches continue from `closed`.
@@ -157,7 +173,7 @@ class TailGroups {
   std::vector<std::uint64_t> stream_ranges_;
   std::map<GroupId, Group> groups_;
   std::map<std::uint64_t, GroupId> in_flight_;
-  // Shards that are backing off, as (retry time, index).
+  // Shards that are backing off, as (retry time, TailShard::index()).
   std::set<std::pair<MonotonicTime, std::uint32_t>> paused_;
   std::uint32_t next_token_ = 0;
   MonotonicTime wakeup_ = MonotonicTime::max();

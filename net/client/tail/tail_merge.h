@@ -1,12 +1,15 @@
 #pragma once
 
 // The k-way merge of a tail, which is a reader that returns several shards as one sequence, and the
-// search for the last N records of that sequence. Both are parts of TailReader.
+// search for the last N records of that sequence. Both are parts of TailReader. A shard is Kafka's
+// partition, and a batch's append time is when the leader accepted it.
 //
 // The closed time of a Raft group is the append time of its last applied entry; all later records
 // of the group have later append times. A shard's *bound* is the append time up to which all its
-// batches have been fetched. A *quiet* shard has caught up and is not polled on its own
-// (tail_group_reads.h).
+// batches have been fetched. A *quiet* shard has caught up and is not polled on its own, but
+// together with the other shards of its group (tail_group_reads.h). A *finished* shard will fetch
+// no more batches. A *gap* is a range of records that no longer exist, for example because
+// retention deleted them.
 
 #include <cstddef>
 #include <cstdint>
@@ -24,7 +27,8 @@
 
 namespace lignum::net {
 
-// One step of merging the batches of several shards in the order (append time, stream, shard).
+// The next action in merging the batches of several shards in the order (append time, stream,
+// shard).
 //
 // All records of a batch have the same append time, so whole batches are merged. A batch is
 // returned only when no shard without a batch can still get an earlier one. The closed times of the
@@ -34,26 +38,27 @@ struct MergeStep {
   enum class Kind : std::uint8_t {
     kBatch,    // return the first batch of `shard`
     kGap,      // `shard` has a gap before its next batch
-    kBlocked,  // a batch waits until the time `target` is closed, or there is no batch yet
+    kBlocked,  // wait for a batch, or for the bounds of the shards to reach `target`
     kDone,     // every shard is finished and empty
   };
   Kind kind = Kind::kDone;
   TailShard* shard = nullptr;
-  // For kBlocked: the latest append time of a waiting batch. Empty if no batch waits.
+  // For kBlocked: the latest append time of a waiting batch, or nullopt if no batch waits.
   std::optional<WallTime> target;
 };
 
-// The shards of a tail, indexed by what the merge needs next. A step costs O(log n) for n shards.
+// Decides from which shard a tail returns its next batch. It keeps the shards sorted by the append
+// time of their first batch or by their bound, so a batch costs O(log n) for n shards.
 //
-// Owned by TailReader. Quiet shards without batches are not indexed; the caller passes their common
-// bound (TailGroups::quiet_bound()).
+// Owned by TailReader. Quiet shards without batches are not tracked. The caller passes their common
+// bound as `quiet_bound` (TailGroups::quiet_bound()), or nullopt if there are none.
 class TailMerge {
  public:
   // `shards` must outlive the merge.
   explicit TailMerge(TailShards& shards) : shards_(shards) {}
 
-  // Indexes all shards. Call after TailShard::begin() of each shard. The merge ends before the
-  // append time `until`.
+  // Starts tracking all shards. Call after TailShard::begin() of each shard. The merge ends before
+  // the append time `until`.
   void begin(std::optional<WallTime> until);
   // Call after every change of a shard. Also finishes the shard if its first batch was appended at
   // or after `until`.
@@ -63,21 +68,25 @@ class TailMerge {
   [[nodiscard]] MergeStep next_step(std::optional<WallTime> quiet_bound) const;
   // Returns the append time up to which every batch has been taken from the shards.
   [[nodiscard]] WallTime frontier(std::optional<WallTime> quiet_bound) const;
-  // Of the unfinished shards without batches, the one with the lowest bound. May be null.
+  // Returns the shard that holds up the merge: of the tracked, unfinished shards without batches,
+  // the one with the lowest bound. Returns null if there is none.
   [[nodiscard]] const TailShard* awaited() const;
   // True if no batch can be returned until `shard` advances.
   [[nodiscard]] bool waits_for(const TailShard& shard) const;
-  // For a tail that counts records on the nodes: returns a shard with counts to take, or null.
+  // A tail may ask the nodes for record counts instead of records. counted() returns a shard whose
+  // counts have arrived and were not yet taken, or null; counted_shards() is the number of such
+  // shards.
   [[nodiscard]] TailShard* counted() const;
   [[nodiscard]] std::size_t counted_shards() const { return counted_.size(); }
-  // The indexes of the shards that are blocked by an error.
+  // The shards that are blocked by an error, each as its TailShard::index().
   [[nodiscard]] const std::set<std::uint32_t>& stalled() const { return stalled_; }
   // The number of shards that have batches, or are neither finished nor quiet.
   [[nodiscard]] std::size_t open_shards() const { return heads_.size() + waiting_.size(); }
+  // The memory of the batches and counts that all shards have fetched but not yet returned.
   [[nodiscard]] std::size_t buffered_bytes() const { return buffered_bytes_; }
 
  private:
-  // How a shard is indexed.
+  // Which sorted set contains a shard, and under which time.
   struct Slot {
     enum class In : std::uint8_t { kNeither, kHeads, kWaiting };
     In in = In::kNeither;
@@ -121,19 +130,21 @@ struct TailBounds {
 // Finds the last N records of several shards in merged order. It searches backwards in time windows
 // until one has N records that pass the filter or reaches the start of the logs.
 //
-// A window begins at the same position of the merged order in all shards, so if it has at least N
-// records, its last N are the last N overall. Windows start at 16 ms and grow by a factor of four
-// until one has enough records. If it has far too many, for example after a burst, bisection finds
-// a shorter one. Both steps only request offsets, which is cheap, and take at most about 50 rounds
-// before a scan. A scan reads little more than 4 N records, or one millisecond's worth. If too few
-// pass the filter, the next window has four times as many. Stores one position per requested
-// record.
+// A window begins at the same append time in all shards, so if it has at least N records, its last
+// N are the last N overall. Windows start at 16 ms and grow by a factor of four until one has
+// enough records. If it has far too many, for example after a burst, bisection finds a shorter one.
+// Growth and bisection only request offsets, which is cheap, and take at most about 50 rounds. Then
+// the owner scans the window: it reads the records and applies the tail's filter. A scan reads
+// little more than 4 N records, or one millisecond's worth. If too few pass the filter, the next
+// window has four times as many. The search stores the shard, offset and append time of at most N
+// records.
 //
-// Part of TailReader, which sends the requests and forwards the replies.
+// The owner, TailReader, sends the requests and forwards the replies.
 class LastRecordsSearch {
  public:
-  // `ends`: the watermarks at the start; later records are ignored. `newest`: no record has a later
-  // append time.
+  // `count` is N. `ends` has the offsets of each shard when the search starts; records from its
+  // watermark on are ignored. Every `shard` argument below is a position in `ends`. No record may
+  // have a later append time than `newest`.
   LastRecordsSearch(std::uint64_t count, std::vector<TailBounds> ends, WallTime newest);
 
   // Start of the window. The owner requests the offset at this time from every shard.
@@ -141,15 +152,17 @@ class LastRecordsSearch {
   // False if the shard definitely has no record in the window, so that the request can be skipped.
   [[nodiscard]] bool may_be_in_window(std::size_t shard) const;
   enum class Verdict : std::uint8_t { kRequestAgain, kScan };
-  // Receives the offsets at window_start(). kRequestAgain: too few or far too many records, request
-  // the next window. kScan: read the records and count them.
+  // Receives the reply of each shard for the time window_start(). Returns kRequestAgain if the
+  // window has too few or far too many records; the owner then repeats the requests with the new
+  // window_start(). After kScan, the owner reads the window, calls on_record() for each match, and
+  // then calls on_scanned().
   [[nodiscard]] Verdict on_window(std::span<const TailBounds> at);
-  // The range to scan, after kScan.
+  // After kScan, the owner reads the offsets [scan_start(), end()) of each shard.
   [[nodiscard]] Offset scan_start(std::size_t shard) const;
   [[nodiscard]] Offset end(std::size_t shard) const { return ends_.at(shard).watermark; }
 
   [[nodiscard]] const std::vector<TailBounds>& ends() const { return ends_; }
-  // The memory of the positions that it keeps.
+  // The memory that the search uses for the records that it remembers.
   [[nodiscard]] std::size_t memory_bytes() const { return ring_.size() * sizeof(RecordPosition); }
 
   // Receives a record that passes the filter, in the merged order.
@@ -158,10 +171,11 @@ class LastRecordsSearch {
   // unreadable records may be among the last N, so the tail starts before them. The exception is
   // when a later record of the same shard shows that they precede all of the last N.
   void on_unreadable(std::size_t shard, Offset from) { unreadable_.emplace(shard, from); }
-  // After on_scanned(): the append time of the first record found. Empty if there is none.
+  // After on_scanned(): the append time of the first record found, or nullopt if there is none.
   [[nodiscard]] std::optional<WallTime> first_time() const;
-  // Called after the scan. Returns the start position of each shard, or nothing if too few records
-  // passed: then request the next window.
+  // Called after the scan. Returns for each shard the offset at which the tail must start. Returns
+  // nullopt if too few records passed the filter; the owner then repeats the requests with the new
+  // window_start().
   [[nodiscard]] std::optional<std::vector<Offset>> on_scanned();
 
  private:

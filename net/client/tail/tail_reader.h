@@ -1,13 +1,14 @@
 #pragma once
 
 // The logic of a tail, as an I/O-free state machine that AsioClient or the simulator drives. A tail
-// is a reader that merges the shards of one or more streams in the order (append time, stream,
-// shard, offset), and may follow them as they grow. A cursor is a line of text from which a tail
-// resumes.
+// is a reader that merges the shards (Kafka's partitions) of one or more streams (topics) in the
+// order (append time, stream, shard, offset), and may follow them as they grow. A cursor is a line
+// of text from which a tail resumes.
 //
-// The closed time of a Raft group is the append time of its last applied entry; all later records
-// of the group have later append times. The merge waits for closed times to be sure that no earlier
-// record can still arrive.
+// A record's append time is when its leader accepted it; its event time is the producer's
+// timestamp. Each shard is stored by a Raft group. The closed time of a group is the append time of
+// its last applied entry; all later records of the group have later append times. The merge waits
+// for closed times to be sure that no earlier record can still arrive.
 
 #include <cstddef>
 #include <cstdint>
@@ -38,12 +39,17 @@ namespace lignum::net {
 // Finds the start position in each shard, reads all shards concurrently, and returns their records
 // in merged order (tail_merge.h).
 //
-// Owned by a Tail (client.h) and called under its lock. Missing records are always reported, as a
-// Gap or an error. The shards share buffer_bytes_max, but each may always hold one batch. Starting
-// at the last N records also needs one position per requested record.
+// Owned by a Tail (client.h) and called under its lock. Requested records that no longer exist are
+// always reported, as a Gap item or an error. The shards share TailOptions::buffer_bytes_max, but
+// each shard may always hold one batch. Starting at the last N records also needs memory for one
+// position per requested record.
 //
 // A narrow tail, one with few shards, sends requests per shard, which gives the lowest latency. A
-// wide tail sends them per group (tail_group_reads.h), and uses about 700 bytes per shard.
+// wide tail sends requests per group (tail_group_reads.h), and uses about 700 bytes per shard.
+//
+// The reader resolves the stream names to shards, locates the bounds (first and end offsets) of
+// each shard, and then reads. To start at the last N records (TailStart::Kind::kLast), it first
+// scans a window of recent records, and widens the window if it holds too few.
 //
 //     kResolving --names--> kLocating --bounds--> kReading
 //                              |   ^                 ^
@@ -51,10 +57,13 @@ namespace lignum::net {
 //                           kScanning ---------------+      (kLast only)
 class TailReader {
  public:
-  // Five times the shards of 50,000 streams with the default settings.
+  // Maximum number of shards in one tail: five times the shards of 50,000 streams with the default
+  // settings.
   static constexpr std::size_t kShardsMax = 1'000'000;
+  // Maximum N for a start at the last N records.
   static constexpr std::uint64_t kLastMax = 1'000'000;
-  // Limits for the names in one request; a node looks up no more. A single name may be longer.
+  // Maximum number and total size of the stream names in one lookup request. A request with a
+  // single name may exceed the size.
   static constexpr int kNamesMax = 256;
   static constexpr std::size_t kNamesBytesMax = std::size_t{64} << 10;
 
@@ -64,10 +73,12 @@ class TailReader {
     // yet, also fails with kTimeout if nothing arrives for this long.
     Duration request_timeout = 10 * kSecond;
     Backoff::Options backoff;
+    // Seeds the random jitter of retry delays.
     std::uint64_t seed = 0;
     // A tail with more shards is wide.
     std::size_t narrow_shards_max = 64;
-    // With more shards, short_cursor() returns a TimeCursor. An offset takes about 25 bytes.
+    // With more shards, short_cursor() holds append times (a TimeCursor) instead of offsets, which
+    // take about 25 bytes per shard.
     std::size_t offset_cursor_shards_max = 256;
   };
 
@@ -75,26 +86,28 @@ class TailReader {
   TailReader(const TailReader&) = delete;
   TailReader& operator=(const TailReader&) = delete;
 
-  // on_reply() delivers the result of the TailRequest with this token. turn() does the work that is
-  // due and queues requests for take_requests(). Call turn() after every event, at next_wakeup(),
-  // and whenever wants_turn() is true.
+  // Delivers the result of the request whose TailRequest::token (a request ID) is `token`.
   void on_reply(std::uint64_t token, const CallResult& result, MonotonicTime now);
+  // Runs the state machine once: does the work that is due and queues requests for take_requests().
+  // Call it after every on_reply(), at next_wakeup(), and whenever wants_turn() is true.
   void turn(MonotonicTime now);
   // Until settled() is true, call this before each turn(). If the tail starts at the last N
-  // records, this function applies the filter to the candidates that have arrived, so it can be
-  // slow. Events may be delivered while the filter runs.
+  // records, this function applies the record filter of TailOptions to the candidates that have
+  // arrived, so it can be slow. Replies may be delivered while the filter runs.
   void scan(MonotonicTime now);
   [[nodiscard]] MonotonicTime next_wakeup() const { return next_wakeup_; }
+  // Returns the queued requests. The caller sends them and passes each result to on_reply().
   [[nodiscard]] std::vector<TailRequest> take_requests() { return std::exchange(requests_, {}); }
 
-  // True if next() has freed memory, or has no more batches.
+  // True if turn() should be called, because next() has freed memory or run out of batches.
   [[nodiscard]] bool wants_turn() const { return wants_turn_; }
   // True if the start positions of all shards are known, or the tail has failed.
   [[nodiscard]] bool settled() const { return phase_ == Phase::kReading || error_; }
   [[nodiscard]] const std::optional<Error>& error() const { return error_; }
 
-  // Returns the next record, gap or the end; nothing if none has arrived yet. Views are valid until
-  // the next call. After an error every call returns it.
+  // Returns the next item, such as a record, a gap or the end of the tail; nullopt if none has
+  // arrived yet. The bytes that an item points to are valid until the next call. Once the tail has
+  // failed, every call returns the error.
   [[nodiscard]] Result<std::optional<Tail::Item>> next();
 
   // Returns the position after the last returned record, with one offset per shard.
@@ -102,7 +115,8 @@ class TailReader {
   // Like cursor(), but holds append times instead of offsets if the tail has more than
   // Options::offset_cursor_shards_max shards.
   [[nodiscard]] std::string short_cursor() const;
-  // Returns the error that is blocking the tail, if any.
+  // Returns the error of a request that is being retried and holds up the tail, if any. Unlike
+  // error(), this does not end the tail.
   [[nodiscard]] std::optional<Error> stalled() const;
   // Makes next() return this error from now on.
   void fail(Error error);
@@ -137,8 +151,8 @@ class TailReader {
   void on_all_resolved(MonotonicTime now);
   [[nodiscard]] Result<void> add_streams();
   [[nodiscard]] Result<void> add_shards(const wire::StreamInfo& stream);
-  // Finds the streams that were deleted, or replaced by one with the same name. kNotFound if there
-  // is one, unless such streams are skipped.
+  // Finds the streams that were deleted, or replaced by one with the same name. Fails with
+  // kNotFound if there is one, unless such streams are skipped.
   [[nodiscard]] Result<void> drop_deleted();
   // Takes the groups of the shards from resolved_.
   void regroup();
@@ -165,7 +179,7 @@ class TailReader {
   // Fails the tail if it must reach an end and nothing has arrived for too long.
   void check_idle_timeout(MonotonicTime now);
   [[nodiscard]] Result<TailPosition> start_of(std::size_t shard) const;
-  // kNotFound if the cursor names a shard that this tail does not read.
+  // Fails with kNotFound if the cursor names a shard that this tail does not read.
   [[nodiscard]] Result<void> check_cursor();
   void begin_reading(const std::vector<TailPosition>& starts, const std::vector<TailBounds>& ends);
   // Indexes and schedules the shards, which have begun.
@@ -184,9 +198,9 @@ class TailReader {
   [[nodiscard]] Result<void> open(TailShard& shard);
   // Decompresses the first batch of the shard, and leaves it there.
   [[nodiscard]] Result<BatchReader> open_reader(const TailShard& shard);
-  // Returns nothing after fail(), and at the end of the batch, which it then removes.
+  // Returns nullopt after fail(), and at the end of the batch, which it then removes.
   [[nodiscard]] std::optional<Tail::Item> take_record(Current& current);
-  // Returns nothing, and calls fail(), unless gaps may be skipped.
+  // Returns nullopt, and calls fail(), unless gaps may be skipped.
   [[nodiscard]] std::optional<Tail::Item> take_gap(TailShard& shard);
   // Returns the next matching record of the batch; null at its end.
   [[nodiscard]] Result<const RecordView*> next_record(Current& current);
@@ -231,7 +245,7 @@ class TailReader {
   // The start cursor. With a TimeCursor, cursor_ has its positions.
   std::optional<TailPositions> cursor_;
   std::optional<TimeCursor> time_cursor_;
-  // Its time for each shard, by the group that the shard had at the start.
+  // The time of time_cursor_ for each shard, by the group that the shard had at the start.
   std::vector<WallTime> cursor_times_;
   // For short_cursor(); empty if that returns offsets.
   std::map<GroupId, CursorRange> cursor_ranges_;

@@ -1,9 +1,11 @@
 #pragma once
 
 // Per-shard prefetching for a tail, which is a reader that merges several shards in append time
-// order. The closed time of a Raft group is the append time of its last applied entry; all later
-// records of the group have later append times. A *wide* tail has so many shards that it reads them
-// with *bulk reads*, each of which covers many shards of one group.
+// order. The append time of a record is the time at which the leader accepted it. The closed time
+// of a Raft group is the append time of its last applied entry; all later records of the group have
+// later append times. A *wide* tail has so many shards that it reads them with *bulk reads*, each
+// of which covers many shards of one group. Records are *fetched* from a node, and later *returned*
+// to the application. A cursor is the saved state from which a tail can resume.
 
 #include <cstddef>
 #include <cstdint>
@@ -27,10 +29,12 @@
 
 namespace lignum::net {
 
-// A request of a tail. The reply comes back with the token.
+// A request that the owner of the tail must send. The owner passes the reply to on_reply() with the
+// same `token`.
 struct TailRequest {
   std::uint64_t token;
   wire::Request request;
+  // If set, the request goes to the leader of this shard's group; otherwise to any node.
   std::optional<ShardKey> shard;
   Retry retry = Retry::kNever;
   MonotonicTime deadline;
@@ -55,8 +59,9 @@ class TailShard {
     std::uint32_t level_mask = 0xFFFFFFFFU;
     // A query (docs/query.md). The nodes skip batches without a match.
     std::string query = {};
-    // If set, the nodes count the records, appended at or after `since`, and return the counts.
+    // If set, the nodes count the records and send the counts (see take_counts()).
     std::optional<CountBy> count = {};
+    // If set, only records appended at or after this time are counted. Only used with `count`.
     std::optional<WallTime> since = {};
     // Wait for new records at the end of the shard.
     bool follow = false;
@@ -77,10 +82,11 @@ class TailShard {
   // The effect of a reply on the whole tail.
   enum class Effect : std::uint8_t {
     kNone,
-    kStreamMayBeGone,  // kNotFound: resolve the name again
+    kStreamMayBeGone,  // the node replied kNotFound: look up the stream's name again
     kFailed,           // error() ends the tail
   };
 
+  // How long a node may hold a read while it waits for new records (long polling).
   static constexpr std::uint32_t kPollWaitMs = 10'000;
   // The time allowed for a read in addition to its long-poll wait.
   static constexpr Duration kReadTimeout = 10 * kSecond;
@@ -90,7 +96,7 @@ class TailShard {
   static constexpr std::uint32_t kReadBytesMin = 64U << 10;
 
   // `token_base` is index() + 1. It becomes the upper 32 bits of every request token, so that the
-  // owner can route each reply to its shard.
+  // owner can route each reply to its shard. `settings` must outlive this object.
   TailShard(const Settings& settings, ShardKey key, std::string stream, std::uint32_t token_base,
             std::uint64_t seed);
 
@@ -98,11 +104,16 @@ class TailShard {
   // fetched so far, and ignores replies to earlier requests.
   void begin(const TailPosition& from, const std::optional<TailPosition>& end);
 
-  // Sends the poll if it is due and there is memory for its reply.
+  // Adds the poll to `requests` if it is due and there is memory for its reply.
   void turn(MonotonicTime now, std::vector<TailRequest>& requests);
-  // Asks the group to advance its closed time to `target`, because the merge waits for this shard.
+  // Adds the close to `requests`, which asks the group to advance its closed time to `target`.
+  // Called when the merge waits for this shard. Adds nothing if a close is unnecessary, in flight
+  // or not due.
   void request_close(WallTime target, MonotonicTime now, std::vector<TailRequest>& requests);
+  // Handles the reply to a poll or a close. Ignores tokens of requests that are no longer awaited.
   [[nodiscard]] Effect on_reply(std::uint64_t token, const CallResult& result, MonotonicTime now);
+  // When turn() or request_close() should be called again; MonotonicTime::max() if no retry is
+  // pending.
   [[nodiscard]] MonotonicTime next_wakeup() const { return wakeup_; }
 
   // True if the shard needs more batches, has buffer space for them, and has no poll in flight.
@@ -114,10 +125,12 @@ class TailShard {
   // Adds this shard to the bulk read with this token, which then counts as the shard's poll.
   // Precondition: wants_read().
   void begin_bulk_read(std::uint64_t token, MonotonicTime now, wire::BulkShard& request);
-  // The bulk read has ended. False if the shard does not wait for it any more.
+  // Ends the bulk read with this token. Returns false if that read is not the poll of this shard
+  // any more; its result must then be ignored.
   [[nodiscard]] bool end_bulk_read(std::optional<std::uint64_t> token);
-  // Call after end_bulk_read() unless the node declined to read this shard. `closed` is the closed
-  // time in the reply.
+  // Handles this shard's part of the reply to a bulk read. Call it after end_bulk_read() has
+  // returned true, unless the node declined to read this shard. `closed` is the closed time in the
+  // reply.
   [[nodiscard]] Effect on_bulk_result(const wire::BulkResult& result, const Payload& payload,
                                       WallTime closed, MonotonicTime now);
   // Records that every unfetched batch has an append time after `time`.
@@ -133,41 +146,45 @@ class TailShard {
   // was moved, older records are in other groups.
   [[nodiscard]] GroupId group() const { return group_; }
   void set_group(GroupId group) { group_ = group; }
-  // The position of this shard in TailShards.
+  // The index of this shard in TailShards.
   [[nodiscard]] std::uint32_t index() const { return index_; }
-  // The memory of its batches and counts.
+  // The bytes of memory that the queued batches and the counts use.
   [[nodiscard]] std::size_t queued_bytes() const {
     return queued_bytes_ + queue_.size() * kQueueNodeBytes + (counts_ ? counts_bytes_ : 0);
   }
-  // Frees the batches and counts of a tail that has failed. The cursor stays before them.
+  // Frees the batches and counts of a tail that has failed. They do not count as returned, so a
+  // cursor resumes before them.
   void drop_batches();
 
   // Returns the first fetched batch, or null if no batch is fetched.
   [[nodiscard]] const Batch* head() const { return queue_.empty() ? nullptr : &queue_.front(); }
+  // The append time of the last fetched batch. Precondition: head() is not null.
   [[nodiscard]] WallTime last_queued_time() const { return queue_.back().append_time; }
-  // Removes and returns the first batch.
+  // Removes and returns head(), which must not be null.
   [[nodiscard]] Batch take();
   // Called after everything before `offset` has been returned. The last of these records was
   // appended at `after`.
   void advance(Offset offset, WallTime after) { position_ = {.offset = offset, .after = after}; }
-  // Called when no more records of `batch` will be returned. Moves the position after it, but not
-  // beyond the end.
+  // Called when no more records of `batch` will be returned. Moves position() past the batch, but
+  // not beyond end().
   void pass(const Batch& batch);
-  // Records before the next batch that no longer exist, or that the node cannot read. Only set if
-  // head() is null.
+  // A gap is a range of requested records that no longer exist, or that the node cannot read. It
+  // follows the queued batches, so report it only when head() is null. No poll is sent until
+  // clear_gap().
   [[nodiscard]] const std::optional<Gap>& gap() const { return gap_; }
   // The node's error for the gap.
   [[nodiscard]] const Error& gap_error() const {
     CHECK(gap_error_.has_value());
     return *gap_error_;
   }
+  // Called after the gap has been reported. Moves position() past the gap and resumes fetching.
   void clear_gap();
-  // Counts that a node has returned. Nothing is fetched until they are taken.
+  // True if a node has sent counts (Settings::count). No poll is sent until take_counts().
   [[nodiscard]] bool has_counts() const { return counts_ != nullptr; }
   [[nodiscard]] Counts take_counts();
   // True if nothing will be fetched after the queued batches.
   [[nodiscard]] bool finished() const { return finished_; }
-  // Ends the shard and drops the queued batches.
+  // Stops reading this shard and drops the queued batches.
   void finish();
   // All batches that are not fetched yet have later append times than this.
   [[nodiscard]] WallTime bound() const { return bound_; }
@@ -175,11 +192,12 @@ class TailShard {
   [[nodiscard]] Offset fetched() const { return fetch_; }
   // The first offset that has not been returned yet.
   [[nodiscard]] Offset position() const { return position_.offset; }
+  // position() together with the append time of the record before it.
   [[nodiscard]] const TailPosition& tail_position() const { return position_; }
-  // The position for a cursor. Skipped batches count as returned. Not valid while the records of a
-  // batch of this shard are being returned.
+  // The position to save in a cursor. Batches that the nodes filtered out count as returned.
+  // Between take() and pass(), use tail_position() instead.
   [[nodiscard]] TailPosition resume_from() const;
-  // The offset before which reading stops. Empty if the shard is read indefinitely.
+  // The offset before which reading stops. Unset if the shard is read indefinitely.
   [[nodiscard]] std::optional<Offset> end() const { return end_; }
 
   [[nodiscard]] ShardKey key() const { return key_; }
@@ -189,7 +207,7 @@ class TailShard {
     CHECK(error_.has_value());
     return *error_;
   }
-  // Returns the error that is blocking this shard, if any.
+  // The temporary error after which this shard is retrying its reads, if any.
   [[nodiscard]] const std::optional<Error>& stalled() const { return stalled_; }
 
  private:

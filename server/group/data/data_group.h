@@ -1,12 +1,14 @@
 #pragma once
 
 // A data group: a Raft group that stores shards (Kafka's partitions) of many streams, and serves
-// their appends, reads and trims. The services reach it through the Router.
+// their appends, reads and trims (deletions of the oldest records). The services reach it through
+// the Router.
 //
 // A section is the contiguous offset range of a shard that one group stores; moving the shard seals
 // its section and starts a new one. Admission is the leader's check of a batch for duplicates,
-// sequence numbers and limits. A replica admits (accepts proposals) once it leads and has applied
-// the no-op entry of its term. A reactor is an event-loop thread; each group runs on one.
+// sequence numbers and limits. A replica is *admitting*, and so accepts proposals, once it leads
+// and has applied the no-op entry of its term. A command is a log entry other than a batch, such as
+// a trim. A reactor is an event-loop thread; each group runs on one.
 
 #include <cstddef>
 #include <cstdint>
@@ -49,9 +51,10 @@ namespace lignum::server {
 // Callbacks from a data group to its HostedGroup, the object that owns it on this node. Called on
 // the group's reactor.
 struct DataGroupHooks {
-  // This replica has started admitting, so its shards must be reconciled with the cluster metadata.
+  // Called when this replica has become an admitting leader, so its shards must be reconciled with
+  // the cluster metadata.
   std::function<void()> leads = [] {};
-  // The replica was halted because its log cannot be read.
+  // Called when the replica has halted (stopped serving) because its log cannot be read.
   std::function<void()> on_corruption = [] {};
   // Tells the group which members the cluster metadata assigns to it.
   MembershipReconciler::ClusterMetadata metadata{};
@@ -78,11 +81,11 @@ struct DataGroupHooks {
 //   admission -> base offset -> append time -> propose -> (flush, commit, apply) -> reply
 // A refusal that depends on in-flight entries is sent only after they are applied (invariant A3).
 //
-// A busy group never refuses an append, because a later one could overtake it. While a segment is
-// being prepared or too much data is uncommitted, appends wait in order until their deadlines.
-// Accounts (the users or clients that are charged) share the queue by bytes (start-time fair
-// queueing; Goyal, Vin and Cheng, 1996), and each keeps its order. The queue has no limit of its
-// own, because every batch holds a reservation in the node's bounded memory pool
+// A busy group never refuses an append, because a later one could overtake it. While the log's next
+// segment file is being preallocated or too much data is uncommitted, appends wait in order until
+// their deadlines. Accounts (the users or clients that are charged) share the queue by bytes
+// (start-time fair queueing; Goyal, Vin and Cheng, 1996), and each keeps its order. The queue has
+// no limit of its own, because every batch holds a reservation in the node's bounded memory pool
 // (docs/design/0023-back-pressure.md). If the disk is full, appends are refused with kNoSpace, and
 // all other requests are still served.
 //
@@ -90,18 +93,21 @@ struct DataGroupHooks {
 // (net/routing/sections.h).
 class DataGroup final : public Group {
  public:
-  // How often the group checks whether a segment is ready for queued appends.
+  // How often the group checks whether the log has space for the queued appends.
   static constexpr Duration kSpacePoll = Duration(500);
-  // How often the queue is scanned for expired or abandoned appends.
+  // How often the queue is scanned for appends whose deadline has passed or whose client is gone.
   static constexpr Duration kSweep = 50 * kMillisecond;
   // Appends leave this much of the limit on uncommitted bytes to commands such as trims, which do
   // not queue.
   static constexpr std::size_t kCommandReserveBytes = std::size_t{8} << 10;
 
-  // `state` contains all entries up to `applied`.
+  // `state` reflects all entries up to `applied`. `sizes` is the node's table of shard sizes, for
+  // size-based retention.
   DataGroup(ReplicaDeps deps, const AppliedPosition& applied, std::unique_ptr<ShardState> state,
             Env& env, StreamSizes& sizes, Router& router, DataGroupHooks hooks);
 
+  // Starts the replica. Calls `settled` once: immediately if the group has other members, otherwise
+  // when this replica serves requests or has halted.
   void start(Task settled) override;
   // Removes this group's shards from the node's size accounting. Called when the node deletes its
   // replica.
@@ -109,37 +115,43 @@ class DataGroup final : public Group {
   // Replies to all waiting requests, then stops the replica.
   void stop(Task done) override;
 
+  // Appends one batch. Replies with its offset once it is applied, or with a refusal.
   void append(AppendRequest request, Reply<AppendOutcome> reply);
   void read(const ReadRequest& request, Reply<ReadOutcome> reply);
   // Replies to the canceled reads that wait for new records of a shard (ReadRequest::canceled).
   void wake_reads(ShardKey shard) { reader_.wake(shard); }
-  // Replies with the bounds of a shard, and looks up the offset that the request asks for.
+  // Replies with the offset range of a shard. If the request names a time or an offset, also finds
+  // the first retained record at or after it.
   void offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply);
-  // Like offsets(), but uses the applied state without confirming leadership. `shard` is the shard
-  // named by the request.
+  // Like offsets(), but returns immediately and never confirms leadership, so the result may be
+  // stale. `shard` is the shard named by the request.
   [[nodiscard]] OffsetsOutcome offsets_now(const Shard& shard, const OffsetsRequest& request) const;
-  // Replies when the applied state has everything that was committed before the call, on any node.
+  // A barrier for linearizable reads: replies when the applied state has everything that any
+  // replica had committed before the call.
   void when_confirmed(MonotonicTime deadline, Reply<Done> reply);
-  // Becomes false when the group is destroyed. Read it on the reactor.
+  // Returns a flag that becomes false when the group is destroyed. Read it on the reactor.
   [[nodiscard]] std::shared_ptr<const bool> alive() const { return lifetime_.flag(); }
   // The feed that notifies readers of changed shards.
   [[nodiscard]] ChangeFeed& changes() { return changes_; }
+  // Returns a shard's offset range, size and other statistics from the applied state. Refuses if
+  // the shard is not open in this group.
   [[nodiscard]] std::expected<ShardStatusOutcome, Refusal> shard_status(ShardKey shard) const;
-  // Deletes the records below `before`. kOffsetOutOfRange if `before` is above the watermark, the
-  // first uncommitted offset.
+  // Deletes the records below `before`. Fails with kOffsetOutOfRange if `before` is above the
+  // watermark, the first uncommitted offset.
   void trim(ShardKey shard, Offset before, MonotonicTime deadline, Reply<TrimOutcome> reply);
 
   // Makes the shards of this group match the routing table `table`, which assigns `wanted` to it:
-  // opens missing shards, updates the settings of open ones, and drops those of deleted streams.
-  // Other shards are kept, because they are newer than the table. Idempotent. Replies when all
-  // changes are applied, or immediately if there are none.
+  // opens (creates) missing shards, updates the settings of open ones, and drops those of deleted
+  // streams. Other shards are kept, because they are newer than the table. Idempotent. Replies when
+  // all changes are applied, or immediately if there are none.
   void reconcile(const std::vector<ShardSettings>& wanted, const net::RoutingTable& table,
                  MonotonicTime deadline, Reply<Done> reply);
   // Like reconcile(), but drops nothing.
   void open_shards(const std::vector<ShardSettings>& wanted, MonotonicTime deadline,
                    Reply<Done> reply);
 
-  // Serves the consumer groups that the shards of this group keep.
+  // The coordinator of the consumer groups whose offsets and members are stored in shards of this
+  // Raft group.
   [[nodiscard]] Coordinator& coordinator() { return coordinator_; }
 
   // Moves shards between this group and others.
@@ -155,7 +167,7 @@ class DataGroup final : public Group {
   [[nodiscard]] std::size_t shard_count() const { return state_->shards().size(); }
   // The applied state, for observers such as the simulator. Call on the reactor.
   [[nodiscard]] const ShardState& state() const { return *state_; }
-  // Appends are refused because the disk is full.
+  // True while appends are refused because the disk is full.
   [[nodiscard]] bool disk_full() const;
 
  private:
@@ -163,7 +175,8 @@ class DataGroup final : public Group {
     AppendRequest request;
     Reply<AppendOutcome> reply;
   };
-  // Ordered by virtual time in bytes, then by arrival.
+  // Ordered by virtual time, then by arrival. Virtual time is the byte counter of fair queueing:
+  // each append advances its account's virtual time according to its size.
   using Queue = std::map<std::pair<std::uint64_t, std::uint64_t>, Queued>;
 
   void on_admitting() override;
@@ -201,16 +214,21 @@ class DataGroup final : public Group {
   template <class T>
   void refuse_when_confirmed(MonotonicTime deadline, std::function<Refusal()> make_reply,
                              Reply<T> reply);
-  // The first offset that a shard keeps. Empty if it may lie in an older section.
+  // The first offset that a shard keeps. Returns nullopt if that offset may lie in an older
+  // section.
   [[nodiscard]] std::optional<Offset> known_start(const AdmissionRequest& request) const;
+  // Handles a retry of a batch that is still in flight as the entry `original`: replies with the
+  // outcome of that entry.
   void await_original(LogId original, const AppendRequest& request, Reply<AppendOutcome> reply);
-  // kUnsupported if a node does not understand the command, because its replica would halt.
+  // Fails with kUnsupported if a node does not understand the command, because its replica would
+  // halt.
   [[nodiscard]] Result<LogId> propose_command(Payload command, EntryUse use,
                                               WallTime min_append_time = WallTime());
-  // Replies after the entry `last` is applied, or immediately if `last` is empty.
+  // Replies after the entry `last` is applied, or immediately if `last` is an error or nullopt.
   void reply_after(const Result<std::optional<LogId>>& last, MonotonicTime deadline,
                    Reply<Done> reply);
-  // Both return the last proposed entry, or nothing if there is nothing to change.
+  // These two propose the commands for reconcile(). They return the last proposed entry, or nullopt
+  // if there is nothing to change.
   Result<std::optional<LogId>> propose_opens(const std::vector<ShardSettings>& wanted);
   Result<std::optional<LogId>> propose_drops(const net::RoutingTable& table);
   // Tells the log which entries of a shard are no longer needed.

@@ -5,9 +5,10 @@
 //
 // A data group is a Raft group that stores shards (Kafka's partitions) of many streams. A trim
 // deletes the records of a shard below an offset. Ages are measured in confirmed time: the age of
-// the group according to monotonic clocks, which a wrong wall clock cannot advance. A section is
+// the group according to monotonic clocks, which a wrong wall clock cannot advance. A record's
+// append time, in contrast, is the wall clock time at which the leader accepted it. A section is
 // the contiguous offset range of a shard that one group stores; moving the shard seals its section
-// and starts a new one. A replica admits (accepts proposals) once it leads and has applied the
+// and starts a new one. A replica accepts proposals ("admits") once it leads and has applied the
 // no-op entry of its term. A reactor is an event-loop thread; each group runs on one.
 
 #include <cstddef>
@@ -28,7 +29,8 @@
 
 namespace lignum::server {
 
-// Records the age of a data group's records in its log (server/state/shard/append_ages.h).
+// Tracks the age of a data group's records by pairing append times with confirmed times in the Raft
+// log (server/state/shard/append_ages.h).
 //
 // Owned by the group's RetentionManager; called on its reactor on every replica, but only the
 // leader proposes. After new records the leader writes a note, a log entry with the current
@@ -39,18 +41,20 @@ class AgeTracker {
   static constexpr Duration kNoteIntervalMax = 60 * kSecond;
   static constexpr Duration kNoteIntervalMin = kSecond;
 
-  // `propose` proposes a command. It returns false if that is not possible now.
+  // `propose` proposes a command. It returns false if the replica cannot propose now.
   AgeTracker(Replica& replica, const ShardState& state, std::function<bool(Payload)> propose);
 
-  // This replica begins to admit. Call this before it accepts a batch.
+  // Call this when the replica begins to accept proposals as leader, before its first batch.
   void on_admitting(const Now& now);
   // Call this about once a second. `shortest_ms` is the shortest retention time of all shards.
   void on_tick(const Now& now, std::int64_t shortest_ms);
-  // Returns the highest append time of the records that are at least this old. Empty if unknown.
+  // Returns the highest append time of the records that are at least `age_ms` old in confirmed
+  // time, or nullopt if it is unknown.
   [[nodiscard]] std::optional<WallTime> appended_before(std::int64_t age_ms, const Now& now) const;
 
  private:
-  // If confirmed time was not counted since the last record, notes this gap in the log.
+  // If the count of confirmed time was interrupted since the last record, proposes an entry that
+  // says so.
   void note_gap(const Now& now);
   void note_age(const Now& now, std::int64_t shortest_ms);
   void compare_with_wall(const Now& now);
@@ -72,21 +76,24 @@ struct RetentionTrim {
   RetentionReason reason = RetentionReason::kAge;
 };
 
-// Tells the operator, in the server's log, which offsets retention deletes and why.
+// Tells the operator, in the server's diagnostic log (not the Raft log), which offsets retention
+// deletes and why.
 //
 // Owned by a data group; called on its reactor. The first deletion is logged immediately, with a
 // notice that more may follow. Retention deletes small amounts continuously, so later deletions are
 // summarized in at most kShardsMax + 1 lines per hour.
 class RetentionLog {
  public:
+  // Number of shards that get a line of their own in a summary. One more line covers the rest.
   static constexpr std::size_t kShardsMax = 8;
   static constexpr Duration kInterval = kHour;
 
   // `name_of` returns the name of a stream.
   RetentionLog(GroupId group, Env& env, std::function<std::string(StreamId)> name_of);
 
+  // Adds a deletion to the next report.
   void on_trim(const RetentionTrim& cut);
-  // Call this after the deletions of a tick.
+  // Logs the collected deletions if a report is due. Call this after each round of on_trim() calls.
   void on_tick(const Now& now);
   // Reports everything that was not reported yet.
   void flush();
@@ -107,9 +114,10 @@ class RetentionLog {
 //
 // Owned by a data group; called on its reactor. Once a second it checks some of the group's shards
 // and proposes trims by age or size (the policy is in server/state/shard/retention.h). AgeTracker
-// provides the age of records. Trimmed segments can be deleted only once the older of the group's
-// two snapshot files covers them (invariant D2). After a trim the manager therefore requests
-// checkpoints, at most once every kCleanInterval, until the log has freed what it can.
+// provides the age of records. The group keeps two snapshot files (copies of its state), and log
+// segments with trimmed records can be deleted only once the older file covers them (D2 in
+// docs/invariants.md). After a trim the manager therefore requests checkpoints, which write new
+// snapshot files, at most once every kCleanInterval, until the log has freed what it can.
 class RetentionManager {
  public:
   static constexpr Duration kTick = kSecond;
@@ -118,23 +126,24 @@ class RetentionManager {
   static constexpr std::size_t kShardsPerTickMax = 1024;
 
   // `propose` proposes a command, and returns false if that is currently impossible. `is_oldest`
-  // returns true if no older section of the shard has records; only then is a section trimmed.
+  // returns true if no older section of the shard has records; only then is this group's section
+  // trimmed. `sizes` tracks the total size of streams whose shards are in several groups.
   RetentionManager(Replica& replica, const ShardState& state, StreamSizes& sizes,
                    const std::function<bool(Payload)>& propose,
                    std::function<bool(ShardKey)> is_oldest, RetentionLog& retention_log);
 
-  // This replica begins to admit. Call this before it accepts a batch.
+  // Call this when the replica begins to accept proposals as leader, before its first batch.
   void on_admitting(const Now& now) { ages_.on_admitting(now); }
 
   [[nodiscard]] const AgeTracker& ages() const { return ages_; }
 
-  // A trim or drop was applied, so there may be space to reclaim.
+  // Reports that a trim or the deletion of a shard was applied, so there may be space to reclaim.
   void space_freed() { rounds_left_ = kRounds; }
-  // Returns when it must be called next.
+  // Does the checks that are due. Returns the time at which to call on_timer() again.
   MonotonicTime on_timer(const Now& now);
 
  private:
-  // After this many new snapshot files, the older of two is above a trim.
+  // After this many new snapshot files, the older of the two retained files includes a trim.
   static constexpr int kRounds = 2;
   static constexpr std::int64_t kForever = std::numeric_limits<std::int64_t>::max();
   void check_shards(const Now& now);

@@ -7,7 +7,8 @@
 // records: the old group seals its section against further appends, and the new group opens the
 // next section. A ShardKey named `stored` identifies one section. The metadata group is the Raft
 // group that stores the cluster metadata. A closed-time entry has no records and only advances a
-// group's append time; committing one shows that the new group is working.
+// group's append time, the increasing timestamp that the leader gives each entry; committing one
+// shows that the new group is working.
 
 #include <cstdint>
 #include <functional>
@@ -40,10 +41,16 @@ namespace lignum::server {
 //                      forgets the producers
 //     ForgetSection <- once it has no records
 //
-// Each step is derived only from the applied state and the cluster metadata, and is retried every
-// second until its effect is visible there. Any leader can therefore continue a move. After the
-// seal a move cannot be rolled back. Owned by a data group; called on its reactor (event-loop
-// thread). Only the leader acts.
+// PlanMove records the intended move in the cluster metadata. The offer asks the new group whether
+// it can take the shard. SealShard ends the old section, and TakeShard opens the new one with a
+// copy of the idempotent producers' state, which the old group then deletes. NoteSection adds the
+// new section to the metadata, and ForgetSection removes the old one once all its records have been
+// deleted.
+//
+// Each step of this protocol is derived only from the applied state and the cluster metadata, and
+// is retried every second until its effect is visible there. Any leader can therefore continue a
+// move. After the seal a move cannot be rolled back. Owned by a data group; called on its reactor
+// (event-loop thread). Only the leader acts.
 class ShardMover {
  public:
   static constexpr Duration kTick = kSecond;
@@ -51,15 +58,18 @@ class ShardMover {
   // would make appends pause too long.
   static constexpr Duration kOffer = 200 * kMillisecond;
   // After a recovery from a lost quorum, the metadata group must have been reachable for this many
-  // ticks. Until then the other groups may not have reported their sections.
+  // intervals of kTick before appends resume (see pauses_appends()). Until then the other groups
+  // may not have reported their sections.
   static constexpr int kCompareTicks = 10;
 
   struct Deps {
-    // These outlive the mover.
+    // The referenced objects must outlive the mover.
     Replica& replica;
     Env& env;
     const ShardState& state;
+    // The leader's check of incoming batches, which the mover informs of each proposed seal.
     Admission& admission;
+    // Provides the cluster metadata, and sends requests to other groups.
     Router& router;
     // Proposes a command whose append time is at least the given time. EntryUse says whether the
     // entry takes or frees disk space; a full disk still accepts the latter.
@@ -72,16 +82,16 @@ class ShardMover {
   };
   explicit ShardMover(Deps deps);
 
-  // The state was replaced, or has just been loaded.
+  // Call this after the group's state was loaded, or replaced by a snapshot.
   void on_restored();
-  // A command for this section was applied.
+  // Call this after a command for the section was applied.
   void on_applied(ShardKey stored);
-  // This replica no longer leads.
+  // Drops the work in progress. Call this when the replica stops leading.
   void end();
-  // Called when the cluster metadata may have changed. Returns false if a required seal could not
-  // be proposed.
+  // Takes the next step for every section that is involved in a move. Call this when the cluster
+  // metadata may have changed. Returns false if a required seal could not be proposed.
   bool check_all_sections();
-  // Call this at least once a second.
+  // Retries unfinished steps. Call this at least once a second.
   void on_tick(const Now& now);
 
   // True while appends must wait. After a recovery from a lost quorum the group may have forgotten
@@ -89,13 +99,15 @@ class ShardMover {
   [[nodiscard]] bool pauses_appends() const {
     return deps_.replica.core().membership().recovery > deps_.state.compared() && !released_;
   }
-  // True if no older section of the shard has records, as far as is known here.
+  // True if no older section of the shard has records, according to this node's cluster metadata.
   [[nodiscard]] bool is_oldest(ShardKey stored) const;
 
   // Handles an offer in the new group. Replies once this group has committed a closed-time entry.
-  // Refuses if the group is full, or if `append_time`, the old group's latest, is too far ahead.
+  // Refuses if this group has no room for the shard, or if `append_time`, the old group's latest
+  // append time, is too far ahead of this node's clock.
   void offer(WallTime append_time, MonotonicTime deadline, Reply<Done> reply);
-  // Proposes a TakeShard command. Replies when its section is open, or if it was opened earlier.
+  // Proposes, in the new group, the TakeShard command that the old group has sent. Replies once the
+  // section is open, immediately if it already is.
   void take(Payload command, MonotonicTime deadline, Reply<Done> reply);
 
  private:

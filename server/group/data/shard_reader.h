@@ -7,7 +7,9 @@
 // group's closed time is the append time (the leader's timestamp) of its last applied entry; all
 // later entries have later times. A closed-time entry has no records and only advances that time. A
 // section is the contiguous offset range of a shard that one group stores; moving the shard seals
-// its section and starts a new one.
+// its section (ends appends to it) and starts a new one in another group. A shard's bounds are its
+// first retained offset and its watermark; a trim deletes its oldest records. A search is a read
+// with a filter (ReadRequest::search).
 
 #include <cstddef>
 #include <cstdint>
@@ -33,19 +35,21 @@ namespace lignum::server {
 // Returns the range of offsets that `shard` holds.
 [[nodiscard]] ShardBounds bounds_of(const Shard& shard);
 
-// Returns the latest closed time that readers may request: slightly ahead of the clock, or the
-// highest append time that this node has seen, whichever is later.
+// A reader that merges shards by time can ask to wait until the closed time reaches a given value
+// (ReadRequest::close). Returns the latest value that it may request: the clock plus
+// ShardReader::kSkewMax, or the highest append time that this node has seen, whichever is later.
 [[nodiscard]] WallTime latest_close(const Replica& replica, const Now& now);
 
 // Serves reads of a group's shards.
 //
 // Owned by a data group; called on its reactor (event-loop thread). Serves only applied entries
-// (invariant C3), from memory or through the read pool. A read at the watermark is parked until its
-// shard has new records, the requested closed time is reached, or its deadline passes. If a reader
-// needs a later closed time, the leader commits a closed-time entry. Such entries are committed
-// only on demand, at most kClosedTimeEntriesPerSecond per second (invariant F2).
+// (invariant C3), from memory or, on a thread pool, from disk. A read at the watermark is parked
+// until its shard has new records, the requested closed time is reached, or its deadline passes. If
+// a reader needs a later closed time, the leader commits a closed-time entry. Such entries are
+// committed only on demand, at most kClosedTimeEntriesPerSecond per second (invariant F2).
 class ShardReader {
  public:
+  // Limits for the number of parked reads, and for the bytes of the batches in one reply.
   static constexpr std::size_t kParkedMax = 16384;
   static constexpr std::size_t kReadBytesMax = std::size_t{4} << 20;
   // Limit for the batches in one reply. Each takes 30 to 50 bytes of the message's header, which is
@@ -57,29 +61,33 @@ class ShardReader {
   // How far a requested closed time may be ahead of this node's clock.
   static constexpr Duration kSkewMax = 500 * kMillisecond;
 
-  // Returns the bounds of a shard as applied, or nothing if it is not open here.
+  // Returns the bounds of a shard after the applied entries, or nullopt if this group does not
+  // serve the shard.
   using BoundsOf = std::function<std::optional<ShardBounds>(ShardKey)>;
 
   ShardReader(Replica& replica, Env& env, BoundsOf bounds_of);
 
-  // If the request is linearizable, the caller must have confirmed leadership. Errors:
+  // Reads batches from offset `request.from` on, and passes them to `reply`, now or later. For a
+  // linearizable request, call read_when_confirmed() instead. `from` and `after` below are fields
+  // of the request. The errors are:
   //   kOtherHistory      the record before `from` was not appended at `after`: the log was rolled
   //                      back since the reader's last read
   //   kTrimmed           `from` is below the shard's bounds, which are returned
   //   kOffsetOutOfRange  `from` is above the bounds, which are returned
   //   kSkew              the requested closed time is later than latest_close()
   //   kNotLeader         the section is sealed, and `from` belongs to the next one
-  //   kUnavailable       the shard is not open here
+  //   kUnavailable       this group does not serve the shard
   //   kHalted            a closed time was requested, but the group accepts no more entries
-  //   kCorrupt, kIo      the first record cannot be read; Refusal::readable_from is set
-  // If a later record fails its checksum, the reply ends before it. Corruption halts the group, but
-  // its other records are still served.
+  //   kCorrupt, kIo      the first record cannot be read; the reader may continue at
+  //                      Refusal::readable_from
+  // If a later record fails its checksum, the reply ends before it. Corruption halts this replica
+  // (it accepts no more entries), but its other records are still served.
   void read(const ReadRequest& request, Reply<ReadOutcome> reply);
   // Waits until this replica has applied everything committed before the call, then reads.
   void read_when_confirmed(ReadRequest request, Reply<ReadOutcome> reply);
 
   // Returns why a reader cannot wait here for records, or for the closed time `close`: kNotLeader,
-  // kHalted or kSkew. Empty if it can.
+  // kHalted or kSkew. Returns nullopt if the reader can wait.
   [[nodiscard]] std::optional<Refusal> refuse_wait(std::optional<WallTime> close,
                                                    const Now& now) const;
   // Commits a closed-time entry that advances the closed time to `time`, as soon as the rate limit
@@ -88,16 +96,18 @@ class ShardReader {
 
   // Repeats all reads parked on `shard`. Those that must still wait are parked again.
   void wake(ShardKey shard);
-  // An entry was applied.
+  // Reports an applied entry. Wakes the reads that wait for its shard or its append time.
   void on_applied(const Entry& entry);
   // A shard was dropped, trimmed or sealed. Checks its parked reads again.
   void on_bounds_changed(ShardKey shard);
   // A snapshot has replaced the state. Checks all parked reads again.
   void on_restored();
-  // Replies to parked reads whose deadline has passed. Returns when to call it next.
+  // Replies to parked reads whose deadline has passed. Returns when to call on_timer() next, or
+  // nullopt if nothing is scheduled.
   std::optional<MonotonicTime> on_timer(const Now& now);
   // Replies to all parked reads and waiting searches.
   void stop();
+  // The number of parked reads.
   [[nodiscard]] std::size_t parked() const { return parked_count_; }
 
  private:

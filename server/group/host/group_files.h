@@ -5,7 +5,10 @@
 //
 // Data groups store records, and the metadata group stores the cluster metadata. An incarnation is
 // an ID that distinguishes a recreated data directory or group from its predecessor. A reactor is
-// an event-loop thread; each group runs on one.
+// an event-loop thread; each group runs on one. A group's state is its Raft state machine, whereas
+// its hard state is the term and vote. A checkpoint is a copy of the state in LevelDB, and a
+// snapshot file is a copy in a file. A segment is one file of a log, and the active segment is the
+// one being appended to.
 
 #include <cstddef>
 #include <functional>
@@ -42,52 +45,55 @@ struct SegmentStoreOptions {
   // The size of a log's first segment, and the limit to which later segments grow.
   std::size_t segment_bytes_min = storage::kSegmentBytesMin;
   std::size_t segment_bytes_max = storage::kSegmentBytesMax;
-  // A second flush starts during a running one once this much is waiting.
+  // A second flush (write and sync) starts during a running one once this many bytes are buffered.
   std::size_t early_flush_bytes = storage::kEarlyFlushBytes;
   // Size of each group's cache of recent entries.
   std::size_t tail_cache_bytes = storage::kTailCacheBytes;
-  // Describes a batch for the search index. If unset, no search indexes are built. The log of the
-  // metadata group is neither indexed nor compressed.
+  // Extracts the searchable content of a record batch for the search index. If unset, no search
+  // indexes are built. The log of the metadata group is neither indexed nor compressed.
   storage::DescribeBatch describe{};
   // An in-memory search index is built once this much of the active segment is unindexed.
   std::size_t in_memory_index_bytes = storage::kInMemoryIndexBytes;
   // Memory for writing one search index.
   std::size_t search_index_memory_bytes = storage::SearchIndexWriter::kMemoryBytes;
-  // Called before a compressed segment is installed; an error prevents the installation. If unset,
-  // no segments are compressed.
+  // Called before a compressed segment replaces its original; an error prevents the replacement. If
+  // unset, no segments are compressed.
   std::function<Result<void>()> before_compression{};
 };
 
-// These three return the functions that create, open and repair a log with `options`.
+// Returns the function that creates a log with `options`.
 [[nodiscard]] MakeLog make_segmented_log(const SegmentStoreOptions& options);
-// The warnings of the opened log describe what recovery truncated or corrected.
+// Returns the function that opens a log. The warnings in its result describe what recovery
+// truncated or corrected.
 [[nodiscard]] OpenLog open_segmented_log(const SegmentStoreOptions& options);
+// Returns the function that starts the repair of a corrupt log.
 [[nodiscard]] BeginRepair repair_segmented_log(const SegmentStoreOptions& options);
 
 // The log and the state of a group, as found on disk.
 struct OpenedGroup {
   // Messages for the operator.
   std::vector<std::pair<Severity, std::string>> warnings;
-  // Why the group could not be opened. Then `log` is null, and other fields may be empty, too.
+  // Why the group could not be opened. Then `log` is null, and other fields may be unset, too.
   std::optional<Error> error;
-  // The error came from the log.
+  // True if `error` came from opening the log, and not from the other files.
   bool in_log = false;
-  // The first index of the log, if the log is intact but no checkpoint or snapshot file on this
-  // node is recent enough to continue from it.
+  // Set to the first index of the log if the log is intact, but every checkpoint and snapshot file
+  // on this node is too old: the entries between that state and the log are missing.
   std::optional<Index> state_from;
   std::unique_ptr<storage::Log> log;
   std::unique_ptr<Checkpoints> checkpoints;
-  // `meta` for the metadata group, `shards` for a data group.
+  // The loaded state: `meta` is set for the metadata group, and `shards` for a data group.
   std::unique_ptr<MetaState> meta;
   std::unique_ptr<ShardState> shards;
-  // The state with which the Raft core starts.
+  // The hard state, log range and configurations with which raft::Core starts.
   raft::InitialState boot;
-  // The last entry that `meta` or `shards` contains.
+  // The last entry that was applied to `meta` or `shards`.
   AppliedPosition applied;
-  // The LevelDB database with the checkpoints is corrupt and must be recreated.
+  // True if the LevelDB database with the checkpoints is corrupt and must be recreated.
   bool store_corrupt = false;
 
-  // The files could not be read this time, but are not known to be corrupt.
+  // True if `error` may be temporary, such as an I/O error or a lack of file descriptors. The files
+  // are then not known to be corrupt.
   [[nodiscard]] bool unread() const;
   [[nodiscard]] bool log_corrupt() const {
     return error && in_log && error->code() == Errc::kCorrupt;
@@ -104,16 +110,18 @@ struct OpenedGroup {
 // or a pool thread for which the reactor waits.
 class GroupFiles {
  public:
-  // All references must outlive this object.
+  // `replica` identifies the group and this node's replica of it. `shared` holds the objects that
+  // all groups of the node share. All references must outlive this object.
   GroupFiles(storage::LocalReplica replica, HostContext& shared, Env& env)
       : group_(replica.group), replica_(std::move(replica)), shared_(shared), env_(env) {}
 
+  // Opens the log and loads the state. A failure is reported in OpenedGroup::error.
   [[nodiscard]] OpenedGroup open();
-  // Scans an entire corrupt log. `flushed` is how far the log was durable when it was last open in
-  // this process.
+  // Scans an entire corrupt log, and returns the object that carries out its repair. `flushed` is
+  // the last index that was durable when the log was last open in this process.
   [[nodiscard]] Result<std::unique_ptr<storage::LogRepair>> begin_repair(Index flushed);
-  // The directory of the snapshot files. Always the same object, because it remembers a failed
-  // sync.
+  // The directory of the snapshot files. Every call returns the same object, because that object
+  // remembers a failed sync.
   [[nodiscard]] Result<std::shared_ptr<storage::Directory>> snapshot_file_directory();
   // The error if a sync of one of the group's directories failed. The process must then end.
   [[nodiscard]] std::optional<Error> sync_error() const;

@@ -44,6 +44,8 @@ struct OpenedLog {
   std::vector<std::string> warnings;
 };
 
+// Identifies the log to open: its group, that group's incarnation, and the incarnation of this
+// node's data directory.
 struct OpenLogRequest {
   GroupId group;
   GroupIncarnation incarnation;
@@ -57,38 +59,43 @@ struct OpenLogRequest {
 using OpenLog =
     std::function<Result<OpenedLog>(storage::Directory& directory, const OpenLogRequest& request)>;
 
-// Examines a corrupt log, to repair it. May run on any thread.
+// Examines a corrupt log and returns the object that repairs it. May run on any thread.
 using BeginRepair = std::function<Result<std::unique_ptr<storage::LogRepair>>(
     storage::Directory& directory, const OpenLogRequest& request)>;
 
+// Everything that the group host needs from its creator: storage, factories and settings.
 struct GroupHostDeps {
   // The data directory, and what to create it with if it is new.
   storage::Directory& root;
   BootstrapOptions bootstrap;
+  // Creates the empty log of a new group.
   MakeLog make_log;
   OpenLog open_log;
-  // The LevelDB database with the groups' checkpoints. `reset_store` drops it and creates it again.
+  // The LevelDB database with the groups' checkpoints, which are saved copies of their applied
+  // state. `reset_store` deletes the database and creates an empty one.
   storage::StateStore& store;
   std::function<Result<void>()> reset_store;
   // Creates the Env (clocks, threads and network) of a group.
   std::function<std::unique_ptr<Env>(GroupId)> make_env;
-  // Logs messages for the operator while the groups are being opened.
+  // The Env through which the host prints messages for the operator while the groups are being
+  // opened.
   Env& boot_env;
   // The default settings of new streams.
   MetaDefaults defaults;
   // The public key that is derived from this node's token (the cluster's shared secret). If empty,
   // this node records no key in the cluster metadata.
   std::string cluster_key{};
-  // Number of producers that a shard remembers. Must be the same on all nodes of a cluster and must
-  // never change.
+  // The number of idempotent producers whose sequence numbers a shard remembers. Must be the same
+  // on all nodes of a cluster and must never change.
   std::size_t producer_sessions_max = ProducerTable::kSessionsMax;
+  // Memory limits for Kafka-style consumer groups.
   ConsumerLimits consumer_limits{};
-  // The Raft options of every group. Node and group are mixed into the seed. Use a new seed at
-  // every start.
+  // The Raft options of every group. The host mixes the node and group IDs into the random seed
+  // `raft.seed`. Use a new seed at every start of the node.
   raft::Options raft;
-  // Duration of a tick of the consensus cores.
+  // The duration of a Raft tick, the unit of the election and heartbeat timeouts in `raft`.
   Duration tick = 50 * kMillisecond;
-  // Duration of a tick of log repair.
+  // The duration of a tick, the unit of timeouts, during the repair of a corrupt log.
   Duration repair_tick = 50 * kMillisecond;
   // How long a wall clock must run without a jump before retention trusts it to tell how long the
   // group was down (ConfirmedClock). Only tests change it.
@@ -99,9 +106,10 @@ struct GroupHostDeps {
   std::size_t snapshot_chunk_bytes = net::kSnapshotChunkBytes;
   // Combined rate limit for all snapshots that this node sends. 0 means no limit.
   std::uint64_t snapshot_bytes_per_second = TransferRateLimiter::kBytesPerSecond;
-  // If empty, a group whose log is corrupt stays halted.
+  // If null, a replica whose log is corrupt is not repaired and stays halted (out of service).
   BeginRepair begin_repair{};
-  // How fast the logs of groups with other members are checked for corruption.
+  // How fast logs are read in the background to detect corruption. Applies only to groups that have
+  // other members.
   ScrubRate scrub;
 };
 
@@ -122,20 +130,23 @@ struct HostContext {
   DiskWatchdog disk;
   // The highest append time (a leader's timestamp of an entry) that this node has seen.
   MaxAppendTime max_append_time;
-  // Filled in when the host opens.
+  // The opened data directory, with this node's identity. Filled in when the host opens.
   OpenDirectory directory;
   // True if other nodes have joined this one, or it has joined them. It lets a group try a repair
   // from other nodes even if its corrupt log no longer lists the members.
   bool has_joined_peers = false;
-  // The directories of logs and snapshot files. Each group has its own directory in both.
+  // The parent directories of the logs (`groups`) and of the snapshot files. Each group has a
+  // subdirectory in both.
   std::unique_ptr<storage::Directory> groups;
   std::unique_ptr<storage::Directory> snapshot_files;
+  // Passes requests to the groups on this node.
   Router router;
   // Shard sizes, for size-based retention.
   StreamSizes sizes;
   // Called on the metadata group's reactor after it has published new metadata.
   std::function<void()> metadata_changed = [] {};
-  // Called on the reactor of a group that has removed the replica on this node.
+  // Called on the reactor of a group after this node's replica has been removed from that group's
+  // membership.
   std::function<void()> removed = [] {};
 };
 

@@ -5,7 +5,7 @@
 //
 // A reactor is an event-loop thread; each group runs on one. A halted replica has stopped on
 // corruption while its node keeps running. The metadata group is the Raft group that stores the
-// cluster metadata.
+// cluster metadata; all others are data groups, which store records.
 
 #include <atomic>
 #include <cstdint>
@@ -32,8 +32,8 @@
 
 namespace lignum::server {
 
-// Owns all local resources of one group: its files, its Env, the Group with its replica and log,
-// and the repair of a corrupt log.
+// Owns all local resources of one group: its files, its Env (its access to timers, disk threads and
+// the network), the Group object with its replica and log, and the repair of a corrupt log.
 //
 //   open ─► install ─► start ─► the group serves ─► corruption is found ─► repair ─┐
 //            └─ cannot be opened ─► repair ──┐                                     │
@@ -44,7 +44,8 @@ namespace lignum::server {
 // use a Group that was replaced. Methods are called on the group's reactor unless noted otherwise.
 class HostedGroup {
  public:
-  // `shared` must outlive this object.
+  // `shared` is the state that the group host shares with all its groups. It must outlive this
+  // object.
   HostedGroup(storage::LocalReplica replica, HostContext& shared);
   ~HostedGroup();
   HostedGroup(const HostedGroup&) = delete;
@@ -54,25 +55,28 @@ class HostedGroup {
   // only for a problem of the whole node, which must then not start. A problem of this group alone
   // is returned in OpenedGroup::error.
   [[nodiscard]] Result<OpenedGroup> open();
-  // Creates the group. Call on the startup thread, or on the reactor for a new replica. Fails only
-  // if the metadata group can neither be opened nor repaired.
+  // Creates the Group object from the result of open(). Call on the startup thread, or on the
+  // reactor for a new replica. Fails only if the metadata group can neither be opened nor repaired.
   Result<void> install(OpenedGroup opened);
-  // The group could not be opened, but can be repaired.
+  // True if the group could not be opened, but can be repaired. The owner then calls
+  // start_repair().
   [[nodiscard]] bool wants_repair() const { return repair_wanted_.has_value(); }
 
   // The methods from here to release() may be called from any thread. They post to the reactor.
   //
   // Starts the repair that install() found necessary.
   void start_repair();
-  // Starts the group; `settled` is called when startup need not wait for it any more
-  // (Group::start). If there is no group yet, it is started after the repair has created it.
+  // Starts the group; `settled` is called when the node's startup need not wait for the group any
+  // more: at once if the group has other members, otherwise when it serves or has halted. If there
+  // is no Group object yet, it is started after the repair has created it.
   void start(Task settled);
-  // `stopped` is called on the reactor.
+  // Stops the group, and then calls `stopped` on the reactor.
   void stop(Task stopped);
+  // Delivers a message from another node.
   void receive(net::PeerMessage message);
-  // The connection to `node` was lost.
+  // Tells the group that the connection to `node` was lost.
   void unreachable(NodeId node);
-  // The process of `node` has ended.
+  // Tells the group that the process of `node` has ended.
   void gone(NodeId node);
   // Asks all other nodes whether the group has removed this replica. If so, removed() becomes true
   // and HostContext::removed is called. All nodes are asked because only the leader knows the
@@ -81,7 +85,8 @@ class HostedGroup {
   void send_leave_requests(std::span<const net::NodeRoute> nodes);
   // Closes the files, after stop(). `done` is called on the reactor.
   void release(Task done);
-  // The files are closed, so the group must not be used any more. Call on the reactor.
+  // True once the files are closed, so that the group must not be used any more. Call on the
+  // reactor.
   [[nodiscard]] bool released() const { return released_; }
 
   // All methods from here on may be called from any thread.
@@ -89,19 +94,21 @@ class HostedGroup {
   // The id by which other members know this replica.
   [[nodiscard]] ReplicaId self() const { return files_.self(); }
   [[nodiscard]] Env& env() const { return *env_; }
-  // The group has removed this replica. It ignores all messages from then on, so it cannot become
-  // a voter again before its files are deleted.
+  // True if the Raft group has removed this replica from its members. The replica ignores all
+  // messages from then on, so it cannot become a voter again before its files are deleted.
   [[nodiscard]] bool removed() const { return removed_; }
   // Why the group could not be opened at the start. Empty if it was opened.
   [[nodiscard]] const std::string& corruption() const { return corruption_; }
-  // Null until the group has been opened. The Group lives as long as this object, but a new one may
-  // replace it here. Its own comments say which methods other threads may call.
+  // Returns the current Group object, or null until the group has been opened. The pointer stays
+  // valid as long as this object, but after a repair this method returns a new Group. group.h says
+  // which methods other threads may call.
   [[nodiscard]] Group* group() const { return group_; }
   // Typed versions of group(). Use meta() for the metadata group and data() for all others.
   [[nodiscard]] MetaGroup* meta() const { return static_cast<MetaGroup*>(group()); }
   [[nodiscard]] DataGroup* data() const { return static_cast<DataGroup*>(group()); }
 
  private:
+  // Describes a repair. It begins after `after_ticks` ticks of the repair timer.
   struct Repair {
     std::uint32_t after_ticks = 0;
     // The log is not known to be corrupt. It is only opened again.
@@ -126,23 +133,26 @@ class HostedGroup {
 
   void on_leave_reply(const net::LeaveReply& reply);
 
-  // The group has other members, and logs can be repaired.
+  // True if the group has other members and the host supports the repair of logs.
   [[nodiscard]] bool may_repair() const;
   // Remembers the group's members. Ignores an empty list.
   void note_members(std::vector<ReplicaId> members);
-  // The replica was halted because its log is corrupt.
+  // Called when the replica was halted because its log is corrupt.
   void on_corrupt();
+  // Stops the corrupt replica, and then schedules its repair.
   void retire_corrupt();
-  // Returns nothing if the group cannot be repaired, or has no other member to repair it from.
+  // Returns nullopt if the group cannot be repaired, or has no other member to repair it from.
   [[nodiscard]] std::optional<Repair> repair_for(const OpenedGroup& opened);
   // Returns the ticks to wait before a halted replica is repaired: more if it halts repeatedly.
   [[nodiscard]] std::uint32_t pause_after_halt();
+  // Returns pause_ticks_, and doubles it for the next time, up to a limit.
   [[nodiscard]] std::uint32_t take_pause();
   void repair(const Repair& how);
   void on_repaired();
   void reopen();
   void on_reopened(OpenedGroup opened);
   void on_still_corrupt(const OpenedGroup& opened, const Error& why);
+  // Returns raft::HardState::recovery as stored for this group, or 0 if it cannot be loaded.
   [[nodiscard]] std::uint64_t recovery() const;
   // If the host is stopping, reports that this group has stopped, and returns true.
   bool finish_if_stopping();
@@ -185,7 +195,7 @@ class HostedGroup {
   std::uint32_t pause_ticks_ = LogRepairer::kReopenTicks;
   // When a replica was last installed after a repair.
   std::optional<MonotonicTime> reinstalled_at_;
-  // storage::LogEvidence::flushed of the replica that was stopped.
+  // The last index that the stopped replica had flushed (storage::LogEvidence::flushed).
   Index flushed_{};
 };
 

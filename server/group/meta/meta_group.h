@@ -4,9 +4,9 @@
 // like Kafka's controller.
 //
 // Streams and shards are Kafka's topics and partitions, and data groups are the Raft groups that
-// store the shards. The routing table is the snapshot of the metadata that request handlers read.
-// The token is the cluster's shared secret. A reactor is an event-loop thread; each group runs on
-// one.
+// store the shards. The routing table is an immutable copy of the metadata, which request handlers
+// get from the node's Router. A member is a node that belongs to the cluster. The token is the
+// cluster's shared secret. A reactor is an event-loop thread; each group runs on one.
 
 #include <cstddef>
 #include <cstdint>
@@ -52,6 +52,7 @@ struct MetaDefaults {
   std::int64_t retention_bytes = -1;
 };
 
+// Settings that are nullopt take their values from MetaDefaults.
 struct CreateStreamRequest {
   std::string name;
   std::optional<std::uint32_t> shards;
@@ -60,13 +61,14 @@ struct CreateStreamRequest {
   MonotonicTime deadline{};
   // True for an internal stream, which may have a reserved name.
   bool internal = false;
-  // Topic settings. They take precedence over the retention above.
+  // Kafka's topic settings, by name. They take precedence over the retention above.
   ConfigChanges config{};
-  // The user against whose shard quota the stream counts. Empty if no user creates it.
+  // The user against whose shard quota the stream counts. An empty string if the request has no
+  // user.
   std::string creator{};
 };
 
-// Absent settings stay unchanged.
+// Settings that are nullopt, or missing from `config`, stay unchanged.
 struct ChangeStreamRequest {
   std::string name;
   std::optional<std::int64_t> retention_ms;
@@ -77,14 +79,15 @@ struct ChangeStreamRequest {
 
 struct CreateStreamOutcome {
   net::StreamRoute stream;
+  // True if a matching stream already existed, so that nothing was created.
   bool existed = false;
 };
 
 struct DrainNodeRequest {
   NodeId node;
-  // False: the node may get replicas again.
+  // True moves all replicas off the node. False lets the node receive replicas again.
   bool draining = true;
-  // Changes nothing. The reply lists the replicas that would move.
+  // If true, nothing is changed, and the reply lists the replicas that would move.
   bool dry_run = false;
   MonotonicTime deadline{};
 };
@@ -103,32 +106,34 @@ struct AddNodeRequest {
 struct JoinOutcome {
   storage::ClusterId cluster;
   NodeId node;
-  // The voters with which every group began.
+  // The initial voters of the cluster's Raft groups.
   std::vector<ReplicaId> first_members;
 };
 
 // The Raft group that stores the streams, the placement of their shards, blocks of producer ids,
 // and the users.
 //
-// Owned by its HostedGroup. All methods are called on one reactor. A change is proposed as a
-// command and decided when the command is applied. The reply reflects the metadata immediately
-// after that. After each change the router gets the new routing table.
+// Owned by a HostedGroup, the node's container for one Raft group. All methods are called on one
+// reactor. A change is proposed as a command and decided when the command is applied. The `reply`
+// callback gets either an error or the result as of that command. After each change the router gets
+// the new routing table.
 //
 // The metadata group starts after the data groups have settled, that is, finished starting. Without
-// other members, it has itself settled when the cluster is initialized and the data groups have
-// been reconciled once.
+// other members, the metadata group settles when the cluster is initialized and the data groups
+// have been reconciled once.
 //
-// A stream is created in two steps before the reply is sent: the command is applied here, then the
-// shards are opened in their groups. A crash or a full disk may prevent the second step, so the
-// data groups are reconciled: each gets the full list of its shards, opens missing ones and drops
-// those of deleted streams. Reconciliation is idempotent and skips halted groups. It runs at every
-// start, and every kReconcileInterval while something is known to be missing. If streams were
-// only created or changed since the last round, a round covers only those.
+// A stream is created in two steps before the reply is sent: the metadata group applies the
+// command, then the data groups open (create) the shards. A crash or a full disk may prevent the
+// second step, so the data groups are reconciled: each data group gets the full list of its shards,
+// opens missing ones and drops those of deleted streams. Reconciliation is idempotent and skips
+// halted groups, whose local replica has stopped, for example on corruption. It runs at every
+// start, and every kReconcileInterval while something is known to be missing. If streams were only
+// created or changed since the last round, a round covers only those.
 //
 // With several nodes, each node reconciles the data groups that it leads, so the metadata group
-// need not know their leaders. The node uses its local metadata after a read index has confirmed
-// that it is current. The reply to a create request may arrive before shards on other leaders are
-// open; until then requests for them get kUnavailable.
+// need not know their leaders. The node uses its local metadata after a Raft ReadIndex request has
+// confirmed that it is current. The reply to a create request may arrive before shards on other
+// leaders are open; until then requests for them get kUnavailable.
 class MetaGroup final : public Group {
  public:
   static constexpr Duration kReconcileInterval = kSecond;
@@ -138,11 +143,12 @@ class MetaGroup final : public Group {
   static constexpr Duration kBeginRetry = kSecond;
   // Number of producer ids reserved at a time. Ids that remain at a restart are never used.
   static constexpr std::uint32_t kProducerBlock = 1000;
-  // Limit for clients that wait until ids are reserved.
+  // Maximum number of new_producer() calls that wait for the next block of ids.
   static constexpr std::size_t kProducersWaitingMax = 10'000;
 
   struct Deps {
     ReplicaDeps replica;
+    // The last log entry that `state` has applied.
     AppliedPosition applied;
     std::unique_ptr<MetaState> state;
     storage::NodeIdentity identity;
@@ -169,56 +175,68 @@ class MetaGroup final : public Group {
 
   // Initializes the cluster if that was never done, then reconciles the data groups.
   void begin();
+  // Starts the replica. Calls `settled` when the group has finished starting.
   void start(Task settled) override;
   // Reconciles soon, for example because this node begins to lead a data group.
   void reconcile_soon();
 
-  // kInvalidArgument if the name is invalid, kAlreadyExists if a stream of that name differs.
+  // Creates a stream, or replies with an existing one that matches the request. Fails with
+  // kInvalidArgument if the name or a setting is invalid, or with kAlreadyExists if a stream of
+  // that name has other settings.
   void create_stream(const CreateStreamRequest& request, Reply<CreateStreamOutcome> reply);
-  // Replies when the stream's shards have the new settings, too. kNotFound, kInvalidArgument.
+  // Changes a stream's settings, and replies once its shards have them too. Fails with kNotFound if
+  // there is no such stream, or with kInvalidArgument if a setting is invalid.
   void change_stream(const ChangeStreamRequest& request, Reply<net::StreamRoute> reply);
-  // Replies with the id of the deleted stream. kNotFound.
+  // Deletes a stream and replies with its id. Fails with kNotFound if there is no such stream.
   void delete_stream(const std::string& name, MonotonicTime deadline, Reply<StreamId> reply);
-  // Adds a node without data to the cluster. The same incarnation gets the same id again. If a
-  // member with the same address does not respond, the new node replaces it. Groups use the node
-  // once its address is known. kUnsupported if it runs an older version than all members.
+  // Adds a node without data to the cluster. A repeated request with the same `incarnation` gets
+  // the same node id. If a member with the same address does not respond, the new node replaces it.
+  // Groups use the node once its address is known. Fails with kUnsupported if the node runs an
+  // older version than all members.
   void add_node(const AddNodeRequest& request, Reply<JoinOutcome> reply);
-  // Removes a node that does not respond. Its replicas stay members until others replace them.
+  // Removes a node that does not respond. Its replicas stay in their Raft groups until they are
+  // replaced.
   void remove_node(NodeId node, MonotonicTime deadline, Reply<Done> reply);
-  // Moves the replicas of a node to other nodes. Replies with the moves. kInvalidArgument unless
-  // three other nodes remain, or exactly one: then the cluster shrinks to that node.
+  // Moves the replicas of a node to other nodes. Replies with the moves. Fails with
+  // kInvalidArgument unless at least three other nodes remain, or exactly one, in which case the
+  // cluster shrinks to that node.
   void drain_node(const DrainNodeRequest& request, Reply<std::vector<ReplicaMove>> reply);
   // Reports that a group led by this node is waiting for an unresponsive learner on `node`. The
   // report is forwarded to the metadata leader, which places the replica elsewhere.
   void note_stalled(GroupId group, NodeId node);
   // Adds data groups. Replies with the new number of data groups.
   void add_groups(std::uint32_t count, MonotonicTime deadline, Reply<std::uint32_t> reply);
-  // Handles the hello in which a connecting node describes itself. If the node is a member and the
-  // cluster metadata differs, the leader updates the metadata, and retries until that succeeds.
+  // Handles a hello, the handshake message in which a connecting node describes itself. If the node
+  // is a member and the cluster metadata differs from `hello_route`, the leader updates the
+  // metadata, and retries until that succeeds.
   void note_node(const net::NodeRoute& hello_route);
-  // Executes a command of server/state/meta/user_table.h, and replies with the resulting users. The
-  // errors are those of UserTable::apply().
+  // Executes an encoded command that changes users (server/state/meta/user_table.h), and replies
+  // with the resulting users. The errors are those of UserTable::apply().
   void change_users(Payload command, MonotonicTime deadline, Reply<Router::UsersPtr> reply);
-  // Executes a command of server/state/meta/move_table.h. The errors are those of
-  // MoveTable::apply().
+  // Executes an encoded command that changes the moves of shards between data groups
+  // (server/state/meta/move_table.h). The errors are those of MoveTable::apply().
   void change_moves(Payload command, MonotonicTime deadline, Reply<Done> reply);
   // The moves of shards between data groups.
   [[nodiscard]] const MoveTable& moves() const { return state_->moves(); }
-  // Decides replica placement. The balancer supplies it with disk usage.
+  // Returns the object that decides which nodes hold each group's replicas. The load balancer
+  // supplies that object with the disk usage of the nodes.
   [[nodiscard]] ReplicaAllocator& allocator() { return allocator_; }
   // Records that the user's login key `number` was used in this hour, unless that is already
   // recorded. Followers forward this to the leader.
   void note_key_use(const std::string& user, std::uint32_t number);
-  // Replies with an id that no producer ever had, not even in a history that was rolled back.
+  // Replies with an id that no producer ever had, even if the data directory was restored from an
+  // older copy.
   void new_producer(MonotonicTime deadline, Reply<ProducerId> reply);
 
   // Calls `use` when the local metadata and the router's table contain everything that was
-  // committed on any node before the call. If that cannot be confirmed, calls it with the error.
+  // committed on any node before the call. If that cannot be confirmed, calls `use` with the error.
   void when_current(MonotonicTime deadline, ReadWaiters::Callback use);
 
-  // Calls the waiter back as soon as the router's table is newer than the one its client knows.
+  // Calls `waiter.callback` as soon as the epoch (version) of the routing table exceeds
+  // `waiter.above`.
   void when_changed(EpochWaiters::Waiter waiter);
 
+  // Counts the requests that are waiting in this group.
   [[nodiscard]] PendingCounts pending_counts() const override;
 
  private:
@@ -241,12 +259,13 @@ class MetaGroup final : public Group {
   [[nodiscard]] bool token_unrecorded() const;
   // Retries until all members understand the command.
   void record_token(const Now& now);
-  // Proposes a command and replies when it is applied. kUnsupported if a member does not understand
-  // the command, because its replica would halt.
+  // Proposes a command and replies when it is applied. Fails with kUnsupported if a member does not
+  // understand the command, because that member's replica would halt.
   void propose(Payload command, MonotonicTime deadline, Reply<Done> reply,
                EntryUse use = EntryUse::kTakesSpace);
+  // Gives the current routing table to the router.
   void publish();
-  // This leader has heard from the node within the last election timeout.
+  // True if this leader has heard from the node within the last election timeout.
   [[nodiscard]] bool is_responsive(const ReplicaId& node) const;
   // Explains why a responsive node cannot be removed, and what to do first.
   [[nodiscard]] std::string removal_advice(const net::NodeRoute& node) const;
@@ -270,8 +289,9 @@ class MetaGroup final : public Group {
   void created(const CreateStreamRequest& request, bool existed, Reply<CreateStreamOutcome> reply);
   // Opens the stream's missing shards and gives all its shards its settings.
   void settle_shards(const net::StreamRoute& stream, MonotonicTime deadline, Reply<Done> reply);
-  // Returns a random number that chooses among reserved ids. Two histories of one data directory
-  // get different ones, because the clocks have moved on, if only by microseconds.
+  // Returns a random number that chooses among reserved ids. Two runs that start from copies of one
+  // data directory get different numbers, because the clocks have moved on, if only by
+  // microseconds.
   [[nodiscard]] std::uint64_t pick_id() const;
   void serve_producers();
   void allocate_producers(MonotonicTime deadline);

@@ -1,7 +1,8 @@
 #pragma once
 
-// Kafka's wire encoding. Before KIP-482 ("flexible versions"), numbers are big-endian, strings have
-// a 16-bit length, and bytes and arrays have a 32-bit length; a length of -1 means null.
+// Kafka's wire encoding, with which the server's Kafka front end reads requests and writes
+// responses. Before KIP-482 ("flexible versions"), numbers are big-endian, strings have a 16-bit
+// length, and bytes and arrays have a 32-bit length; a length of -1 means null.
 //
 // A message is a struct that lists its fields once, in wire order:
 //
@@ -10,11 +11,12 @@
 // Reader and Writer both traverse that list. A field that a version lacks keeps its default.
 //
 // A request or response that declares kFlexibleFrom uses the flexible encoding from that version
-// on: lengths are varints that count from 1, and every struct ends with tagged fields. So does the
-// header, whose tags are treated as the beginning of the message. Received tags are skipped, and
+// on: a length is an unsigned varint that holds the length plus 1 (0 means null), and every struct
+// ends with tagged fields. The request or response header then also ends with tagged fields, which
+// Reader and Writer handle as the beginning of the message body. Received tags are skipped, and
 // none are sent.
 //
-// Everything here is pure.
+// Nothing here performs I/O or uses shared state.
 
 #include <concepts>
 #include <cstddef>
@@ -90,12 +92,14 @@ struct Blob {
   std::string bytes;
 };
 
-// Record batches back to back. They are not copied. Null is read as none.
+// Record batches back to back. Reader and Writer share these buffers instead of copying them. Null
+// is read as no buffers.
 struct Records {
   std::vector<Payload> buffers;
 };
 
-// What Reader and Writer have in common.
+// The base of Reader and Writer (`Self`), which are the `f` of a message's fields(). version() is
+// the API version of the message.
 template <class Self>
 class Fields {
  public:
@@ -132,20 +136,22 @@ class Fields {
 // defaults. Memory use is proportional to the actual input, not to the lengths that it declares.
 class Reader : public Fields<Reader> {
  public:
-  // Limit for the elements of all arrays together: a few bytes on the wire are a struct in memory.
+  // Limit for the elements of all arrays together, because an element of a few bytes on the wire
+  // becomes a much larger struct in memory. Exceeding the limit makes ok() false.
   static constexpr std::size_t kElementsMax = 200'000;
 
   Reader(Payload bytes, std::int16_t version)
       : Fields(version), bytes_(std::move(bytes)), cursor_(bytes_.bytes()) {}
 
   [[nodiscard]] bool ok() const { return ok_; }
-  // The elements of all arrays so far.
+  // The total number of array elements decoded so far.
   [[nodiscard]] std::size_t elements() const { return elements_; }
   // The bytes that were not read yet.
   [[nodiscard]] Payload rest() const {
     return bytes_.slice(cursor_.position(), cursor_.remaining());
   }
 
+  // Each operator() decodes the next field into its argument. An optional is nullopt for null.
   template <std::signed_integral Number>
   void operator()(Number& number) {
     const auto read = ok_ ? cursor_.read_be<Number>() : std::nullopt;
@@ -182,10 +188,10 @@ class Reader : public Fields<Reader> {
   friend Fields;
   void tags();
   [[nodiscard]] std::int32_t take_varint();
-  // Returns -1 for null. `Fixed` is its type in the versions that are not flexible.
+  // Returns -1 for null. `Fixed` is the type of the length in the versions that are not flexible.
   template <class Fixed>
   [[nodiscard]] std::int32_t take_length();
-  // Both return nothing for null, and after a failure.
+  // take() and take_count() return nullopt for null, and after a failure.
   [[nodiscard]] std::optional<Bytes> take(std::int32_t length);
   [[nodiscard]] std::optional<std::size_t> take_count();
 
@@ -234,7 +240,8 @@ class Writer : public Fields<Writer> {
   friend Fields;
   void tags() { put_varint(0); }
   void put_varint(std::uint32_t number);
-  // -1 is null. Its type counts only in the versions that are not flexible.
+  // A length of -1 means null. The type of `length` sets the encoded width, but only in the
+  // versions that are not flexible.
   void put_length(std::signed_integral auto length) {
     if (!flexible_) return (*this)(length);
     put_varint(static_cast<std::uint32_t>(length + 1));
@@ -254,6 +261,7 @@ struct RequestHeader {
   std::int16_t version = 0;
   // The correlation ID, which the reply repeats at its beginning.
   std::int32_t correlation = 0;
+  // The client ID, a name that the client chooses.
   std::string client;
   void fields(auto& f) { f(key), f(version), f(correlation), f(client); }
 };

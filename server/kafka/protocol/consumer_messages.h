@@ -2,7 +2,11 @@
 
 // The requests and responses of Kafka's consumer groups, in the classic protocol. Each struct is
 // the request of that name in Kafka's protocol guide, and fields() lists its fields in wire order
-// for the Reader and Writer of codec.h.
+// for the Reader and Writer of codec.h. In fields(), f(x) is a field of every supported version,
+// f.since(v, x) exists from version v on, and f.between(a, b, x) in versions a to b. A field that a
+// version lacks keeps its default. Code is a Kafka error code, Blob is Kafka's BYTES, and
+// TopicOf<T> is a topic name with one T per partition; TopicOf<std::int32_t> lists partition
+// numbers.
 //
 // Field names are shortened: `member` is member_id, `instance` is group_instance_id (KIP-345),
 // `data` is a member's protocol metadata, `text` is the metadata string of a committed offset, and
@@ -20,7 +24,8 @@ namespace lignum::server::kafka {
 
 struct FindCoordinator {
   std::string group;
-  // 0: `group` names a consumer group. 1: transactions; 2: a share group.
+  // Kafka's key_type: `group` names a consumer group (0), a transactional id (1) or a share group
+  // (2).
   std::int8_t kind = 0;
   void fields(auto& f) { f(group), f.since(1, kind); }
 
@@ -44,6 +49,7 @@ struct JoinGroup {
     void fields(auto& f) { f(name), f(data); }
   };
   std::string group;
+  // The session timeout and the rebalance timeout.
   std::int32_t session_ms = 0, rebalance_ms = -1;
   std::string member;
   std::optional<std::string> instance;
@@ -64,6 +70,8 @@ struct JoinGroup {
     std::int32_t throttle_ms = 0;
     Code error = Code::kNone;
     std::int32_t generation = -1;
+    // The chosen protocol, the member id of the consumer group's leader, and the member id of the
+    // recipient.
     std::string protocol, leader, member;
     std::vector<Member> members;
     void fields(auto& f) {
@@ -74,6 +82,7 @@ struct JoinGroup {
 };
 
 struct SyncGroup {
+  // The assignment of one member.
   struct Part {
     std::string member;
     Blob assignment;
@@ -94,14 +103,14 @@ struct SyncGroup {
   };
 };
 
-// The prefix of a member's metadata for the protocol type "consumer".
+// Not a request: the leading fields of a member's `data` for the protocol type "consumer".
 struct ConsumerSubscription {
   std::int16_t version = 0;
   std::vector<std::string> topics;
   void fields(auto& f) { f(version), f(topics); }
 };
 
-// The prefix of an assignment for the protocol type "consumer".
+// Not a request: the leading fields of an `assignment` for the protocol type "consumer".
 struct ConsumerAssignment {
   std::int16_t version = 0;
   std::vector<TopicOf<std::int32_t>> topics;
@@ -190,7 +199,7 @@ struct OffsetFetch {
   struct Response {
     struct Partition {
       std::int32_t partition = 0;
-      // -1: none was committed.
+      // The offset is -1 if none was committed.
       std::int64_t offset = -1;
       std::int32_t leader_epoch = -1;
       std::string text{};
@@ -219,8 +228,10 @@ struct OffsetDelete {
 };
 
 struct ListGroups {
+  // The first version that uses the flexible encoding (KIP-482).
   static constexpr std::int16_t kFlexibleFrom = 3;
-  // Only groups with one of these states (KIP-518) and types (KIP-848). Empty: all.
+  // Selects the consumer groups with one of these states (KIP-518) and types (KIP-848). An empty
+  // list matches all.
   std::vector<std::string> states{}, types{};
   void fields(auto& f) { f.since(4, states), f.since(5, types); }
 
@@ -246,6 +257,7 @@ struct DescribeGroups {
     struct Member {
       std::string member;
       std::optional<std::string> instance{};
+      // Kafka's client_id and client_host.
       std::string client, host;
       Blob data{}, assignment{};
       void fields(auto& f) {

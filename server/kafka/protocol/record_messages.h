@@ -2,7 +2,13 @@
 
 // The messages by which Kafka clients connect, write and read. Each struct is the request of that
 // name in Kafka's protocol guide, in the versions that apis.cc lists, and contains its Response.
-// fields() lists the fields in wire order for the Reader and Writer of codec.h.
+// fields() lists the fields in wire order for the Reader and Writer of codec.h. In fields(), f(x)
+// is a field of every supported version, f.since(v, x) exists from version v on. A field that a
+// version lacks keeps its default.
+//
+// Code is a Kafka error code, Blob is Kafka's BYTES, and Records holds record batches. Field names
+// are shortened: `operations` is authorized_operations, `replica` is replica_id, and `start_offset`
+// is log_start_offset.
 
 #include <cstddef>
 #include <cstdint>
@@ -19,12 +25,14 @@ namespace lignum::server::kafka {
 inline constexpr std::int32_t kNoOperations = std::numeric_limits<std::int32_t>::min();
 
 struct ApiVersions {
-  // Version 3 has the name of the client's library, which is not needed.
+  // Version 3 of the request carries the name of the client's library, which the node ignores.
   void fields(auto& /*f*/) {}
 
-  // Version 3 is flexible, but its header has no tags. With fewer than 127 keys and no tags, it
-  // differs only in the length of the array and in a zero after each struct.
+  // Version 3 uses the flexible encoding (KIP-482), but its header has no tagged fields, so
+  // fields() encodes it by hand. With fewer than 127 keys, the array's length is one byte (the
+  // count plus one), and each struct ends with `tags`, the number of tagged fields, which is 0.
   struct Response {
+    // An API key, and the lowest and highest supported version of that request.
     struct Range {
       std::int16_t key = 0, lowest = 0, highest = 0;
       std::int8_t tags = 0;
@@ -61,6 +69,7 @@ struct SaslHandshake {
 };
 
 struct SaslAuthenticate {
+  // Kafka's auth_bytes: one message of the SASL exchange.
   Blob token;
   void fields(auto& f) { f(token); }
 
@@ -74,8 +83,9 @@ struct SaslAuthenticate {
 };
 
 struct Metadata {
-  // Null requests all topics. In version 0, an empty list does.
+  // Null requests all topics. In version 0, an empty list requests all topics.
   std::optional<std::vector<std::string>> topics;
+  // Kafka's allow_auto_topic_creation.
   bool may_create = true;
   bool wants_cluster_operations = false, wants_topic_operations = false;
   void fields(auto& f) {
@@ -123,7 +133,8 @@ struct Metadata {
   };
 };
 
-// Most messages are about some partitions of some topics.
+// A topic with one element for each partition that a message concerns. The element is a struct, or
+// just the partition number.
 template <class Partition>
 struct TopicOf {
   std::string name;
@@ -152,7 +163,7 @@ struct Produce {
     void fields(auto& f) { f(partition), f(records); }
   };
   std::optional<std::string> transactional_id;
-  // 0: no reply. 1 and -1: a reply.
+  // With 0, the client gets no response. With 1 or -1, it gets one.
   std::int16_t acks = -1;
   std::int32_t timeout_ms = 0;
   std::vector<TopicOf<Partition>> topics;
@@ -163,7 +174,7 @@ struct Produce {
       std::int32_t partition = 0;
       Code error = Code::kNone;
       std::int64_t base_offset = -1;
-      // -1: the records keep their own times.
+      // Kafka's log_append_time. -1 means that the records keep the producer's timestamps.
       std::int64_t append_time_ms = -1;
       std::int64_t start_offset = -1;
       void fields(auto& f) {
@@ -219,7 +230,8 @@ struct Fetch {
     };
     std::int32_t throttle_ms = 0;
     Code error = Code::kNone;
-    // 0: the client continues with full requests (KIP-227).
+    // The id of the fetch session (KIP-227). 0 means that there is none, so the client keeps
+    // sending full requests.
     std::int32_t session = 0;
     std::vector<TopicOf<Partition>> topics;
     void fields(auto& f) { f(throttle_ms), f.since(7, error), f.since(7, session), f(topics); }

@@ -2,7 +2,9 @@
 
 // The messages by which Kafka clients manage topics. Each request struct has its name from Kafka's
 // protocol guide and contains its Response. fields() lists the fields in wire order for the Reader
-// and Writer of codec.h. A setting is what Kafka calls a config, and a placement is a replica
+// and Writer of codec.h: f(x) is a field of every API version, f.since(n, x) exists from version n
+// on, and f.between(n, m, x) in versions n to m. TopicOf<P> is a topic name with a list of P, one
+// for each partition. A setting is what Kafka calls a config, and a placement is a replica
 // assignment.
 
 #include <cstdint>
@@ -15,13 +17,13 @@
 
 namespace lignum::server::kafka {
 
-// Resource types of settings.
+// The values of Resource::type in the messages that describe and alter settings.
 inline constexpr std::int8_t kTopicResource = 2;
 inline constexpr std::int8_t kBrokerResource = 4;
 
 struct Setting {
   std::string name;
-  // Null: the default.
+  // nullopt selects the setting's default value.
   std::optional<std::string> value;
   void fields(auto& f) { f(name), f(value); }
 };
@@ -34,7 +36,7 @@ struct CreateTopics {
   };
   struct Topic {
     std::string name;
-    // -1: the default.
+    // The partition count and the replication factor. -1 selects the server's default.
     std::int32_t partitions = -1;
     std::int16_t replicas = -1;
     std::vector<Placement> placements;
@@ -83,6 +85,7 @@ struct CreatePartitions {
   };
   struct Topic {
     std::string name;
+    // The new total number of partitions, not the number to add.
     std::int32_t partitions = 0;
     std::optional<std::vector<Placement>> placements;
     void fields(auto& f) { f(name), f(partitions), f(placements); }
@@ -119,6 +122,7 @@ struct DeleteRecords {
   struct Response {
     struct Partition {
       std::int32_t partition = 0;
+      // The first retained offset after the deletion (Kafka's low watermark).
       std::int64_t start_offset = -1;
       Code error = Code::kNone;
       void fields(auto& f) { f(partition), f(start_offset), f(error); }
@@ -133,7 +137,7 @@ struct DescribeConfigs {
   struct Resource {
     std::int8_t type = 0;
     std::string name;
-    // Null or empty: all.
+    // The names of the settings to describe. nullopt or an empty list selects all settings.
     std::optional<std::vector<std::string>> settings;
     void fields(auto& f) { f(type), f(name), f(settings); }
   };
@@ -144,10 +148,11 @@ struct DescribeConfigs {
   }
 
   struct Response {
-    // Where a value comes from.
+    // The values of `source`: the setting was set on the topic, or has its default value.
     static constexpr std::int8_t kOfTopic = 1;
     static constexpr std::int8_t kDefault = 5;
 
+    // One of the settings from which an Entry can get its value, in order of precedence.
     struct Synonym {
       std::string name;
       std::optional<std::string> value;
@@ -161,7 +166,7 @@ struct DescribeConfigs {
       std::int8_t source = 0;
       bool sensitive = false;
       std::vector<Synonym> synonyms{};
-      // 0: unknown.
+      // The data type of the value (Kafka's ConfigType); 0 means unknown.
       std::int8_t type = 0;
       std::optional<std::string> documentation{};
       void fields(auto& f) {
@@ -197,7 +202,7 @@ struct AlterConfigsResponse {
   void fields(auto& f) { f(throttle_ms), f(resources); }
 };
 
-// Settings that are not named get their defaults.
+// Replaces all settings of each resource. Settings that are not named get their defaults.
 struct AlterConfigs {
   struct Resource {
     std::int8_t type = 0;
@@ -212,7 +217,10 @@ struct AlterConfigs {
   using Response = AlterConfigsResponse;
 };
 
+// Changes only the named settings of each resource.
 struct IncrementalAlterConfigs {
+  // The values of Change::operation. kDelete restores the default. kAppend and kSubtract add and
+  // remove items of a setting that is a list.
   static constexpr std::int8_t kSet = 0;
   static constexpr std::int8_t kDelete = 1;
   static constexpr std::int8_t kAppend = 2;
@@ -238,7 +246,7 @@ struct IncrementalAlterConfigs {
 };
 
 struct DescribeLogDirs {
-  // Null: all.
+  // The partitions to describe; nullopt selects all partitions of all topics.
   std::optional<std::vector<TopicOf<std::int32_t>>> topics;
   void fields(auto& f) { f(topics); }
 

@@ -4,9 +4,11 @@
 // (docs/design/0007-log-repair.md, the I invariants). The group host, which opens and runs the
 // groups of a node, runs a LogRepairer in place of the Replica until the log is complete.
 //
-// Below, "a state" is the content of the group's state machine at one index; members transfer it as
-// a snapshot file. A state "reaches" a log if replay can continue from it without a gap. A round is
-// one request to each member in turn.
+// A replica that is "halted" has stopped while its node keeps running. Entries are "cleaned" when
+// they are removed from a log because their records were deleted. Below, "a state" is the content
+// of the group's state machine at one index; members transfer it as a snapshot file. A state
+// "reaches" a log if replay can continue from it without a gap. A round is one request to each
+// member in turn.
 
 #include <cstddef>
 #include <cstdint>
@@ -62,7 +64,7 @@ class LogRepairer {
  public:
   // Maximum number of members to query. Further ones are ignored.
   static constexpr std::size_t kPeersMax = 16;
-  // How long to wait for a reply.
+  // How long to wait for a reply. A tick lasts Deps::tick.
   static constexpr std::uint32_t kReplyTimeoutTicks = 10;
   // Pause after a round in which no member had the missing part, and after a failure.
   static constexpr std::uint32_t kRoundTicks = 10;
@@ -97,9 +99,10 @@ class LogRepairer {
     bool rebuild_log = false;
     // The known members of the group. Members that send messages are added.
     std::vector<ReplicaId> peers;
+    // Provides clocks, timers, thread pools and the network. Must outlive the repairer.
     Env& env;
     // Scans the log for corruption and returns the repair to carry out. Runs on the background
-    // pool. If this function is empty, the log only has to be opened again.
+    // thread pool. If this function is null, the log only has to be opened again.
     std::function<Result<std::unique_ptr<storage::LogRepair>>()> begin;
     // Opens the directory of the group's snapshot files. Runs on the background pool.
     std::function<Result<std::shared_ptr<storage::Directory>>()> snapshot_files;
@@ -127,10 +130,12 @@ class LogRepairer {
   struct WorkState {
     std::unique_ptr<storage::LogRepair> repair;
     std::optional<storage::MissingRange> missing;
-    // The staged state from which the log is rebuilt. It later becomes a snapshot file.
+    // The log position of the fetched state from which the log is rebuilt. That state is stored but
+    // not in use yet; it later becomes a snapshot file.
     std::optional<storage::LogPosition> state;
   };
-  // Continues the repair. When the log has reached the staged state, that becomes a snapshot file.
+  // Continues the repair. When the log has reached the fetched state, that state becomes a snapshot
+  // file.
   [[nodiscard]] static Result<void> advance(WorkState& work_state, const Deps& deps);
 
   void begin();
@@ -172,6 +177,7 @@ class LogRepairer {
   std::shared_ptr<const storage::CorruptionMap> corruption_map_;
   // The range that is requested from the members. Used on the reactor.
   std::optional<storage::MissingRange> missing_;
+  // A pool task is running.
   bool busy_ = false;
   // See wait_for_preallocation().
   bool preallocation_done_ = false;
@@ -182,17 +188,18 @@ class LogRepairer {
   bool rebuilding_ = false;
   bool repaired_ = false;
   bool finished_ = false;
-  // Index into deps_.peers of the member that is asked, and the number of members without the
-  // range since the last progress.
+  // The element of deps_.peers that is being asked, and the number of members that have not
+  // supplied the missing range since the last progress.
   std::size_t peer_ = 0;
   std::size_t refusals_ = 0;
-  // At least one of them replied that it has nothing.
+  // At least one of those members replied that it has nothing.
   bool denied_ = false;
   // Rounds without progress while the log is being rebuilt.
   std::uint32_t idle_rounds_ = 0;
   // Rounds until the next check of the log, and until the one after it.
   std::uint32_t rounds_until_rescan_ = kRescanRounds;
   std::uint32_t rescan_interval_rounds_ = kRescanRounds;
+  // The numbers of the latest and the first request. A reply repeats the number of its request.
   std::uint64_t number_ = 0;
   std::uint64_t first_number_ = 0;
   // Set while waiting for a reply or for the end of a pause.

@@ -1,7 +1,7 @@
 #pragma once
 
-// Durable copies of a group's state, from which a Replica restarts: checkpoints in the state store,
-// and snapshot files.
+// Durable copies of a Raft group's state, from which a Replica restarts: checkpoints in the state
+// store, and snapshot files.
 //
 // A state machine exposes its state as key-value pairs ("pairs" below). The state store is the
 // LevelDB database that all groups of a node share. A snapshot, which a leader sends to a follower,
@@ -40,21 +40,23 @@ struct AppliedPosition {
 
 // Writes and restores a group's pairs in the state store and its two snapshot files.
 //
-// A checkpoint is one atomic batch with the pairs that changed since the last one, and the applied
-// position. A snapshot file contains all pairs at one index, so a corrupt state store can be
+// A checkpoint is one atomic batch with the pairs that changed since the last one, and the
+// AppliedPosition. A snapshot file contains all pairs at one index, so a corrupt state store can be
 // rebuilt from a snapshot file and the log. Two verified snapshot files are kept, with the log from
-// the older one on (invariants D1 to D3). Neither is ever the only copy of a record.
+// the older file on (D1 to D3 in docs/invariants.md). Records stay in the log, so neither a
+// checkpoint nor a snapshot file is ever the only copy of a record.
 //
-// A snapshot file is written only on request. Its pairs are merged from the store and the changes
-// on the pool, so the reactor handles only what has changed. The exception is a stale store: after
-// a failure, a snapshot installation or the loss of the store, the reactor copies all pairs once.
+// A snapshot file is written only on request. A background thread builds it by merging the state
+// store with the changed pairs, so the reactor (the group's event-loop thread) handles only what
+// has changed. The exception is a state store that is out of date: after a failure, a snapshot
+// installation or the loss of the store, the reactor copies all pairs once.
 //
-// A snapshot file alone is sufficient for a start. If the disk has no space for the batch, a
-// snapshot file is written instead, and the next checkpoint writes every pair.
+// A snapshot file alone is sufficient to restore the state at a restart. If the disk has no space
+// for the batch, a snapshot file is written instead, and the next checkpoint writes every pair.
 //
-// Owned by a replica; called on its reactor (event-loop thread). Writes run on the background pool,
-// one at a time. A failed write is reported, and the next checkpoint writes every pair. Until then
-// the log is kept.
+// Owned by a replica; called on its reactor. Writes run on the background thread pool, one at a
+// time. A failed write is reported, and the next checkpoint writes every pair. Until then the log
+// is kept.
 class Checkpoints {
  public:
   // `incarnation` distinguishes the group from an earlier one that had the same id.
@@ -69,30 +71,29 @@ class Checkpoints {
   // opened, because recovery must not cut the log below this entry. Fails with kIo. Blocks; only
   // called at startup.
   Result<storage::LogEvidence> evidence() const;
-  // Returns the members of the group at the last checkpoint. Empty if they are not known. Blocks;
-  // only called at startup.
+  // Returns the members of the group at the last checkpoint. The list is empty if they are unknown.
+  // Blocks; only called at startup.
   [[nodiscard]] std::vector<ReplicaId> members() const;
 
   struct Restored {
     AppliedPosition position;
-    // A message for the operator: what was corrupt, and what was used instead. Empty if nothing
-    // was.
+    // A message for the operator: what was corrupt, and what was used instead. An empty string if
+    // nothing was corrupt.
     std::string warning;
-    // The state store is corrupt. Its owner must delete it and call store_was_replaced() for every
-    // group that shares it.
+    // True if the state store is corrupt. Its owner must delete it and call store_was_replaced()
+    // for every group that shares it.
     bool store_corrupt = false;
   };
   // `log_floor` and `log_last` are the first and last index of the log. Restores `machine` to the
   // newest intact state at an index from log_floor - 1 to log_last, from the state store if
   // possible, otherwise from a snapshot file. If log_floor is 1, an empty machine at index 0 is
   // valid, too. A snapshot file that is newer than the store may have been installed from a leader,
-  // together with the log. That log may lack records that the store's older state still lists as
-  // readable.
+  // together with a log that lacks records which the store's older state still lists as readable.
   //
   // Fails with kCorrupt if there is no such state, or if the checkpoint is above log_last, which
   // means that records are missing. Called once, before begin(). Blocks; only called at startup.
   Result<Restored> restore(StateMachine& machine, Index log_floor, Index log_last);
-  // restore() failed because the log begins after every stored state.
+  // True if restore() failed because the log begins after every stored state.
   [[nodiscard]] bool out_of_reach() const { return out_of_reach_; }
 
   // Completes the installation of a snapshot that a crash interrupted after the new log had
@@ -101,17 +102,18 @@ class Checkpoints {
   // there was nothing to do. Called at startup, after the log is opened and before restore().
   Result<std::string> settle_snapshot(const storage::EntryLookup& id_at);
 
-  // A snapshot at `index` was installed; all older snapshot files are gone. The next checkpoint
-  // writes every pair.
+  // Reports that a leader's snapshot at `index` was installed and all older snapshot files are
+  // gone. The next checkpoint writes every pair.
   void restored(Index index);
   // The directory of the snapshot files. Written to on the background pool.
   [[nodiscard]] storage::Directory& snapshot_files() const { return *snapshot_files_; }
 
-  // The state store was deleted and is empty. The next checkpoint writes every pair.
+  // Reports that the state store was deleted and is empty. The next checkpoint writes every pair.
   void store_was_replaced();
 
   // True while a checkpoint is being written.
   [[nodiscard]] bool busy() const { return busy_; }
+  // Whether begin() also writes a snapshot file.
   enum class SnapshotFile : std::uint8_t { kNotNeeded, kNeeded };
   // Writes a checkpoint of `machine`, whose state is at `position`, and a snapshot file if
   // requested. Takes the changes out of `machine` immediately. Calls `done` on the reactor when
@@ -123,8 +125,8 @@ class Checkpoints {
   [[nodiscard]] Index newest_snapshot_file() const {
     return retained_.empty() ? Index(0) : retained_.back();
   }
-  // The index up to which the log may be cleaned: that of the older of two durable snapshot files,
-  // or 0 if there are fewer.
+  // The index up to which deleted records may be removed from the log: the index of the older of
+  // two durable snapshot files, or 0 if there are fewer.
   [[nodiscard]] Index durable_snapshot_file() const;
   // The index of the newest durable checkpoint.
   [[nodiscard]] Index durable_checkpoint() const { return checkpoint_; }

@@ -3,9 +3,11 @@
 // The receiving side of Raft snapshots; snapshot_sender.h is the leader's side.
 //
 // A snapshot consists of a snapshot file, which holds the group's state at one index, and the
-// retained log up to that index, which holds the records. The leader offers the snapshot, and the
-// follower pulls it. Received data is staged: written to temporary files next to the live ones. The
-// hash chain is a running hash over a group's entries, by which replicas compare their logs.
+// retained log up to that index, which holds the records. The retained log is the part of the log
+// that retention has not deleted; it is stored in files called segments. The leader offers the
+// snapshot, and the follower pulls it. Received data is staged: written to temporary files next to
+// the live ones. The hash chain is a running hash over a group's entries, by which replicas compare
+// their logs.
 
 #include <cstddef>
 #include <cstdint>
@@ -38,21 +40,24 @@ namespace lignum::server {
 //                │         (storage/log/staged_log.h, storage/node/snapshot_file_transfer.h)
 //                └─ this log is kept up to the last segment whose end the leader's log also has
 //
-// Lost chunks are requested again; duplicate and late ones are ignored. Staged entries carry the
-// group's hash chain, so the snapshot of another leader can continue after them. Staged files have
-// no effect until the replica switches to them (Log::take_restore). When the snapshot is complete,
-// `ready` passes it to the core, which decides whether to install it. If it does:
+// In the position step, the follower lists the ends of its segments and of its staged log, and the
+// leader chooses the point after which it sends entries. Lost chunks are requested again; duplicate
+// and late ones are ignored. Staged entries carry the group's hash chain, so the snapshot of
+// another leader can continue after them. Staged files have no effect until the replica switches to
+// them (Log::take_restore). When the snapshot is complete, Deps::ready passes it to the replica's
+// Raft algorithm (raft::Core), which decides whether to install it. To install it, the replica
+// calls these in order:
 //
-//     accept ── restore_work, as one flush ── finish: the state is that of the snapshot
+//     accept() ── restore_work(), whose result the LogWriter runs ── finish()
 //
 // Owned by a replica; called on its reactor (event-loop thread). A failed write to the staged files
 // ends the transfer.
 class SnapshotReceiver {
  public:
-  // A chunk that has not arrived after this time is requested again.
+  // A chunk that has not arrived after this many Raft ticks is requested again.
   static constexpr std::uint32_t kRetryTicks = 10;
-  // After this time without a message the transfer is abandoned. The staged part of the log is
-  // kept.
+  // After this many Raft ticks without a message the transfer is abandoned. The staged part of the
+  // log is kept.
   static constexpr std::uint32_t kGiveUpTicks = 200;
 
   struct Deps {
@@ -61,33 +66,38 @@ class SnapshotReceiver {
     GroupIncarnation incarnation;
     Env& env;
     storage::Log& log;
+    // Provides the directory of the group's snapshot files.
     const Checkpoints& checkpoints;
-    // The whole snapshot was received and verified. Called on the reactor. During this call the
-    // replica may call accept(); otherwise the staged log is kept.
+    // Called on the reactor when the whole snapshot has been received and verified. During this
+    // call the replica may call accept(); otherwise the staged log is kept.
     std::function<void(const net::SnapshotOffer&)> ready;
   };
   explicit SnapshotReceiver(Deps deps);
 
   // Handles an offer or a chunk; ignores other messages. `term` and `commit` are those of this
-  // replica. If a snapshot is not above `commit`, no chunk is needed and `ready` is called
-  // immediately.
+  // replica. If a snapshot's last index is not above `commit`, no chunk is needed and `ready` is
+  // called immediately.
   void receive(net::PeerMessage message, Term term, Index commit);
   // Called every Raft tick with the replica's commit index. Drives retries and timeouts.
   void tick(Index commit);
 
-  // A snapshot that this replica needs is being received.
+  // True while a snapshot that this replica needs is being received.
   [[nodiscard]] bool receiving() const { return offer_.has_value(); }
-  // The last entry of the snapshot that has arrived. 0 if no snapshot is being received.
+  // Returns the index of the last log entry received so far, or 0 if no snapshot is being received.
   [[nodiscard]] Index received() const { return offer_ && positioned_ ? received_ : Index(); }
 
-  // Only during ready(): the core installs the snapshot, which ends with entry `last`.
+  // Reports that raft::Core will install the snapshot, which ends with the entry `last`. May be
+  // called only from within Deps::ready.
   void accept(LogId last);
-  // From ready() until finish(). Nothing else is received meanwhile.
+  // True during Deps::ready and, if the snapshot is accepted, until finish(). All messages are
+  // ignored meanwhile.
   [[nodiscard]] bool installing() const { return installing_ != nullptr; }
-  // Returns the work that makes the accepted snapshot durable, in place of log and snapshot files.
+  // Returns the disk operations that durably replace the live log and snapshot files with the
+  // staged ones. Call it once, after accept().
   [[nodiscard]] LogWriter::Restore restore_work();
-  // After that work: gives `machine` the state of the snapshot, and returns its position. Fails
-  // like StateMachine::restore().
+  // Replaces the state of `machine` with that of the snapshot. Call it after restore_work() has
+  // been executed. Returns the snapshot's last entry, with its timestamp and hash chain. Fails with
+  // kCorrupt if the state cannot be decoded.
   [[nodiscard]] Result<AppliedPosition> finish(StateMachine& machine);
   // Number of snapshots installed.
   [[nodiscard]] std::uint64_t installed() const { return installed_; }
@@ -96,7 +106,7 @@ class SnapshotReceiver {
   void stop();
 
  private:
-  // The staged files. Shared with the work that runs on the pool.
+  // The staged files. Shared with the work that runs on the background thread pool.
   struct Staged {
     std::unique_ptr<storage::StagedLog> log;
     std::unique_ptr<storage::StagedSnapshotFile> snapshot_file;
@@ -104,7 +114,7 @@ class SnapshotReceiver {
   };
 
   struct Installing {
-    // Null until the core has accepted the snapshot, and after restore_work().
+    // The staged log. Null until raft::Core has accepted the snapshot, and after restore_work().
     std::unique_ptr<storage::StagedLog> stage;
     AppliedPosition position;
     bool accepted = false;

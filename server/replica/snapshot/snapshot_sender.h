@@ -4,7 +4,8 @@
 // share.
 //
 // A snapshot consists of a snapshot file, which holds the group's state at one index, and the
-// retained log up to that index, which holds the records.
+// retained log up to that index, which holds the records. "The core" is the replica's Raft
+// algorithm (raft::Core), which decides when a follower needs a snapshot.
 
 #include <atomic>
 #include <cstddef>
@@ -37,10 +38,11 @@ class TransferRateLimiter {
  public:
   static constexpr std::uint64_t kBytesPerSecond = std::uint64_t{100} << 20;
 
-  // 0: unlimited.
+  // A rate of 0 means no limit.
   explicit TransferRateLimiter(std::uint64_t bytes_per_second) : rate_(bytes_per_second) {}
 
-  // Returns true if `bytes` may be sent now; otherwise the caller retries later.
+  // Returns true, and counts `bytes` against the limit, if they may be sent now. Otherwise the
+  // caller retries later.
   [[nodiscard]] bool take(std::size_t bytes, MonotonicTime now);
 
  private:
@@ -52,22 +54,23 @@ class TransferRateLimiter {
 };
 
 // Sends snapshots to followers: the leader's newest snapshot file and the retained log up to it
-// (invariant D3). Followers pull the chunks (net/peer/snapshot_messages.h). One chunk per follower
-// is read at a time, so memory use is bounded by the number of members.
+// (invariant D3). The leader announces the snapshot with an offer message. The follower then
+// requests each chunk with a pull message (net/peer/snapshot_messages.h). One chunk per follower is
+// read at a time, so memory use is bounded by the number of members.
 //
 //     want ── open the snapshot file ── offer, repeated until the first pull
 //             pull ── read ── chunk, within the node's rate limit (TransferRateLimiter)
 //
-// A transfer has succeeded when the core has left the state kSnapshot for the follower. It fails
-// after kIdleTicks without a pull; the core then requests it again.
+// A transfer has succeeded when the core no longer has the follower in ProgressState::kSnapshot. It
+// fails after kIdleTicks calls of tick() without a pull; the core then requests it again.
 //
 // During a transfer the log after the snapshot file is not deleted (pinned()), because the follower
 // needs it next. Owned by a replica; called on its reactor (event-loop thread).
 class SnapshotSender {
  public:
-  // A transfer fails after this time without a message from the follower.
+  // A transfer fails after this many ticks without a message from the follower.
   static constexpr std::uint32_t kIdleTicks = 60;
-  // Interval between offers until the first pull.
+  // The number of ticks between offers until the first pull.
   static constexpr std::uint32_t kOfferTicks = 5;
 
   struct Deps {
@@ -76,15 +79,18 @@ class SnapshotSender {
     GroupIncarnation incarnation;
     Env& env;
     storage::Log& log;
+    // Provides the newest snapshot file.
     const Checkpoints& checkpoints;
     std::size_t chunk_bytes = net::kSnapshotChunkBytes;
+    // The node's rate limit.
     TransferRateLimiter& pace;
-    // There is no snapshot file, or the log does not reach the newest one. Requests a new snapshot
-    // file.
+    // Called to request a new snapshot file if there is none, or if the log does not reach the
+    // newest one.
     std::function<void()> need_snapshot_file;
-    // The transfer failed; the core retries (Core::on_snapshot_sent).
+    // Called when a transfer has failed. The replica tells the core (Core::on_snapshot_sent), which
+    // retries.
     std::function<void(const raft::SendSnapshot&)> failed;
-    // The log is corrupt, so this replica must not lead any longer.
+    // Called if the log is corrupt, in which case this replica must not lead any longer.
     std::function<void(const Error&)> on_corruption;
   };
   explicit SnapshotSender(Deps deps);
@@ -93,17 +99,20 @@ class SnapshotSender {
   void want(const raft::SendSnapshot& request);
   // Handles a follower's request for the next chunk.
   void on_pull(net::SnapshotPull pull);
-  // `core` is that of the leader that requested the transfers.
+  // Called on every Raft tick, with this replica's core. Repeats offers, serves pulls that waited
+  // for the rate limit, and ends the transfers that have finished or timed out.
   void tick(const raft::Core& core);
-  // This replica no longer leads. Ends all transfers.
+  // Ends all transfers. Called when this replica stops leading.
   void clear() { transfers_.clear(); }
+  // True if no transfer is in progress.
   [[nodiscard]] bool idle() const { return transfers_.empty(); }
 
-  // Entries above this index must not be cleaned.
+  // Returns the lowest index of the snapshots being sent, or nullopt if there is none. Log entries
+  // above that index must not be deleted.
   [[nodiscard]] std::optional<Index> pinned() const;
   // Number of snapshots that followers have installed or did not need.
   [[nodiscard]] std::uint64_t sent() const { return sent_; }
-  // A read is running, perhaps for a transfer that has ended.
+  // True if a disk read is running, perhaps for a transfer that has ended.
   [[nodiscard]] bool reading() const { return reads_started_ != reads_done_; }
   // The number of completed disk reads, by which the replica detects a stuck disk.
   [[nodiscard]] std::uint64_t reads_done() const { return reads_done_; }

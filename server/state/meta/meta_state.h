@@ -12,11 +12,15 @@
 // Owned by a MetaGroup; called on its reactor (event-loop thread). All its decisions (stream ids,
 // placements, the epoch) are a function of the log, so all replicas agree. A rejected command is
 // not an error of apply(); last_outcome() returns its result. After the metadata changes, table()
-// returns a new snapshot with a higher epoch.
+// returns a new, immutable routing table with a higher epoch.
 //
-// The state is saved as these key-value pairs, with protobuf values: "c" -> ClusterRecord, "g"
-// group (big-endian u32) -> GroupRecord, "m" -> BalanceRecord, "t" stream id (big-endian u64) ->
-// StreamRecord, "u" name -> UserRecord.
+// The state is saved as these key-value pairs, with protobuf values:
+//
+//     "c"                                ClusterRecord
+//     "g" + group id (big-endian u32)    GroupRecord
+//     "m"                                BalanceRecord
+//     "t" + stream id (big-endian u64)   StreamRecord
+//     "u" + user name                    UserRecord
 
 #include <array>
 #include <cstddef>
@@ -69,6 +73,7 @@ using ClusterId = std::array<std::byte, 16>;
 // repeat.
 inline constexpr std::int64_t kIdsPerProducer = std::int64_t{1} << 28;
 
+// The command that creates the cluster.
 struct InitClusterCommand {
   ClusterId cluster{};
   // The node that creates the cluster.
@@ -84,8 +89,10 @@ struct CreateStreamCommand {
   // The age limit, and the size limit of the whole stream. -1: no limit.
   std::int64_t retention_ms = -1;
   std::int64_t retention_bytes = -1;
-  // A random number that selects one of the reserved ids for the stream.
+  // A random number. Each new stream uses up a range of kIdsPerStream ids, and this number selects
+  // its id in that range, for the reason given at kIdsPerProducer.
   std::uint64_t pick = 0;
+  // Kafka topic settings by name.
   ConfigChanges config{};
   // The user whose shard quota the stream counts against. Empty if no user has created it.
   std::string creator{};
@@ -96,25 +103,33 @@ struct ChangeStreamCommand {
   std::string name;
   std::optional<std::int64_t> retention_ms;
   std::optional<std::int64_t> retention_bytes;
+  // Kafka topic settings by name. A nullopt value resets a setting to its default.
   ConfigChanges config{};
 };
 
-// Payloads of kCommand entries. The caller has checked names and counts (stream_validation.h);
-// apply checks them again.
+// Each encode function returns a command as the payload of a log entry, for the caller to propose.
+// The caller must check names and counts (stream_validation.h); apply() checks them again.
 [[nodiscard]] Payload encode_init_cluster(const InitClusterCommand& command);
 [[nodiscard]] Payload encode_create_stream(const CreateStreamCommand& command);
 [[nodiscard]] Payload encode_change_stream(const ChangeStreamCommand& command);
 [[nodiscard]] Payload encode_delete_stream(std::string_view name);
+// Reserves producer ids for `count` producers; see ProducersAllocated.
 [[nodiscard]] Payload encode_allocate_producers(std::uint32_t count);
+// Adds the node whose data directory is identified by `incarnation`, and assigns it a NodeId.
+// `replaces` names a node with a lost disk whose place the new node takes.
 [[nodiscard]] Payload encode_add_node(NodeIncarnation incarnation, std::optional<NodeId> replaces);
 [[nodiscard]] Payload encode_remove_node(NodeId node);
+// Records the addresses at which a node is reached.
 [[nodiscard]] Payload encode_set_address(const net::NodeRoute& node);
+// Sets whether a node is draining, which means that its replicas are moved to other nodes.
 [[nodiscard]] Payload encode_set_draining(NodeId node, bool draining);
-// Up to kPlacementsPerCommandMax groups.
+// Sets the nodes that should hold the replicas of up to kPlacementsPerCommandMax groups.
 [[nodiscard]] Payload encode_set_replicas(std::span<const GroupReplicas> groups);
-// The new groups are numbered after the existing ones.
+// Adds data groups on the given nodes. The new groups are numbered after the existing ones.
 [[nodiscard]] Payload encode_add_groups(std::span<const GroupReplicas> groups);
 inline constexpr std::size_t kPlacementsPerCommandMax = 1000;
+// Makes the token with this public key the current one, and retires the previous token. A retired
+// token cannot become current again.
 [[nodiscard]] Payload encode_set_token(std::string_view cluster_key);
 
 // Serializes a command as the payload of a log entry.
@@ -157,6 +172,9 @@ class MetaState final : public StateMachine {
  public:
   MetaState();
 
+  // The StateMachine interface. apply() applies one committed entry. take_changes() returns the
+  // key-value pairs changed since its last call, and for_each() visits all pairs. reset() empties
+  // the state, and restore() loads one saved pair.
   Result<void> apply(const Entry& entry) override;
   [[nodiscard]] std::vector<storage::StateWrite> take_changes() override;
   void for_each(const std::function<void(std::string_view key, std::string_view value)>& visit)
@@ -166,23 +184,27 @@ class MetaState final : public StateMachine {
   // Converts metadata restored from a backup into that of a new cluster whose only member is
   // `node`. Ids that the old cluster has allocated since the backup are never reused.
   void rebuild_for_restore(const ClusterId& cluster, const net::NodeRoute& node);
-  // For restores: sets the sections of an existing shard. They must be consecutive.
+  // Sets the sections of an existing shard when a backup is restored. The sections must be
+  // consecutive.
   void set_sections(ShardKey shard, std::vector<net::Section> sections);
 
   // Returns the result of the newest command. Precondition: a command was applied.
   [[nodiscard]] const MetaOutcome& last_outcome() const;
 
-  // Empty before InitCluster is applied.
+  // Returns the cluster's id, or nullopt until InitClusterCommand has been applied.
   [[nodiscard]] const std::optional<ClusterId>& cluster() const { return cluster_; }
   [[nodiscard]] const std::vector<GroupId>& data_groups() const { return data_groups_; }
+  // Returns the nodes of the cluster, and the placement of each group's replicas on them.
   [[nodiscard]] const ClusterMap& map() const { return map_; }
   // Returns whether the token from which this public key is derived is current, retired or unknown.
   [[nodiscard]] TokenState token_state(std::string_view cluster_key) const;
   [[nodiscard]] const UserTable& users() const { return users_; }
+  // Returns the state of shard moves between data groups.
   [[nodiscard]] const MoveTable& moves() const { return moves_; }
   // All stream ids assigned so far are below this.
   [[nodiscard]] StreamId next_stream() const { return next_stream_; }
-  // The newest snapshot; never null.
+  // Returns the current routing table, an immutable copy of the nodes, streams and placements.
+  // Never null.
   [[nodiscard]] std::shared_ptr<const net::RoutingTable> table() const;
   // All producer ids allocated so far are below this.
   [[nodiscard]] ProducerId next_producer() const { return next_producer_; }
@@ -202,7 +224,8 @@ class MetaState final : public StateMachine {
   [[nodiscard]] MetaOutcome set_replicas(const schema::SetReplicas& command);
   [[nodiscard]] MetaOutcome add_groups(const schema::AddGroups& command);
   [[nodiscard]] MetaOutcome set_token(const schema::SetToken& command);
-  // Stores the recovery number of a membership entry.
+  // Stores the recovery number of a membership entry, which increases with each forced recovery
+  // from a lost quorum.
   Result<void> note_recovery(const Entry& entry);
   [[nodiscard]] const net::StreamRoute* find(std::string_view name) const;
   void metadata_changed(StreamId stream);
@@ -215,7 +238,7 @@ class MetaState final : public StateMachine {
 
   std::optional<ClusterId> cluster_;
   std::uint32_t ring_version_ = net::kRingVersion;
-  // Oldest first. The last one is that of the current token.
+  // The public keys of the tokens, oldest first. The last one belongs to the current token.
   std::vector<std::string> cluster_keys_;
   ClusterMap map_;
   std::vector<GroupId> data_groups_;

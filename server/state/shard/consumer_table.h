@@ -3,8 +3,9 @@
 // The replicated state of consumer groups: committed offsets and members.
 //
 // As with Kafka's __consumer_offsets, each consumer group belongs to one shard of an internal
-// stream (kConsumersStream), its home shard. The Raft group that stores that shard (a data group)
-// holds the consumer group in its state machine.
+// stream (kConsumersStream), its home shard. Streams and shards are Kafka's topics and partitions.
+// The Raft group that stores the home shard (a data group) holds the consumer group in its state
+// machine.
 
 #include <cstddef>
 #include <cstdint>
@@ -31,7 +32,8 @@ namespace lignum::server {
 
 // The number of shards of kConsumersStream.
 inline constexpr std::uint32_t kConsumersShards = 16;
-// The first net::kCommandVersion that has the commands below.
+// The first version of the set of replicated commands (net::kCommandVersion) that includes the
+// commands below.
 inline constexpr std::uint32_t kConsumersCommandVersion = 3;
 
 // A consumer group, and the shard that stores it.
@@ -55,23 +57,27 @@ using CommittedOffsets = std::map<ShardKey, Committed>;
 
 // The stored state of a consumer group.
 struct StoredConsumers {
-  // By the id of the stream, so a new stream with an old name has no offsets.
+  // The committed offset of each consumed shard. The key contains the stream's ID, not its name, so
+  // a new stream with an old name has no offsets.
   CommittedOffsets offsets;
   // An encoded schema::ConsumerMembers, as of the last rebalance. Empty if the consumer group has
   // never had members.
   std::string members;
-  // Append time of the last commit or rebalance.
+  // When the leader accepted the last offset commit or rebalance.
   WallTime active{};
   // The approximate size of `offsets`.
   std::size_t offset_bytes = 0;
-  // The first user that has stored something in it. Empty in a cluster without users.
+  // The name of the first user account that stored offsets or members for this consumer group.
+  // Empty in a cluster without users.
   std::string creator{};
   friend bool operator==(const StoredConsumers&, const StoredConsumers&) = default;
 };
 
-// Payloads of kCommand entries; see ConsumerCommand in net/proto/commands.proto. `user` becomes
-// the creator of a consumer group that has none. `shard_bytes_max` is the limit for all consumer
-// groups of the shard; 0 means ConsumerTable::kShardBytesMax.
+// The encode functions return the payload of a Raft entry (ConsumerCommand in
+// net/proto/commands.proto), which takes effect in ConsumerTable::apply(). The first two store
+// committed offsets, and replace StoredConsumers::members. `user` becomes the creator of a consumer
+// group that has none. `shard_bytes_max` is the memory limit for all consumer groups of the home
+// shard; 0 means ConsumerTable::kShardBytesMax.
 [[nodiscard]] Payload encode_commit_offsets(const ConsumerKey& key, const CommittedOffsets& offsets,
                                             const std::string& user = {},
                                             std::size_t shard_bytes_max = 0);
@@ -88,10 +94,11 @@ struct StoredConsumers {
 [[nodiscard]] Payload encode_forget_shards(const ConsumerKey& key,
                                            const std::set<ShardKey>& shards);
 
-// The consumer groups of all shards of a data group: a part of its replicated state.
+// The consumer groups whose home shards one data group stores: a part of its replicated state.
 //
-// Owned by ShardState. Offsets are state, not records, so nothing has to be compacted and a new
-// leader has nothing to load. A command that would exceed a limit has no effect, on all replicas.
+// Owned by ShardState, the data group's state machine. Offsets are state, not records, so nothing
+// has to be compacted and a new leader has nothing to load. A command that would exceed a limit has
+// no effect, on all replicas.
 //
 // Each consumer group is saved as one key-value pair. The key is 't', the stream (u64) and number
 // (u32) of the home shard, and the name; the value is a ConsumersRecord. These keys sort after
@@ -101,41 +108,44 @@ class ConsumerTable {
   // Size limit for the offsets of one consumer group, and separately for its members, so that its
   // key-value pair fits into a snapshot file and a message.
   static constexpr std::size_t kPartBytesMax = std::size_t{4} << 20;
-  // Default memory limit for all consumer groups of one shard. The leader puts its own limit into
-  // each command, so all replicas agree. The consumer groups of one creator may grow only while
-  // they use no more of this limit than remains free, so that one user cannot take all of it (see
-  // net/wire/budget.h).
+  // Default memory limit for all consumer groups of one home shard. The leader puts its own limit
+  // into each command, so all replicas agree. The consumer groups of one creator may grow only
+  // while they use no more of this limit than remains free, so that one user cannot take all of it
+  // (see net/wire/budget.h).
   static constexpr std::size_t kShardBytesMax = std::size_t{16} << 20;
   // The accounted size of an offset, excluding its metadata.
   static constexpr std::size_t kOffsetBytes = 48;
-  // What an offset takes in memory beyond that. It does not count against kPartBytesMax.
+  // The memory that an offset takes in addition to kOffsetBytes. This overhead does not count
+  // against kPartBytesMax.
   static constexpr std::size_t kOffsetOverheadBytes = 64;
 
   using Groups = std::map<ConsumerKey, StoredConsumers>;
 
-  // `append_time` is that of the command's entry.
+  // Applies a committed command. `append_time` is when the leader accepted the command's entry.
   void apply(const schema::ConsumerCommand& command, WallTime append_time);
-  // False if the last command would have exceeded a limit.
+  // False if the last apply() had no effect because its command would have exceeded a limit.
   [[nodiscard]] bool last_fitted() const { return last_fitted_; }
-  // Deletes all consumer groups of a dropped shard.
+  // Deletes all consumer groups whose home shard is `home`, when that shard is deleted.
   void drop(ShardKey home);
 
-  // Null if nothing is stored. Valid until the next change.
+  // Returns null if the consumer group is not stored. The pointer is valid until the table changes.
   [[nodiscard]] const StoredConsumers* find(const ConsumerKey& key) const;
   [[nodiscard]] const Groups& groups() const { return groups_; }
   // The approximate memory of all consumer groups, in bytes.
   [[nodiscard]] std::size_t bytes() const;
 
-  // take_changes() appends the pairs that changed since its last call, and for_each() visits all
-  // pairs. restore() loads one pair and returns the consumer group that it has added.
+  // These save and load the table as the key-value pairs described above. take_changes() appends
+  // the pairs that changed since its last call, and for_each() visits all pairs. restore() loads
+  // one pair and returns the consumer group that it has added.
   void take_changes(std::vector<storage::StateWrite>& writes);
   void for_each(const std::function<void(std::string_view, std::string_view)>& visit) const;
   [[nodiscard]] Result<const Groups::value_type*> restore(std::string_view key,
                                                           std::string_view value);
 
-  // Returns the shard in the key of a pair. Empty if the pair is not of this table.
+  // Returns the home shard in the key of a saved pair, or nullopt if the key is not of this table.
   [[nodiscard]] static std::optional<ShardKey> home_of(std::string_view key);
-  // Returns the value of a pair without the members. Empty if nothing is left.
+  // Returns the value of a saved pair with the members removed, or nullopt if the value has no
+  // offsets or cannot be parsed.
   [[nodiscard]] static std::optional<std::string> without_members(std::string_view value);
 
  private:

@@ -1,11 +1,12 @@
 #pragma once
 
-// Producer state for idempotent appends (KIP-98). Each shard of a ShardState has a ProducerTable,
-// and the leader checks new batches against it (admission.h).
+// Producer state for idempotent appends (KIP-98). Each shard (Kafka's partition) has a
+// ProducerTable in the replicated state (ShardState), and the leader checks new batches against it
+// (admission.h).
 //
-// A session is the state of one producer. A content id is a producer id that is derived from the
-// records of one batch instead of being allocated, so that a repeated request is recognized even if
-// its sender keeps no state.
+// A session is the ProducerState of one producer. To evict a producer is to forget its session. A
+// content id is a producer id that is derived from the records of one batch instead of being
+// allocated, so that a repeated request is recognized even if its sender keeps no state.
 
 #include <algorithm>
 #include <array>
@@ -44,16 +45,18 @@ struct ProducerState {
   // Number of batches remembered. A client has at most this many batches in flight.
   static constexpr std::size_t kBatchesMax = 5;
 
+  // Kafka's producer epoch. Batches with a lower epoch are fenced.
   std::int16_t epoch = 0;
-  // Index of the producer's last entry. Used only in snapshot files for older versions.
+  // The Raft index of the producer's last entry. Kept only so that older versions can read the
+  // snapshot files.
   Index last_index;
-  // Oldest first, at least one.
+  // The producer's latest batches, oldest first. Never empty.
   std::vector<ProducedBatch> batches;
   friend bool operator==(const ProducerState&, const ProducerState&) = default;
 };
 
-// The verdict on a batch: append it, reply with the original's offsets, or refuse it with
-// kOutOfSequence, kUnknownProducer or kProducerFenced.
+// The verdict on a batch: append it, reply with the offsets of the earlier batch that it
+// duplicates, or refuse it with kOutOfSequence, kUnknownProducer or kProducerFenced.
 struct ProducerAccepts {};
 struct ProducerDuplicate {
   ProducedBatch original;
@@ -69,10 +72,11 @@ enum class EvictionRecovery : std::uint8_t {
   kNewEpoch,
 };
 
-// Checks a batch of `records` records against the producer's state. `session` is null if there is
-// none; the id must then be higher than `evicted`, the highest id that the shard has evicted,
-// unless `eviction_recovery` allows its epoch. A batch with a content id is accepted if there is no
-// state, and is a duplicate otherwise.
+// Checks a batch of `records` records against the producer's state. `session` is null if the shard
+// has no state for the producer. The producer's id must then be higher than `evicted`, the highest
+// id that the shard has evicted, unless `eviction_recovery` is kNewEpoch and the producer has
+// raised its epoch. A batch with a content id is accepted if there is no state, and is a duplicate
+// otherwise.
 [[nodiscard]] ProducerVerdict check_producer_batch(
     const ProducerState* session, std::optional<ProducerId> evicted,
     const ProducerInfo& producer_info, std::uint32_t records,
@@ -87,7 +91,7 @@ enum class EvictionRecovery : std::uint8_t {
 //
 // An unknown producer must start at sequence 0, and its id must be higher than every evicted id.
 // The cluster allocates ids in ascending order, so a producer with a lower id may have been
-// evicted. It is refused with kUnknownProducer and requests a new id
+// evicted. Such a producer is refused with kUnknownProducer and requests a new id
 // (docs/design/0006-evicted-producers.md).
 //
 // Content ids have separate entries, with one batch each, and a separate limit, so that they evict
@@ -96,7 +100,7 @@ class ProducerTable {
  public:
   // Maximum number of producers per shard. Above it, the least recently used one is evicted.
   static constexpr std::size_t kSessionsMax = 10'000;
-  // The same for content ids.
+  // Maximum number of content ids per shard, evicted in the same way.
   static constexpr std::size_t kContentsMax = 2'000;
 
   // `sessions_max` is at least 1 and must be the same on all replicas for the lifetime of the
@@ -105,19 +109,23 @@ class ProducerTable {
       : producers_{.sessions_max = sessions_max},
         contents_{.sessions_max = std::min(sessions_max, kContentsMax)} {}
 
+  // Returns the state of a producer or content id, or null if it is not remembered.
   [[nodiscard]] const ProducerState* find(ProducerId id) const;
   // Number of producers that are remembered, without content ids.
   [[nodiscard]] std::size_t size() const { return producers_.by_offset.size(); }
+  // Returns all remembered states, including those of content ids.
   [[nodiscard]] const std::map<ProducerId, ProducerState>& sessions() const { return sessions_; }
-  // The highest id of a producer that was ever evicted. Empty if none was.
+  // The highest id of a producer that was ever evicted, or nullopt if none was.
   [[nodiscard]] std::optional<ProducerId> evicted() const { return evicted_; }
 
-  // Records an applied batch. Returns the producer that was evicted for it, if any.
+  // Records a batch that was applied at the Raft index `index`. Returns the producer that was
+  // evicted for it, if any.
   std::optional<ProducerId> record(const ProducerInfo& producer_info, const ProducedBatch& batch,
                                    Index index);
-  // Adds a producer from a checkpoint or snapshot file. Fails with kCorrupt if its id or its last
-  // batch is already present, or the table is full.
+  // Adds a producer while the table is loaded from a saved copy of the state. Fails with kCorrupt
+  // if its id or its last batch is already present, or the table is full.
   Result<void> restore(ProducerId id, ProducerState session);
+  // Sets evicted() while the table is loaded from a saved copy of the state.
   void restore_evicted(std::optional<ProducerId> evicted) { evicted_ = evicted; }
   // Evicts every producer.
   void evict_all();

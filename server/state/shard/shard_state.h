@@ -2,12 +2,13 @@
 
 // The commands and the replicated state machine of a data group, a Raft group that stores shards of
 // many streams. The records stay in the log; this state holds each shard's offsets, retention and
-// producers.
+// producers. Streams and shards are Kafka's topics and partitions. A ShardKey in this file
+// identifies one section of a shard (net/routing/sections.h).
 //
 // A section is the contiguous offset range of a shard that one Raft group stores; moving the shard
-// to another group seals the section and starts a new one. The old group applies SealShard, and the
-// new one TakeShard. An append time is the time at which the leader accepted an entry. A shard's
-// hash chain is a running hash over its batches.
+// to another group seals the section, which closes it to appends, and starts a new one. The old
+// group applies SealShard, and the new one TakeShard. An append time is the time at which the
+// leader accepted an entry. A shard's hash chain is a running hash over its batches.
 
 #include <cstddef>
 #include <cstdint>
@@ -61,6 +62,7 @@ struct Shard {
   WallTime last_append{};
   std::int64_t retention_ms = -1;
   std::int64_t retention_bytes = -1;
+  // The idempotent producers and their last batches, by which duplicates are detected.
   ProducerTable producers;
   // The first offset of the section, even if that record was deleted. The section's records were
   // appended after the time `after`, and those of older sections before it.
@@ -71,33 +73,46 @@ struct Shard {
   // The most by which a producer's timestamp has been ahead of its batch's append time, in this
   // section or an older one.
   Duration event_time_lead{};
-  // Set once this section is sealed. The successor begins at `next`, unless a forced recovery from
-  // a lost quorum has lost the records in between.
+  // The next section, set once this one is sealed. The successor begins at `next`, unless a forced
+  // recovery from a lost quorum has lost the records in between.
   std::optional<net::Section> successor{};
   friend bool operator==(const Shard&, const Shard&) = default;
 };
 
-// Payloads of kCommand entries.
+// Each encode function returns a command as the payload of a log entry, for the caller to propose.
+// OpenShard is described at ShardSettings.
 [[nodiscard]] Payload encode_open_shard(const ShardSettings& settings);
+// Deletes the shard from this group.
 [[nodiscard]] Payload encode_drop_shard(ShardKey shard);
+// Trims the shard, which deletes its records below `start`.
 [[nodiscard]] Payload encode_trim_shard(ShardKey shard, Offset start);
+// Seals the section and names `to` as the group that stores the next one.
 [[nodiscard]] Payload encode_seal_shard(ShardKey shard, GroupId to);
+// Seals the section again, with the successor that the cluster metadata lists. Used after a
+// recovery from a lost quorum has lost the original seal.
 [[nodiscard]] Payload encode_seal_shard(ShardKey shard, const net::Section& known_successor);
 // Opens `shard` where the sealed section `before` ends, with that section's retention and
 // producers. `after` is the append time of the seal. The payload has at most 3 MB.
 [[nodiscard]] Payload encode_take_shard(ShardKey shard, const Shard& before, WallTime after);
 // Deletes the producers of a sealed section, once the next section has taken them over.
 [[nodiscard]] Payload encode_forget_producers(ShardKey shard);
-// Sets ShardState::compared().
+// Sets ShardState::compared() to `recovery`.
 [[nodiscard]] Payload encode_compared(std::uint64_t recovery);
-// These update AppendAges, which tracks the age of records for retention. They record, in this
-// order: how old the records so far are, that the group had an outage, and how long the outage was.
+// The next three commands update AppendAges, which measures the age of records for retention in
+// confirmed time: the time for which the group has run, by monotonic clocks. `wall_ahead` is the
+// wall clock minus confirmed time.
+//
+// Records that all records up to an append time existed at a confirmed time.
 [[nodiscard]] Payload encode_note_age(const AgeNote& note, Duration wall_ahead);
+// Records a gap: an outage of unknown length after the records that `note` covers.
 [[nodiscard]] Payload encode_note_gap(const AgeNote& note);
+// Ends the gap. Its length is the amount by which `wall_ahead` has grown across the outage.
 [[nodiscard]] Payload encode_close_gap(Duration wall_ahead);
-// The lowest command version (net::kCommandVersion) of a replica that understands the command.
+// Returns the lowest command version (net::kCommandVersion) that a replica needs to apply the
+// command. The version rises whenever a release adds commands.
 [[nodiscard]] std::uint32_t version_of_shard_command(Bytes payload);
-// Returns the shard that this payload trims, drops, seals or takes. Empty for other commands.
+// Returns the shard that this payload trims, drops, seals or takes. Returns nullopt for other
+// commands.
 [[nodiscard]] std::optional<ShardKey> shard_of_command(Bytes payload);
 
 // The state machine of a data group: the applied state of its shards.
@@ -108,9 +123,13 @@ struct Shard {
 // offset by the record count. If a batch does not start at the shard's next offset, apply() fails
 // with kCorrupt and the replica halts (invariant A1).
 //
-// Key-value pairs (server/base/state_machine.h): "ages" -> AgeRecord, "compared" -> decimal number,
-// "s" stream shard -> ShardRecord, "s" stream shard producer -> ProducerRecord
-// (shard_state_codec.h), and those of consumer_table.h.
+// The state is saved as these key-value pairs (shard_state_codec.h), plus those of the consumer
+// groups (consumer_table.h):
+//
+//     "ages"                            AgeRecord
+//     "compared"                        a decimal number
+//     "s" + stream + shard              ShardRecord
+//     "s" + stream + shard + producer   ProducerRecord
 class ShardState final : public StateMachine {
  public:
   // Limit for the shards of one group. Further OpenShard commands are refused before they are
@@ -121,6 +140,9 @@ class ShardState final : public StateMachine {
   explicit ShardState(std::size_t sessions_max = ProducerTable::kSessionsMax)
       : sessions_max_(sessions_max) {}
 
+  // The StateMachine interface. apply() applies one committed entry. take_changes() returns the
+  // key-value pairs changed since its last call, and for_each() visits all pairs. reset() empties
+  // the state, and restore() loads one saved pair.
   Result<void> apply(const Entry& entry) override;
   [[nodiscard]] std::vector<storage::StateWrite> take_changes() override;
   void for_each(const std::function<void(std::string_view key, std::string_view value)>& visit)
@@ -132,15 +154,17 @@ class ShardState final : public StateMachine {
   [[nodiscard]] const Shard* find(ShardKey key) const;
   [[nodiscard]] const std::map<ShardKey, Shard>& shards() const { return shards_; }
   [[nodiscard]] const AppendAges& ages() const { return ages_; }
+  // Returns the offsets and members of the Kafka consumer groups that this group stores.
   [[nodiscard]] const ConsumerTable& consumers() const { return consumers_; }
-  // The number of the last lost-quorum recovery after which the group has compared its sections
-  // with the cluster metadata.
+  // Forced recoveries from a lost quorum are numbered, and each may lose a seal. Returns the number
+  // of the last recovery after which the group has compared its sections with the cluster metadata
+  // to restore such seals.
   [[nodiscard]] std::uint64_t compared() const { return compared_; }
   // Validates a TakeShard from another node. Returns the section that it opens, and the time that
   // its entry's append time must exceed. Fails with kInvalidArgument if apply() would fail.
   [[nodiscard]] Result<std::pair<ShardKey, WallTime>> check_take(Bytes payload) const;
   // Append time of the newest applied batch of any shard, or of a later change to a consumer group,
-  // because those also expire. Empty if there was none.
+  // because consumer groups also expire. Returns nullopt if there was neither.
   [[nodiscard]] std::optional<WallTime> newest_batch() const { return newest_batch_; }
 
  private:

@@ -26,15 +26,17 @@ namespace lignum::server::http {
 // The labels of a series: names and values, sorted by name. No value is empty.
 using SeriesLabels = std::vector<std::pair<std::string, std::string>>;
 
-// The value of __error__ if `unwrap` cannot convert its label.
+// The value that a line's __error__ label gets if `unwrap` cannot convert a label to a number.
 inline constexpr std::string_view kUnwrapError = "SampleExtractionErr";
 
-// by (a, b) and without (a, b); also on (a, b) and ignoring (a, b).
+// A selection of labels: the clause `by (a, b)` or `without (a, b)` of an aggregation, or `on (a,
+// b)` or `ignoring (a, b)` of a binary operation.
 struct LokiGrouping {
   std::vector<std::string> labels;
   // If true, all labels except `labels` are used.
   bool without = false;
 
+  // True if the selection includes `label`.
   [[nodiscard]] bool keeps(std::string_view label) const;
 };
 
@@ -47,9 +49,11 @@ struct LogRange {
   // range is 0 if the text has none; the offset may be negative.
   Duration range{};
   Duration offset{};
-  // The label that the stages convert into LokiRow::number. Empty without `unwrap`.
+  // The name of the label whose value the pipeline converts into the line's number
+  // (LokiRow::number). It is the empty string if the query has no `unwrap`.
   std::string unwrap;
-  // The labels to which the selector gives one value.
+  // The labels that the selector fixes to one value, such as app="shop". They become the labels of
+  // the result of absent_over_time.
   SeriesLabels selector_labels;
   // Whether the pipeline has a label filter, and whether it has one on __error__.
   bool filters_labels = false;
@@ -80,15 +84,15 @@ struct RangeAggregation {
   LogRange source;
   // The first argument of quantile_over_time.
   double quantile = 0;
-  // The function's own grouping, or that of a `sum` around it. If empty, there is one series for
-  // each set of labels.
+  // The function's own grouping, or that of an enclosing `sum` that the parser has moved here. If
+  // nullopt, there is one series for each set of labels.
   std::optional<LokiGrouping> by;
 };
 
 // A number, or vector(number).
 struct MetricConstant {
   double value = 0;
-  // One series without labels, instead of a scalar.
+  // True for vector(number), which is one series without labels instead of a scalar.
   bool is_vector = false;
 };
 
@@ -133,16 +137,19 @@ struct BinaryOperation {
     kModulo,
     kPower,
   };
-  // The side on which several series may match one of the other side.
+  // The operand of which several series may match one series of the other operand: kLeft for
+  // group_left, kRight for group_right, and kNeither for one-to-one matching.
   enum class Many : std::uint8_t { kNeither, kLeft, kRight };
 
   Operator op = Operator::kAdd;
-  // `bool`: a comparison yields 0 or 1 instead of dropping series.
+  // True with the `bool` modifier, with which a comparison yields 0 or 1 instead of dropping
+  // series.
   bool returns_bool = false;
   // The labels in which two series must agree.
   LokiGrouping matching = {.labels = {}, .without = true};
   Many many = Many::kNeither;
-  // group_left (a, b): the labels that are copied from the other side.
+  // The labels listed in group_left (a, b) or group_right (a, b). They are copied into the result
+  // from the operand that `many` does not name.
   std::vector<std::string> included = {};
 
   [[nodiscard]] bool is_set_operation() const { return op <= Operator::kUnless; }
@@ -167,11 +174,11 @@ struct MetricExpression {
   std::variant<MetricConstant, RangeAggregation, VectorAggregation, BinaryOperation,
                LabelReplacement>
       node;
-  // Two for a BinaryOperation, at most one of them a scalar; one for a VectorAggregation and a
-  // LabelReplacement, never a scalar.
+  // The children of the node. A BinaryOperation has two, of which at most one is a scalar. A
+  // VectorAggregation or LabelReplacement has one, which is never a scalar. Other nodes have none.
   std::vector<MetricExpression> operands = {};
 
-  // The value, if the expression is only a number.
+  // Returns the value if the expression is only a number, and nullopt otherwise.
   [[nodiscard]] std::optional<double> scalar() const {
     const auto* const constant = std::get_if<MetricConstant>(&node);
     if (constant == nullptr || constant->is_vector) return std::nullopt;

@@ -1,10 +1,12 @@
 #pragma once
 
-// Computes one range aggregation of LogQL, such as rate(...[5m]), from lines in any order.
+// Computes one range aggregation of LogQL (Grafana Loki's query language), such as rate(...[5m]),
+// from lines in any order.
 //
 // The query's handler (loki/metric_query.h) feeds in the matching lines, and evaluation.h combines
 // the results. A point is one of the times at which the query is evaluated; a series is the
-// sequence of values for one set of labels.
+// sequence of values for one set of labels. The range of a point is the time window that ends at it
+// ([5m] above). A sample is the number that one log line contributes.
 
 #include <cstddef>
 #include <cstdint>
@@ -41,16 +43,18 @@ struct MetricSteps {
 
 // A query that exceeds these limits is refused; results are never truncated.
 struct MetricLimits {
-  // Per series, as in Loki.
+  // The maximum number of points per series, as in Loki.
   std::size_t points_max = 11'000;
-  // Charged for the labels, samples and points of all parts of the query, until the request ends.
+  // The request's memory budget. It is charged for the labels, samples and points of all parts of
+  // the query, until the request ends.
   net::MemoryMeter* memory = &net::MemoryMeter::unlimited();
   // Limits CPU time. Reading one sample to compute one point is a visit, so a sample is visited
   // once for each point whose range includes it. Counts of lines and bytes need no visits.
   std::uint64_t visits_max = 2'000'000'000;
 };
 
-// The value of one series at one point. Equal labels have the same address.
+// The value of one series at one point. `labels` comes from MetricArena::intern(), so equal label
+// sets can be compared by pointer.
 struct MetricSample {
   const SeriesLabels* labels = nullptr;
   double value = 0;
@@ -61,14 +65,16 @@ using MetricVector = std::vector<MetricSample>;
 using MetricMatrix = std::vector<MetricVector>;
 
 // Owns the label sets of one query, and enforces its limits. Used by one thread. Its methods fail
-// with kInvalidArgument when a limit is exceeded, or as MemoryMeter::add().
+// with kInvalidArgument when a limit is exceeded, or with the error of MemoryMeter::add() when
+// memory is short.
 class MetricArena {
  public:
   explicit MetricArena(const MetricLimits& limits) : limits_(limits) {}
 
   // Returns the only copy of these labels, which lives as long as the arena.
   [[nodiscard]] Result<const SeriesLabels*> intern(SeriesLabels labels);
-  // These two count towards MetricLimits::memory and MetricLimits::visits_max.
+  // charge_memory() counts `bytes` towards MetricLimits::memory, and charge_visits() counts
+  // `samples` visits towards MetricLimits::visits_max.
   [[nodiscard]] Result<void> charge_memory(std::size_t bytes);
   [[nodiscard]] Result<void> charge_visits(std::size_t samples);
   [[nodiscard]] net::MemoryMeter& memory() const { return *limits_.memory; }
@@ -92,6 +98,7 @@ struct NumberSummary {
   [[nodiscard]] static NumberSummary of(double number) {
     return {.count = 1, .sum = number, .least = number, .most = number};
   }
+  // Makes this the summary of both sets of numbers.
   void merge(const NumberSummary& other);
 };
 
@@ -105,11 +112,13 @@ class RangeSamples {
   // `aggregation` and `arena` outlive this object.
   RangeSamples(const RangeAggregation& aggregation, const MetricSteps& steps, MetricArena& arena);
 
-  // Runs the stages of `lines` on a record that has passed the nodes' filter (LokiQuery::query),
-  // and adds the result. Fails with kInvalidArgument if the line ends up with an __error__ label
-  // that the query does not handle, or if a limit is exceeded.
+  // Runs the pipeline stages of the log query `lines` (such as `| json`) on one record, and adds
+  // the resulting sample. The record must already match LokiQuery::query, the part of the query
+  // that the storage nodes evaluate. Fails with kInvalidArgument if the line ends up with an
+  // __error__ label that the query does not handle, or if a limit is exceeded.
   [[nodiscard]] Result<void> add(const LokiQuery& lines, const ReadRecord& record);
-  // Adds a number of lines with these labels. Only for functions that count lines.
+  // Adds `lines` lines that have this timestamp and these labels, without their text. Only for
+  // functions that count lines.
   [[nodiscard]] Result<void> add(WallTime time, const LokiLabels& labels, std::uint64_t lines);
   // Computes all points. A series has no value at a point whose range has none of its lines. Call
   // it once.
@@ -133,7 +142,7 @@ class RangeSamples {
     TimedNumber chosen = {};
   };
   struct Series {
-    // By begin + end, which grows with time.
+    // Keyed by Slice::begin + Slice::end, which grows with time.
     std::map<std::size_t, Slice> slices;
     std::vector<TimedNumber> numbers;
   };
