@@ -2,7 +2,7 @@ add_subdirectory(bench)
 
 # Suggestions for mistyped commands and flags, which jepsen also uses.
 lignum_library(lignum_words FRONT_END
-  SOURCES config/suggestions.cc
+  SOURCES config/usage_errors.cc
   PUBLIC lignum_base PRIVATE lignum_text CLI11::CLI11 fmt::fmt)
 
 # logctl: everything but main is a library, so that tests link it.
@@ -17,23 +17,23 @@ lignum_library(lignum_cli FRONT_END
     program.cc
     agent/agent.cc
     agent/file_discovery.cc
-    agent/file_set.cc
+    agent/followed_file_set.cc
     agent/follow_state.cc
     agent/followed_file.cc
     agent/journal_file.cc
     agent/journal_record.cc
-    agent/journal_set.cc
+    agent/journal_follower.cc
     agent/log_file.cc
-    agent/sent_records.cc
+    agent/sent_record_recovery.cc
     append/append_report.cc
-    append/append_stream.cc
+    append/destination_stream.cc
     config/cluster_access.cc
     config/contexts.cc
     config/flag_value.cc
     config/text_file.cc
     input/input_file.cc
     input/multiline.cc
-    input/record_lines.cc
+    input/multiline_assembler.cc
     output/exit_code.cc
     output/record_printer.cc
     output/terminal.cc

@@ -18,7 +18,7 @@
 #include "cli/commands/completion.h"
 #include "cli/config/completion.h"
 #include "cli/config/global_flags.h"
-#include "cli/config/suggestions.h"
+#include "cli/config/usage_errors.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 

@@ -11,37 +11,37 @@ lignum_library(lignum_explore
 # The history checker. Independent of the code that it checks.
 lignum_library(lignum_check
   SOURCES check/final_log.cc check/history.cc
-          check/history_text.cc check/history_tokens.cc check/log_check.cc
-          check/order_sweep.cc check/reader_check.cc check/violation.cc
+          check/history_text.cc check/history_tokens.cc check/linearizability_checker.cc
+          check/real_time_order_check.cc check/reader_check.cc check/violation.cc
   PUBLIC lignum_base)
 
 # The deterministic cluster simulator.
 lignum_library(lignum_simulator
-  SOURCES sim/nemesis/clock_skew.cc sim/checker/audit.cc sim/workload/invalid_batch.cc
+  SOURCES sim/nemesis/clock_skew.cc sim/checker/final_check.cc sim/workload/invalid_batch.cc
     sim/nemesis/membership_churn.cc sim/nemesis/log_corruption.cc
     sim/workload/retention_workload.cc sim/nemesis/sim_nemesis.cc
     sim/workload/placement_workload.cc sim/nemesis/node_file_corruption.cc
     sim/nemesis/partitions.cc sim/checker/message_invariants.cc sim/nemesis/quorum_loss.cc
     sim/nemesis/buggify_plan.cc sim/workload/record_registry.cc sim/checker/replica_log.cc
-    sim/nemesis/rollback.cc sim/nemesis/resource_faults.cc sim/run.cc sim/run_plan.cc
+    sim/nemesis/data_directory_rollback.cc sim/nemesis/resource_faults.cc sim/run.cc sim/run_plan.cc
     sim/checker/safety_checks.cc sim/shrink.cc sim/env/sim_client.cc sim/env/sim_network.cc
-    sim/env/sim_node.cc sim/env/sim_env.cc sim/env/sim_server.cc sim/checker/state_checks.cc
+    sim/env/sim_node.cc sim/env/sim_env.cc sim/env/sim_server.cc sim/checker/determinism_checks.cc
     sim/checker/tail_order_checker.cc sim/workload/auth_workload.cc sim/workload/client_workload.cc
-    sim/workload/trim_workload.cc sim/workload/workload.cc sim/env/world.cc
-    sim/workload/backup_workload.cc sim/workload/move_workload.cc
+    sim/workload/deletion_workload.cc sim/workload/workload.cc sim/env/world.cc
+    sim/workload/backup_workload.cc sim/workload/shard_move_workload.cc
     sim/workload/resuming_reader.cc sim/workload/client_workload_reads.cc
   PUBLIC lignum_sim lignum_check lignum_restore lignum_service lignum_wire lignum_peer
     lignum_client lignum_routing lignum_formats fmt::fmt)
 
 # Child process control, shared with the tests.
 lignum_library(lignum_processes
-  SOURCES live/node.cc live/process.cc
+  SOURCES live/logd_process.cc live/process.cc
   PUBLIC lignum_base)
 
 # Fault injection into clusters of real processes.
 lignum_library(lignum_live
-  SOURCES live/metadata_faults.cc live/corruption.cc live/fault.cc live/fault_plan.cc
-    live/live_nemesis.cc live/live_run.cc live/devices.cc live/pipe_workload.cc live/reader.cc
+  SOURCES live/admin_operations.cc live/corruption.cc live/fault.cc live/fault_plan.cc
+    live/live_nemesis.cc live/live_run.cc live/disk_and_network.cc live/logctl_append_client.cc live/reader.cc
     live/recorder.cc live/sandbox.cc live/live_cluster.cc live/workload.cc
     live/live_command.cc
   PUBLIC lignum_processes lignum_check lignum_client lignum_routing
@@ -55,7 +55,7 @@ set_target_properties(lignum_faults PROPERTIES
 
 # Runs seeds in subprocesses and reports the results.
 lignum_library(lignum_runs
-  SOURCES seed_runner.cc seed_report.cc single_run.cc
+  SOURCES seed_runner.cc seed_report.cc run_in_subprocess.cc
   PUBLIC lignum_simulator)
 
 # The HTML report of a live run.

@@ -23,13 +23,13 @@
 #include <vector>
 
 #include "jepsen/mutants/mutant_list.h"
+#include "jepsen/run_in_subprocess.h"
 #include "jepsen/seed_report.h"
 #include "jepsen/sim/env/world.h"
 #include "jepsen/sim/run.h"
 #include "jepsen/sim/run_plan.h"
 #include "jepsen/sim/shrink.h"
 #include "jepsen/sim/workload/workload.h"
-#include "jepsen/single_run.h"
 #include "raft/base/check.h"
 #include "raft/base/time.h"
 

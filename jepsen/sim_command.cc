@@ -20,16 +20,16 @@
 #include <vector>
 
 #include <fmt/format.h>
-#include "cli/config/suggestions.h"
-#include "jepsen/check/log_check.h"
+#include "cli/config/usage_errors.h"
+#include "jepsen/check/linearizability_checker.h"
 #include "jepsen/explore/model_checker.h"
 #include "jepsen/live/live_command.h"
 #include "jepsen/mutants/find_mutant.h"
 #include "jepsen/mutants/mutant.h"
+#include "jepsen/run_in_subprocess.h"
 #include "jepsen/seed_report.h"
 #include "jepsen/seed_runner.h"
 #include "jepsen/sim/run_plan.h"
-#include "jepsen/single_run.h"
 
 namespace lignum::jepsen {
 

@@ -33,7 +33,7 @@ lignum_schema_library(lignum_peer_schema peer)
 lignum_library(lignum_tls
   SOURCES
     tls/cluster_keys.cc
-    wire/login.cc
+    wire/client_credentials.cc
     tls/tls_engine.cc
     tls/tls_session.cc
   PUBLIC lignum_base
@@ -41,15 +41,15 @@ lignum_library(lignum_tls
 
 lignum_library(lignum_wire
   SOURCES
-    wire/budget.cc
+    wire/resource_budget.cc
     wire/buffers.cc
     wire/protocol_detector.cc
-    wire/login_slots.cc
+    wire/unauthenticated_limits.cc
     wire/memory_meter.cc
-    wire/message.cc
+    wire/message_framing.cc
     wire/rpc_session.cc
     wire/server_session.cc
-    wire/session_account.cc
+    wire/session_resources.cc
     wire/cluster_lineage.cc
   PUBLIC lignum_base lignum_wire_schema lignum_tls
   PRIVATE lignum_formats fmt::fmt)
@@ -57,8 +57,8 @@ lignum_library(lignum_wire
 # Messages between nodes.
 lignum_library(lignum_peer
   SOURCES
-    peer/peer_fields.cc
-    peer/raft_codec.cc
+    peer/peer_field_codec.cc
+    peer/peer_codec.cc
     peer/non_raft_codec.cc
   PUBLIC lignum_wire lignum_raft
   PRIVATE lignum_peer_schema lignum_formats)
@@ -66,9 +66,9 @@ lignum_library(lignum_peer
 lignum_library(lignum_rpc
   SOURCES
     rpc/connection.cc
-    rpc/reactors.cc
+    rpc/event_loop_pool.cc
     rpc/rpc_server.cc
-    rpc/turn_scheduler.cc
+    rpc/fair_cpu_scheduler.cc
     tls/tls_server.cc
     rpc/listener.cc
   PUBLIC lignum_wire Boost::headers Threads::Threads
@@ -95,7 +95,7 @@ lignum_library(lignum_client
     client/producer/producer_shard.cc
     client/proto_convert.cc
     client/routing_cache.cc
-    client/tail/client_tail.cc
+    client/tail/blocking_tail.cc
     client/tail/tail_cursor.cc
     client/tail/tail_group_reads.cc
     client/tail/tail_merge.cc
@@ -134,7 +134,7 @@ lignum_library(lignum_tail
     client/tail/pattern_tail.cc
     client/tail/count_table.cc
     client/tail/reverse_tail.cc
-    client/tail/search_hint.cc
+    client/tail/missing_field_hints.cc
     client/tail/stream_selector.cc
     client/tail/time_buckets.cc
   PUBLIC lignum_client lignum_text lignum_wire Boost::json
@@ -151,13 +151,13 @@ lignum_library(lignum_cluster_view
 lignum_library(lignum_backup
   SOURCES
     client/backup/verify.cc
-    client/backup/expiry.cc
+    client/backup/backup_retention.cc
     client/backup/repository.cc
     client/backup/backup_crypto.cc
     client/backup/backup_job.cc
     client/backup/bundle.cc
     client/backup/cluster_reader.cc
-    client/backup/group_copy.cc
+    client/backup/raft_group_backup.cc
   PUBLIC lignum_base lignum_schema lignum_wire_schema lignum_formats
   PRIVATE lignum_tls fmt::fmt OpenSSL::Crypto)
 
@@ -200,8 +200,8 @@ foreach(header
     raft/base/time.h
     raft/base/types.h
     storage/format/level.h
-    storage/format/read_record.h
-    storage/query/counts.h)
+    storage/format/decoded_record.h
+    storage/query/count_types.h)
   get_filename_component(directory ${header} DIRECTORY)
   install(FILES ${PROJECT_SOURCE_DIR}/${header}
     DESTINATION include/lignum/${directory} COMPONENT client)

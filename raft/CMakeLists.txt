@@ -6,7 +6,7 @@ lignum_library(lignum_raft
     commitment.cc
     config_history.cc
     core.cc
-    describe.cc
+    debug_format.cc
     election.cc
     invariants.cc
     leader.cc
@@ -19,6 +19,6 @@ lignum_library(lignum_raft
     quorum.cc
     read_tracker.cc
     reconfiguration.cc
-    recovery.cc
+    quorum_loss_recovery.cc
     write_tracker.cc
   PUBLIC lignum_base)

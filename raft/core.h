@@ -13,7 +13,7 @@
 // Source: D. Ongaro, "Consensus: Bridging Theory and Practice" (2014), cited as "thesis".
 // docs/raft.md maps its sections to the functions here and lists every deviation.
 //
-// One addition is quorum-loss recovery (recovery.h), in which an operator forces a new
+// One addition is quorum-loss recovery (quorum_loss_recovery.h), in which an operator forces a new
 // configuration on a group that has lost its majority. Recoveries are numbered, and every message
 // carries the latest number that its sender has seen.
 

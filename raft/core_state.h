@@ -8,7 +8,7 @@
 // The host is the code that owns the Core and performs its I/O, which the Core requests in Output
 // values. Time is counted in ticks, which the host supplies. "Thesis" is Ongaro's Raft
 // dissertation. A quorum-loss recovery is an operator's forced reconfiguration of a group that has
-// lost its majority (raft/recovery.h); recoveries are numbered.
+// lost its majority (raft/quorum_loss_recovery.h); recoveries are numbered.
 
 #include <cstddef>
 #include <cstdint>

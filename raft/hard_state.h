@@ -15,9 +15,9 @@ struct HardState {
   Term term;
   std::optional<ReplicaId> vote;
   // A quorum-loss recovery is an operator's forced reconfiguration of a group that has lost its
-  // majority (raft/recovery.h); recoveries are numbered. This is the latest number that this
-  // replica has seen, and at least the number in its configuration. Messages with a lower number
-  // are ignored permanently.
+  // majority (raft/quorum_loss_recovery.h); recoveries are numbered. This is the latest number that
+  // this replica has seen, and at least the number in its configuration. Messages with a lower
+  // number are ignored permanently.
   std::uint64_t recovery = 0;
   friend bool operator==(const HardState&, const HardState&) = default;
 };

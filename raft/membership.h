@@ -37,7 +37,7 @@ struct Membership {
   // If set, the leader leaves the joint configuration automatically once it is committed.
   bool auto_leave = false;
   // Incremented by each quorum-loss recovery, in which an operator forces a new configuration on a
-  // group that has lost its majority (recovery.h).
+  // group that has lost its majority (quorum_loss_recovery.h).
   std::uint64_t recovery = 0;
 
   [[nodiscard]] bool joint() const { return !outgoing.empty(); }

@@ -1,7 +1,7 @@
 #pragma once
 
 // The Raft RPCs as plain values. Core (raft/core.h), the Raft protocol logic of one replica,
-// produces and consumes them, and net/peer/raft_codec.h encodes them. "Thesis" is Ongaro's
+// produces and consumes them, and net/peer/peer_codec.h encodes them. "Thesis" is Ongaro's
 // dissertation (2014).
 //
 // Every RPC carries the sender's term. Every reply identifies its request (by candidacy, by session
@@ -137,8 +137,8 @@ struct Message {
   ReplicaId from;
   ReplicaId to;
   // A quorum-loss recovery is an operator's forced reconfiguration of a group that has lost its
-  // majority (raft/recovery.h); recoveries are numbered. This is the latest number that the sender
-  // has seen. A receiver that knows a higher number ignores the message.
+  // majority (raft/quorum_loss_recovery.h); recoveries are numbered. This is the latest number that
+  // the sender has seen. A receiver that knows a higher number ignores the message.
   std::uint64_t recovery = 0;
   MessageBody body;
 };

@@ -15,8 +15,8 @@ lignum_library(lignum_state
     state/meta/stream_size_retention.cc
     base/stream_validation.cc
     state/meta/user_table.cc
-    state/shard/admission.cc
-    state/shard/append_ages.cc
+    state/shard/append_admission.cc
+    state/shard/record_age_tracker.cc
     state/shard/consumer_table.cc
     state/shard/producer_table.cc
     state/shard/retention.cc
@@ -27,40 +27,40 @@ lignum_library(lignum_state
 lignum_library(lignum_group
   SOURCES
     base/halted_error.cc
-    base/pending_counts.cc
+    base/pending_request_counts.cc
     base/state_machine.cc
     base/waiters.cc
     consumers/consumer_membership.cc
     consumers/coordinator.cc
-    group/data/change_feed.cc
+    group/data/shard_change_notifier.cc
     group/data/data_group.cc
-    group/data/idle_work.cc
+    group/data/idle_log_maintenance.cc
     group/data/load_meter.cc
     group/data/retention_manager.cc
     group/data/shard_mover.cc
     group/data/shard_reader.cc
     group/group.cc
-    group/group_reader.cc
+    group/group_backup_reader.cc
     group/host/data_directory.cc
     group/host/group_files.cc
     group/host/group_host.cc
     group/host/hosted_group.cc
-    group/host/offline_node.cc
-    group/host/recovery_report.cc
+    group/host/offline_quorum_recovery.cc
+    group/host/quorum_recovery_report.cc
     group/host/replica_reconciler.cc
     group/membership_reconciler.cc
     group/meta/meta_group.cc
     group/meta/replica_allocator.cc
-    group/meta/size_reporter.cc
+    group/meta/size_retention_messenger.cc
     group/router.cc
-    group/stream_sizes.cc
-    replica/catch_up.cc
-    replica/clocks.cc
+    group/size_retention_state.cc
+    replica/catch_up_reader.cc
+    replica/append_time_clocks.cc
     replica/disk_space_guard.cc
     replica/disk_watchdog.cc
     replica/housekeeper.cc
     replica/initial_state.cc
-    replica/leadership.cc
+    replica/leadership_transfer.cc
     replica/log_writer.cc
     replica/repair/log_repairer.cc
     replica/repair/log_scrubber.cc
@@ -78,7 +78,7 @@ lignum_library(lignum_search
   SOURCES
     search/column_counter.cc
     search/field_columns.cc
-    search/collectors.cc
+    search/filter_and_count.cc
     search/index_filter.cc
   PUBLIC lignum_log lignum_query Boost::headers)
 
@@ -93,10 +93,10 @@ lignum_library(lignum_service
     service/consumers.cc
     service/dispatch.cc
     service/forward.cc
-    service/loads.cc
-    service/node.cc
+    service/load_measurement.cc
+    service/node_handlers.cc
     service/quota.cc
-    service/read.cc
+    service/read_helpers.cc
     service/authorization.cc
     service/search.cc
     service/shard_section_routing.cc
@@ -111,7 +111,7 @@ lignum_library(lignum_kafka
   SOURCES
     kafka/apis.cc
     kafka/consumers.cc
-    kafka/exchange.cc
+    kafka/request_context.cc
     kafka/fetch.cc
     kafka/kafka_session.cc
     kafka/list_offsets.cc
@@ -140,7 +140,7 @@ lignum_library(lignum_http_formats
     http/loki/logql/evaluation.cc
     http/loki/logql/filter.cc
     http/loki/logql/log_query.cc
-    http/loki/logql/parsers.cc
+    http/loki/logql/parser_stages.cc
     http/loki/logql/range_aggregation.cc
     http/loki/logql/stages.cc
     http/loki/logql/template.cc
@@ -156,7 +156,7 @@ lignum_library(lignum_peers
   SOURCES
     peer/address_book.cc
     peer/clock_offset_monitor.cc
-    peer/cluster_links.cc
+    peer/peer_transport.cc
     peer/join.cc
     peer/inbound_session.cc
     peer/peer_link.cc
@@ -167,7 +167,7 @@ lignum_library(lignum_peers
 # Streams over HTTP: a client of the cluster within the node.
 lignum_library(lignum_http FRONT_END
   SOURCES
-    http/api/append_records.cc
+    http/api/json_record_input.cc
     http/api/request_appender.cc
     http/api/count_records.cc
     http/exchange.cc
@@ -176,7 +176,7 @@ lignum_library(lignum_http FRONT_END
     http/loki/parameters.cc
     http/loki/loki_reader.cc
     http/api/read_records.cc
-    http/backend.cc
+    http/handler_context.cc
     http/push.cc
     http/query_watchdog.cc
     http/readiness.cc
@@ -185,7 +185,7 @@ lignum_library(lignum_http FRONT_END
     http/api/streams.cc
     http/tenants.cc
     http/transport.cc
-    http/user_client.cc
+    http/authorized_client.cc
     http/worker_pool.cc
     http/http_server.cc
     http/connection.cc
@@ -242,9 +242,9 @@ lignum_library(lignum_app FRONT_END
     app/front_ends.cc
     process/credentials.cc
     app/startup.cc
-    process/supervisor.cc
+    process/supervisor_interface.cc
     app/recover_command.cc
-    process/resources.cc
+    process/resource_limits.cc
     app/service_handler.cc
   PUBLIC lignum_process lignum_service
   PRIVATE lignum_backup_runner lignum_http lignum_kafka lignum_peers lignum_restore lignum_rpc lignum_text)

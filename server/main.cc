@@ -25,7 +25,7 @@
 #include "server/backup/restore_command.h"
 #include "server/process/asio_env.h"
 #include "server/process/logging.h"
-#include "server/process/supervisor.h"
+#include "server/process/supervisor_interface.h"
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"
 

@@ -28,7 +28,7 @@ lignum_library(lignum_files
     node/leveldb_state_store.cc
     io/posix_file.cc
     node/replica_list.cc
-    io/write_mode.cc
+    io/write_mode_selector.cc
     node/identity_file.cc
     node/snapshot_file.cc
   PUBLIC lignum_formats
@@ -46,9 +46,9 @@ lignum_library(lignum_search_index
 # The segmented, append-only log of a group.
 lignum_library(lignum_log
   SOURCES
-    log/sparse_reader.cc
+    log/retained_entry_reader.cc
     log/log_cleaner.cc
-    log/log_contents.cc
+    log/log_read_path.cc
     log/log_recovery.cc
     log/log_repair.cc
     log/log_replacement.cc
@@ -58,10 +58,10 @@ lignum_library(lignum_log
     log/segment_preallocator.cc
     log/segment_writer.cc
     log/segmented_log.cc
-    log/segment_frames.cc
+    log/segment_frame_scanner.cc
     log/idle_jobs.cc
     log/log_search.cc
-    log/compressed_file.cc
+    log/compressed_segment_file.cc
     log/segment_index.cc
     log/manifest.cc
     log/frame_codec.cc
@@ -91,7 +91,7 @@ lignum_library(lignum_text
 # Extracts levels, timestamps and messages from third-party log formats.
 lignum_library(lignum_parse
   SOURCES
-    parse/container_line.cc
+    parse/container_log_parser.cc
     parse/json_members.cc
     parse/level_parser.cc
     parse/field_mapping.cc
@@ -104,10 +104,10 @@ lignum_library(lignum_parse
 lignum_library(lignum_query
   SOURCES
     query/condition.cc
-    query/counting.cc
-    query/json_text.cc
+    query/count_aggregation.cc
+    query/json_normalization.cc
     query/logfmt.cc
-    query/match_guard.cc
+    query/match_cancellation.cc
     query/parser.cc
     query/phrase.cc
     query/prefilter.cc

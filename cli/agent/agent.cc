@@ -20,15 +20,15 @@
 #include <utility>
 #include <vector>
 
-#include "cli/agent/file_set.h"
 #include "cli/agent/follow_options.h"
 #include "cli/agent/follow_state.h"
 #include "cli/agent/followed_file.h"
-#include "cli/agent/journal_set.h"
-#include "cli/agent/sent_records.h"
+#include "cli/agent/followed_file_set.h"
+#include "cli/agent/journal_follower.h"
+#include "cli/agent/sent_record_recovery.h"
 #include "cli/append/append_options.h"
 #include "cli/append/append_report.h"
-#include "cli/append/append_stream.h"
+#include "cli/append/destination_stream.h"
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
 #include "net/client/client.h"
@@ -213,7 +213,7 @@ class Agent {
   // True until lost positions have been recovered from the log.
   bool positions_lost_;
   FileSet files_;
-  std::optional<JournalSet> journal_;
+  std::optional<JournalFollower> journal_;
   Delivery delivery_;
   // Read, but not sent yet.
   std::deque<FollowedRecord> records_;
@@ -313,7 +313,7 @@ Agent::Agent(Session& session, const FollowOptions& options, const StateFile& fi
   if (!options.journal) return;
   journal_.emplace(
       *options.journal,
-      JournalSet::Start{.tracked_files = state.journals, .from_end = options.from_end},
+      JournalFollower::Start{.tracked_files = state.journals, .from_end = options.from_end},
       [&terminal = session.terminal](const std::string& text) { terminal.status(text); });
 }
 
@@ -460,7 +460,7 @@ void Agent::rewind(const FollowState& state) {
   files_.rewind(positions);
   if (!options_.journal) return;
   journal_.emplace(
-      *options_.journal, JournalSet::Start{.tracked_files = state.journals},
+      *options_.journal, JournalFollower::Start{.tracked_files = state.journals},
       [&terminal = session_.terminal](const std::string& text) { terminal.status(text); });
   files_changed_ = journal_->look(wall_ns()) || files_changed_;
 }
@@ -659,7 +659,7 @@ void Agent::close_quiet_files(Clock::time_point now) {
   if (options_.once && files_.is_short_of_descriptors())
     files_.end_records({.last_line = true}, records_);
   const Delivery::Positions positions = delivery_.positions();
-  for (const std::uint32_t number : files_.close_quiet(now, position_in(positions))) {
+  for (const std::uint32_t number : files_.close_idle_files(now, position_in(positions))) {
     delivery_.forget(number);
   }
 }

@@ -19,13 +19,13 @@
 #include "cli/agent/follow_state.h"
 #include "cli/agent/log_file.h"
 #include "cli/input/multiline.h"
-#include "cli/input/record_lines.h"
+#include "cli/input/multiline_assembler.h"
 #include "net/client/client.h"
 #include "net/client/ingest/item_reader.h"
 #include "net/client/ingest/record_parser.h"
 #include "raft/base/check.h"
 #include "storage/format/record_fields.h"
-#include "storage/parse/container_line.h"
+#include "storage/parse/container_log_parser.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::cli {
@@ -264,7 +264,7 @@ FollowedFile::Progress FollowedFile::read(std::span<char> buffer, Clock::time_po
   caught_up_at_ = now;
   tracked_.seen_ns = seen_ns_;
   if (now - grown_at_ >= kLineEndsAfter) end_record({.last_line = true}, records);
-  lines_.end_quiet(now);
+  lines_.complete_idle_records(now);
   take_joined(records);
   return Progress::kAtEnd;
 }
@@ -284,7 +284,7 @@ void FollowedFile::add_lines(Clock::time_point now, std::deque<FollowedRecord>& 
         now);
     take_joined(records);
   }
-  lines_.end_quiet(now);
+  lines_.complete_idle_records(now);
   take_joined(records);
 }
 
@@ -333,7 +333,7 @@ void FollowedFile::add_record(const ingest::Item& item, const FilePosition& next
   record_begin_ = next.position;
 }
 
-bool FollowedFile::is_saved_in(const LogFile& other) const {
+bool FollowedFile::is_copied_to(const LogFile& other) const {
   return tracked_.trace.end > 0 && other.holds(tracked_.trace) && !file_.holds(tracked_.trace);
 }
 

@@ -19,7 +19,7 @@
 #include "cli/agent/follow_state.h"
 #include "cli/agent/log_file.h"
 #include "cli/input/multiline.h"
-#include "cli/input/record_lines.h"
+#include "cli/input/multiline_assembler.h"
 #include "net/client/client.h"
 #include "net/client/ingest/item_reader.h"
 #include "net/client/ingest/record_builder.h"
@@ -104,7 +104,7 @@ struct FilePosition {
   std::optional<std::uint32_t> tail;
   // END for each output number. 0 means that no line of that output after `position` is in a
   // record.
-  std::array<std::uint64_t, RecordLines::kOutputs> ends{};
+  std::array<std::uint64_t, MultilineAssembler::kOutputs> ends{};
   friend bool operator==(const FilePosition&, const FilePosition&) = default;
 };
 // Parses a value of kPositionField into the file's name and position. Returns nullopt if the text
@@ -192,7 +192,7 @@ class FollowedFile {
   }
 
   // Returns true if this file was truncated and `other` is a copy of its earlier content.
-  [[nodiscard]] bool is_saved_in(const LogFile& other) const;
+  [[nodiscard]] bool is_copied_to(const LogFile& other) const;
   [[nodiscard]] const LogFile& file() const { return file_; }
   // Releases the file. Only the destructor may be called afterwards.
   [[nodiscard]] LogFile take_file() { return std::move(file_); }
@@ -233,7 +233,7 @@ class FollowedFile {
   // The last time at which the content was compared or read.
   std::optional<Clock::time_point> compared_at_;
   LineCutter cutter_;
-  RecordLines lines_;
+  MultilineAssembler lines_;
   // The last time at which everything in the file was read.
   std::optional<Clock::time_point> caught_up_at_;
   // The age of the most recently read lines.

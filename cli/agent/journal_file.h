@@ -1,6 +1,6 @@
 #pragma once
 
-// Reads the header and the entries of one systemd journal file. JournalSet uses it for
+// Reads the header and the entries of one systemd journal file. JournalFollower uses it for
 // `logctl follow --journal`.
 
 #include <cstddef>

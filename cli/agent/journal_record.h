@@ -1,7 +1,7 @@
 #pragma once
 
-// Converts systemd journal entries to the records that `logctl follow` appends. JournalSet first
-// joins the entries of multiline messages, and then calls journal_records() for each result.
+// Converts systemd journal entries to the records that `logctl follow` appends. JournalFollower
+// first joins the entries of multiline messages, and then calls journal_records() for each result.
 
 #include <cstdint>
 #include <deque>

@@ -2,7 +2,7 @@
 lignum_library(lignum_bench
   SOURCES
     baseline_disk.cc
-    baseline_rig.cc
+    baseline_benchmark.cc
     baseline_server.cc
     load_generator.cc
     workload.cc

@@ -1,7 +1,7 @@
 #pragma once
 
 // The baseline server, a minimal stand-in for a node that `logctl bench` measures for comparison,
-// and the socket classes that it shares with its client. BaselineRig starts the servers.
+// and the socket classes that it shares with its client. BaselineBenchmark starts the servers.
 
 #include <atomic>
 #include <cstddef>
@@ -15,7 +15,7 @@
 
 #include "cli/bench/baseline_disk.h"
 #include "net/proto/client.pb.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
@@ -43,8 +43,8 @@ class Descriptor {
 // Returns a kIo error with the text "what: text of errno".
 [[nodiscard]] Error socket_error(const char* what);
 
-// A non-blocking TCP connection on loopback that sends and receives messages (net/wire/message.h).
-// Queued messages are sent with one system call.
+// A non-blocking TCP connection on loopback that sends and receives messages
+// (net/wire/message_framing.h). Queued messages are sent with one system call.
 //
 // Used by one thread, which polls fd().
 class BaselineSocket {

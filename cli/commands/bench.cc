@@ -25,8 +25,8 @@
 #include <utility>
 #include <vector>
 
+#include "cli/bench/baseline_benchmark.h"
 #include "cli/bench/baseline_disk.h"
-#include "cli/bench/baseline_rig.h"
 #include "cli/bench/load_generator.h"
 #include "cli/bench/workload.h"
 #include "cli/commands/command.h"
@@ -279,7 +279,7 @@ struct AppendBench {
   Client& client;
   Terminal& terminal;
   const BenchAppendOptions& options;
-  BaselineRig* baseline;
+  BaselineBenchmark* baseline;
   const std::atomic<bool>& interrupted;
 };
 
@@ -405,14 +405,14 @@ Result<ExitCode> run_bench_append(Client& client, Terminal& terminal, const std:
                                   const std::atomic<bool>& interrupted) {
   TRY(check_matrix(options.matrix));
   TRY_ASSIGN(stat, client.stat());
-  std::unique_ptr<BaselineRig> baseline;
+  std::unique_ptr<BaselineBenchmark> baseline;
   std::string where = "no baseline measured";
   if (options.baseline) {
     const std::string directory = options.direct_dir.value_or(baseline_directory(endpoint, stat));
-    TRY_ASSIGN(rig, BaselineRig::make({.directory = directory,
-                                       .files = std::ranges::max(options.matrix.groups),
-                                       .replicas = 1,
-                                       .kind = BaselineRig::Files::kRecycled}));
+    TRY_ASSIGN(rig, BaselineBenchmark::make({.directory = directory,
+                                             .files = std::ranges::max(options.matrix.groups),
+                                             .replicas = 1,
+                                             .kind = BaselineBenchmark::Files::kRecycled}));
     baseline = std::move(rig);
     where = "baseline in " + directory;
     if (!options.direct_dir && !beside_data(endpoint, stat)) {
@@ -448,15 +448,16 @@ Result<ExitCode> run_bench_append(Client& client, Terminal& terminal, const std:
 Result<ExitCode> run_bench_baseline(Terminal& terminal, const BenchBaselineOptions& options,
                                     const std::atomic<bool>& interrupted) {
   TRY(check_matrix(options.matrix));
-  if (options.replicas < 1 || options.replicas > BaselineRig::kReplicasMax) {
-    return fail(Errc::kInvalidArgument,
-                fmt::format("--replicas must be between 1 and {}", BaselineRig::kReplicasMax));
+  if (options.replicas < 1 || options.replicas > BaselineBenchmark::kReplicasMax) {
+    return fail(Errc::kInvalidArgument, fmt::format("--replicas must be between 1 and {}",
+                                                    BaselineBenchmark::kReplicasMax));
   }
-  TRY_ASSIGN(rig, BaselineRig::make({.directory = options.directory,
-                                     .files = std::ranges::max(options.matrix.groups),
-                                     .replicas = options.replicas,
-                                     .kind = options.fresh ? BaselineRig::Files::kFresh
-                                                           : BaselineRig::Files::kRecycled}));
+  TRY_ASSIGN(
+      rig, BaselineBenchmark::make({.directory = options.directory,
+                                    .files = std::ranges::max(options.matrix.groups),
+                                    .replicas = options.replicas,
+                                    .kind = options.fresh ? BaselineBenchmark::Files::kFresh
+                                                          : BaselineBenchmark::Files::kRecycled}));
   terminal.status(fmt::format(
       "no log: {} replica{} on loopback, files in {}; every ack after fdatasync on a majority; "
       "median of {} runs of {}",

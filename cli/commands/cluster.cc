@@ -1,6 +1,6 @@
 // `logctl cluster`: shows and watches the state of all nodes, and prints the cluster keys.
 
-#include "cli/commands/cluster.h"
+#include "cli/commands/cluster_changes.h"
 
 #include <fmt/format.h>
 

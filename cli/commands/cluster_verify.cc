@@ -24,7 +24,7 @@
 #include "cli/output/terminal.h"
 #include "net/client/admin/cluster_view.h"
 #include "net/client/client.h"
-#include "net/routing/sections.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/io/sleep.h"

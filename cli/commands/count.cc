@@ -22,7 +22,7 @@
 #include "cli/output/terminal.h"
 #include "net/client/client.h"
 #include "net/client/tail/count_table.h"
-#include "net/client/tail/search_hint.h"
+#include "net/client/tail/missing_field_hints.h"
 #include "net/client/tail/stream_selector.h"
 #include "net/client/tail/tail_query.h"
 #include "raft/base/error.h"

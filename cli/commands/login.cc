@@ -16,9 +16,9 @@
 #include <utility>
 #include <vector>
 
+#include "cli/commands/access_rule_printer.h"
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"
-#include "cli/commands/users.h"
 #include "cli/config/cluster_access.h"
 #include "cli/config/contexts.h"
 #include "cli/config/global_flags.h"

@@ -1,6 +1,6 @@
 // `logctl users`: manages users, their permissions, quotas and keys.
 
-#include "cli/commands/users.h"
+#include "cli/commands/access_rule_printer.h"
 
 #include <fmt/format.h>
 

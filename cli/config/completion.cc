@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "cli/config/suggestions.h"
+#include "cli/config/usage_errors.h"
 #include "raft/base/error.h"
 
 namespace lignum::cli {

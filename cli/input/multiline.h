@@ -13,7 +13,7 @@
 
 #include "net/client/ingest/item_reader.h"
 #include "raft/base/error.h"
-#include "storage/parse/container_line.h"
+#include "storage/parse/container_log_parser.h"
 
 namespace re2 {  // NOLINT(readability-identifier-naming): third-party name
 class RE2;
@@ -74,8 +74,8 @@ struct JoinRule {
   std::shared_ptr<const re2::RE2> record_starts;
   // True if the input consists of JSON objects. kAuto then joins no lines to an object.
   bool objects = false;
-  // If true, RecordLines (record_lines.h) strips the prefix or JSON wrapper that container runtimes
-  // add to a line.
+  // If true, MultilineAssembler (multiline_assembler.h) strips the prefix or JSON wrapper that
+  // container runtimes add to a line.
   bool containers = false;
 };
 

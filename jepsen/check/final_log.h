@@ -1,9 +1,9 @@
 #pragma once
 
-// The first stage of the history checker (log_check.h). Reconstructs the final log of a shard, its
-// records at the end of a test run, from the logs of its replicas, and finds the append that wrote
-// each record. A history is everything that the clients and replicas of the run observed, and a
-// Value is the unique ID of a record.
+// The first stage of the history checker (linearizability_checker.h). Reconstructs the final log of
+// a shard, its records at the end of a test run, from the logs of its replicas, and finds the
+// append that wrote each record. A history is everything that the clients and replicas of the run
+// observed, and a Value is the unique ID of a record.
 //
 // All later checks use this log, so it is checked first: the replicas agree; every record was
 // appended exactly once, by an append that was not refused; acknowledged records are at their

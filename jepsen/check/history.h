@@ -6,9 +6,9 @@
 // leader accepted it.
 //
 // A harness (the simulator, or a test with real processes) fills a History during the run and adds
-// the final log of every replica at the end. check_history() (log_check.h) then decides whether all
-// of it is consistent with one log per shard. history_text.h writes a history to a file and reads
-// it back.
+// the final log of every replica at the end. check_history() (linearizability_checker.h) then
+// decides whether all of it is consistent with one log per shard. history_text.h writes a history
+// to a file and reads it back.
 //
 //   History history;
 //   ShardHistory& shard = history.shard({StreamId(1), ShardNumber(0)});

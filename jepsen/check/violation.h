@@ -1,9 +1,9 @@
 #pragma once
 
-// The invariants that the history checker (log_check.h) enforces, and how their violations are
-// collected and described. A history is everything that the clients and replicas of a test run
-// observed, and a final log is a replica's log at the end of the run. A tail is a reader that
-// follows a shard, and a hash chain is a running hash over a shard's records.
+// The invariants that the history checker (linearizability_checker.h) enforces, and how their
+// violations are collected and described. A history is everything that the clients and replicas of
+// a test run observed, and a final log is a replica's log at the end of the run. A tail is a reader
+// that follows a shard, and a hash chain is a running hash over a shard's records.
 
 #include <array>
 #include <cstddef>

@@ -16,7 +16,7 @@
 #include "raft/base/check.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
-#include "raft/describe.h"
+#include "raft/debug_format.h"
 #include "raft/entry.h"
 #include "raft/hard_state.h"
 #include "raft/log_view.h"

@@ -12,12 +12,12 @@
 #include <span>
 #include <string_view>
 
+#include "jepsen/live/admin_operations.h"
 #include "jepsen/live/corruption.h"
-#include "jepsen/live/devices.h"
+#include "jepsen/live/disk_and_network.h"
 #include "jepsen/live/fault_shim_control.h"
 #include "jepsen/live/live_cluster.h"
-#include "jepsen/live/metadata_faults.h"
-#include "jepsen/live/node.h"
+#include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 #include "jepsen/live/sandbox.h"
 

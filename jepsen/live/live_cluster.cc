@@ -19,9 +19,9 @@
 #include <vector>
 
 #include <fmt/format.h>
-#include "jepsen/live/devices.h"
+#include "jepsen/live/disk_and_network.h"
 #include "jepsen/live/fault_shim_control.h"
-#include "jepsen/live/node.h"
+#include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 #include "jepsen/live/sandbox.h"
 #include "raft/base/check.h"

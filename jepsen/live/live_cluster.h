@@ -13,9 +13,9 @@
 #include <string_view>
 #include <vector>
 
-#include "jepsen/live/devices.h"
+#include "jepsen/live/disk_and_network.h"
 #include "jepsen/live/fault_shim_control.h"
-#include "jepsen/live/node.h"
+#include "jepsen/live/logd_process.h"
 #include "jepsen/live/sandbox.h"
 
 namespace lignum::jepsen::live {

@@ -23,10 +23,10 @@ namespace lignum::cluster {
 
 #if defined(__has_feature)
 // Whether memory measurements are meaningful. Sanitizers retain freed memory.
-inline constexpr bool kMemoryCounts =
+inline constexpr bool kMemoryMeasurable =
     !__has_feature(address_sanitizer) && !__has_feature(thread_sanitizer);
 #else
-inline constexpr bool kMemoryCounts = true;
+inline constexpr bool kMemoryMeasurable = true;
 #endif
 
 // The default timeout. Generous, because sanitizers and loaded machines are slow.

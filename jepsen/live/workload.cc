@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "jepsen/check/history.h"
-#include "jepsen/live/pipe_workload.h"
+#include "jepsen/live/logctl_append_client.h"
 #include "jepsen/live/process.h"
 #include "jepsen/live/reader.h"
 #include "jepsen/live/recorder.h"

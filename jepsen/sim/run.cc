@@ -15,20 +15,20 @@
 #include <utility>
 #include <vector>
 
-#include "jepsen/sim/checker/audit.h"
+#include "jepsen/sim/checker/final_check.h"
 #include "jepsen/sim/checker/safety_checks.h"
 #include "jepsen/sim/env/sim_network.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
 #include "jepsen/sim/nemesis/buggify_plan.h"
 #include "jepsen/sim/nemesis/clock_skew.h"
+#include "jepsen/sim/nemesis/data_directory_rollback.h"
 #include "jepsen/sim/nemesis/membership_churn.h"
-#include "jepsen/sim/nemesis/rollback.h"
 #include "jepsen/sim/nemesis/sim_nemesis.h"
 #include "jepsen/sim/run_plan.h"
 #include "jepsen/sim/workload/auth_workload.h"
 #include "jepsen/sim/workload/backup_workload.h"
-#include "jepsen/sim/workload/move_workload.h"
+#include "jepsen/sim/workload/shard_move_workload.h"
 #include "jepsen/sim/workload/workload.h"
 #include "net/peer/peer_message.h"
 #include "raft/base/time.h"
@@ -92,7 +92,7 @@ class Run final : public NodeObserver {
     promotions_ = std::make_unique<LeaderPromoter>(world_, all_nodes());
     auth_workload_ = std::make_unique<AuthWorkload>(world_, all_nodes(), *workload_);
     if (plan.moves > Duration::zero())
-      moves_ = std::make_unique<MoveWorkload>(world_, network_, all_nodes(), plan.moves);
+      moves_ = std::make_unique<ShardMoveWorkload>(world_, network_, all_nodes(), plan.moves);
   }
 
   RunReport execute() {
@@ -332,7 +332,7 @@ class Run final : public NodeObserver {
     HostNumber node = 0;
     std::optional<GroupId> group{};
     const server::Replica* halted = nullptr;
-    // See PlacementWorkload::unfinished() and MoveWorkload::unfinished().
+    // See PlacementWorkload::unfinished() and ShardMoveWorkload::unfinished().
     std::string unfinished{};
     // The replica holds a shard of a deleted stream.
     bool leaks = false;
@@ -463,7 +463,7 @@ class Run final : public NodeObserver {
   std::unique_ptr<ClockSkewNemesis> clocks_;
   std::unique_ptr<LeaderPromoter> promotions_;
   std::unique_ptr<AuthWorkload> auth_workload_;
-  std::unique_ptr<MoveWorkload> moves_;
+  std::unique_ptr<ShardMoveWorkload> moves_;
 };
 
 }  // namespace

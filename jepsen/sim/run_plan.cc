@@ -258,7 +258,7 @@ void draw_clock_skew(std::uint64_t seed, RunPlan& plan) {
       clock_skew.chance(1, 2))
     return;
   const Duration proof = draw_between(clock_skew, 2, 6) * kSecond;
-  plan.node.clock_proof = proof;
+  plan.node.clock_stability_period = proof;
   plan.workload.retention_time = draw_between(clock_skew, 4, 12) * kSecond;
   plan.clock_skew.every = draw_between(clock_skew, 500, 5'000) * kMillisecond;
   plan.clock_skew.duration_max = proof * 9 / 10;

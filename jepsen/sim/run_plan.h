@@ -42,7 +42,7 @@ struct RunPlan {
   Duration moves{};
 
   // After the run, also runs a separate simulation in which a node's data directory is replaced by
-  // an earlier copy (nemesis/rollback.h).
+  // an earlier copy (nemesis/data_directory_rollback.h).
   bool rolls_back = false;
 
   // Describes the plan in one line.

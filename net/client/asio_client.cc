@@ -31,7 +31,7 @@
 #include "net/client/producer/producer_shard.h"
 #include "net/client/tail/tail_shard.h"
 #include "net/proto/client.pb.h"
-#include "net/wire/search_requests.h"
+#include "net/wire/search_request_detection.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"

@@ -27,7 +27,7 @@
 #include "net/client/client_socket.h"
 #include "net/client/connection_string.h"
 #include "net/client/producer/producer.h"
-#include "net/client/tail/client_tail.h"
+#include "net/client/tail/blocking_tail.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"

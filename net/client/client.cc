@@ -22,7 +22,7 @@
 #include "net/client/call.h"
 #include "net/client/producer/producer.h"
 #include "net/client/producer/producer_batch.h"
-#include "net/client/tail/client_tail.h"
+#include "net/client/tail/blocking_tail.h"
 #include "net/client/tail/tail_reader.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/check.h"
@@ -189,7 +189,7 @@ Result<std::unique_ptr<Tail>> AsioClient::tail_for(const std::string& user, Tail
     turn();
   });
   // The tail keeps the io_context alive. After the client is destroyed, posted tasks are not run.
-  auto tail = std::make_unique<ClientTail>(state, [this, io = io_, state] {
+  auto tail = std::make_unique<BlockingTail>(state, [this, io = io_, state] {
     boost::asio::post(*io, [this, state] { on_tail_turn_requested(state); });
   });
   TRY(tail->wait_for_start_position(check));

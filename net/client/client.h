@@ -41,9 +41,9 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/format/decoded_record.h"  // IWYU pragma: export
 #include "storage/format/level.h"
-#include "storage/format/read_record.h"  // IWYU pragma: export
-#include "storage/query/counts.h"        // IWYU pragma: export
+#include "storage/query/count_types.h"  // IWYU pragma: export
 
 namespace lignum {
 
@@ -260,8 +260,8 @@ struct TailOptions {
   std::string query = {};
   // If set, the nodes count the records in groups, like SQL's GROUP BY, and next() returns Counts,
   // in any order. Records that a node cannot count are still returned as records, so the caller
-  // must handle both (storage/query/counting.h). Requires `query` if `filter` is set. Not supported
-  // with `follow` or kLast, and cursor() is meaningless.
+  // must handle both (storage/query/count_aggregation.h). Requires `query` if `filter` is set. Not
+  // supported with `follow` or kLast, and cursor() is meaningless.
   std::optional<CountBy> count = {};
   // If true, missing records are reported as a Gap and the tail continues. Otherwise it ends with
   // an error.
@@ -362,7 +362,7 @@ class Client {
   // Describes what a single node stores of a stream. A section is the contiguous offset range of a
   // shard that one Raft group stores; moving the shard starts a new section. Each section is listed
   // as a separate shard, under the internal shard number with which its group stores it
-  // (net/routing/sections.h).
+  // (net/routing/shard_moves.h).
   virtual Result<StreamDescription> describe_sections(std::string_view name) = 0;
   // Deletes the records below `before` and returns the first retained offset. If `before` is beyond
   // the end of the shard, deletes nothing and fails with kOffsetOutOfRange.

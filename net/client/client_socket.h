@@ -13,7 +13,7 @@
 #include "net/client/connection_string.h"
 #include "net/proto/client.pb.h"
 #include "net/tls/tls_engine.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 

@@ -6,7 +6,7 @@
 #include <variant>
 #include <vector>
 
-#include "net/peer/peer_fields.h"
+#include "net/peer/peer_field_codec.h"
 #include "net/peer/peer_message.h"
 #include "net/peer/repair_messages.h"
 #include "net/peer/snapshot_messages.h"
@@ -30,7 +30,7 @@ class SnapshotEncoder {
                   std::vector<Payload>& payload)
       : incarnation_(incarnation), out_(out), payload_(payload) {}
 
-  // Encoded by raft_codec.cc.
+  // Encoded by peer_codec.cc.
   void operator()(const raft::Message& /*message*/) { CHECK(false); }
   void operator()(const NodeGossip& /*news*/) { CHECK(false); }
   void operator()(const SnapshotOffer& body) {

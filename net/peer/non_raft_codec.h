@@ -2,7 +2,7 @@
 
 // Converts node-to-node messages other than Raft RPCs to and from protobuf: snapshot transfer
 // (snapshot_messages.h), log repair (repair_messages.h), and a few control messages such as leave
-// requests and size reports (peer_message.h). The peer codec (raft_codec.h) calls these pure
+// requests and size reports (peer_message.h). The peer codec (peer_codec.h) calls these pure
 // functions.
 
 #include <vector>

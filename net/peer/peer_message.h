@@ -1,6 +1,6 @@
 #pragma once
 
-// The messages that nodes exchange, as plain values; net/peer/raft_codec.h encodes them. Every
+// The messages that nodes exchange, as plain values; net/peer/peer_codec.h encodes them. Every
 // message but NodeGossip belongs to one Raft group. Data groups store the shards (Kafka's
 // partitions) of streams (topics), and the *metadata leader* leads the group that stores the
 // cluster metadata. A ReplicaId is a node ID and an incarnation, which distinguishes a recreated
@@ -175,11 +175,11 @@ struct PeerMessage {
   // The ID that distinguishes the sender's group from other groups with the same number. The
   // receiver uses it to recognize messages of another cluster.
   GroupIncarnation incarnation;
-  // The highest append time that the sender's node has seen in any group (server/replica/clocks.h);
-  // 0 if the message does not carry it.
+  // The highest append time that the sender's node has seen in any group
+  // (server/replica/append_time_clocks.h); 0 if the message does not carry it.
   WallTime max_append_time{};
   // The group's confirmed time: its age as measured by monotonic clocks, from which retention
-  // computes the age of records (server/replica/clocks.h). Only a leader sends it.
+  // computes the age of records (server/replica/append_time_clocks.h). Only a leader sends it.
   std::optional<WallTime> confirmed{};
   // How far the sender's wall clock is ahead of the confirmed time. Set only if that difference has
   // been stable for long enough to be trusted.

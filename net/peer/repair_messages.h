@@ -13,7 +13,7 @@
 // is corrupt replies with the intact parts. The requester accepts only entries that continue the
 // group's hash chain (a running hash over all entries) and lead to the chain value that the
 // requester already knows (storage/log/log_repair.h). One request is in flight at a time; a lost
-// one is retried. net/peer/raft_codec.h encodes the messages.
+// one is retried. net/peer/peer_codec.h encodes the messages.
 //
 // If all members have already removed the missing entries, the state is fetched instead. An intact
 // member sends its snapshot file (the group's state at one index) in chunks, and the log up to that
@@ -60,9 +60,9 @@ struct RepairReply {
   ReplicaId from;
   ReplicaId to;
   std::uint64_t number = 0;
-  // The number of the latest quorum-loss recovery (a forced reconfiguration, raft/recovery.h) that
-  // the sender has seen. A requester that knows a newer recovery ignores what this member says
-  // about the end of the log.
+  // The number of the latest quorum-loss recovery (a forced reconfiguration,
+  // raft/quorum_loss_recovery.h) that the sender has seen. A requester that knows a newer recovery
+  // ignores what this member says about the end of the log.
   std::uint64_t recovery = 0;
   RepairStatus status = RepairStatus::kNothing;
   storage::LogPosition after;

@@ -18,7 +18,7 @@
 // reply goes to the leader. One chunk is in flight at a time: each pull acknowledges the previous
 // chunk, and a lost chunk is requested again. Every message names the leader's replication session
 // with this follower (raft::Session) and the snapshot's last entry, so that late and duplicate
-// messages are recognized. net/peer/raft_codec.h encodes the messages.
+// messages are recognized. net/peer/peer_codec.h encodes the messages.
 
 #include <cstddef>
 #include <cstdint>
@@ -45,8 +45,9 @@ struct SnapshotOffer {
   ReplicaId to;
   Term term;
   raft::Session session = 0;
-  // The number of the latest quorum-loss recovery (a forced reconfiguration, raft/recovery.h) that
-  // the sender has seen. The snapshot itself may predate that recovery.
+  // The number of the latest quorum-loss recovery (a forced reconfiguration,
+  // raft/quorum_loss_recovery.h) that the sender has seen. The snapshot itself may predate that
+  // recovery.
   std::uint64_t recovery = 0;
   // snapshot.id must equal last.id.
   raft::Snapshot snapshot;

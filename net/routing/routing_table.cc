@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "net/routing/sections.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {

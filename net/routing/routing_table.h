@@ -25,7 +25,7 @@
 #include <utility>
 #include <vector>
 
-#include "net/routing/sections.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 

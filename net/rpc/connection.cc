@@ -25,9 +25,9 @@
 #include <string_view>
 #include <utility>
 
-#include "net/rpc/turn_scheduler.h"
-#include "net/wire/login_slots.h"
+#include "net/rpc/fair_cpu_scheduler.h"
 #include "net/wire/session.h"
+#include "net/wire/unauthenticated_limits.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -57,14 +57,15 @@ class TurnService final : public asio::execution_context::service {
   static inline asio::execution_context::id id;
 
   explicit TurnService(asio::io_context& reactor)
-      : service(reactor),
-        scheduler([&reactor](TurnScheduler::Task task) { asio::post(reactor, std::move(task)); }) {}
+      : service(reactor), scheduler([&reactor](FairCpuScheduler::Task task) {
+          asio::post(reactor, std::move(task));
+        }) {}
   void shutdown() override {}
 
-  TurnScheduler scheduler;
+  FairCpuScheduler scheduler;
 };
 
-TurnScheduler& scheduler_of(tcp::socket& socket) {
+FairCpuScheduler& scheduler_of(tcp::socket& socket) {
   asio::execution_context& context = asio::query(socket.get_executor(), asio::execution::context);
   // NOLINTNEXTLINE(cppcoreguidelines-pro-type-static-cast-downcast): every reactor is an
   // io_context.
@@ -83,7 +84,9 @@ Connection::Connection(tcp::socket socket, ConnectionInfo info, const SessionFac
       counters_(counters),
       on_closed_(std::move(on_closed)) {
   info_.closed = closed_;
-  info_.turn_is_over = [this] { return steady_moment() - turn_start_ >= TurnScheduler::kQuantum; };
+  info_.turn_is_over = [this] {
+    return steady_moment() - turn_start_ >= FairCpuScheduler::kQuantum;
+  };
 }
 
 Connection::~Connection() {

@@ -2,7 +2,8 @@
 
 // A TCP connection that moves bytes between a socket and its Session, the object that implements
 // the protocol (net/wire/session.h). A connection stays on one reactor, a thread with an event
-// loop. It shares that thread with other connections by working in short turns (turn_scheduler.h).
+// loop. It shares that thread with other connections by working in short turns
+// (fair_cpu_scheduler.h).
 
 #include <atomic>
 #include <boost/asio/awaitable.hpp>
@@ -15,9 +16,9 @@
 #include <optional>
 #include <vector>
 
-#include "net/rpc/turn_scheduler.h"
-#include "net/wire/login_slots.h"
+#include "net/rpc/fair_cpu_scheduler.h"
 #include "net/wire/session.h"
+#include "net/wire/unauthenticated_limits.h"
 #include "raft/base/time.h"
 
 namespace lignum::net {
@@ -84,7 +85,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void linger();
 
   boost::asio::ip::tcp::socket socket_;
-  TurnScheduler& turns_;
+  FairCpuScheduler& turns_;
   // Start time of the current turn.
   MonotonicTime turn_start_;
   std::shared_ptr<std::atomic<bool>> closed_;

@@ -13,8 +13,8 @@
 #include <string>
 #include <vector>
 
-#include "net/wire/login_slots.h"
 #include "net/wire/session.h"
+#include "net/wire/unauthenticated_limits.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 
@@ -83,7 +83,7 @@ class Listener {
  public:
   static constexpr std::chrono::seconds kReportEvery{10};
 
-  // `reactors` (Reactors::contexts()) must not be empty, and must outlive the listener and its
+  // `reactors` (EventLoopPool::contexts()) must not be empty, and must outlive the listener and its
   // connections. `make_session` is called on the connection's reactor.
   Listener(ListenerOptions options, const std::vector<boost::asio::io_context*>& reactors,
            SessionFactory make_session);

@@ -56,8 +56,8 @@ struct RpcServerOptions {
 // requests are closed.
 class RpcServer {
  public:
-  // `reactors` (Reactors::contexts()) must not be empty. Reactors and handler must outlive the
-  // server and its connections. Replies may outlive all of them.
+  // `reactors` (EventLoopPool::contexts()) must not be empty. The pool and the handler must outlive
+  // the server and its connections. Replies may outlive all of them.
   RpcServer(const RpcServerOptions& options, const std::vector<boost::asio::io_context*>& reactors,
             RequestHandler& handler);
 

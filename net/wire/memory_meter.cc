@@ -6,7 +6,7 @@
 #include <cstddef>
 #include <expected>
 
-#include "net/wire/budget.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"

@@ -1,8 +1,8 @@
 #pragma once
 
 // Counts the memory that one request decompresses and collects, and charges it to the request's
-// grant. A grant (budget.h) is a reservation of bytes in the node's memory pool, which users share
-// fairly. See docs/design/0031-budgets.md.
+// grant. A grant (resource_budget.h) is a reservation of bytes in the node's memory pool, which
+// users share fairly. See docs/design/0031-budgets.md.
 //
 // Code charges before it allocates, or directly after an allocation of bounded size. Amounts are
 // estimates; tests/server/http/request_memory_test.cc compares them with what is really allocated.
@@ -11,7 +11,7 @@
 #include <limits>
 #include <optional>
 
-#include "net/wire/budget.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 

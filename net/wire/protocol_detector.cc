@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

@@ -9,12 +9,12 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
-#include "net/wire/budget.h"
-#include "net/wire/login.h"
-#include "net/wire/search_requests.h"
+#include "net/wire/client_credentials.h"
+#include "net/wire/resource_budget.h"
+#include "net/wire/search_request_detection.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
-#include "net/wire/session_account.h"
+#include "net/wire/session_resources.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"

@@ -5,7 +5,7 @@
 //
 // A connection runs on one reactor (event loop thread). Its first message is the hello, which
 // carries the client's name and credentials. Each request holds a grant, a reservation in the
-// node's memory pool (budget.h).
+// node's memory pool (resource_budget.h).
 
 #include <atomic>
 #include <cstddef>
@@ -20,11 +20,11 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
-#include "net/wire/budget.h"
-#include "net/wire/login.h"
+#include "net/wire/client_credentials.h"
+#include "net/wire/resource_budget.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
-#include "net/wire/session_account.h"
+#include "net/wire/session_resources.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

@@ -13,11 +13,11 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
-#include "net/wire/budget.h"
 #include "net/wire/buffers.h"
-#include "net/wire/login_slots.h"
-#include "net/wire/message.h"
-#include "net/wire/session_account.h"
+#include "net/wire/message_framing.h"
+#include "net/wire/resource_budget.h"
+#include "net/wire/session_resources.h"
+#include "net/wire/unauthenticated_limits.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -33,7 +33,7 @@ using Kind = Identity::Kind;
 std::size_t request_cost(std::size_t header_bytes, std::size_t payload_bytes) {
   constexpr std::size_t kUsualHeaderBytes = 256;
   constexpr std::size_t kParsedFactor = 32;
-  return SessionAccount::kRequestBytes + SessionAccount::kCopies * payload_bytes +
+  return SessionResources::kRequestBytes + SessionResources::kCopies * payload_bytes +
          kParsedFactor * (header_bytes - std::min(header_bytes, kUsualHeaderBytes));
 }
 

@@ -11,11 +11,11 @@
 //
 // Memory: before the handshake, messages are limited by MessageLimits::before_handshake(), and
 // until a login by kUnauthenticatedBytesMax. Each request holds a grant: a reservation in the
-// node's memory pool that is charged to the client's user (budget.h). The session stops reading
-// while it waits for that grant, or while it has too many outstanding requests or unsent bytes. TCP
-// then slows the client down; nothing is dropped. A large reply that gets no memory is replaced by
-// a kOverloaded error. A user is the account that a client logs in to, and each user may hold only
-// a share of a pool.
+// node's memory pool that is charged to the client's user (resource_budget.h). The session stops
+// reading while it waits for that grant, or while it has too many outstanding requests or unsent
+// bytes. TCP then slows the client down; nothing is dropped. A large reply that gets no memory is
+// replaced by a kOverloaded error. A user is the account that a client logs in to, and each user
+// may hold only a share of a pool.
 //
 // An internal connection, which a node opens to send requests on behalf of users, serves many
 // users, so it does not wait for any of them: a request that exceeds its user's share of the
@@ -43,10 +43,10 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
-#include "net/wire/budget.h"
 #include "net/wire/buffers.h"
-#include "net/wire/message.h"
-#include "net/wire/session_account.h"
+#include "net/wire/message_framing.h"
+#include "net/wire/resource_budget.h"
+#include "net/wire/session_resources.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -173,7 +173,7 @@ class ServerSession {
   void abort_session(Error why);
 
   const Options& options_;
-  SessionAccount account_;
+  SessionResources account_;
   MessageReader reader_;
   // The client has sent login credentials in its hello.
   bool has_key_ = false;

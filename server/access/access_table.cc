@@ -10,7 +10,7 @@
 #include <string_view>
 #include <utility>
 
-#include "net/wire/login.h"
+#include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
 #include "server/access/caller.h"
 #include "server/base/stream_validation.h"

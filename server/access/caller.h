@@ -11,7 +11,7 @@
 #include <memory>
 #include <string>
 
-#include "net/wire/login.h"
+#include "net/wire/client_credentials.h"
 
 namespace lignum::server {
 

@@ -24,10 +24,10 @@
 
 #include "net/peer/peer_message.h"
 #include "net/proto/client.pb.h"
+#include "net/rpc/event_loop_pool.h"
 #include "net/rpc/listener.h"
-#include "net/rpc/reactors.h"
 #include "net/rpc/rpc_server.h"
-#include "net/wire/budget.h"
+#include "net/wire/resource_budget.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
 #include "raft/base/check.h"
@@ -44,18 +44,18 @@
 #include "server/group/host/hosted_group.h"
 #include "server/http/authenticator.h"
 #include "server/http/http_service.h"
-#include "server/peer/cluster_links.h"
 #include "server/peer/join.h"
+#include "server/peer/peer_transport.h"
 #include "server/process/asio_env.h"
 #include "server/process/credentials.h"
 #include "server/process/latencies.h"
 #include "server/process/logging.h"
-#include "server/process/resources.h"
-#include "server/process/supervisor.h"
+#include "server/process/resource_limits.h"
+#include "server/process/supervisor_interface.h"
 #include "server/process/work_pool.h"
 #include "server/service/authorization.h"
 #include "server/service/dispatch.h"
-#include "server/service/node.h"
+#include "server/service/node_handlers.h"
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"
 #include "storage/io/data_layout.h"
@@ -128,10 +128,10 @@ class App::Impl {
   std::unique_ptr<WorkPool> prepare_pool_;
   std::unique_ptr<WorkPool> idle_pool_;
   std::unique_ptr<WorkPool> search_pool_;
-  std::unique_ptr<net::Reactors> reactors_;
+  std::unique_ptr<net::EventLoopPool> reactors_;
   std::unique_ptr<AsioEnv> boot_env_;
   std::unique_ptr<GroupHost> host_;
-  std::unique_ptr<ClusterLinks> links_;
+  std::unique_ptr<PeerTransport> links_;
   BootReport report_;
   std::unique_ptr<ServiceContext> services_;
   std::unique_ptr<FrontEnds> front_ends_;
@@ -230,7 +230,7 @@ Result<void> App::Impl::open_groups() {
   search_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{
       .threads = resources_->budgets().searches.options().units, .nice = kRequestThreadNice});
   // Leave one core for the flush workers and the kernel.
-  reactors_ = std::make_unique<net::Reactors>(
+  reactors_ = std::make_unique<net::EventLoopPool>(
       net::ReactorsOptions{.count = options.reactors == 0 ? cores - 1 : options.reactors});
   const Pools pools{.flush = flush_pool_.get(),
                     .read = read_pool_.get(),
@@ -312,7 +312,7 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
   front_ends_->set_endpoint(bound_address());
   host_->router().set_internal_client(std::bind_front(&FrontEnds::call_cluster, front_ends_.get()));
   const std::vector<boost::asio::io_context*> reactors = reactors_->contexts();
-  links_ = std::make_unique<ClusterLinks>(ClusterLinks::Deps{
+  links_ = std::make_unique<PeerTransport>(PeerTransport::Deps{
       .host = *host_,
       .reactors = reactors,
       .address =

@@ -8,7 +8,7 @@
 #include <memory>
 #include <string>
 
-#include "net/wire/budget.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "server/settings/options.h"
 

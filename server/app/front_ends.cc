@@ -7,7 +7,7 @@
 
 #include "net/client/call.h"
 #include "net/rpc/rpc_server.h"
-#include "net/wire/login.h"
+#include "net/wire/client_credentials.h"
 #include "net/wire/rpc_session.h"
 #include "net/wire/session.h"
 #include "raft/base/time.h"

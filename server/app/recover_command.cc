@@ -13,11 +13,11 @@
 #include <fmt/format.h>
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "raft/recovery.h"
+#include "raft/quorum_loss_recovery.h"
 #include "server/app/startup.h"
 #include "server/base/env.h"
-#include "server/group/host/offline_node.h"
-#include "server/group/host/recovery_report.h"
+#include "server/group/host/offline_quorum_recovery.h"
+#include "server/group/host/quorum_recovery_report.h"
 #include "server/settings/command_line.h"
 #include "storage/node/identity_file.h"
 
@@ -34,7 +34,7 @@ using Plans = std::map<GroupId, GroupPlan>;
 // A data directory that is locked and open, but not served.
 struct OpenedNode {
   std::unique_ptr<NodeStorage> storage;
-  std::unique_ptr<OfflineNode> node;
+  std::unique_ptr<OfflineQuorumRecovery> node;
 };
 
 bool wanted(const RecoverRequest& request, GroupId group) {
@@ -53,7 +53,7 @@ Result<OpenedNode> open_node(const RecoverDeps& deps) {
   TRY_ASSIGN(storage, NodeStorage::open(deps.data));
   opened.storage = std::move(storage);
   TRY_ASSIGN(node,
-             OfflineNode::open(
+             OfflineQuorumRecovery::open(
                  {.root = opened.storage->root(),
                   .store = opened.storage->state_store(),
                   .reset_store = [&store = *opened.storage] { return store.reset_state_store(); },

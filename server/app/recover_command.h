@@ -8,8 +8,8 @@
 //     --survivors             performs this node's part of the recovery
 //
 // The operator collects the reports of all surviving nodes and passes them to each of those nodes
-// with --survivors. See raft/recovery.h and docs/operating/lost-quorum.md. Single-threaded and
-// blocking.
+// with --survivors. See raft/quorum_loss_recovery.h and docs/operating/lost-quorum.md.
+// Single-threaded and blocking.
 
 #include <functional>
 #include <string>

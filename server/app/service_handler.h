@@ -9,9 +9,9 @@
 #include <string_view>
 
 #include "net/proto/client.pb.h"
-#include "net/wire/login.h"
+#include "net/wire/client_credentials.h"
 #include "net/wire/rpc_session.h"
-#include "net/wire/session_account.h"
+#include "net/wire/session_resources.h"
 #include "raft/base/payload.h"
 #include "server/process/access_log.h"
 #include "server/process/latencies.h"

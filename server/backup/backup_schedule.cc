@@ -19,8 +19,8 @@
 #include <fmt/ranges.h>
 #include "net/client/backup/backup_crypto.h"
 #include "net/client/backup/backup_job.h"
+#include "net/client/backup/backup_retention.h"
 #include "net/client/backup/encryption_key_file.h"
-#include "net/client/backup/expiry.h"
 #include "net/client/backup/repository.h"
 #include "net/client/backup/runner.h"
 #include "net/client/client.h"

@@ -22,7 +22,7 @@
 #include "net/proto/backup.pb.h"
 #include "net/proto/commands.pb.h"
 #include "net/routing/routing_table.h"
-#include "net/routing/sections.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"

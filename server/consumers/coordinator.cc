@@ -16,7 +16,7 @@
 #include "net/proto/commands.pb.h"
 #include "net/routing/hash_ring.h"
 #include "net/routing/routing_table.h"
-#include "net/wire/budget.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -189,7 +189,7 @@ bool Coordinator::has_capacity(const ActiveGroup& live,
   if (live.creator.empty()) return member_bytes_ + bytes <= factor * limits_.member_bytes;
   const std::size_t added = bytes - std::min(bytes, live.members.bytes_replaced_by(member));
   if (added == 0) return true;
-  // As in net/wire/budget.h: afterwards the creator must hold no more than remains free.
+  // As in net/wire/resource_budget.h: afterwards the creator must hold no more than remains free.
   const auto held = creator_bytes_.find(live.creator);
   const std::size_t free =
       limits_.member_bytes - std::min(limits_.member_bytes, member_bytes_ + added);

@@ -17,7 +17,7 @@
 
 #include "net/proto/commands.pb.h"
 #include "net/routing/routing_table.h"
-#include "net/wire/budget.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

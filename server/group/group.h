@@ -17,9 +17,9 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
-#include "server/base/pending_counts.h"
+#include "server/base/pending_request_counts.h"
 #include "server/base/state_machine.h"
-#include "server/group/group_reader.h"
+#include "server/group/group_backup_reader.h"
 #include "server/group/requests.h"
 #include "server/replica/replica.h"
 
@@ -70,11 +70,11 @@ class Group : public ReplicaOwner {
   [[nodiscard]] ReplicaStatus status() const { return replica_.status(); }
 
   // Counts the requests in progress, to detect leaks.
-  [[nodiscard]] virtual PendingCounts pending_counts() const = 0;
+  [[nodiscard]] virtual PendingRequestCounts pending_counts() const = 0;
   // For observers such as the simulator, which must not modify the replica.
   [[nodiscard]] Replica& replica() { return replica_; }
   // Reads the whole group, for backups.
-  [[nodiscard]] GroupReader& group_reader() { return group_reader_; }
+  [[nodiscard]] GroupBackupReader& group_reader() { return group_reader_; }
   // The leader, as far as this node knows. May be called from any thread.
   [[nodiscard]] std::optional<NodeId> leader() const { return leader_.get(); }
 
@@ -109,7 +109,7 @@ class Group : public ReplicaOwner {
   Replica replica_;
 
  private:
-  GroupReader group_reader_;
+  GroupBackupReader group_reader_;
 };
 
 }  // namespace lignum::server

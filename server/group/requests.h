@@ -21,8 +21,8 @@
 #include <utility>
 #include <vector>
 
-#include "net/routing/sections.h"
-#include "net/wire/budget.h"
+#include "net/routing/shard_moves.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

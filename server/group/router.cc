@@ -13,7 +13,7 @@
 
 #include "net/client/call.h"
 #include "net/routing/routing_table.h"
-#include "net/routing/sections.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
@@ -116,7 +116,7 @@ void Router::note_users_known(MonotonicTime requested_at) const {
   users_confirmed_at_.store(std::max(requested_at, users_confirmed_at_.load()));
 }
 
-bool Router::may_note_key(MonotonicTime monotonic) const {
+bool Router::may_report_key_use(MonotonicTime monotonic) const {
   constexpr Duration kInterval = 50 * kMillisecond;
   MonotonicTime next = next_key_note_.load();
   return monotonic >= next && next_key_note_.compare_exchange_strong(next, monotonic + kInterval);

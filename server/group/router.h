@@ -22,7 +22,7 @@
 
 #include "net/client/call.h"
 #include "net/routing/routing_table.h"
-#include "net/routing/sections.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
@@ -111,7 +111,7 @@ class Router {
   // Returns true if the caller may now report to the metadata group that a user's login key was
   // used. Returns true at most 20 times per second. `monotonic` is the current time. May be called
   // from any thread.
-  [[nodiscard]] bool may_note_key(MonotonicTime monotonic) const;
+  [[nodiscard]] bool may_report_key_use(MonotonicTime monotonic) const;
 
   // Returns the sections of a shard of `stream`: those in the cluster metadata, and later ones
   // known to the local groups. A shard therefore stays available without the metadata group. May be

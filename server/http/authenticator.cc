@@ -18,9 +18,9 @@
 #include <utility>
 #include <vector>
 
-#include "net/wire/budget.h"
-#include "net/wire/login.h"
-#include "net/wire/login_slots.h"
+#include "net/wire/client_credentials.h"
+#include "net/wire/resource_budget.h"
+#include "net/wire/unauthenticated_limits.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"

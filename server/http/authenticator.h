@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-#include "net/wire/login.h"
+#include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "server/access/access_table.h"

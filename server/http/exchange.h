@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "net/tls/tls_engine.h"
-#include "net/wire/budget.h"
-#include "net/wire/login.h"
+#include "net/wire/client_credentials.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "server/access/caller.h"
 #include "server/http/request.h"

@@ -32,7 +32,7 @@
 #include <utility>
 
 #include "net/tls/tls_server.h"
-#include "net/wire/budget.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "server/access/caller.h"

@@ -13,7 +13,7 @@
 #include <string>
 
 #include "net/tls/tls_server.h"
-#include "net/wire/budget.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "server/http/exchange.h"
 #include "server/http/request.h"

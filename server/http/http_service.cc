@@ -12,8 +12,8 @@
 #include <utility>
 
 #include "net/proto/client.pb.h"
-#include "net/wire/budget.h"
 #include "net/wire/memory_meter.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
@@ -22,14 +22,14 @@
 #include "server/access/rate_limits.h"
 #include "server/group/router.h"
 #include "server/http/authenticator.h"
-#include "server/http/backend.h"
+#include "server/http/authorized_client.h"
 #include "server/http/exchange.h"
+#include "server/http/handler_context.h"
 #include "server/http/http_server.h"
 #include "server/http/query_watchdog.h"
 #include "server/http/readiness.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
-#include "server/http/user_client.h"
 #include "server/process/internal_client.h"
 #include "server/service/authorization.h"
 #include "server/service/call.h"
@@ -189,7 +189,7 @@ class HttpService::Impl final : public Application {
     return false;
   }
 
-  // See Backend::admit_write. A write is admitted as a whole, so the quota never splits it.
+  // See HandlerContext::admit_write. A write is admitted as a whole, so the quota never splits it.
   [[nodiscard]] std::optional<Reply> admit_write(Exchange& exchange, std::uint64_t bytes) {
     const Duration wait =
         admit_bytes(deps_.node, exchange.caller(), RateLimits::Flow::kWrite, bytes, kWriteDelayMax);
@@ -216,7 +216,7 @@ class HttpService::Impl final : public Application {
                                                 .limit = rounded_limit(pool)});
     const auto deadline = std::chrono::steady_clock::now() + HttpServer::kWaitMax;
     QueryWatchdog watchdog(deps_.node, exchange, deps_.query_time);
-    UserClient client(clients_.now(), authenticator_, exchange.caller(), memory, watchdog);
+    AuthorizedClient client(clients_.now(), authenticator_, exchange.caller(), memory, watchdog);
     http::serve(
         {.client = client,
          .streams = streams_,

@@ -29,8 +29,9 @@
 #include "raft/base/types.h"
 #include "server/base/stream_validation.h"
 #include "server/http/api/request_appender.h"
-#include "server/http/backend.h"
+#include "server/http/authorized_client.h"
 #include "server/http/exchange.h"
+#include "server/http/handler_context.h"
 #include "server/http/http_server.h"
 #include "server/http/loki/push_decoder.h"
 #include "server/http/otlp/otlp_logs.h"
@@ -38,7 +39,6 @@
 #include "server/http/request.h"
 #include "server/http/routes.h"
 #include "server/http/tenants.h"
-#include "server/http/user_client.h"
 #include "storage/format/compression.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_builder.h"
@@ -219,7 +219,8 @@ void reserve_capacity(Record& record) {
 
 using Streams = std::map<std::string, KnownStream, std::less<>>;
 
-RequestAppender::Outcome append_new(const Backend& backend, std::vector<PushRecord> records) {
+RequestAppender::Outcome append_new(const HandlerContext& backend,
+                                    std::vector<PushRecord> records) {
   RequestAppender run(backend.client);
   ingest::RecordSplitter parts(writer_name());
   for (PushRecord& sent : records) {
@@ -229,7 +230,7 @@ RequestAppender::Outcome append_new(const Backend& backend, std::vector<PushReco
 }
 
 // Appends to some streams at the same time, and to each in order. Ends at the first error.
-Result<void> append_together(UserClient& client, std::span<ContentAppend> streams) {
+Result<void> append_together(AuthorizedClient& client, std::span<ContentAppend> streams) {
   std::vector<ContentAppend*> sent;
   do {
     Result<void> outcome;
@@ -248,7 +249,7 @@ Result<void> append_together(UserClient& client, std::span<ContentAppend> stream
   return {};
 }
 
-RequestAppender::Outcome append_repeatable(const Backend& backend, const Streams& streams,
+RequestAppender::Outcome append_repeatable(const HandlerContext& backend, const Streams& streams,
                                            std::vector<PushRecord> records, RecentLines* recent) {
   constexpr std::size_t kTogetherMax = 16;
   std::vector<ContentAppend> appends;
@@ -275,7 +276,7 @@ RequestAppender::Outcome append_repeatable(const Backend& backend, const Streams
 // Appends the records of a request to their streams. Records over the size limit are stored in
 // parts. A repeatable batch is appended once, however often it is sent; with `recent`, so is each
 // of its lines, as far as this node remembers them.
-RequestAppender::Outcome append_sent(const Backend& backend, const Streams& streams,
+RequestAppender::Outcome append_sent(const HandlerContext& backend, const Streams& streams,
                                      PushBatch batch, RecentLines* recent) {
   for (PushRecord& sent : batch.records) reserve_capacity(sent.record);
   RequestAppender::Outcome outcome =
@@ -310,7 +311,8 @@ std::string describe_rejected(const RejectedStreams& rejected) {
 // would be rejected again on a retry are removed from the batch and counted in `batch.refused`:
 // agents drop a request after a 4xx status, and with it the records of all its other streams.
 // Fails if a retry may help, or if no record is left.
-Result<Streams> resolve_streams(const Backend& backend, Exchange& exchange, PushBatch& batch) {
+Result<Streams> resolve_streams(const HandlerContext& backend, Exchange& exchange,
+                                PushBatch& batch) {
   Streams streams;
   RejectedStreams rejected;
   for (const PushRecord& sent : batch.records) {
@@ -397,7 +399,7 @@ struct PushOutcome {
   std::optional<Reply> refusal{};
 };
 
-PushOutcome append_push(const Backend& backend, Exchange& exchange, Encoding encoding,
+PushOutcome append_push(const HandlerContext& backend, Exchange& exchange, Encoding encoding,
                         ReadBody read, RecentLines* recent) {
   auto batch = backend.parse_body(
       [&] { return read_request(exchange.request(), encoding, read, backend.memory); });
@@ -418,7 +420,7 @@ PushOutcome append_push(const Backend& backend, Exchange& exchange, Encoding enc
 
 }  // namespace
 
-HandlerResult ingest_otlp_logs(const Backend& backend, Exchange& exchange) {
+HandlerResult ingest_otlp_logs(const HandlerContext& backend, Exchange& exchange) {
   TRY_ASSIGN(encoding, otlp_encoding(exchange.request()));
   const PushOutcome outcome = append_push(backend, exchange, encoding, read_otlp_logs, nullptr);
   if (outcome.refusal) return outcome.refusal;
@@ -437,7 +439,7 @@ HandlerResult ingest_otlp_logs(const Backend& backend, Exchange& exchange) {
   return reply;
 }
 
-HandlerResult ingest_loki_push(const Backend& backend, Exchange& exchange) {
+HandlerResult ingest_loki_push(const HandlerContext& backend, Exchange& exchange) {
   Request& request = exchange.request();
   // Loki treats every other type as protobuf.
   const Encoding encoding =

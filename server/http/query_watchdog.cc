@@ -15,7 +15,7 @@
 #include "server/service/dispatch.h"
 #include "server/service/quota.h"
 #include "storage/io/sleep.h"
-#include "storage/query/match_guard.h"
+#include "storage/query/match_cancellation.h"
 #include "storage/text/units.h"
 
 namespace lignum::server::http {

@@ -3,9 +3,9 @@
 // Cancels an HTTP handler's query when its client disconnects or its time limit expires.
 //
 // A handler matches records itself: it filters the batches that the nodes return, and runs LogQL
-// stages. The watchdog interrupts that work too (storage/query/match_guard.h), and enforces the
-// user's --search-cpu quota. A handler that matches for more than a few milliseconds also needs a
-// slot of the search pool, so that one user's handlers cannot starve the node's other threads.
+// stages. The watchdog interrupts that work too (storage/query/match_cancellation.h), and enforces
+// the user's --search-cpu quota. A handler that matches for more than a few milliseconds also needs
+// a slot of the search pool, so that one user's handlers cannot starve the node's other threads.
 //
 // The search pool is the node's fixed number of slots for CPU-heavy matching. An exchange is one
 // HTTP request and its connection.
@@ -15,12 +15,12 @@
 #include <optional>
 #include <string>
 
-#include "net/wire/budget.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/http/exchange.h"
 #include "server/service/dispatch.h"
-#include "storage/query/match_guard.h"
+#include "storage/query/match_cancellation.h"
 
 namespace lignum::server::http {
 

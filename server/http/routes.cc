@@ -15,8 +15,8 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/access/access_table.h"
-#include "server/http/backend.h"
 #include "server/http/exchange.h"
+#include "server/http/handler_context.h"
 #include "server/http/readiness.h"
 #include "server/http/request.h"
 #include "server/http/tenants.h"
@@ -26,7 +26,7 @@ namespace lignum::server::http {
 namespace {
 
 constexpr Route route(std::string_view method, std::string_view path, Permission permission,
-                      HandlerResult (*handler)(const Backend&, Exchange&)) {
+                      HandlerResult (*handler)(const HandlerContext&, Exchange&)) {
   return {.method = method, .path = path, .permission = permission, .handler = handler};
 }
 
@@ -109,14 +109,14 @@ Result<Reply> serve_ready(const Request& request, const Readiness& readiness, bo
   return readiness.report(logged_in ? detail : Detail::kNone, Readiness::Clock::now());
 }
 
-HandlerResult run_handler(const Route& route, const Backend& backend, Exchange& exchange) {
+HandlerResult run_handler(const Route& route, const HandlerContext& backend, Exchange& exchange) {
   HandlerResult replied = route.handler(backend, exchange);
   // A reply that was computed after an interruption would be wrong.
   if (replied && *replied && (*replied)->status == 200) TRY(backend.client.watchdog().status());
   return replied;
 }
 
-HandlerResult handle(const Backend& backend, Exchange& exchange) {
+HandlerResult handle(const HandlerContext& backend, Exchange& exchange) {
   const Request& request = exchange.request();
   TRY_ASSIGN(tenants, tenant_condition(request));
   backend.client.restrict_tails(std::move(tenants));
@@ -184,7 +184,7 @@ std::optional<Reply> serve_public(const Request& request, const Readiness& readi
   return reply ? *std::move(reply) : reply_to(reply.error());
 }
 
-void serve(const Backend& backend, Exchange& exchange) {
+void serve(const HandlerContext& backend, Exchange& exchange) {
   const std::size_t used = backend.memory.used();
   HandlerResult replied = handle(backend, exchange);
   backend.client.forget_streams();

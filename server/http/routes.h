@@ -2,9 +2,9 @@
 
 // The HTTP routing table and the declarations of all handlers.
 //
-// A handler receives a Backend, which is its access to the cluster, and an Exchange, which is the
-// request and its connection. A stream is a named log, like a Kafka topic. A live tail is a read
-// that stays open and delivers new records.
+// A handler receives a HandlerContext, which is its access to the cluster, and an Exchange, which
+// is the request and its connection. A stream is a named log, like a Kafka topic. A live tail is a
+// read that stays open and delivers new records.
 
 #include <optional>
 #include <span>
@@ -13,8 +13,8 @@
 
 #include "raft/base/error.h"
 #include "server/access/access_table.h"
-#include "server/http/backend.h"
 #include "server/http/exchange.h"
+#include "server/http/handler_context.h"
 #include "server/http/readiness.h"
 #include "server/http/request.h"
 
@@ -28,36 +28,36 @@ namespace lignum::server::http {
 using HandlerResult = Result<std::optional<Reply>>;
 
 // POST /v1/streams/NAME/records
-[[nodiscard]] HandlerResult append_records(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult append_records(const HandlerContext& backend, Exchange& exchange);
 // POST /v1/producers
-[[nodiscard]] HandlerResult new_producer(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult new_producer(const HandlerContext& backend, Exchange& exchange);
 // GET /v1/streams/NAMES/records
-[[nodiscard]] HandlerResult read_records(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult read_records(const HandlerContext& backend, Exchange& exchange);
 // GET /v1/streams/NAMES/counts
-[[nodiscard]] HandlerResult count_records(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult count_records(const HandlerContext& backend, Exchange& exchange);
 // GET /v1/streams/NAMES/hint
 // Explains why a search matches nothing, for example because no record has a queried field.
-[[nodiscard]] HandlerResult serve_search_hint(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult serve_search_hint(const HandlerContext& backend, Exchange& exchange);
 // GET /v1/streams
-[[nodiscard]] HandlerResult list_streams(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult list_streams(const HandlerContext& backend, Exchange& exchange);
 // GET /v1/streams/NAME
-[[nodiscard]] HandlerResult describe_stream(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult describe_stream(const HandlerContext& backend, Exchange& exchange);
 // PUT /v1/streams/NAME
-[[nodiscard]] HandlerResult create_stream(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult create_stream(const HandlerContext& backend, Exchange& exchange);
 // POST /v1/logs, and /otlp/v1/logs as in Loki
-[[nodiscard]] HandlerResult ingest_otlp_logs(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult ingest_otlp_logs(const HandlerContext& backend, Exchange& exchange);
 // POST /loki/api/v1/push
-[[nodiscard]] HandlerResult ingest_loki_push(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult ingest_loki_push(const HandlerContext& backend, Exchange& exchange);
 // GET or POST /loki/api/v1/query, /query_range
-[[nodiscard]] HandlerResult serve_loki_query(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult serve_loki_query(const HandlerContext& backend, Exchange& exchange);
 // GET /loki/api/v1/tail
-[[nodiscard]] HandlerResult follow_loki_lines(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult follow_loki_lines(const HandlerContext& backend, Exchange& exchange);
 // GET or POST /loki/api/v1/labels, /series and others
-[[nodiscard]] HandlerResult serve_loki_index(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult serve_loki_index(const HandlerContext& backend, Exchange& exchange);
 // GET /v1/cluster
-[[nodiscard]] HandlerResult serve_cluster_state(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult serve_cluster_state(const HandlerContext& backend, Exchange& exchange);
 // GET /metrics
-[[nodiscard]] HandlerResult serve_metrics(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange);
 
 // GET /. Runs on the I/O thread.
 [[nodiscard]] Reply serve_page();
@@ -67,10 +67,10 @@ struct Route {
   // "*" matches any path segment.
   std::string_view path;
   // The permission required for admission. Permissions on individual streams are checked when the
-  // handler accesses them (UserClient).
+  // handler accesses them (AuthorizedClient).
   Permission permission;
   // Null if the I/O thread replies; see serve_public().
-  HandlerResult (*handler)(const Backend&, Exchange&);
+  HandlerResult (*handler)(const HandlerContext&, Exchange&);
 };
 
 // Returns the request's route as the name of an action for logs, free of client-supplied text: "GET
@@ -93,6 +93,6 @@ struct Route {
                                                 bool logged_in);
 
 // Finds the handler of a request, and replies with what it returns. Called on a worker thread.
-void serve(const Backend& backend, Exchange& exchange);
+void serve(const HandlerContext& backend, Exchange& exchange);
 
 }  // namespace lignum::server::http

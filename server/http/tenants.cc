@@ -14,7 +14,7 @@
 #include "raft/base/error.h"
 #include "server/http/loki/logql/filter.h"
 #include "server/http/request.h"
-#include "storage/query/loki_names.h"
+#include "storage/query/loki_field_names.h"
 #include "storage/query/query.h"
 
 namespace lignum::server::http {

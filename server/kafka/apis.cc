@@ -10,12 +10,12 @@
 
 #include "raft/base/payload.h"
 #include "server/access/access_table.h"
-#include "server/kafka/exchange.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/consumer_messages.h"
 #include "server/kafka/protocol/record_messages.h"
 #include "server/kafka/protocol/topic_messages.h"
+#include "server/kafka/request_context.h"
 
 namespace lignum::server::kafka {
 

@@ -11,8 +11,8 @@
 
 #include "raft/base/payload.h"
 #include "server/access/access_table.h"
-#include "server/kafka/exchange.h"
 #include "server/kafka/protocol/codec.h"
+#include "server/kafka/request_context.h"
 
 namespace lignum::server::kafka {
 

@@ -1,7 +1,7 @@
 #pragma once
 
 // One handler for each Kafka API. Each fills in `job.response`, either immediately or through
-// operations that it starts on the job (exchange.h). docs/design/0021-kafka.md explains the
+// operations that it starts on the job (request_context.h). docs/design/0021-kafka.md explains the
 // replies.
 //
 // A Job holds one decoded request and its response. The comments below name the file that defines
@@ -12,10 +12,10 @@
 
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
-#include "server/kafka/exchange.h"
 #include "server/kafka/protocol/consumer_messages.h"
 #include "server/kafka/protocol/record_messages.h"
 #include "server/kafka/protocol/topic_messages.h"
+#include "server/kafka/request_context.h"
 
 namespace lignum::server::kafka {
 

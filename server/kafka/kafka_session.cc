@@ -13,13 +13,13 @@
 #include <utility>
 #include <vector>
 
-#include "net/wire/budget.h"
 #include "net/wire/buffers.h"
-#include "net/wire/login_slots.h"
+#include "net/wire/resource_budget.h"
 #include "net/wire/rpc_session.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
-#include "net/wire/session_account.h"
+#include "net/wire/session_resources.h"
+#include "net/wire/unauthenticated_limits.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "server/access/caller.h"
@@ -27,8 +27,8 @@
 #include "server/base/env.h"
 #include "server/kafka/apis.h"
 #include "server/kafka/broker.h"
-#include "server/kafka/exchange.h"
 #include "server/kafka/protocol/codec.h"
+#include "server/kafka/request_context.h"
 #include "server/service/authorization.h"
 #include "server/service/dispatch.h"
 #include "server/service/quota.h"
@@ -141,7 +141,7 @@ bool KafkaSession::reserve(Bytes start, std::size_t bytes) {
   const bool produces =
       start.size() >= sizeof(kProduceKey) && load_be<std::int16_t>(start) == kProduceKey;
   // A request is copied once when it is decoded. Only so much of it is on its way to the disk.
-  const std::size_t cost = net::SessionAccount::kRequestBytes + kPrepaidElements * kElementBytes +
+  const std::size_t cost = net::SessionResources::kRequestBytes + kPrepaidElements * kElementBytes +
                            2 * bytes + (produces ? std::min(bytes, kBatchBytesMax) : 0);
   using Direction = net::Account::Direction;
   const auto reserved = account_.reserve(produces ? Direction::kWrite : Direction::kRead, cost);

@@ -16,17 +16,17 @@
 #include <string_view>
 #include <vector>
 
-#include "net/wire/budget.h"
 #include "net/wire/buffers.h"
-#include "net/wire/login.h"
+#include "net/wire/client_credentials.h"
+#include "net/wire/resource_budget.h"
 #include "net/wire/rpc_session.h"
 #include "net/wire/session.h"
-#include "net/wire/session_account.h"
+#include "net/wire/session_resources.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "server/kafka/broker.h"
-#include "server/kafka/exchange.h"
 #include "server/kafka/protocol/codec.h"
+#include "server/kafka/request_context.h"
 
 namespace lignum::server::kafka {
 
@@ -37,7 +37,7 @@ namespace lignum::server::kafka {
 // request is *waiting* until its predecessors and the rate quotas of its user allow it to start,
 // and then *running* as an Exchange.
 //
-//     bytes ─► ReadBuffer ─► waiting ─ quotas ─► running (exchange.h) ─► SendQueue ─► bytes
+//     bytes ─► ReadBuffer ─► waiting ─ quotas ─► running (request_context.h) ─► SendQueue ─► bytes
 //
 // Each request holds a memory grant of the client's account. The session stops reading while it
 // waits for a grant or has reached one of the limits below. It closes the connection only if it
@@ -118,7 +118,7 @@ class KafkaSession final : public net::Session {
   void abort_session(std::string_view why);
 
   const std::shared_ptr<ConnectionState> link_;
-  net::SessionAccount account_;
+  net::SessionResources account_;
   // Returns true when advance() has used up its time slice on the event loop. May be null.
   const std::function<bool()> turn_is_over_;
   net::ReadBuffer input_;

@@ -18,10 +18,10 @@
 #include "net/routing/routing_table.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
-#include "server/kafka/exchange.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/topic_messages.h"
+#include "server/kafka/request_context.h"
 #include "server/service/authorization.h"
 
 namespace lignum::server::kafka {

@@ -6,15 +6,15 @@
 #include <string>
 #include <string_view>
 
-#include "net/wire/login.h"
+#include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/base/stream_validation.h"
-#include "server/kafka/exchange.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/record_messages.h"
+#include "server/kafka/request_context.h"
 #include "server/service/authorization.h"
 
 namespace lignum::server::kafka {

@@ -13,8 +13,8 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/group/meta/meta_group.h"
-#include "server/kafka/exchange.h"
 #include "server/kafka/protocol/topic_messages.h"
+#include "server/kafka/request_context.h"
 #include "server/state/meta/stream_config.h"
 
 namespace lignum::server::kafka {

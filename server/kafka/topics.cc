@@ -19,10 +19,10 @@
 #include "server/access/access_table.h"
 #include "server/base/stream_validation.h"
 #include "server/group/meta/meta_group.h"
-#include "server/kafka/exchange.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/topic_messages.h"
+#include "server/kafka/request_context.h"
 #include "server/kafka/topic_config.h"
 #include "server/state/meta/stream_config.h"
 

@@ -2,7 +2,7 @@
 
 // Detects wall clock offsets between the nodes of a cluster.
 //
-// ClusterLinks feeds it the readings from gossip messages, logs its warnings, and uses own_error()
+// PeerTransport feeds it the readings from gossip messages, logs its warnings, and uses own_error()
 // to correct this node's clock.
 
 #include <map>

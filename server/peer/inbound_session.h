@@ -6,7 +6,7 @@
 // the same kind of hello as a client connection, so that both can use one address; the field `node`
 // distinguishes them. The accepting node replies as it would to a client, or refuses.
 //
-// A hello is the first message on a connection and identifies the sender. ClusterLinks creates the
+// A hello is the first message on a connection and identifies the sender. PeerTransport creates the
 // sessions, and each runs on a reactor (an event loop thread).
 
 #include <atomic>
@@ -20,7 +20,7 @@
 #include "net/peer/peer_message.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "net/wire/session.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"

@@ -8,12 +8,12 @@
 #include <variant>
 #include <vector>
 
+#include "net/peer/peer_codec.h"
 #include "net/peer/peer_message.h"
-#include "net/peer/raft_codec.h"
 #include "net/peer/repair_messages.h"
 #include "net/peer/snapshot_messages.h"
 #include "net/proto/client.pb.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"

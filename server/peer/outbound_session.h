@@ -17,7 +17,7 @@
 
 #include "net/peer/peer_message.h"
 #include "net/proto/client.pb.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "net/wire/session.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"

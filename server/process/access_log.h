@@ -12,7 +12,7 @@
 #include <string_view>
 #include <utility>
 
-#include "net/wire/login.h"
+#include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"

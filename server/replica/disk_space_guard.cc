@@ -31,7 +31,7 @@ std::size_t space_needed(const raft::Message& message) {
   const auto* const append = std::get_if<raft::AppendEntries>(&message.body);
   std::size_t bytes = 0;
   if (append == nullptr) return bytes;
-  for (const Entry& entry : append->entries) bytes += entry.payload.size() + kLogEntryWeight;
+  for (const Entry& entry : append->entries) bytes += entry.payload.size() + kLogEntryOverheadBytes;
   return bytes;
 }
 
@@ -49,7 +49,7 @@ storage::SpaceStatus DiskSpaceGuard::space(std::size_t bytes, EntryUse use) {
   if (housekeeper_.backlogged(use)) {
     host_.wake_by(housekeeper_.force_checkpoint());
   } else {
-    const std::size_t all = unstaged_bytes_ + bytes + kLogEntryWeight;
+    const std::size_t all = unstaged_bytes_ + bytes + kLogEntryOverheadBytes;
     found = use == EntryUse::kTakesSpace ? log_.space(all) : log_.housekeeping_space(all);
   }
   if (found == storage::SpaceStatus::kReady) return found;
@@ -133,7 +133,7 @@ bool DiskSpaceGuard::keep_reclaiming_entries(raft::Message& message) {
   std::size_t bytes = 0;
   auto end = entries.begin();
   for (; end != entries.end() && end->header.kind != EntryKind::kBatch; ++end) {
-    const std::size_t more = end->payload.size() + kLogEntryWeight;
+    const std::size_t more = end->payload.size() + kLogEntryOverheadBytes;
     if (bytes + more > kReserveBytes) break;
     bytes += more;
   }

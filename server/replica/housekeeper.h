@@ -31,7 +31,7 @@ namespace lignum::server {
 enum class EntryUse : std::uint8_t { kTakesSpace, kFreesSpace };
 
 // The assumed overhead of one entry in bytes. An entry counts as its payload size plus this.
-inline constexpr std::size_t kLogEntryWeight = 192;
+inline constexpr std::size_t kLogEntryOverheadBytes = 192;
 
 // Schedules the checkpoints of a replica's state and the cleaning of its log.
 //

@@ -31,15 +31,15 @@
 #include "raft/output.h"
 #include "server/base/env.h"
 #include "server/base/halted_error.h"
-#include "server/base/pending_counts.h"
+#include "server/base/pending_request_counts.h"
 #include "server/base/state_machine.h"
 #include "server/base/waiters.h"
-#include "server/replica/catch_up.h"
-#include "server/replica/clocks.h"
+#include "server/replica/append_time_clocks.h"
+#include "server/replica/catch_up_reader.h"
 #include "server/replica/disk_space_guard.h"
 #include "server/replica/disk_watchdog.h"
 #include "server/replica/housekeeper.h"
-#include "server/replica/leadership.h"
+#include "server/replica/leadership_transfer.h"
 #include "server/replica/log_writer.h"
 #include "server/replica/snapshot/checkpoints.h"
 #include "storage/format/checksums.h"
@@ -95,7 +95,7 @@ Result<LogId> Replica::propose_at_least(WallTime time, Entry entry) {
   }
   entry.header.append_time = clock_.next_at_least(now, time);
   const WallTime timestamp = entry.header.append_time;
-  const std::size_t bytes = entry.payload.size() + kLogEntryWeight;
+  const std::size_t bytes = entry.payload.size() + kLogEntryOverheadBytes;
   auto id = core_.propose(std::move(entry));
   if (id) {
     last_proposed_ = timestamp;
@@ -358,7 +358,7 @@ bool Replica::apply_one(const Entry& entry, const Hash128& chain) {
     return false;
   }
   applied_ = {.id = entry.header.id(), .append_time = entry.header.append_time, .chain = chain};
-  housekeeper_.applied(entry.payload.size() + kLogEntryWeight);
+  housekeeper_.applied(entry.payload.size() + kLogEntryOverheadBytes);
   owner_.on_applied(entry);
   waiters_.applied(applied_.id);
   reads_.applied(applied_.id.index);
@@ -432,7 +432,7 @@ Replica::Replica(ReplicaDeps deps, AppliedPosition applied, StateMachine& machin
       core_(deps.raft, std::move(deps.boot)),
       max_append_time_(deps.max_append_time),
       clock_(std::max(log_->last_append_time(), applied.append_time), max_append_time_),
-      confirmed_clock_(deps.clock_proof, env_.now()),
+      confirmed_clock_(deps.clock_stability_period, env_.now()),
       applied_(applied),
       writer_({.group = group_,
                .log = *log_,
@@ -837,7 +837,7 @@ void Replica::retire() {
   machine_.reset();
 }
 
-PendingCounts Replica::pending_counts() const {
+PendingRequestCounts Replica::pending_counts() const {
   const raft::CoreLoad load = core_.load();
   return {.entries_awaited = waiters_.size(),
           .reads_unconfirmed = reads_.size() + load.reads,

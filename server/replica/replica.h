@@ -33,15 +33,15 @@
 #include "raft/messages.h"
 #include "raft/output.h"
 #include "server/base/env.h"
-#include "server/base/pending_counts.h"
+#include "server/base/pending_request_counts.h"
 #include "server/base/state_machine.h"
 #include "server/base/waiters.h"
-#include "server/replica/catch_up.h"
-#include "server/replica/clocks.h"
+#include "server/replica/append_time_clocks.h"
+#include "server/replica/catch_up_reader.h"
 #include "server/replica/disk_space_guard.h"
 #include "server/replica/disk_watchdog.h"
 #include "server/replica/housekeeper.h"
-#include "server/replica/leadership.h"
+#include "server/replica/leadership_transfer.h"
 #include "server/replica/log_writer.h"
 #include "server/replica/repair/log_scrubber.h"
 #include "server/replica/repair/repair_source.h"
@@ -101,7 +101,7 @@ struct ReplicaDeps {
   // How long the wall clock must keep a stable distance from the group's confirmed time (its age as
   // measured by monotonic clocks) before retention trusts the wall clock (ConfirmedClock). Only
   // tests change this.
-  Duration clock_proof = ConfirmedClock::kProof;
+  Duration clock_stability_period = ConfirmedClock::kProof;
   // True if the log was repaired from other members. It may lack records that other replicas had
   // already deleted after a trim, although this replica's state does not contain that trim yet.
   bool repaired = false;
@@ -139,7 +139,7 @@ struct ReplicaStatus {
 // threads and the network only through Env. The path of an entry:
 //
 //     propose ─┐                        ┌─ stage ─ log_writer.h ─ flush worker
-//     receive ─┼─ core ─ Output ─ drain ┼─ fetch ─ catch_up.h ─ supply ─ core
+//     receive ─┼─ core ─ Output ─ drain ┼─ fetch ─ catch_up_reader.h ─ supply ─ core
 //     tick ────┘                        └─ send ─ Env::send
 //
 //     flushed ─ on_persisted ─ commit ─ apply ─ waiters
@@ -290,7 +290,7 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   [[nodiscard]] const raft::Core& core() const { return core_; }
   [[nodiscard]] ReplicaStatus status() const;
   // Returns the sizes of the replica's queues of unfinished work.
-  [[nodiscard]] PendingCounts pending_counts() const;
+  [[nodiscard]] PendingRequestCounts pending_counts() const;
   // Number of snapshots that followers have installed since this replica started.
   [[nodiscard]] std::uint64_t snapshots_sent() const { return sender_.sent(); }
   // Number of snapshots that this replica has installed since it started.
@@ -412,7 +412,7 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   AppliedPosition applied_;
   RecentEntries recent_;
   LogWriter writer_;
-  CatchUp catch_up_;
+  CatchUpReader catch_up_;
   Housekeeper housekeeper_;
   DiskSpaceGuard space_guard_;
   Leadership leadership_;

@@ -16,8 +16,8 @@
 #include "raft/entry.h"
 #include "server/search/index_filter.h"
 #include "storage/format/level.h"
-#include "storage/query/counting.h"
-#include "storage/query/counts.h"
+#include "storage/query/count_aggregation.h"
+#include "storage/query/count_types.h"
 #include "storage/query/query.h"
 #include "storage/search/search_index.h"
 

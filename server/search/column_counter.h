@@ -1,7 +1,7 @@
 #pragma once
 
 // Counts records from the columns of a search index, without reading the records. RecordCounter
-// (collectors.h) uses it for count queries.
+// (filter_and_count.h) uses it for count queries.
 //
 // A search index summarizes a range of the log. It holds the tokens (words) of the records and, for
 // each field with few distinct values, a column: one small integer code per record that stands for
@@ -19,7 +19,7 @@
 
 #include "raft/base/time.h"
 #include "server/search/field_columns.h"
-#include "storage/query/counts.h"
+#include "storage/query/count_types.h"
 #include "storage/query/query.h"
 #include "storage/search/search_index.h"
 

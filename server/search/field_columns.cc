@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "server/search/index_filter.h"
-#include "storage/query/loki_names.h"
+#include "storage/query/loki_field_names.h"
 #include "storage/query/matching.h"
 #include "storage/search/search_index.h"
 

@@ -5,7 +5,7 @@
 // A search index summarizes a range of the log. It holds the tokens (words) of the records and, for
 // each field with few distinct values, a column: one small integer code per record that stands for
 // the record's value. A label is a field under the name that Loki gives it, such as _label.k8s_pod
-// for k8s.pod (storage/query/loki_names.h).
+// for k8s.pod (storage/query/loki_field_names.h).
 
 #include <functional>
 #include <map>

@@ -18,8 +18,8 @@
 
 #include "raft/entry.h"
 #include "server/search/field_columns.h"
+#include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
-#include "storage/format/read_record.h"
 #include "storage/format/record.h"
 #include "storage/query/condition.h"
 #include "storage/query/query.h"

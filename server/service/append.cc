@@ -8,7 +8,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
-#include "net/routing/sections.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -20,7 +20,7 @@
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "server/service/quota.h"
-#include "server/service/services.h"
+#include "server/service/request_handlers.h"
 #include "server/service/shard_section_routing.h"
 #include "server/state/meta/stream_config.h"
 #include "server/state/shard/producer_table.h"

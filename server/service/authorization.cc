@@ -11,8 +11,8 @@
 
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
-#include "net/wire/login.h"
-#include "net/wire/session_account.h"
+#include "net/wire/client_credentials.h"
+#include "net/wire/session_resources.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -157,7 +157,7 @@ void note_key_use(const Router& router, const AccessTable& users, const net::Log
   const UserKey* const key = user == nullptr ? nullptr : find_key(*user, login);
   const Now now = router.now();
   const bool due = key != nullptr && now.wall - key->used >= kKeyUseStep;
-  if (!due || !router.may_note_key(now.monotonic)) return;
+  if (!due || !router.may_report_key_use(now.monotonic)) return;
   router.on_meta([name = user->name, number = key->number](MetaGroup& meta) {
     meta.note_key_use(name, number);
   });

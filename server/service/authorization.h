@@ -14,7 +14,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
-#include "net/wire/session_account.h"
+#include "net/wire/session_resources.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"

@@ -16,7 +16,7 @@
 
 #include "net/proto/moves.pb.h"
 #include "net/routing/routing_table.h"
-#include "net/routing/sections.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
@@ -24,7 +24,7 @@
 #include "server/group/meta/replica_allocator.h"
 #include "server/group/requests.h"
 #include "server/service/dispatch.h"
-#include "server/service/loads.h"
+#include "server/service/load_measurement.h"
 #include "server/state/meta/cluster_map.h"
 #include "server/state/meta/move_table.h"
 #include "server/state/meta/placement.h"

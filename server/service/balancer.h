@@ -18,7 +18,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
-#include "server/service/loads.h"
+#include "server/service/load_measurement.h"
 #include "server/state/meta/shard_balance.h"
 
 namespace lignum::server {

@@ -1,5 +1,5 @@
 // The services for readers of many shards: bulk offsets, bulk reads and watches
-// (docs/design/0029-many-streams.md; declared in services.h).
+// (docs/design/0029-many-streams.md; declared in request_handlers.h).
 //
 // A bulk request serves only the common case: the newest section of a shard that the caller may
 // read. It declines every other shard, and the client sends a request for that shard alone, which
@@ -19,24 +19,24 @@
 #include <fmt/format.h>
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
-#include "net/routing/sections.h"
-#include "net/wire/message.h"
+#include "net/routing/shard_moves.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
-#include "server/group/data/change_feed.h"
 #include "server/group/data/data_group.h"
+#include "server/group/data/shard_change_notifier.h"
 #include "server/group/data/shard_reader.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/service/authorization.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
-#include "server/service/read.h"
-#include "server/service/services.h"
+#include "server/service/read_helpers.h"
+#include "server/service/request_handlers.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/checksums.h"
 

@@ -11,7 +11,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"

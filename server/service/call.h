@@ -1,7 +1,7 @@
 #pragma once
 
 // Types and helpers shared by all services: the request, its reply, and shard lookup. A service is
-// the function that handles one kind of client request (services.h).
+// the function that handles one kind of client request (request_handlers.h).
 
 #include <atomic>
 #include <cstddef>
@@ -14,8 +14,8 @@
 
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
-#include "net/routing/sections.h"
-#include "net/wire/budget.h"
+#include "net/routing/shard_moves.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

@@ -25,7 +25,7 @@
 #include "server/service/authorization.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
-#include "server/service/services.h"
+#include "server/service/request_handlers.h"
 #include "storage/io/data_layout.h"
 
 namespace lignum::server {

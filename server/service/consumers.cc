@@ -35,7 +35,7 @@
 #include "server/service/authorization.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
-#include "server/service/services.h"
+#include "server/service/request_handlers.h"
 #include "server/state/meta/cluster_map.h"
 #include "server/state/shard/consumer_table.h"
 

@@ -11,8 +11,8 @@
 #include <utility>
 
 #include "net/proto/client.pb.h"
-#include "net/wire/budget.h"
-#include "net/wire/session_account.h"
+#include "net/wire/resource_budget.h"
+#include "net/wire/session_resources.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -21,10 +21,10 @@
 #include "server/service/authorization.h"
 #include "server/service/call.h"
 #include "server/service/forward.h"
-#include "server/service/node.h"
+#include "server/service/node_handlers.h"
 #include "server/service/quota.h"
+#include "server/service/request_handlers.h"
 #include "server/service/search.h"
-#include "server/service/services.h"
 #include "server/service/shard_section_routing.h"
 #include "storage/query/query.h"
 

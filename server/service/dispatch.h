@@ -2,16 +2,16 @@
 
 // Routes each client request to its service with a deadline, if the caller is authorized
 // (authorization.h) and within its quotas (quota.h). A service is the function that handles one
-// kind of request (services.h). dispatch() runs on the connection's reactor (event-loop thread); it
-// never blocks or throws. An exception from a library becomes kInternal. Services may reply from
-// any reactor.
+// kind of request (request_handlers.h). dispatch() runs on the connection's reactor (event-loop
+// thread); it never blocks or throws. An exception from a library becomes kInternal. Services may
+// reply from any reactor.
 
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 
-#include "net/wire/budget.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
@@ -19,7 +19,7 @@
 #include "server/group/router.h"
 #include "server/service/balancer.h"
 #include "server/service/call.h"
-#include "server/service/node.h"
+#include "server/service/node_handlers.h"
 
 namespace lignum::server {
 

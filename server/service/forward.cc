@@ -10,7 +10,7 @@
 
 #include "net/client/call.h"
 #include "net/routing/routing_table.h"
-#include "net/wire/search_requests.h"
+#include "net/wire/search_request_detection.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"

@@ -10,7 +10,7 @@
 #include <string_view>
 
 #include <fmt/format.h>
-#include "net/wire/search_requests.h"
+#include "net/wire/search_request_detection.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

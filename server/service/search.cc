@@ -6,19 +6,19 @@
 #include <optional>
 #include <utility>
 
-#include "net/wire/budget.h"
 #include "net/wire/memory_meter.h"
-#include "net/wire/search_requests.h"
+#include "net/wire/resource_budget.h"
+#include "net/wire/search_request_detection.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
-#include "server/search/collectors.h"
+#include "server/search/filter_and_count.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "server/service/quota.h"
 #include "storage/log/log.h"
-#include "storage/query/match_guard.h"
+#include "storage/query/match_cancellation.h"
 #include "storage/query/query.h"
 
 namespace lignum::server {

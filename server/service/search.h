@@ -16,13 +16,13 @@
 #include <string>
 
 #include "net/client/client.h"
-#include "net/wire/budget.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/entry.h"
 #include "server/group/data/search_step.h"
-#include "server/search/collectors.h"
+#include "server/search/filter_and_count.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "storage/log/log.h"
@@ -63,8 +63,8 @@ class Search {
   std::optional<query::Query> query_ GUARDED_BY(mutex_);
 };
 
-// One step of a Search. It wraps a RecordFilter or a RecordCounter (collectors.h) and adds the
-// slot, the time limit and the CPU accounting.
+// One step of a Search. It wraps a RecordFilter or a RecordCounter (filter_and_count.h) and adds
+// the slot, the time limit and the CPU accounting.
 class PooledSearchStep final : public SearchStep {
  public:
   // A step ends with the first batch after this time slice, so that other steps can run and the

@@ -14,8 +14,8 @@
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
-#include "net/routing/sections.h"
-#include "net/wire/budget.h"
+#include "net/routing/shard_moves.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -23,8 +23,8 @@
 #include "server/group/host/hosted_group.h"
 #include "server/group/router.h"
 #include "server/service/call.h"
+#include "server/service/request_handlers.h"
 #include "server/service/search.h"
-#include "server/service/services.h"
 
 namespace lignum::server {
 

@@ -10,7 +10,7 @@
 // metadata may mistake a sealed section for the newest one; the reply of a sealed section never
 // claims to be the end of the shard. The functions are thread-safe.
 
-#include "net/routing/sections.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/types.h"
 #include "server/group/router.h"
 #include "server/service/call.h"

@@ -15,7 +15,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
-#include "net/routing/sections.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -27,7 +27,7 @@
 #include "server/group/router.h"
 #include "server/service/authorization.h"
 #include "server/service/call.h"
-#include "server/service/services.h"
+#include "server/service/request_handlers.h"
 #include "server/service/shard_section_routing.h"
 #include "server/state/meta/stream_config.h"
 

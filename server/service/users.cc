@@ -10,7 +10,7 @@
 #include <fmt/format.h>
 #include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
-#include "net/wire/login.h"
+#include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -22,8 +22,8 @@
 #include "server/group/router.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
-#include "server/service/node.h"
-#include "server/service/services.h"
+#include "server/service/node_handlers.h"
+#include "server/service/request_handlers.h"
 #include "server/state/meta/user_table.h"
 
 namespace lignum::server {

@@ -20,7 +20,7 @@
 #include <utility>
 #include <vector>
 
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "server/settings/options.h"
 #include "storage/node/identity_file.h"

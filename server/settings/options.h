@@ -101,7 +101,7 @@ struct Options {
 
   std::uint32_t connections_max = 4096;
   // Memory limit of the whole process, in bytes. If unset, the limit is derived from the memory of
-  // the machine or its container (resources.h).
+  // the machine or its container (resource_limits.h).
   std::optional<std::uint64_t> memory_max;
   // Time limit of an HTTP query until its reply begins.
   std::chrono::milliseconds query_time = std::chrono::minutes(2);

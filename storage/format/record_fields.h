@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "raft/base/payload.h"
+#include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
-#include "storage/format/read_record.h"
 #include "storage/format/record.h"
 
 namespace lignum {

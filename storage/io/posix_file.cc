@@ -28,7 +28,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "storage/io/file.h"
-#include "storage/io/write_mode.h"
+#include "storage/io/write_mode_selector.h"
 
 namespace lignum::storage {
 

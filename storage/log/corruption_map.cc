@@ -16,15 +16,15 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/io/file.h"
-#include "storage/log/compressed_file.h"
+#include "storage/log/compressed_segment_file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/log_position.h"
 #include "storage/log/manifest.h"
+#include "storage/log/retained_entry_reader.h"
 #include "storage/log/segment.h"
-#include "storage/log/segment_frames.h"
+#include "storage/log/segment_frame_scanner.h"
 #include "storage/log/segment_preallocator.h"
 #include "storage/log/segmented_log.h"
-#include "storage/log/sparse_reader.h"
 
 namespace lignum::storage {
 
@@ -112,7 +112,9 @@ class IntactFrames {
     return true;
   }
 
-  [[nodiscard]] SegmentFrames frames() const { return {.file = bytes_, .segment = out_.record.id}; }
+  [[nodiscard]] SegmentFrameScanner frames() const {
+    return {.file = bytes_, .segment = out_.record.id};
+  }
 
   // Skips entries that are proven to have been flushed. The next good frame may itself be part of a
   // torn write, so it is used only if all entries missing before it are proven. Otherwise changes

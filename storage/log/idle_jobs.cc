@@ -21,7 +21,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/io/file.h"
-#include "storage/log/compressed_file.h"
+#include "storage/log/compressed_segment_file.h"
 #include "storage/log/log.h"
 #include "storage/log/log_search.h"
 #include "storage/log/manifest.h"
@@ -176,20 +176,20 @@ class CompressJob final : public SegmentJob {
   Result<void> run() override {
     TRY(check_cancelled());
     TRY_ASSIGN(plain, segment_->open());
-    if (const CompressedFile* const compressed = as_compressed(*plain)) {
+    if (const CompressedSegmentFile* const compressed = as_compressed(*plain)) {
       compressed_bytes_ = compressed->stored_bytes();
       return {};
     }
     TRY_ASSIGN(size, plain->size());
-    TRY_ASSIGN(estimate, CompressedFile::estimate(*plain));
+    TRY_ASSIGN(estimate, CompressedSegmentFile::estimate(*plain));
     if (estimate > size - size / 5) return {};
     TRY_ASSIGN(index, segment_->load_index());
     // A corrupt segment is not compressed, because one more bad byte would then cost an entire
     // chunk.
     TRY(read(*plain, locations_of(index->entries()), [](const Entry& /*entry*/) {}));
     TRY(write_unfinished(estimate, [&](File& file) -> Result<void> {
-      TRY(CompressedFile::compress_segment(*plain, *index, file,
-                                           [this] { return check_cancelled(); }));
+      TRY(CompressedSegmentFile::compress_segment(*plain, *index, file,
+                                                  [this] { return check_cancelled(); }));
       TRY(file.sync());
       return compare(*plain, size);
     }));
@@ -215,8 +215,8 @@ class CompressJob final : public SegmentJob {
   // Reads the compressed file back, bypassing the page cache.
   Result<void> compare(const File& plain, std::uint64_t size) {
     TRY_ASSIGN(stored, directory_.open(unfinished_name(), OpenMode::kWriteDirect));
-    TRY_ASSIGN(decompressed, CompressedFile::wrap_if_compressed(std::move(stored)));
-    const CompressedFile* const compressed = as_compressed(*decompressed);
+    TRY_ASSIGN(decompressed, CompressedSegmentFile::wrap_if_compressed(std::move(stored)));
+    const CompressedSegmentFile* const compressed = as_compressed(*decompressed);
     bool same = compressed != nullptr && compressed->size() == size;
     std::vector<std::byte> before(std::min<std::uint64_t>(kStepBytes, size));
     std::vector<std::byte> after(before.size());

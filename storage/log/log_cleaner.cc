@@ -24,10 +24,10 @@
 #include "storage/log/frame_codec.h"
 #include "storage/log/log.h"
 #include "storage/log/manifest.h"
+#include "storage/log/retained_entry_reader.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_index.h"
 #include "storage/log/segment_preallocator.h"
-#include "storage/log/sparse_reader.h"
 
 namespace lignum::storage {
 

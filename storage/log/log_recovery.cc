@@ -21,11 +21,11 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/io/file.h"
-#include "storage/log/compressed_file.h"
+#include "storage/log/compressed_segment_file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
-#include "storage/log/segment_frames.h"
+#include "storage/log/segment_frame_scanner.h"
 #include "storage/log/segment_index.h"
 #include "storage/log/segment_preallocator.h"
 #include "storage/log/segment_writer.h"
@@ -134,7 +134,7 @@ Result<void> LogRecovery::open_segments(const Manifest& manifest) {
                               directory_.path(), name, size, record.file_bytes));
     }
     Segment::Extras extras;
-    if (const CompressedFile* const compressed = as_compressed(**file)) {
+    if (const CompressedSegmentFile* const compressed = as_compressed(**file)) {
       extras = {.compressed_bytes = compressed->stored_bytes(), .compression_tried = true};
     }
     log_->contents_.segments.push_back(

@@ -19,7 +19,7 @@
 #include "storage/format/checksums.h"
 #include "storage/io/file.h"
 #include "storage/log/log.h"
-#include "storage/log/log_contents.h"
+#include "storage/log/log_read_path.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_index.h"

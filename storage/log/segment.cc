@@ -18,7 +18,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/io/file.h"
-#include "storage/log/compressed_file.h"
+#include "storage/log/compressed_segment_file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment_index.h"

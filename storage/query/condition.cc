@@ -20,7 +20,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
-#include "storage/query/match_guard.h"
+#include "storage/query/match_cancellation.h"
 #include "storage/query/phrase.h"
 #include "storage/query/tokenizer.h"
 #include "storage/query/unicode.h"

@@ -8,7 +8,7 @@
 #include <string_view>
 
 #include "storage/parse/line_parser.h"
-#include "storage/query/json_text.h"
+#include "storage/query/json_normalization.h"
 
 namespace lignum::query {
 

@@ -19,15 +19,15 @@
 #include <utility>
 
 #include "raft/base/payload.h"
+#include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
-#include "storage/format/read_record.h"
 #include "storage/format/record_fields.h"
 #include "storage/parse/line_parser.h"
 #include "storage/query/condition.h"
-#include "storage/query/json_text.h"
+#include "storage/query/json_normalization.h"
 #include "storage/query/logfmt.h"
-#include "storage/query/loki_names.h"
-#include "storage/query/match_guard.h"
+#include "storage/query/loki_field_names.h"
+#include "storage/query/match_cancellation.h"
 
 namespace lignum::query {
 

@@ -10,7 +10,7 @@
 #include <string>
 #include <string_view>
 
-#include "storage/format/read_record.h"
+#include "storage/format/decoded_record.h"
 #include "storage/query/condition.h"
 
 namespace lignum::query {

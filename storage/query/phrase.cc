@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "storage/query/json_text.h"
+#include "storage/query/json_normalization.h"
 #include "storage/query/tokenizer.h"
 #include "storage/query/unicode.h"
 

@@ -9,8 +9,8 @@
 
 #include "raft/base/payload.h"
 #include "storage/query/condition.h"
-#include "storage/query/loki_names.h"
-#include "storage/query/match_guard.h"
+#include "storage/query/loki_field_names.h"
+#include "storage/query/match_cancellation.h"
 #include "storage/query/unicode.h"
 #include "storage/text/encoding.h"
 

@@ -10,9 +10,9 @@
 #include <vector>
 
 #include "raft/base/error.h"
-#include "storage/format/read_record.h"
+#include "storage/format/decoded_record.h"
 #include "storage/query/condition.h"
-#include "storage/query/loki_names.h"
+#include "storage/query/loki_field_names.h"
 #include "storage/query/matching.h"
 #include "storage/query/parser.h"
 #include "storage/query/tokenizer.h"

@@ -16,7 +16,7 @@
 
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "storage/format/read_record.h"
+#include "storage/format/decoded_record.h"
 #include "storage/query/condition.h"
 #include "storage/query/tokenizer.h"
 

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "storage/parse/line_parser.h"
-#include "storage/query/json_text.h"
+#include "storage/query/json_normalization.h"
 #include "storage/query/unicode.h"
 
 namespace lignum::query {

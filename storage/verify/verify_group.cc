@@ -15,7 +15,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/io/file.h"
-#include "storage/log/compressed_file.h"
+#include "storage/log/compressed_segment_file.h"
 #include "storage/log/log_position.h"
 #include "storage/log/manifest.h"
 #include "storage/node/snapshot_file.h"
@@ -170,7 +170,7 @@ class GroupLogVerifier {
       return guess;
     }
     const auto file = open_segment(directory_, name);
-    if (const CompressedFile* const compressed = file ? as_compressed(**file) : nullptr) {
+    if (const CompressedSegmentFile* const compressed = file ? as_compressed(**file) : nullptr) {
       accounting_.begin(path);
       verify_compressed_segment(accounting_, group_, record, *compressed);
       return guess;

@@ -15,7 +15,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "storage/io/file.h"
-#include "storage/log/segment_frames.h"
+#include "storage/log/segment_frame_scanner.h"
 
 namespace lignum::storage {
 

@@ -16,10 +16,10 @@
 #include "raft/entry.h"
 #include "storage/format/record_batch.h"
 #include "storage/io/file.h"
-#include "storage/log/compressed_file.h"
+#include "storage/log/compressed_segment_file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/manifest.h"
-#include "storage/log/segment_frames.h"
+#include "storage/log/segment_frame_scanner.h"
 #include "storage/log/segment_index.h"
 #include "storage/verify/verify_report.h"
 
@@ -63,7 +63,7 @@ class FrameCheck {
   ByteUse check_other(const FoundFrame& found);
   // Checks that the entry continues the log. Returns the problem, or an empty text.
   [[nodiscard]] std::string broken_link(const FoundFrame& found) const;
-  [[nodiscard]] SegmentFrames frames() const {
+  [[nodiscard]] SegmentFrameScanner frames() const {
     return {.file = segment_.file, .segment = segment_.record.id};
   }
   void corruption(std::uint64_t bytes, std::string what);
@@ -279,7 +279,7 @@ class DecompressedFindings final : public VerifyVisitor {
 }  // namespace
 
 void verify_compressed_segment(ByteAccounting& accounting, const VerifiedGroup& group,
-                               const SegmentRecord& record, const CompressedFile& file) {
+                               const SegmentRecord& record, const CompressedSegmentFile& file) {
   std::vector<std::byte> bytes(std::min<std::uint64_t>(file.size().value_or(0), kVerifiedFileMax));
   const auto read = file.read_at(0, bytes);
   const auto corrupt = read ? file.check() : std::unexpected(read.error());
@@ -289,7 +289,7 @@ void verify_compressed_segment(ByteAccounting& accounting, const VerifiedGroup& 
     accounting.use_until(file.stored_bytes(), ByteUse::kCorrupt);
     return accounting.end_file();
   }
-  for (const CompressedFile::Range& range : *corrupt) {
+  for (const CompressedSegmentFile::Range& range : *corrupt) {
     accounting.corruption(range.position, range.bytes,
                           "part of the compressed segment fails its checksum",
                           "records are affected only if other findings for this file say so");

@@ -8,7 +8,7 @@
 
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "storage/log/compressed_file.h"
+#include "storage/log/compressed_segment_file.h"
 #include "storage/log/manifest.h"
 #include "storage/verify/verify_report.h"
 
@@ -39,6 +39,6 @@ struct VerifiedGroup {
 // Checks the checksums of a compressed segment, and then the segment that it contains. Ends the
 // file in `accounting`.
 void verify_compressed_segment(ByteAccounting& accounting, const VerifiedGroup& group,
-                               const SegmentRecord& record, const CompressedFile& file);
+                               const SegmentRecord& record, const CompressedSegmentFile& file);
 
 }  // namespace lignum::storage

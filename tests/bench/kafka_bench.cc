@@ -22,7 +22,7 @@
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/buffers.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
 #include "server/kafka/protocol/codec.h"

@@ -28,10 +28,10 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
-#include "net/rpc/reactors.h"
+#include "net/rpc/event_loop_pool.h"
 #include "net/rpc/rpc_server.h"
 #include "net/wire/buffers.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "net/wire/rpc_session.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
@@ -158,7 +158,7 @@ void pipelined(std::string_view name, RawClient& client, Clock::duration time) {
 
 void run_rpc(std::size_t spin, Clock::duration time) {
   Echo echo;
-  Reactors reactors(ReactorsOptions{.count = 1, .spin = Duration(spin)});
+  EventLoopPool reactors(ReactorsOptions{.count = 1, .spin = Duration(spin)});
   RpcServerOptions options;
   options.port = 0;
   RpcServer server(options, reactors.contexts(), echo);

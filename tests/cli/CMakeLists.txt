@@ -16,7 +16,7 @@ lignum_test(cli_tests
 
 lignum_test(cli_command_tests
   SOURCES
-    agent/file_set_test.cc
+    agent/followed_file_set_test.cc
     agent/followed_file_test.cc
     bench/bench_test.cc
     commands/append_test.cc

@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "jepsen/live/node.h"
+#include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 
 namespace lignum::cluster {

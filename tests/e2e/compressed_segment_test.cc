@@ -10,7 +10,7 @@
 #include <functional>
 #include <string>
 
-#include "jepsen/live/node.h"
+#include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 #include "storage/io/posix_file.h"
 #include "storage/node/identity_file.h"

@@ -12,7 +12,7 @@
 #include <string>
 #include <utility>
 
-#include "jepsen/live/node.h"
+#include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"

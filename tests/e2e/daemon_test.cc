@@ -17,7 +17,7 @@
 #include <utility>
 #include <vector>
 
-#include "jepsen/live/node.h"
+#include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 #include "raft/base/check.h"
 

@@ -19,11 +19,11 @@
 #include <utility>
 #include <vector>
 
-#include "jepsen/live/node.h"
+#include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "storage/format/byte_order.h"
@@ -59,7 +59,7 @@ class HostileClientTest : public testing::Test {
   void TearDown() override {
     expect_service();
     const auto after = node_.resident_bytes();
-    if (kMemoryCounts && before_ && after) {
+    if (kMemoryMeasurable && before_ && after) {
       const std::uint64_t growth = *after > *before_ ? *after - *before_ : 0;
       fmt::print("resident memory grew by {} KiB\n", growth >> 10);
       EXPECT_LE(growth, kGrowthMax);
@@ -187,7 +187,7 @@ TEST_F(HostileClientTest, ServesWithTwoThousandIdleConnections) {
   }
   expect_service();
   const auto with_peers = node_.resident_bytes();
-  if (kMemoryCounts && before_ && with_peers) {
+  if (kMemoryMeasurable && before_ && with_peers) {
     fmt::print("2000 idle connections: {} KiB\n", (*with_peers - *before_) >> 10);
     EXPECT_LE(*with_peers, *before_ + kGrowthMax);
   }

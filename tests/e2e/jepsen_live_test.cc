@@ -47,7 +47,7 @@ class Live : public testing::Test {
  protected:
   void SetUp() override {
     // A sanitizer must be the first library loaded, but fault injection uses a preloaded library.
-    if (!kMemoryCounts) GTEST_SKIP() << "does not work with a sanitizer";
+    if (!kMemoryMeasurable) GTEST_SKIP() << "does not work with a sanitizer";
   }
 };
 

@@ -9,7 +9,7 @@
 #include <chrono>
 #include <string>
 
-#include "jepsen/live/node.h"
+#include "jepsen/live/logd_process.h"
 
 namespace lignum::cluster {
 namespace {

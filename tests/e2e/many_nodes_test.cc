@@ -17,7 +17,7 @@
 #include <variant>
 #include <vector>
 
-#include "jepsen/live/node.h"
+#include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"

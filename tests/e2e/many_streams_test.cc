@@ -11,11 +11,11 @@
 #include <string>
 #include <utility>
 
-#include "jepsen/live/node.h"
+#include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "tests/e2e/raw_peer.h"
 
 namespace lignum::cluster {

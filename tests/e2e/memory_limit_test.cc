@@ -21,7 +21,7 @@
 #include <utility>
 #include <vector>
 
-#include "jepsen/live/node.h"
+#include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 
 namespace lignum::cluster {
@@ -80,7 +80,7 @@ std::string large_lines() {
 }
 
 TEST(Memory, SurvivesOverloadInSmallContainer) {
-  if (!kMemoryCounts) GTEST_SKIP() << "sanitizers need more memory";
+  if (!kMemoryMeasurable) GTEST_SKIP() << "sanitizers need more memory";
   const Container container(std::uint64_t{128} << 20);
   if (!container.made()) GTEST_SKIP() << "cannot create a cgroup";
   Node node({.data = {}, .flags = {}, .under = container.command()});

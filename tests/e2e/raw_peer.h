@@ -11,7 +11,7 @@
 
 #include "jepsen/live/process.h"
 #include "net/proto/client.pb.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/payload.h"
 
 namespace lignum::cluster {

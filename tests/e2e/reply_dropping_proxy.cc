@@ -13,7 +13,7 @@
 
 #include "jepsen/live/process.h"
 #include "net/proto/client.pb.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/check.h"
 #include "tests/e2e/raw_peer.h"
 

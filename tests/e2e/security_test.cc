@@ -23,12 +23,12 @@
 #include <variant>
 #include <vector>
 
-#include "jepsen/live/node.h"
+#include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
 #include "net/tls/cluster_keys.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "tests/e2e/append_history.h"
 #include "tests/e2e/load_generator.h"

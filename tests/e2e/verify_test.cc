@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "jepsen/live/node.h"
+#include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 
 namespace lignum::cluster {

@@ -9,7 +9,7 @@
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
-#include "server/http/api/append_records.h"
+#include "server/http/api/json_record_input.h"
 #include "server/http/api/read_records.h"
 #include "server/http/authenticator.h"
 #include "server/http/request.h"

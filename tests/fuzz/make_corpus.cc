@@ -18,11 +18,11 @@
 #include <vector>
 
 #include "jepsen/sim/env/sim_disk.h"
-#include "net/peer/raft_codec.h"
+#include "net/peer/peer_codec.h"
 #include "net/peer/repair_messages.h"
 #include "net/peer/snapshot_messages.h"
 #include "net/proto/client.pb.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

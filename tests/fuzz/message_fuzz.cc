@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "net/wire/buffers.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"

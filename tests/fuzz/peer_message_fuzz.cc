@@ -6,8 +6,8 @@
 #include <utility>
 #include <vector>
 
-#include "net/peer/raft_codec.h"
-#include "net/wire/message.h"
+#include "net/peer/peer_codec.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
 #include "tests/fuzz/fuzz.h"

@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
-#include "net/wire/budget.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
+#include "net/wire/resource_budget.h"
 #include "net/wire/server_session.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"

@@ -12,12 +12,12 @@
 
 #include "jepsen/mutants/mutant.h"
 #include "jepsen/mutants/mutant_list.h"
+#include "jepsen/run_in_subprocess.h"
 #include "jepsen/seed_report.h"
 #include "jepsen/seed_runner.h"
 #include "jepsen/sim/env/world.h"
 #include "jepsen/sim/run.h"
 #include "jepsen/sim/run_plan.h"
-#include "jepsen/single_run.h"
 #include "raft/base/check.h"
 #include "raft/base/time.h"
 

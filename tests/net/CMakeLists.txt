@@ -31,16 +31,16 @@ lignum_test(logger_tests
 lignum_test(bundle_tests SOURCES client/backup_key_test.cc client/bundle_test.cc
   LIBRARIES lignum_backup lignum_formats fmt::fmt LABELS unit)
 
-lignum_test(message_tests SOURCES wire/message_test.cc
+lignum_test(message_tests SOURCES wire/message_framing_test.cc
   LIBRARIES lignum_wire lignum_formats LABELS unit)
 
 lignum_test(count_table_tests SOURCES client/count_table_test.cc
   LIBRARIES lignum_tail lignum_query fmt::fmt LABELS unit)
 
-lignum_test(raft_codec_tests SOURCES peer/raft_codec_test.cc
+lignum_test(raft_codec_tests SOURCES peer/peer_codec_test.cc
   LIBRARIES lignum_peer lignum_peer_schema lignum_formats LABELS unit)
 
-lignum_test(server_session_tests SOURCES wire/budget_test.cc wire/server_session_test.cc
+lignum_test(server_session_tests SOURCES wire/resource_budget_test.cc wire/server_session_test.cc
   LIBRARIES lignum_wire lignum_formats LABELS unit)
 
 # Sanitized libraries would need the sanitizer in the consumer program as well.
@@ -61,8 +61,8 @@ add_library(lignum_raw_client STATIC raw_client.cc)
 target_link_libraries(lignum_raw_client PUBLIC lignum_flags lignum_wire)
 
 lignum_test(rpc_server_tests
-  SOURCES rpc/reactors_test.cc rpc/hostile_client_test.cc rpc/rpc_server_test.cc
-    rpc/turn_scheduler_test.cc
+  SOURCES rpc/event_loop_pool_test.cc rpc/hostile_client_test.cc rpc/rpc_server_test.cc
+    rpc/fair_cpu_scheduler_test.cc
   LIBRARIES lignum_raw_client lignum_client lignum_rpc lignum_formats fmt::fmt
   LABELS unit threads)
 

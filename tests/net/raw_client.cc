@@ -18,7 +18,7 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "net/wire/server_session.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/payload.h"
 
 namespace lignum::net {

@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
-#include "net/rpc/reactors.h"
+#include "net/rpc/event_loop_pool.h"
 #include "net/rpc/rpc_server.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
@@ -114,7 +114,7 @@ class RpcTest : public testing::Test {
 
   RpcServerOptions options_;
   TestHandler handler_;
-  std::optional<Reactors> reactors_;
+  std::optional<EventLoopPool> reactors_;
   std::optional<RpcServer> server_;
 };
 

@@ -23,7 +23,7 @@
 #include "raft/base/types.h"
 #include "raft/config_history.h"
 #include "raft/core.h"
-#include "raft/describe.h"
+#include "raft/debug_format.h"
 #include "raft/entry.h"
 #include "raft/log_view.h"
 #include "raft/membership.h"

@@ -14,7 +14,7 @@ lignum_test(server_quota_tests
   LABELS server)
 lignum_test(server_replica_tests
   SOURCES
-    replica/catch_up_test.cc
+    replica/catch_up_reader_test.cc
     replica/disk_watchdog_test.cc
     replica/snapshot_fetcher_test.cc
     replica/snapshot_throttle_test.cc
@@ -71,8 +71,8 @@ lignum_test(server_crash_tests
 
 lignum_test(server_state_tests
   SOURCES
-    state/admission_test.cc
-    state/append_ages_test.cc
+    state/append_admission_test.cc
+    state/record_age_tracker_test.cc
     state/shard_balance_test.cc
     state/meta_state_test.cc
     state/producer_table_test.cc

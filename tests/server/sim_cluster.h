@@ -21,9 +21,9 @@
 #include <vector>
 
 #include <gtest/gtest.h>
+#include "net/peer/peer_codec.h"
 #include "net/peer/peer_message.h"
-#include "net/peer/raft_codec.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/check.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"

@@ -29,7 +29,7 @@
 #include "raft/base/types.h"
 #include "server/access/caller.h"
 #include "server/group/host/group_host.h"
-#include "server/replica/clocks.h"
+#include "server/replica/append_time_clocks.h"
 #include "server/replica/repair/log_scrubber.h"
 #include "server/replica/snapshot/snapshot_sender.h"
 #include "server/service/call.h"
@@ -72,7 +72,7 @@ struct Cell {
   AccessPolicy access;
   // See GroupHostDeps.
   std::string cluster_key;
-  Duration clock_proof = ConfirmedClock::kProof;
+  Duration clock_stability_period = ConfirmedClock::kProof;
   Duration replace_after = 10 * kMinute;
   ReplicaId self{.node = NodeId(1), .incarnation = NodeIncarnation(5)};
   // The members of a multi-node cluster, including this node.
@@ -117,7 +117,7 @@ class SimNode {
         .cluster_key = cell.cluster_key,
         .producer_sessions_max = cell.producer_sessions_max,
         .raft = {.seed = seed},
-        .clock_proof = cell.clock_proof,
+        .clock_stability_period = cell.clock_stability_period,
         .replace_after = cell.replace_after,
         .snapshot_chunk_bytes = cell.snapshot_chunk_bytes,
         .snapshot_bytes_per_second = cell.snapshot_bytes_per_second,

@@ -27,9 +27,9 @@ lignum_test(storage_verify_tests
   LIBRARIES lignum_verify lignum_sim LABELS "unit;stress")
 
 lignum_test(encoding_tests SOURCES text/encoding_test.cc LIBRARIES lignum_formats LABELS unit)
-lignum_test(query_tests SOURCES query/match_guard_test.cc query/query_test.cc
+lignum_test(query_tests SOURCES query/match_cancellation_test.cc query/query_test.cc
   LIBRARIES lignum_query lignum_formats LABELS unit)
 lignum_test(parse_tests
-  SOURCES parse/container_line_test.cc parse/json_record_test.cc
+  SOURCES parse/container_log_parser_test.cc parse/json_record_test.cc
   SEPARATE parse/line_parser_test.cc
   LIBRARIES lignum_parse LABELS unit)

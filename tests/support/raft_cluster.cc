@@ -22,7 +22,7 @@
 #include "raft/core.h"
 #include "raft/messages.h"
 #include "raft/output.h"
-#include "raft/recovery.h"
+#include "raft/quorum_loss_recovery.h"
 #include "tests/support/in_flight_message.h"
 #include "tests/support/raft_host.h"
 #include "tests/support/raft_invariants.h"

@@ -22,7 +22,7 @@
 
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "raft/recovery.h"
+#include "raft/quorum_loss_recovery.h"
 #include "tests/support/in_flight_message.h"
 #include "tests/support/raft_host.h"
 #include "tests/support/raft_invariants.h"
@@ -61,7 +61,8 @@ class RaftCluster {
   void crash(Node node);
   // Restarts the node on the disk that crash() left, with a different seed.
   RaftHost& restart(Node node);
-  // Runs lost-quorum recovery (raft/recovery.h) on the disks of `nodes`, which must be down.
+  // Runs lost-quorum recovery (raft/quorum_loss_recovery.h) on the disks of `nodes`, which must be
+  // down.
   Result<raft::RecoveryPlan> recover(std::span<const Node> nodes);
 
   // ---- Steps of one host. Each returns true if it did any work.

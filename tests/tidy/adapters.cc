@@ -27,18 +27,18 @@ const Names kClientAdapters = {"net/client/asio_client.",
                                "net/client/client_socket.",
                                "net/client/ingest/record_parser.",
                                "net/client/logger/",
-                               "net/client/tail/client_tail.",
+                               "net/client/tail/blocking_tail.",
                                "net/client/tail/event_time_tail.",
                                "net/client/tail/pattern_tail.",
                                "net/client/tail/reverse_tail.",
-                               "net/client/tail/search_hint.",
+                               "net/client/tail/missing_field_hints.",
                                "net/rpc/",
                                "storage/io/sleep.",
                                "storage/object/directory_store.",
                                "storage/object/s3_store."};
 const Names kServerAdapters = {
     "server/app/app.",   "server/app/startup.",    "server/backup/backup_schedule.",
-    "server/http/",      "server/main.",           "server/peer/cluster_links.",
+    "server/http/",      "server/main.",           "server/peer/peer_transport.",
     "server/peer/join.", "server/peer/peer_link.", "server/process/"};
 const Names kTools = {"cli/", "jepsen/live/", "jepsen/seed_runner.", "tests/"};
 
@@ -60,7 +60,8 @@ const std::vector<Restriction>& restrictions() {
       {.what = "a clock",
        .words = {"steady_clock", "system_clock", "high_resolution_clock", "clock_gettime",
                  "gettimeofday", "std::time"},
-       .adapters = kClientAdapters + kServerAdapters + kTools + Names{"storage/io/write_mode."}},
+       .adapters =
+           kClientAdapters + kServerAdapters + kTools + Names{"storage/io/write_mode_selector."}},
       {.what = "Asio",
        .words = {"boost/asio"},
        .adapters = kClientAdapters + kServerAdapters + kTools},

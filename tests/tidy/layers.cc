@@ -32,8 +32,8 @@ const Names kLog = {"storage/io/", "storage/log/", "storage/node/", "storage/sea
 const Names kPureNet = {"net/routing/",
                         "net/proto/",
                         "net/client/call.",
-                        "net/wire/login.",
-                        "net/wire/budget.",
+                        "net/wire/client_credentials.",
+                        "net/wire/resource_budget.",
                         "net/peer/peer_message",
                         "net/peer/snapshot_messages",
                         "net/peer/repair_messages"};
@@ -114,8 +114,8 @@ const std::vector<Layer>& layers() {
 }
 
 // Adapters to the operating system and to LevelDB. The server core uses their interfaces instead.
-const Names kAdapters = {"storage/io/posix_file.h", "storage/io/sleep.h", "storage/io/write_mode.h",
-                         "storage/node/leveldb_state_store.h"};
+const Names kAdapters = {"storage/io/posix_file.h", "storage/io/sleep.h",
+                         "storage/io/write_mode_selector.h", "storage/node/leveldb_state_store.h"};
 
 // The target of an #include line; quoted is true for "...".
 struct Include {

@@ -1,6 +1,6 @@
 #pragma once
 
-// Log access for the simulator's checkers (safety_checks.h, audit.h): what a Raft group has
+// Log access for the simulator's checkers (safety_checks.h, final_check.h): what a Raft group has
 // committed, and what a replica has on its simulated disk.
 
 #include <cstdint>

@@ -19,7 +19,7 @@
 #include "jepsen/sim/env/world.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
-#include "raft/describe.h"
+#include "raft/debug_format.h"
 #include "raft/membership.h"
 #include "raft/output.h"
 #include "server/group/host/group_host.h"
@@ -69,7 +69,7 @@ void SafetyChecks::watch(std::vector<SimNode*> nodes) {
 
 const SafetyChecks::Watched& SafetyChecks::watched(SimNode& node) {
   Watched& watched = watched_.at(node.number());
-  const bool lasting = replicas_last_ && !watched.replicas.empty();
+  const bool lasting = replica_sets_fixed_ && !watched.replicas.empty();
   if (watched.life == node.lives() && lasting) return watched;
   watched.life = node.lives();
   watched.replicas.clear();

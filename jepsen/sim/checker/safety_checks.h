@@ -19,8 +19,8 @@
 #include <vector>
 
 #include "jepsen/check/history.h"
+#include "jepsen/sim/checker/determinism_checks.h"
 #include "jepsen/sim/checker/replica_log.h"
-#include "jepsen/sim/checker/state_checks.h"
 #include "jepsen/sim/env/sim_disk.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
@@ -57,7 +57,7 @@ namespace lignum::jepsen {
 //   opened.
 // - A replica retains what it has acknowledged and applied, even across restarts. Its log contains
 //   everything that it reports as durable.
-// - Replicas that have applied the same entries have the same state (state_checks.h).
+// - Replicas that have applied the same entries have the same state (determinism_checks.h).
 // - A node sends messages only as its own member. All state is tracked per member: if a node loses
 //   its disk, the old member counts as permanently stopped with the contents of that disk, and the
 //   new member starts empty.
@@ -72,11 +72,11 @@ class SafetyChecks {
   // cluster's fault tolerance, so terms and votes may be lost too.
   void expect_corruption(bool beyond) {
     corruption_expected_ = true;
-    replicas_last_ = false;
+    replica_sets_fixed_ = false;
     losses_expected_ = beyond;
   }
   // Declares that running nodes will create and delete replicas.
-  void expect_moves() { replicas_last_ = false; }
+  void expect_moves() { replica_sets_fixed_ = false; }
   // Checks the node's replicas. The simulator calls this after every step on the node.
   void observe(SimNode& node);
   // Checks the votes and acknowledgements in a message. The simulator calls this when the node
@@ -192,7 +192,7 @@ class SafetyChecks {
 
   World& world_;
   Random random_;
-  StateChecks states_;
+  DeterminismChecks states_;
   std::vector<SimNode*> nodes_;
   std::map<ReplicaId, std::map<GroupId, Seen>> seen_;
   std::vector<Watched> watched_;
@@ -201,7 +201,7 @@ class SafetyChecks {
   bool corruption_expected_ = false;
   bool losses_expected_ = false;
   // True if a node's set of replicas is fixed while it runs.
-  bool replicas_last_ = true;
+  bool replica_sets_fixed_ = true;
 };
 
 }  // namespace lignum::jepsen

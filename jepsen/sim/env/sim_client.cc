@@ -28,7 +28,7 @@
 #include "net/client/tail/tail_reader.h"
 #include "net/client/tail/tail_shard.h"
 #include "net/proto/client.pb.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

@@ -27,7 +27,7 @@
 #include "net/client/producer/producer_batch.h"
 #include "net/client/producer/producer_shard.h"
 #include "net/client/tail/tail_reader.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

@@ -27,20 +27,20 @@
 #include "jepsen/sim/env/sim_server.h"
 #include "jepsen/sim/env/world.h"
 #include "jepsen/sim/nemesis/resource_faults.h"
+#include "net/peer/peer_codec.h"
 #include "net/peer/peer_message.h"
-#include "net/peer/raft_codec.h"
-#include "net/wire/budget.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "raft/describe.h"
+#include "raft/debug_format.h"
 #include "raft/messages.h"
 #include "raft/options.h"
 #include "server/base/env.h"
-#include "server/base/pending_counts.h"
+#include "server/base/pending_request_counts.h"
 #include "server/group/host/data_directory.h"
 #include "server/group/host/group_files.h"
 #include "server/group/host/group_host.h"
@@ -188,7 +188,7 @@ server::GroupHostDeps SimNode::deps(Life& life) {
           .raft = raft,
           .tick = plan_.tick,
           .repair_tick = plan_.tick,
-          .clock_proof = plan_.clock_proof,
+          .clock_stability_period = plan_.clock_stability_period,
           .replace_after = plan_.replace_after,
           .snapshot_chunk_bytes = plan_.snapshot_chunk_bytes,
           .snapshot_bytes_per_second = plan_.snapshot_bytes_per_second,

@@ -23,10 +23,10 @@
 #include "jepsen/sim/env/sim_env.h"
 #include "jepsen/sim/env/sim_network.h"
 #include "jepsen/sim/env/world.h"
+#include "net/peer/peer_codec.h"
 #include "net/peer/peer_message.h"
-#include "net/peer/raft_codec.h"
 #include "net/peer/snapshot_messages.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -37,7 +37,7 @@
 #include "server/group/host/group_host.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/router.h"
-#include "server/replica/clocks.h"
+#include "server/replica/append_time_clocks.h"
 #include "server/replica/repair/log_scrubber.h"
 #include "server/replica/snapshot/snapshot_sender.h"
 #include "server/service/dispatch.h"
@@ -75,7 +75,7 @@ struct NodePlan {
   Duration replace_after = 10 * kMinute;
   // How long the offset between a node's wall clock and its group's monotonic time must be stable
   // before retention trusts that wall clock (server::ConfirmedClock).
-  Duration clock_proof = server::ConfirmedClock::kProof;
+  Duration clock_stability_period = server::ConfirmedClock::kProof;
   // Limit on the producers whose state a shard remembers.
   std::size_t producer_sessions_max = server::ProducerTable::kSessionsMax;
   // Maximum number of unanswered requests on one connection.

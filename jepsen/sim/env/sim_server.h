@@ -12,7 +12,7 @@
 #include "jepsen/sim/env/world.h"
 #include "net/wire/rpc_session.h"
 #include "net/wire/server_session.h"
-#include "net/wire/session_account.h"
+#include "net/wire/session_resources.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "server/service/call.h"

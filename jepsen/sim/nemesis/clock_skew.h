@@ -26,11 +26,12 @@ struct ClockSkewPlan {
 
 // Skews the wall clocks of simulated nodes by one second to ten years, in either direction.
 //
-// Most clocks are corrected before they would be trusted (server/replica/clocks.h). If the voters
-// do not change, a minority of the nodes may be skewed permanently. In some runs all nodes are down
-// for a while, so that no node counts confirmed time: the age of a Raft group as measured by
-// monotonic clocks, from which retention computes the age of records. Owned by a Run. Used only in
-// runs without other clock faults (run_plan.cc), so that the true age of each record is known.
+// Most clocks are corrected before they would be trusted (server/replica/append_time_clocks.h). If
+// the voters do not change, a minority of the nodes may be skewed permanently. In some runs all
+// nodes are down for a while, so that no node counts confirmed time: the age of a Raft group as
+// measured by monotonic clocks, from which retention computes the age of records. Owned by a Run.
+// Used only in runs without other clock faults (run_plan.cc), so that the true age of each record
+// is known.
 class ClockSkewNemesis {
  public:
   // The nodes must outlive this object.

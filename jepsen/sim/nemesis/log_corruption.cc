@@ -26,7 +26,7 @@
 #include "storage/format/byte_order.h"
 #include "storage/io/data_layout.h"
 #include "storage/io/file.h"
-#include "storage/log/compressed_file.h"
+#include "storage/log/compressed_segment_file.h"
 #include "storage/log/corruption_map.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/log_position.h"

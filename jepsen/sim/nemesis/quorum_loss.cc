@@ -14,10 +14,10 @@
 #include "raft/base/error.h"
 #include "raft/base/random.h"
 #include "raft/base/types.h"
-#include "raft/recovery.h"
+#include "raft/quorum_loss_recovery.h"
 #include "server/base/env.h"
-#include "server/group/host/offline_node.h"
-#include "server/group/host/recovery_report.h"
+#include "server/group/host/offline_quorum_recovery.h"
+#include "server/group/host/quorum_recovery_report.h"
 
 namespace lignum::jepsen {
 
@@ -27,7 +27,7 @@ namespace {
 constexpr int kAttemptsMax = 4;
 constexpr std::uint64_t kRecoveryCallsMax = 60;
 
-using Work = std::function<Result<void>(server::OfflineNode&)>;
+using Work = std::function<Result<void>(server::OfflineQuorumRecovery&)>;
 
 class Recovery {
  public:
@@ -38,7 +38,7 @@ class Recovery {
     std::string summary;
     for (SimNode* node : survivors_) {
       std::string lines;
-      TRY(work_on(*node, [&lines](server::OfflineNode& offline) -> Result<void> {
+      TRY(work_on(*node, [&lines](server::OfflineQuorumRecovery& offline) -> Result<void> {
         lines.clear();
         for (const server::GroupSurvivor& each : offline.survivors()) {
           lines += server::print_survivor(each) + "\n";
@@ -75,7 +75,7 @@ class Recovery {
   static Result<void> open_and(SimNode& node, const Work& work) {
     const auto root = node.disk().root();
     TRY_ASSIGN(offline,
-               server::OfflineNode::open(
+               server::OfflineQuorumRecovery::open(
                    {.root = *root,
                     .store = node.store(),
                     .reset_store = [&node]() -> Result<void> {
@@ -101,7 +101,7 @@ class Recovery {
                            [&](const raft::Survivor& each) { return each.self == plan.seed; });
     for (const raft::Survivor& each : order) {
       SimNode& node = **std::ranges::find(survivors_, each.self, &SimNode::self);
-      TRY(work_on(node, [&](server::OfflineNode& offline) -> Result<void> {
+      TRY(work_on(node, [&](server::OfflineQuorumRecovery& offline) -> Result<void> {
         TRY(offline.recover({.group = group, .survivor = each}, plan));
         return {};
       }));

@@ -14,7 +14,7 @@
 #include "jepsen/sim/env/world.h"
 #include "jepsen/sim/workload/workload.h"
 #include "net/proto/client.pb.h"
-#include "net/wire/login.h"
+#include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

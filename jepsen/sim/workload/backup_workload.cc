@@ -19,24 +19,24 @@
 #include "jepsen/sim/env/sim_disk.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
-#include "jepsen/sim/workload/move_workload.h"
+#include "jepsen/sim/workload/shard_move_workload.h"
 #include "jepsen/sim/workload/workload.h"
 #include "net/client/backup/backup_job.h"
+#include "net/client/backup/backup_retention.h"
 #include "net/client/backup/cluster_reader.h"
-#include "net/client/backup/expiry.h"
 #include "net/client/backup/repository.h"
 #include "net/client/backup/verify.h"
 #include "net/client/call.h"
 #include "net/proto/backup.pb.h"
 #include "net/proto/client.pb.h"
-#include "net/routing/sections.h"
+#include "net/routing/shard_moves.h"
 #include "net/tls/cluster_keys.h"
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/backup/restore.h"
-#include "server/group/host/offline_node.h"
+#include "server/group/host/offline_quorum_recovery.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "storage/node/state_store.h"
@@ -189,7 +189,7 @@ void BackupWorkload::verify(const net::BackupResult& outcome, MonotonicTime invo
   const auto violation = [this](const std::string& why) {
     world_.violate(Verdict::kSafety, "a backup cannot be restored: " + why);
   };
-  intact_.insert(net::backup_time(net::order_of(outcome.backup)));
+  intact_.insert(net::backup_time(net::backup_name_time(outcome.backup)));
   const auto checked = net::verify_backups(store_, [](const auto&) { return Result<void>(); });
   if (!checked) return violation(checked.error().message());
   for (const std::string& corruption : checked->corruption) {
@@ -223,12 +223,13 @@ Result<std::size_t> BackupWorkload::groups_on(const SimDisk& disk) const {
   const auto copy = disk.clone();
   const auto root = copy->root();
   storage::MemoryStateStore states;
-  TRY_ASSIGN(node, server::OfflineNode::open({.root = *root,
-                                              .store = states,
-                                              .reset_store = [] { return Result<void>(); },
-                                              .segments = nodes_.front()->plan().segments,
-                                              .now = {},
-                                              .report = [](auto, const std::string&) {}}));
+  TRY_ASSIGN(node,
+             server::OfflineQuorumRecovery::open({.root = *root,
+                                                  .store = states,
+                                                  .reset_store = [] { return Result<void>(); },
+                                                  .segments = nodes_.front()->plan().segments,
+                                                  .now = {},
+                                                  .report = [](auto, const std::string&) {}}));
   return node->survivors().size();
 }
 

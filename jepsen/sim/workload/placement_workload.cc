@@ -20,7 +20,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
-#include "raft/describe.h"
+#include "raft/debug_format.h"
 #include "raft/membership.h"
 #include "raft/output.h"
 #include "server/group/host/group_host.h"

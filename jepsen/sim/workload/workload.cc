@@ -16,9 +16,9 @@
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
 #include "jepsen/sim/workload/client_workload.h"
+#include "jepsen/sim/workload/deletion_workload.h"
 #include "jepsen/sim/workload/resuming_reader.h"
 #include "jepsen/sim/workload/retention_workload.h"
-#include "jepsen/sim/workload/trim_workload.h"
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/check.h"
@@ -78,15 +78,15 @@ void Workload::create(std::size_t stream) {
 }
 
 void Workload::begin_trim_workloads() {
-  const auto add = [this](TrimWorkload::Kind kind) {
-    trim_workloads_.push_back(std::make_unique<TrimWorkload>(
+  const auto add = [this](DeletionWorkload::Kind kind) {
+    trim_workloads_.push_back(std::make_unique<DeletionWorkload>(
         world_, kind, [this]() -> SimClient& { return users_.front()->client(); }));
     trim_workloads_.back()->begin();
   };
   const bool recreates = world_.stream("remakes").chance(1, 4);
   const bool retains = world_.stream("retains").chance(1, 4);
-  if (plan_.recreates.value_or(recreates)) add(TrimWorkload::Kind::kRecreated);
-  if (plan_.retains.value_or(retains)) add(TrimWorkload::Kind::kRetained);
+  if (plan_.recreates.value_or(recreates)) add(DeletionWorkload::Kind::kRecreated);
+  if (plan_.retains.value_or(retains)) add(DeletionWorkload::Kind::kRetained);
   if (plan_.retention_time == Duration::zero()) return;
   retention_workload_ = std::make_unique<RetentionWorkload>(
       world_, plan_.retention_time, [this]() -> SimClient& { return users_.front()->client(); });

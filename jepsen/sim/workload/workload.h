@@ -19,9 +19,9 @@
 #include "jepsen/sim/env/sim_client.h"
 #include "jepsen/sim/env/sim_network.h"
 #include "jepsen/sim/env/world.h"
+#include "jepsen/sim/workload/deletion_workload.h"
 #include "jepsen/sim/workload/record_registry.h"
 #include "jepsen/sim/workload/retention_workload.h"
-#include "jepsen/sim/workload/trim_workload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 
@@ -58,7 +58,7 @@ struct WorkloadPlan {
   std::uint32_t kill_rate = 0;
   net::ProducerSettings producer;
   // Whether the run has an extra stream that is repeatedly deleted and created again
-  // (trim_workload.h). If unset, one in four runs has it.
+  // (deletion_workload.h). If unset, one in four runs has it.
   std::optional<bool> recreates{};
   // Whether the run has an extra stream with a size limit. If unset, one in four runs has it.
   std::optional<bool> retains{};
@@ -167,7 +167,7 @@ class Workload {
   RecordRegistry registry_;
   std::vector<WorkloadStream> streams_;
   // These workloads must outlive the clients, which hold callbacks into them.
-  std::vector<std::unique_ptr<TrimWorkload>> trim_workloads_;
+  std::vector<std::unique_ptr<DeletionWorkload>> trim_workloads_;
   std::unique_ptr<RetentionWorkload> retention_workload_;
   std::vector<std::unique_ptr<ClientWorkload>> users_;
   std::vector<std::unique_ptr<ResumingReader>> resuming_readers_;

@@ -30,7 +30,7 @@
 #include "net/proto/consumers.pb.h"
 #include "net/proto/moves.pb.h"
 #include "net/routing/hash_ring.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

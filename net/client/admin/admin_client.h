@@ -1,8 +1,8 @@
 #pragma once
 
 // The administrative part of the client API, independent of the transport. AsioClient derives from
-// AdminClient to send the requests over the network, and the HTTP server's UserClient to send them
-// on behalf of an HTTP caller. net/client/client.h documents the overridden methods.
+// AdminClient to send the requests over the network, and the HTTP server's AuthorizedClient to send
+// them on behalf of an HTTP caller. net/client/client.h documents the overridden methods.
 
 #include <cstdint>
 #include <functional>

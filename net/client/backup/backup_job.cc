@@ -14,7 +14,7 @@
 
 #include <fmt/format.h>
 #include "net/client/backup/cluster_reader.h"
-#include "net/client/backup/group_copy.h"
+#include "net/client/backup/raft_group_backup.h"
 #include "net/client/backup/repository.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
@@ -79,14 +79,14 @@ class BackupJob {
   void count_records();
   void copy_in_full(GroupId group, const Error& why);
   // Returns the group's data from the last backup and from unfinished backups since then.
-  [[nodiscard]] GroupCopy::Last known_of(GroupId group, const Source& source);
+  [[nodiscard]] RaftGroupBackup::Last known_of(GroupId group, const Source& source);
   // Returns an object's modification time. kNotFound if it is missing or its content has changed.
   [[nodiscard]] Result<WallTime> confirm(const schema::ObjectName& object);
   // Updates the modification times of the bundles in the store, and adds missing ones to lost_.
   void confirm(schema::BundleList& list);
   [[nodiscard]] Result<schema::GroupBackup> copy(GroupId group, Source& source);
-  [[nodiscard]] Result<GroupCopy::Copied> copy_records(GroupId group, const Source& source,
-                                                       const GroupCopy::Last& known);
+  [[nodiscard]] Result<RaftGroupBackup::Copied> copy_records(GroupId group, const Source& source,
+                                                             const RaftGroupBackup::Last& known);
   // The fallback for an unreadable group: returns its part of the last backup.
   [[nodiscard]] schema::GroupBackup last_of(GroupId group, const Source& source, const Error& why);
   void add_totals(const schema::BundleList& list, const schema::GroupState& state);
@@ -148,7 +148,7 @@ Result<void> BackupJob::find_last() {
       ++foreign;
       continue;
     }
-    last_order_ = order_of(*backup);
+    last_order_ = backup_name_time(*backup);
     // After a rotation everything is copied again, so that the old key can be retired.
     if (backup->key_id() == repository_.keys().writing_id()) adopt(name, *backup);
     break;
@@ -207,8 +207,8 @@ void BackupJob::copy_in_full(GroupId group, const Error& why) {
       fmt::format("group {} is copied in full: {}", group.value(), why.message()));
 }
 
-GroupCopy::Last BackupJob::known_of(GroupId group, const Source& source) {
-  GroupCopy::Last known;
+RaftGroupBackup::Last BackupJob::known_of(GroupId group, const Source& source) {
+  RaftGroupBackup::Last known;
   if (source.last) {
     if (auto list = repository_.list(*source.last)) {
       known = {.list = *std::move(list), .state = source.last_state};
@@ -337,8 +337,8 @@ void BackupJob::count_records() {
   }
 }
 
-Result<GroupCopy::Copied> BackupJob::copy_records(GroupId group, const Source& source,
-                                                  const GroupCopy::Last& known) {
+Result<RaftGroupBackup::Copied> BackupJob::copy_records(GroupId group, const Source& source,
+                                                        const RaftGroupBackup::Last& known) {
   const auto progress = [this](std::uint64_t records, std::uint64_t bytes) -> Result<void> {
     if (ended_) return std::unexpected(*ended_);
     BackupProgress& copied = outcome_.copied;
@@ -358,16 +358,16 @@ Result<GroupCopy::Copied> BackupJob::copy_records(GroupId group, const Source& s
     if (!stored) ended_ = stored.error();
     return stored;
   };
-  GroupCopy copy({.cluster = cluster_,
-                  .repository = repository_,
-                  .group = group,
-                  .object_exists =
-                      [this](const schema::ObjectName& object) {
-                        return !lost_.contains(BackupRepository::name_of(object));
-                      },
-                  .bundle_bytes = options_.bundle_bytes,
-                  .progress = progress,
-                  .keep = keep});
+  RaftGroupBackup copy({.cluster = cluster_,
+                        .repository = repository_,
+                        .group = group,
+                        .object_exists =
+                            [this](const schema::ObjectName& object) {
+                              return !lost_.contains(BackupRepository::name_of(object));
+                            },
+                        .bundle_bytes = options_.bundle_bytes,
+                        .progress = progress,
+                        .keep = keep});
   auto copied = copy.copy(known, *source.now, moment_);
   if (!copied && (copy.store_failed() || copied.error().code() == Errc::kCancelled)) {
     ended_ = copied.error();

@@ -187,7 +187,7 @@ std::string missing_in(const schema::BackupRecord& backup) {
 
 bool is_complete(const schema::BackupRecord& backup) { return missing_in(backup).empty(); }
 
-WallTime order_of(const schema::BackupRecord& backup) {
+WallTime backup_name_time(const schema::BackupRecord& backup) {
   return wall_time(std::max(backup.moment_us(), backup.order_us()));
 }
 
@@ -260,9 +260,9 @@ Result<schema::BackupRecord> BackupRepository::backup(const std::string& name) {
         Errc::kUnsupported,
         fmt::format("{} was written by a newer version of Lignum; upgrade to read it", path));
   }
-  if (name != backup_time(order_of(backup)) + "-" + hash) {
+  if (name != backup_time(backup_name_time(backup)) + "-" + hash) {
     return fail(Errc::kCorrupt, fmt::format("{} was renamed: its backup time is {}", path,
-                                            backup_time(order_of(backup))));
+                                            backup_time(backup_name_time(backup))));
   }
   return backup;
 }
@@ -272,7 +272,7 @@ Result<std::string> BackupRepository::put_backup(const schema::BackupRecord& bac
   TRY_ASSIGN(sealed, encode_sealed(backup, path_of(Part::kBackups), keys_, sign));
   const Bytes bytes = std::as_bytes(std::span(sealed));
   std::string name =
-      fmt::format("{}-{}", backup_time(order_of(backup)), encode_hex(hash_of(bytes)));
+      fmt::format("{}-{}", backup_time(backup_name_time(backup)), encode_hex(hash_of(bytes)));
   TRY(store_.put(path_of(Part::kBackups) + "/" + name, bytes));
   return name;
 }

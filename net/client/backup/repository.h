@@ -58,7 +58,7 @@ inline constexpr std::uint32_t kBackupFormat = 1;
 [[nodiscard]] std::string missing_in(const schema::BackupRecord& backup);
 [[nodiscard]] bool is_complete(const schema::BackupRecord& backup);
 // Returns the time in the backup's name, which orders backups.
-[[nodiscard]] WallTime order_of(const schema::BackupRecord& backup);
+[[nodiscard]] WallTime backup_name_time(const schema::BackupRecord& backup);
 // When a backup began, by the clock of the store.
 [[nodiscard]] WallTime backup_start_time(const schema::BackupRecord& backup);
 

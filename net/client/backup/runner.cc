@@ -11,8 +11,8 @@
 #include <fmt/format.h>
 #include "net/client/asio_client.h"
 #include "net/client/backup/backup_job.h"
+#include "net/client/backup/backup_retention.h"
 #include "net/client/backup/cluster_reader.h"
-#include "net/client/backup/expiry.h"
 #include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"

@@ -13,7 +13,7 @@
 
 #include "net/client/backup/backup_crypto.h"
 #include "net/client/backup/backup_job.h"
-#include "net/client/backup/expiry.h"
+#include "net/client/backup/backup_retention.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "storage/object/object_store.h"

@@ -18,7 +18,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "storage/format/record_batch.h"
-#include "storage/parse/container_line.h"
+#include "storage/parse/container_log_parser.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::ingest {

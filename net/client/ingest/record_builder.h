@@ -18,7 +18,7 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
-#include "storage/parse/container_line.h"
+#include "storage/parse/container_log_parser.h"
 
 namespace lignum::ingest {
 

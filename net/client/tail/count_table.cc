@@ -24,7 +24,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "storage/format/level.h"
-#include "storage/query/counting.h"
+#include "storage/query/count_aggregation.h"
 #include "storage/text/encoding.h"
 #include "storage/text/time_zone.h"
 #include "storage/text/units.h"

@@ -6,7 +6,7 @@
 #include <variant>
 
 #include "net/client/client.h"
-#include "storage/query/counting.h"
+#include "storage/query/count_aggregation.h"
 #include "storage/query/query.h"
 
 namespace lignum {

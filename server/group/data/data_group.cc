@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "net/routing/routing_table.h"
-#include "net/routing/sections.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -25,18 +25,18 @@
 #include "raft/entry.h"
 #include "raft/output.h"
 #include "server/base/env.h"
-#include "server/base/pending_counts.h"
+#include "server/base/pending_request_counts.h"
 #include "server/base/waiters.h"
 #include "server/group/data/retention_manager.h"
 #include "server/group/data/shard_reader.h"
 #include "server/group/group.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
-#include "server/group/stream_sizes.h"
+#include "server/group/size_retention_state.h"
 #include "server/replica/housekeeper.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/checkpoints.h"
-#include "server/state/shard/admission.h"
+#include "server/state/shard/append_admission.h"
 #include "server/state/shard/producer_table.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/checksums.h"
@@ -81,7 +81,7 @@ AppendOutcome duplicate_of(const ProducedBatch& original, std::optional<Offset> 
 }  // namespace
 
 DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
-                     std::unique_ptr<ShardState> state, Env& env, StreamSizes& sizes,
+                     std::unique_ptr<ShardState> state, Env& env, SizeRetentionState& sizes,
                      Router& router, DataGroupHooks hooks)
     : Group(std::move(deps), applied, std::move(state), env, hooks.on_corruption),
       sizes_(sizes),
@@ -697,8 +697,8 @@ void DataGroup::forget_below_start(ShardKey key) {
   retention_manager_.space_freed();
 }
 
-PendingCounts DataGroup::pending_counts() const {
-  PendingCounts work = replica_.pending_counts();
+PendingRequestCounts DataGroup::pending_counts() const {
+  PendingRequestCounts work = replica_.pending_counts();
   work.reads_parked = reader_.parked() + changes_.parked();
   work.appends_queued = queue_.size();
   for (const auto& [shard, appends] : held_) work.appends_queued += appends.size();

@@ -22,28 +22,28 @@
 #include <vector>
 
 #include "net/routing/routing_table.h"
-#include "net/routing/sections.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/env.h"
-#include "server/base/pending_counts.h"
+#include "server/base/pending_request_counts.h"
 #include "server/base/waiters.h"
 #include "server/consumers/coordinator.h"
-#include "server/group/data/change_feed.h"
-#include "server/group/data/idle_work.h"
+#include "server/group/data/idle_log_maintenance.h"
 #include "server/group/data/load_meter.h"
 #include "server/group/data/retention_manager.h"
+#include "server/group/data/shard_change_notifier.h"
 #include "server/group/data/shard_mover.h"
 #include "server/group/data/shard_reader.h"
 #include "server/group/group.h"
 #include "server/group/membership_reconciler.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
-#include "server/group/stream_sizes.h"
+#include "server/group/size_retention_state.h"
 #include "server/replica/replica.h"
-#include "server/state/shard/admission.h"
+#include "server/state/shard/append_admission.h"
 #include "server/state/shard/shard_state.h"
 
 namespace lignum::server {
@@ -90,7 +90,7 @@ struct DataGroupHooks {
 // all other requests are still served.
 //
 // Every ShardKey here identifies a section: its shard number also encodes the section number
-// (net/routing/sections.h).
+// (net/routing/shard_moves.h).
 class DataGroup final : public Group {
  public:
   // How often the group checks whether the log has space for the queued appends.
@@ -104,7 +104,7 @@ class DataGroup final : public Group {
   // `state` reflects all entries up to `applied`. `sizes` is the node's table of shard sizes, for
   // size-based retention.
   DataGroup(ReplicaDeps deps, const AppliedPosition& applied, std::unique_ptr<ShardState> state,
-            Env& env, StreamSizes& sizes, Router& router, DataGroupHooks hooks);
+            Env& env, SizeRetentionState& sizes, Router& router, DataGroupHooks hooks);
 
   // Starts the replica. Calls `settled` once: immediately if the group has other members, otherwise
   // when this replica serves requests or has halted.
@@ -132,7 +132,7 @@ class DataGroup final : public Group {
   // Returns a flag that becomes false when the group is destroyed. Read it on the reactor.
   [[nodiscard]] std::shared_ptr<const bool> alive() const { return lifetime_.flag(); }
   // The feed that notifies readers of changed shards.
-  [[nodiscard]] ChangeFeed& changes() { return changes_; }
+  [[nodiscard]] ShardChangeNotifier& changes() { return changes_; }
   // Returns a shard's offset range, size and other statistics from the applied state. Refuses if
   // the shard is not open in this group.
   [[nodiscard]] std::expected<ShardStatusOutcome, Refusal> shard_status(ShardKey shard) const;
@@ -163,7 +163,7 @@ class DataGroup final : public Group {
   // True while the membership differs from the one in the cluster metadata.
   [[nodiscard]] bool changes_members() const { return !members_.complete(); }
 
-  [[nodiscard]] PendingCounts pending_counts() const override;
+  [[nodiscard]] PendingRequestCounts pending_counts() const override;
   [[nodiscard]] std::size_t shard_count() const { return state_->shards().size(); }
   // The applied state, for observers such as the simulator. Call on the reactor.
   [[nodiscard]] const ShardState& state() const { return *state_; }
@@ -237,20 +237,20 @@ class DataGroup final : public Group {
   // restart. Waits until the whole log is applied, because entries also open shards.
   void forget_below_starts();
 
-  StreamSizes& sizes_;
+  SizeRetentionState& sizes_;
   Router& router_;
   DataGroupHooks hooks_;
   // Owned by the base class.
   ShardState* const state_;
   Admission admission_;
   ShardReader reader_;
-  ChangeFeed changes_{replica_, env_, reader_};
+  ShardChangeNotifier changes_{replica_, env_, reader_};
   ShardMover mover_;
   LoadMeter load_;
   RetentionLog retention_log_;
   RetentionManager retention_manager_;
   Coordinator coordinator_;
-  IdleWork idle_work_;
+  IdleLogMaintenance idle_work_;
   MembershipReconciler members_;
   LeaderBalancer leader_balancer_;
   Queue queue_;

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <map>
 
-#include "net/routing/sections.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"

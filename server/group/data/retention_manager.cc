@@ -12,17 +12,17 @@
 #include <string_view>
 #include <utility>
 
-#include "net/routing/sections.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/env.h"
-#include "server/group/stream_sizes.h"
-#include "server/replica/clocks.h"
+#include "server/group/size_retention_state.h"
+#include "server/replica/append_time_clocks.h"
 #include "server/replica/housekeeper.h"
 #include "server/replica/replica.h"
-#include "server/state/shard/append_ages.h"
+#include "server/state/shard/record_age_tracker.h"
 #include "server/state/shard/retention.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/log/log.h"
@@ -69,7 +69,7 @@ void AgeTracker::note_age(const Now& now, std::int64_t shortest_ms) {
   const auto append_time = state_.newest_batch();
   if (!append_time) return;
   const ConfirmedClock& clock = replica_.confirmed_clock();
-  const AppendAges& ages = state_.ages();
+  const RecordAgeTracker& ages = state_.ages();
   const WallTime confirmed = clock.at(now);
   const Duration ahead = now.wall - confirmed;
   const Duration every = std::clamp(shortest_ms / kNotesPerAge, to_millis(kNoteIntervalMin),
@@ -153,7 +153,8 @@ void RetentionLog::flush() {
   }
 }
 
-RetentionManager::RetentionManager(Replica& replica, const ShardState& state, StreamSizes& sizes,
+RetentionManager::RetentionManager(Replica& replica, const ShardState& state,
+                                   SizeRetentionState& sizes,
                                    const std::function<bool(Payload)>& propose,
                                    std::function<bool(ShardKey)> is_oldest,
                                    RetentionLog& retention_log)

@@ -23,14 +23,14 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
-#include "server/group/stream_sizes.h"
+#include "server/group/size_retention_state.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
 
 namespace lignum::server {
 
 // Tracks the age of a data group's records by pairing append times with confirmed times in the Raft
-// log (server/state/shard/append_ages.h).
+// log (server/state/shard/record_age_tracker.h).
 //
 // Owned by the group's RetentionManager; called on its reactor on every replica, but only the
 // leader proposes. After new records the leader writes a note, a log entry with the current
@@ -128,7 +128,7 @@ class RetentionManager {
   // `propose` proposes a command, and returns false if that is currently impossible. `is_oldest`
   // returns true if no older section of the shard has records; only then is this group's section
   // trimmed. `sizes` tracks the total size of streams whose shards are in several groups.
-  RetentionManager(Replica& replica, const ShardState& state, StreamSizes& sizes,
+  RetentionManager(Replica& replica, const ShardState& state, SizeRetentionState& sizes,
                    const std::function<bool(Payload)>& propose,
                    std::function<bool(ShardKey)> is_oldest, RetentionLog& retention_log);
 
@@ -155,7 +155,7 @@ class RetentionManager {
 
   Replica& replica_;
   const ShardState& state_;
-  StreamSizes& sizes_;
+  SizeRetentionState& sizes_;
   std::function<bool(Payload)> propose_;
   std::function<bool(ShardKey)> is_oldest_;
   RetentionLog& retention_log_;

@@ -14,7 +14,7 @@
 #include "net/proto/client.pb.h"
 #include "net/proto/moves.pb.h"
 #include "net/routing/routing_table.h"
-#include "net/routing/sections.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -200,7 +200,7 @@ bool ShardMover::step_sealed(ShardKey stored, const Shard& section, const net::S
 void ShardMover::make_offer(ShardKey stored, GroupId to) {
   wire::SectionRequest request;
   request.set_offer_us(to_micros(deps_.replica.last_append_time()));
-  const MonotonicTime by = deps_.env.now().monotonic + kOffer;
+  const MonotonicTime by = deps_.env.now().monotonic + kOfferTimeout;
   send_request(stored, to, std::move(request), {}, [this, stored, to, by] {
     if (deps_.env.now().monotonic > by) return;
     // The plan may have been withdrawn.

@@ -17,7 +17,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
-#include "net/routing/sections.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -27,7 +27,7 @@
 #include "server/group/router.h"
 #include "server/replica/housekeeper.h"
 #include "server/replica/replica.h"
-#include "server/state/shard/admission.h"
+#include "server/state/shard/append_admission.h"
 #include "server/state/shard/shard_state.h"
 
 namespace lignum::server {
@@ -56,7 +56,7 @@ class ShardMover {
   static constexpr Duration kTick = kSecond;
   // Timeout for an offer, which asks the new group whether it can take the shard. A slower group
   // would make appends pause too long.
-  static constexpr Duration kOffer = 200 * kMillisecond;
+  static constexpr Duration kOfferTimeout = 200 * kMillisecond;
   // After a recovery from a lost quorum, the metadata group must have been reachable for this many
   // intervals of kTick before appends resume (see pauses_appends()). Until then the other groups
   // may not have reported their sections.

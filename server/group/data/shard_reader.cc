@@ -12,8 +12,8 @@
 #include <utility>
 #include <vector>
 
-#include "net/routing/sections.h"
-#include "net/wire/budget.h"
+#include "net/routing/shard_moves.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -118,7 +118,7 @@ ShardBounds bounds_of(const Shard& shard) {
   return bounds;
 }
 
-WallTime latest_close(const Replica& replica, const Now& now) {
+WallTime closed_time_request_max(const Replica& replica, const Now& now) {
   return std::max(now.wall + ShardReader::kSkewMax, replica.max_append_time());
 }
 
@@ -174,7 +174,7 @@ void ShardReader::read_at_watermark(const ReadRequest& request, const ShardBound
   const bool closed = request.close && replica_.closed_time() >= *request.close;
   const bool over = request.from < bounds.next || (request.canceled && *request.canceled);
   const bool waits = !closed && !over && request.deadline > now.monotonic;
-  if (auto refusal = waits ? refuse_wait(request.close, now) : std::nullopt) {
+  if (auto refusal = waits ? wait_refusal(request.close, now) : std::nullopt) {
     if (refusal->error.code() == Errc::kSkew) refusal->bounds = bounds;
     return reply(std::unexpected(*std::move(refusal)));
   }
@@ -190,8 +190,8 @@ void ShardReader::read_at_watermark(const ReadRequest& request, const ShardBound
   if (request.close) request_closed_time(*request.close);
 }
 
-std::optional<Refusal> ShardReader::refuse_wait(std::optional<WallTime> close,
-                                                const Now& now) const {
+std::optional<Refusal> ShardReader::wait_refusal(std::optional<WallTime> close,
+                                                 const Now& now) const {
   // Only a leader advances the closed time, and a replica without a leader receives no records.
   const bool needs_leader =
       !replica_.alone() && !replica_.admitting() && (close || !replica_.other_leader());
@@ -199,7 +199,7 @@ std::optional<Refusal> ShardReader::refuse_wait(std::optional<WallTime> close,
   if (needs_leader || (close && replica_.halted())) {
     return Refusal{.error = replica_.refusal(), .leader = replica_.other_leader()};
   }
-  if (!close || *close <= latest_close(replica_, now)) return std::nullopt;
+  if (!close || *close <= closed_time_request_max(replica_, now)) return std::nullopt;
   return Refusal{
       .error = Error(Errc::kSkew, fmt::format("the requested closed time is {} ms ahead of this "
                                               "node's clock and later than every known record",

@@ -38,7 +38,7 @@ namespace lignum::server {
 // A reader that merges shards by time can ask to wait until the closed time reaches a given value
 // (ReadRequest::close). Returns the latest value that it may request: the clock plus
 // ShardReader::kSkewMax, or the highest append time that this node has seen, whichever is later.
-[[nodiscard]] WallTime latest_close(const Replica& replica, const Now& now);
+[[nodiscard]] WallTime closed_time_request_max(const Replica& replica, const Now& now);
 
 // Serves reads of a group's shards.
 //
@@ -74,7 +74,7 @@ class ShardReader {
   //                      back since the reader's last read
   //   kTrimmed           `from` is below the shard's bounds, which are returned
   //   kOffsetOutOfRange  `from` is above the bounds, which are returned
-  //   kSkew              the requested closed time is later than latest_close()
+  //   kSkew              the requested closed time is later than closed_time_request_max()
   //   kNotLeader         the section is sealed, and `from` belongs to the next one
   //   kUnavailable       this group does not serve the shard
   //   kHalted            a closed time was requested, but the group accepts no more entries
@@ -88,8 +88,8 @@ class ShardReader {
 
   // Returns why a reader cannot wait here for records, or for the closed time `close`: kNotLeader,
   // kHalted or kSkew. Returns nullopt if the reader can wait.
-  [[nodiscard]] std::optional<Refusal> refuse_wait(std::optional<WallTime> close,
-                                                   const Now& now) const;
+  [[nodiscard]] std::optional<Refusal> wait_refusal(std::optional<WallTime> close,
+                                                    const Now& now) const;
   // Commits a closed-time entry that advances the closed time to `time`, as soon as the rate limit
   // allows.
   void request_closed_time(WallTime time);

@@ -178,13 +178,14 @@ Result<void> GroupFiles::read(OpenedGroup& opened) {
   for (const std::string& each : found.warnings) warning(Severity::kWarn, each);
   opened.log = std::move(found.log);
   const storage::Log& log = *opened.log;
-  TRY_ASSIGN(
-      settled,
-      opened.checkpoints->settle_snapshot([&log](Index index) -> Result<std::optional<LogId>> {
-        const auto id = log.id_at(index);
-        if (id || index < log.first_index() || index > log.last().index) return id;
-        return fail(Errc::kIo, fmt::format("cannot read log entry {}", index.value()));
-      }));
+  TRY_ASSIGN(settled, opened.checkpoints->recover_snapshot_install(
+                          [&log](Index index) -> Result<std::optional<LogId>> {
+                            const auto id = log.id_at(index);
+                            if (id || index < log.first_index() || index > log.last().index)
+                              return id;
+                            return fail(Errc::kIo,
+                                        fmt::format("cannot read log entry {}", index.value()));
+                          }));
   if (!settled.empty()) warning(Severity::kInfo, settled);
   TRY(restore(loaded.state, opened));
   opened.in_log = false;
@@ -203,7 +204,7 @@ Result<void> GroupFiles::restore(const std::optional<raft::HardState>& hard_stat
                                                : static_cast<StateMachine&>(*opened.shards),
                           first_config());
   auto outcome = opened.checkpoints->restore(machine, log.first_index(), log.last().index);
-  if (opened.checkpoints->out_of_reach()) opened.state_from = log.first_index();
+  if (opened.checkpoints->log_starts_after_states()) opened.state_from = log.first_index();
   TRY_ASSIGN(restored, std::move(outcome));
   if (!restored.warning.empty()) opened.warnings.emplace_back(Severity::kWarn, restored.warning);
   opened.store_corrupt = restored.store_corrupt;

@@ -13,7 +13,7 @@
 #include "raft/base/types.h"
 #include "raft/hard_state.h"
 #include "server/base/env.h"
-#include "server/base/pending_counts.h"
+#include "server/base/pending_request_counts.h"
 #include "server/group/group.h"
 #include "server/group/host/data_directory.h"
 #include "server/group/host/group_files.h"
@@ -129,8 +129,8 @@ std::vector<Replica*> GroupHost::replicas() {
   return all;
 }
 
-std::map<GroupId, PendingCounts> GroupHost::pending_counts() const {
-  std::map<GroupId, PendingCounts> all;
+std::map<GroupId, PendingRequestCounts> GroupHost::pending_counts() const {
+  std::map<GroupId, PendingRequestCounts> all;
   for (const HostedGroup* const hosted_group : hosted_groups()) {
     if (const Group* const group = hosted_group->group())
       all.emplace(hosted_group->id(), group->pending_counts());

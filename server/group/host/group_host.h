@@ -16,7 +16,7 @@
 #include "raft/base/types.h"
 #include "raft/hard_state.h"
 #include "server/base/env.h"
-#include "server/base/pending_counts.h"
+#include "server/base/pending_request_counts.h"
 #include "server/group/host/host_context.h"  // IWYU pragma: export
 #include "server/group/router.h"
 #include "server/replica/replica.h"
@@ -83,10 +83,10 @@ class GroupHost {
   // where all groups share one reactor. Call on that reactor.
   [[nodiscard]] std::vector<Replica*> replicas();
   // The requests in progress in each open group. Call on the same reactor.
-  [[nodiscard]] std::map<GroupId, PendingCounts> pending_counts() const;
+  [[nodiscard]] std::map<GroupId, PendingRequestCounts> pending_counts() const;
   [[nodiscard]] const storage::NodeIdentity& identity() const { return shared_.directory.identity; }
-  // Replaces the hard state of a group that will not be started any more (offline_node.h). Call
-  // between open() and start().
+  // Replaces the hard state of a group that will not be started any more
+  // (offline_quorum_recovery.h). Call between open() and start().
   Result<void> store_hard_state(GroupId group, const raft::HardState& state);
 
  private:

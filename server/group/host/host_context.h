@@ -25,8 +25,8 @@
 #include "server/group/host/data_directory.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/router.h"
-#include "server/group/stream_sizes.h"
-#include "server/replica/clocks.h"
+#include "server/group/size_retention_state.h"
+#include "server/replica/append_time_clocks.h"
 #include "server/replica/disk_watchdog.h"
 #include "server/replica/repair/log_scrubber.h"
 #include "server/replica/snapshot/snapshot_sender.h"
@@ -99,7 +99,7 @@ struct GroupHostDeps {
   Duration repair_tick = 50 * kMillisecond;
   // How long a wall clock must run without a jump before retention trusts it to tell how long the
   // group was down (ConfirmedClock). Only tests change it.
-  Duration clock_proof = ConfirmedClock::kProof;
+  Duration clock_stability_period = ConfirmedClock::kProof;
   // The replicas of a node that has been unresponsive for this long are replaced on other nodes.
   Duration replace_after = 10 * kMinute;
   // Size of the chunks in which a snapshot is sent; at most the default.
@@ -142,7 +142,7 @@ struct HostContext {
   // Passes requests to the groups on this node.
   Router router;
   // Shard sizes, for size-based retention.
-  StreamSizes sizes;
+  SizeRetentionState sizes;
   // Called on the metadata group's reactor after it has published new metadata.
   std::function<void()> metadata_changed = [] {};
   // Called on the reactor of a group after this node's replica has been removed from that group's

@@ -159,7 +159,7 @@ ReplicaDeps HostedGroup::replica_deps(OpenedGroup& opened) {
           .pace = shared_.pace,
           .disk = shared_.disk,
           .max_append_time = shared_.max_append_time,
-          .clock_proof = host.clock_proof,
+          .clock_stability_period = host.clock_stability_period,
           .repaired = repaired_,
           .scrub = host.scrub};
 }

@@ -18,7 +18,7 @@
 
 #include "net/peer/peer_message.h"
 #include "net/routing/routing_table.h"
-#include "net/routing/sections.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -30,7 +30,7 @@
 #include "raft/entry.h"
 #include "server/access/access_table.h"
 #include "server/base/env.h"
-#include "server/base/pending_counts.h"
+#include "server/base/pending_request_counts.h"
 #include "server/base/stream_validation.h"
 #include "server/base/waiters.h"
 #include "server/group/data/data_group.h"
@@ -169,7 +169,7 @@ MetaGroup::MetaGroup(Deps deps, Env& env, Router& router)
 
 void MetaGroup::start(Task settled) {
   Group::start(std::move(settled));
-  replica_.wake_by(env_.now().monotonic + SizeReporter::kTick);
+  replica_.wake_by(env_.now().monotonic + SizeRetentionMessenger::kTick);
   metadata_changed_();
 }
 
@@ -891,8 +891,8 @@ void MetaGroup::note_key_use(const std::string& user, std::uint32_t number) {
                  .from = replica_.core().self(), .to = *leader, .user = user, .number = number}});
 }
 
-PendingCounts MetaGroup::pending_counts() const {
-  PendingCounts work = replica_.pending_counts();
+PendingRequestCounts MetaGroup::pending_counts() const {
+  PendingRequestCounts work = replica_.pending_counts();
   work.producers_waiting = producers_waiting_.size();
   return work;
 }

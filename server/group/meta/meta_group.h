@@ -27,15 +27,15 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/env.h"
-#include "server/base/pending_counts.h"
+#include "server/base/pending_request_counts.h"
 #include "server/base/waiters.h"
 #include "server/group/group.h"
 #include "server/group/membership_reconciler.h"
 #include "server/group/meta/replica_allocator.h"
-#include "server/group/meta/size_reporter.h"
+#include "server/group/meta/size_retention_messenger.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
-#include "server/group/stream_sizes.h"
+#include "server/group/size_retention_state.h"
 #include "server/replica/replica.h"
 #include "server/state/meta/meta_state.h"
 #include "server/state/meta/move_table.h"
@@ -160,7 +160,7 @@ class MetaGroup final : public Group {
     // The public key derived from this node's token. If empty, this node records no key.
     std::string cluster_key;
     // The sizes of the shards on this node.
-    StreamSizes& sizes;
+    SizeRetentionState& sizes;
     // Called on the reactor when the replica was halted because its log cannot be read.
     std::function<void()> on_corruption = [] {};
     // Called on the reactor after a start, and when the routing table was replaced.
@@ -237,7 +237,7 @@ class MetaGroup final : public Group {
   void when_changed(EpochWaiters::Waiter waiter);
 
   // Counts the requests that are waiting in this group.
-  [[nodiscard]] PendingCounts pending_counts() const override;
+  [[nodiscard]] PendingRequestCounts pending_counts() const override;
 
  private:
   // Deadline for the node's own requests, for which no client waits.
@@ -301,7 +301,7 @@ class MetaGroup final : public Group {
   MetaState* const state_;
   MembershipReconciler members_;
   ReplicaAllocator allocator_;
-  SizeReporter sizes_;
+  SizeRetentionMessenger sizes_;
   MonotonicTime next_placement_;
   bool placing_ = false;
   // Since when this replica knows no leader, and what was logged.

@@ -23,8 +23,8 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/http/api/read_records.h"
-#include "server/http/backend.h"
 #include "server/http/exchange.h"
+#include "server/http/handler_context.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
 #include "storage/format/level.h"
@@ -123,7 +123,7 @@ Result<bool> count_chart(Exchange& exchange, Tail& tail, CountTable& stats,
 
 }  // namespace
 
-HandlerResult count_records(const Backend& backend, Exchange& exchange) {
+HandlerResult count_records(const HandlerContext& backend, Exchange& exchange) {
   const Request& request = exchange.request();
   TRY(request.check_parameters(
       {"query", "since", "until", "by", "of", "step", "limit", "shard", "tz"}));

@@ -26,8 +26,8 @@
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/http/authenticator.h"
-#include "server/http/backend.h"
 #include "server/http/exchange.h"
+#include "server/http/handler_context.h"
 #include "server/http/routes.h"
 #include "server/process/latencies.h"
 #include "server/service/authorization.h"
@@ -35,7 +35,7 @@
 
 namespace lignum::server::http {
 
-HandlerResult serve_cluster_state(const Backend& backend, Exchange& exchange) {
+HandlerResult serve_cluster_state(const HandlerContext& backend, Exchange& exchange) {
   TRY(exchange.request().check_parameters({}));
   TRY_ASSIGN(body,
              backend.cluster.json(backend.client, net::stat_of(backend.stat(exchange.caller()))));
@@ -262,7 +262,7 @@ void collect_lags(const ConsumerGroup& group, const StreamFilter& is_visible,
 }
 
 // The values describe the whole cluster, so only the metadata leader reports them.
-void add_consumers(Families& out, const Backend& backend, const Caller& caller,
+void add_consumers(Families& out, const HandlerContext& backend, const Caller& caller,
                    const wire::StatReply& stat) {
   const bool reports = backend.consumers.in_use() &&
                        std::ranges::any_of(stat.groups(), [](const wire::GroupStatus& group) {
@@ -304,7 +304,7 @@ void add_consumers(Families& out, const Backend& backend, const Caller& caller,
 
 }  // namespace
 
-HandlerResult serve_metrics(const Backend& backend, Exchange& exchange) {
+HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
   constexpr double kSecondsPerMilli = 1e-3;
   constexpr double kSecondsPerMicro = 1e-6;
   const wire::StatReply stat = backend.stat(exchange.caller());

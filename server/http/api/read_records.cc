@@ -22,9 +22,9 @@
 #include "net/client/client.h"
 #include "net/client/ingest/record_json.h"
 #include "net/client/tail/event_time_tail.h"
+#include "net/client/tail/missing_field_hints.h"
 #include "net/client/tail/pattern_tail.h"
 #include "net/client/tail/reverse_tail.h"
-#include "net/client/tail/search_hint.h"
 #include "net/client/tail/stream_selector.h"
 #include "net/client/tail/tail_cursor.h"
 #include "net/client/tail/tail_query.h"
@@ -35,8 +35,8 @@
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/http/authenticator.h"
-#include "server/http/backend.h"
 #include "server/http/exchange.h"
+#include "server/http/handler_context.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
 #include "storage/query/query.h"
@@ -360,7 +360,7 @@ void RecordSender::fail_with(const Error& error) {
   exchange_.end();
 }
 
-HandlerResult serve_search_hint(const Backend& backend, Exchange& exchange) {
+HandlerResult serve_search_hint(const HandlerContext& backend, Exchange& exchange) {
   const Request& request = exchange.request();
   TRY(request.check_parameters({"query"}));
   TRY_ASSIGN(selection, parse_record_selection(request, 0, TimeOf::kAppend, backend.memory));
@@ -408,7 +408,7 @@ Result<void> set_order(const Request& request, RecordSelection& selection) {
 
 }  // namespace
 
-HandlerResult read_records(const Backend& backend, Exchange& exchange) {
+HandlerResult read_records(const HandlerContext& backend, Exchange& exchange) {
   Request& request = exchange.request();
   TRY(request.check_parameters({"query", "since", "until", "by", "last", "limit", "reverse",
                                 "order", "follow", "shard", "from", "cursor", "after", "tz"}));

@@ -22,8 +22,8 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "server/http/backend.h"
 #include "server/http/exchange.h"
+#include "server/http/handler_context.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
 #include "server/process/access_log.h"
@@ -117,7 +117,7 @@ Result<StreamOptions> read_settings(std::string_view body) {
 
 }  // namespace
 
-HandlerResult list_streams(const Backend& backend, Exchange& exchange) {
+HandlerResult list_streams(const HandlerContext& backend, Exchange& exchange) {
   const Request& request = exchange.request();
   TRY(request.check_parameters({"counters"}));
   TRY_ASSIGN(counters, request.flag("counters"));
@@ -135,13 +135,13 @@ HandlerResult list_streams(const Backend& backend, Exchange& exchange) {
   return Reply{.body = std::move(body)};
 }
 
-HandlerResult describe_stream(const Backend& backend, Exchange& exchange) {
+HandlerResult describe_stream(const HandlerContext& backend, Exchange& exchange) {
   TRY(exchange.request().check_parameters({}));
   TRY_ASSIGN(stream, backend.client.describe_stream(exchange.request().path.at(2)));
   return Reply{.body = json::serialize(described(stream)) + "\n"};
 }
 
-HandlerResult create_stream(const Backend& backend, Exchange& exchange) {
+HandlerResult create_stream(const HandlerContext& backend, Exchange& exchange) {
   Request& request = exchange.request();
   TRY(request.check_parameters({}));
   Content content(backend.memory);

@@ -25,8 +25,8 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "server/http/backend.h"
 #include "server/http/exchange.h"
+#include "server/http/handler_context.h"
 #include "server/http/loki/logql/filter.h"
 #include "server/http/loki/logql/labels.h"
 #include "server/http/loki/logql/lexer.h"
@@ -38,7 +38,7 @@
 #include "server/http/request.h"
 #include "server/http/routes.h"
 #include "storage/format/level.h"
-#include "storage/query/counting.h"
+#include "storage/query/count_aggregation.h"
 
 namespace lignum::server::http {
 
@@ -585,7 +585,7 @@ Result<std::string> fields(LokiReader& reader) {
   return loki_detected_values(values);
 }
 
-Result<std::string> reply(const Backend& backend, LokiReader& reader) {
+Result<std::string> reply(const HandlerContext& backend, LokiReader& reader) {
   Request& request = reader.exchange().request();
   // The path after /loki/api/v1/.
   const std::string& what = request.path.at(3);
@@ -604,7 +604,7 @@ Result<std::string> reply(const Backend& backend, LokiReader& reader) {
 
 }  // namespace
 
-HandlerResult serve_loki_index(const Backend& backend, Exchange& exchange) {
+HandlerResult serve_loki_index(const HandlerContext& backend, Exchange& exchange) {
   LokiReader reader(backend.client, exchange, backend.memory);
   return reader.reply(reply(backend, reader));
 }

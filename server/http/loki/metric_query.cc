@@ -19,8 +19,8 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/http/api/read_records.h"
-#include "server/http/backend.h"
 #include "server/http/exchange.h"
+#include "server/http/handler_context.h"
 #include "server/http/loki/logql/evaluation.h"
 #include "server/http/loki/logql/filter.h"
 #include "server/http/loki/logql/labels.h"
@@ -29,7 +29,7 @@
 #include "server/http/loki/logql/range_aggregation.h"
 #include "server/http/loki/loki_reader.h"
 #include "server/http/loki/replies.h"
-#include "storage/query/loki_names.h"
+#include "storage/query/loki_field_names.h"
 
 namespace lignum::server::http {
 
@@ -141,7 +141,7 @@ class LokiSampler {
 
 }  // namespace
 
-Result<std::vector<LokiSeries>> loki_metric(const Backend& backend, Exchange& exchange,
+Result<std::vector<LokiSeries>> loki_metric(const HandlerContext& backend, Exchange& exchange,
                                             const LokiQuery& query, const LokiRange& range,
                                             Duration step, std::set<std::string>& warnings) {
   CHECK(query.metric != nullptr);

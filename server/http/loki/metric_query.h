@@ -10,8 +10,8 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "server/http/backend.h"
 #include "server/http/exchange.h"
+#include "server/http/handler_context.h"
 #include "server/http/loki/logql/logql.h"
 #include "server/http/loki/loki_reader.h"
 #include "server/http/loki/replies.h"
@@ -22,7 +22,7 @@ namespace lignum::server::http {
 // including range.end. Blocks until the query completes. Fails with kUnavailable if the HTTP
 // connection of `exchange` closes first, and passes on the errors of reading records and of
 // evaluate_metric(). Adds to `warnings` if records are unreadable.
-[[nodiscard]] Result<std::vector<LokiSeries>> loki_metric(const Backend& backend,
+[[nodiscard]] Result<std::vector<LokiSeries>> loki_metric(const HandlerContext& backend,
                                                           Exchange& exchange,
                                                           const LokiQuery& query,
                                                           const LokiRange& range, Duration step,

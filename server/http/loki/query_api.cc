@@ -7,8 +7,8 @@
 
 #include "raft/base/error.h"
 #include "raft/base/time.h"
-#include "server/http/backend.h"
 #include "server/http/exchange.h"
+#include "server/http/handler_context.h"
 #include "server/http/loki/logql/metric_expr.h"
 #include "server/http/loki/loki_reader.h"
 #include "server/http/loki/metric_query.h"
@@ -24,7 +24,7 @@ namespace {
 // Clients send the parameters of both kinds of query. As in Loki, limit, direction and interval
 // apply only to lines, and step only to metrics; all of them have to be valid.
 
-Result<std::string> instant_query(const Backend& backend, LokiReader& reader) {
+Result<std::string> instant_query(const HandlerContext& backend, LokiReader& reader) {
   Request& request = reader.exchange().request();
   TRY(take_loki_parameters(request, backend.memory, {"query", "time", "limit", "direction"}));
   TRY_ASSIGN(time, loki_time(request, "time"));
@@ -43,7 +43,7 @@ Result<std::string> instant_query(const Backend& backend, LokiReader& reader) {
   return loki_vector(series);
 }
 
-Result<std::string> range_query(const Backend& backend, LokiReader& reader) {
+Result<std::string> range_query(const HandlerContext& backend, LokiReader& reader) {
   Request& request = reader.exchange().request();
   TRY(take_loki_parameters(
       request, backend.memory,
@@ -80,7 +80,7 @@ Result<std::string> range_query(const Backend& backend, LokiReader& reader) {
 
 }  // namespace
 
-HandlerResult serve_loki_query(const Backend& backend, Exchange& exchange) {
+HandlerResult serve_loki_query(const HandlerContext& backend, Exchange& exchange) {
   LokiReader reader(backend.client, exchange, backend.memory);
   const bool instant = exchange.request().path.back() == "query";
   return reader.reply(instant ? instant_query(backend, reader) : range_query(backend, reader));

@@ -22,7 +22,7 @@
 #include "raft/base/error.h"
 #include "server/http/loki/logql/labels.h"
 #include "server/http/loki/logql/lexer.h"
-#include "server/http/loki/logql/parsers.h"
+#include "server/http/loki/logql/parser_stages.h"
 #include "server/http/loki/logql/stages.h"
 #include "storage/text/encoding.h"
 #include "storage/text/utf8.h"

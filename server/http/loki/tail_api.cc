@@ -24,8 +24,8 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/http/api/read_records.h"
-#include "server/http/backend.h"
 #include "server/http/exchange.h"
+#include "server/http/handler_context.h"
 #include "server/http/loki/logql/logql.h"
 #include "server/http/loki/loki_reader.h"
 #include "server/http/loki/parameters.h"
@@ -161,7 +161,7 @@ class LiveSender {
 
 }  // namespace
 
-HandlerResult follow_loki_lines(const Backend& backend, Exchange& exchange) {
+HandlerResult follow_loki_lines(const HandlerContext& backend, Exchange& exchange) {
   // Lines that exist already may have a timestamp in the future.
   constexpr TimeNs kLastTimestamp = TimeNs{1} << 62U;
   Request& request = exchange.request();

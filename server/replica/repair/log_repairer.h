@@ -88,8 +88,8 @@ class LogRepairer {
     // Distinguishes this group from an earlier one that had the same id.
     GroupIncarnation incarnation;
     ReplicaId self;
-    // The number of the newest forced recovery from a lost quorum (raft/recovery.h) that this
-    // replica knows.
+    // The number of the newest forced recovery from a lost quorum (raft/quorum_loss_recovery.h)
+    // that this replica knows.
     std::uint64_t recovery = 0;
     // Set if the log is intact and begins at this entry, but no local state reaches it. The state
     // of another member is fetched and used when the log is opened.

@@ -45,8 +45,8 @@ class SnapshotFetcher {
     // Distinguishes this group from an earlier one that had the same id.
     GroupIncarnation incarnation;
     ReplicaId self;
-    // The number of the newest forced recovery from a lost quorum (raft/recovery.h) that this
-    // replica knows.
+    // The number of the newest forced recovery from a lost quorum (raft/quorum_loss_recovery.h)
+    // that this replica knows.
     std::uint64_t recovery = 0;
     Env& env;
     // Opens the directory of the group's snapshot files. Runs on the background pool.

@@ -214,7 +214,7 @@ Result<Checkpoints::Restored> Checkpoints::restore(StateMachine& machine, Index 
   }
   machine.reset();
   if (log_floor <= Index(1)) return restored;
-  out_of_reach_ = true;
+  log_starts_after_states_ = true;
   return fail(
       Errc::kCorrupt,
       fmt::format("the log begins at entry {} and no checkpoint or snapshot file reaches it{}",
@@ -265,7 +265,7 @@ Result<AppliedPosition> Checkpoints::restore_from_snapshot_file(StateMachine& ma
       .id = info->applied, .append_time = info->append_time, .chain = info->chain};
 }
 
-Result<std::string> Checkpoints::settle_snapshot(const storage::EntryLookup& id_at) {
+Result<std::string> Checkpoints::recover_snapshot_install(const storage::EntryLookup& id_at) {
   TRY_ASSIGN(left, snapshot_files_->exists(storage::kSnapshotFilePartName));
   if (!left) return std::string();
   TRY_ASSIGN(index, storage::settle_staged_snapshot_file(*snapshot_files_, incarnation_, id_at));

@@ -94,13 +94,13 @@ class Checkpoints {
   // means that records are missing. Called once, before begin(). Blocks; only called at startup.
   Result<Restored> restore(StateMachine& machine, Index log_floor, Index log_last);
   // True if restore() failed because the log begins after every stored state.
-  [[nodiscard]] bool out_of_reach() const { return out_of_reach_; }
+  [[nodiscard]] bool log_starts_after_states() const { return log_starts_after_states_; }
 
   // Completes the installation of a snapshot that a crash interrupted after the new log had
   // replaced the old one. If the crash came earlier, removes the snapshot's temporary files.
   // `id_at` looks up entries of the log. Returns a message for the operator, or an empty text if
   // there was nothing to do. Called at startup, after the log is opened and before restore().
-  Result<std::string> settle_snapshot(const storage::EntryLookup& id_at);
+  Result<std::string> recover_snapshot_install(const storage::EntryLookup& id_at);
 
   // Reports that a leader's snapshot at `index` was installed and all older snapshot files are
   // gone. The next checkpoint writes every pair.
@@ -167,7 +167,7 @@ class Checkpoints {
   Index checkpoint_;
   // The next checkpoint writes every pair, because the changes of a failed one are lost.
   bool rewrite_ = false;
-  bool out_of_reach_ = false;
+  bool log_starts_after_states_ = false;
   bool busy_ = false;
   Lifetime lifetime_;
 };

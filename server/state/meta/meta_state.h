@@ -38,7 +38,7 @@
 
 #include "net/routing/hash_ring.h"
 #include "net/routing/routing_table.h"
-#include "net/routing/sections.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -245,7 +245,7 @@ class MetaState final : public StateMachine {
   Epoch epoch_;
   StreamId next_stream_{kIdsPerStream};
   ProducerId next_producer_{1};
-  // The newest recovery number in the log (raft/recovery.h).
+  // The newest recovery number in the log (raft/quorum_loss_recovery.h).
   std::uint64_t recovery_ = 0;
   std::map<StreamId, net::StreamRoute> streams_;
   std::map<std::string, StreamId, std::less<>> by_name_;

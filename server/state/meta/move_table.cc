@@ -15,7 +15,7 @@
 
 #include "net/proto/commands.pb.h"
 #include "net/routing/routing_table.h"
-#include "net/routing/sections.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "net/peer/peer_message.h"
-#include "net/routing/sections.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 

@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "net/proto/commands.pb.h"
-#include "net/wire/login.h"
+#include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

@@ -19,7 +19,7 @@
 #include <string_view>
 #include <vector>
 
-#include "net/wire/login.h"
+#include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

@@ -111,7 +111,7 @@ class ConsumerTable {
   // Default memory limit for all consumer groups of one home shard. The leader puts its own limit
   // into each command, so all replicas agree. The consumer groups of one creator may grow only
   // while they use no more of this limit than remains free, so that one user cannot take all of it
-  // (see net/wire/budget.h).
+  // (see net/wire/resource_budget.h).
   static constexpr std::size_t kShardBytesMax = std::size_t{16} << 20;
   // The accounted size of an offset, excluding its metadata.
   static constexpr std::size_t kOffsetBytes = 48;

@@ -2,7 +2,7 @@
 
 // Producer state for idempotent appends (KIP-98). Each shard (Kafka's partition) has a
 // ProducerTable in the replicated state (ShardState), and the leader checks new batches against it
-// (admission.h).
+// (append_admission.h).
 //
 // A session is the ProducerState of one producer. To evict a producer is to forget its session. A
 // content id is a producer id that is derived from the records of one batch instead of being

@@ -17,13 +17,13 @@ namespace lignum::server {
 
 // The information about one shard that retention needs.
 struct RetentionView {
-  // Returns the highest append time of the records that are at least this old (append_ages.h).
-  // Empty if unknown.
+  // Returns the highest append time of the records that are at least this old
+  // (record_age_tracker.h). Empty if unknown.
   std::function<std::optional<WallTime>(std::int64_t age_ms)> appended_before;
   // Returns the first offset appended at or after this time. Empty if every record is older.
   std::function<std::optional<Offset>(WallTime)> find_time;
   // The first offset to keep so that the stream stays within its size limit
-  // (server/group/stream_sizes.h).
+  // (server/group/size_retention_state.h).
   Offset fitting;
 };
 

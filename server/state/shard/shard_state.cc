@@ -15,15 +15,15 @@
 #include <vector>
 
 #include "net/proto/commands.pb.h"
-#include "net/routing/sections.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "server/state/shard/append_ages.h"
 #include "server/state/shard/consumer_table.h"
 #include "server/state/shard/producer_table.h"
+#include "server/state/shard/record_age_tracker.h"
 #include "server/state/shard/shard_state_codec.h"
 #include "storage/format/checksums.h"
 #include "storage/format/event_time_lead.h"
@@ -331,7 +331,7 @@ std::vector<storage::StateWrite> ShardState::take_changes() {
 
 void ShardState::for_each(
     const std::function<void(std::string_view, std::string_view)>& visit) const {
-  if (ages_ != AppendAges()) visit(kAgesKey, ages_.encode());
+  if (ages_ != RecordAgeTracker()) visit(kAgesKey, ages_.encode());
   if (compared_ != 0) visit(kComparedKey, std::to_string(compared_));
   for (const auto& [key, shard] : shards_) {
     visit(encode_shard_state_key(key), encode_shard_record(shard));
@@ -354,7 +354,7 @@ Result<void> ShardState::restore_consumers(ShardKey home, std::string_view key,
 
 Result<void> ShardState::restore(std::string_view key, std::string_view value) {
   if (key == kAgesKey) {
-    TRY_ASSIGN(ages, AppendAges::decode(value));
+    TRY_ASSIGN(ages, RecordAgeTracker::decode(value));
     ages_ = std::move(ages);
     return {};
   }

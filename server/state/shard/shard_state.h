@@ -3,7 +3,7 @@
 // The commands and the replicated state machine of a data group, a Raft group that stores shards of
 // many streams. The records stay in the log; this state holds each shard's offsets, retention and
 // producers. Streams and shards are Kafka's topics and partitions. A ShardKey in this file
-// identifies one section of a shard (net/routing/sections.h).
+// identifies one section of a shard (net/routing/shard_moves.h).
 //
 // A section is the contiguous offset range of a shard that one Raft group stores; moving the shard
 // to another group seals the section, which closes it to appends, and starts a new one. The old
@@ -21,16 +21,16 @@
 #include <string_view>
 #include <vector>
 
-#include "net/routing/sections.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/state_machine.h"
-#include "server/state/shard/append_ages.h"
 #include "server/state/shard/consumer_table.h"
 #include "server/state/shard/producer_table.h"
+#include "server/state/shard/record_age_tracker.h"
 #include "storage/node/state_store.h"
 
 namespace lignum::schema {
@@ -98,8 +98,8 @@ struct Shard {
 [[nodiscard]] Payload encode_forget_producers(ShardKey shard);
 // Sets ShardState::compared() to `recovery`.
 [[nodiscard]] Payload encode_compared(std::uint64_t recovery);
-// The next three commands update AppendAges, which measures the age of records for retention in
-// confirmed time: the time for which the group has run, by monotonic clocks. `wall_ahead` is the
+// The next three commands update RecordAgeTracker, which measures the age of records for retention
+// in confirmed time: the time for which the group has run, by monotonic clocks. `wall_ahead` is the
 // wall clock minus confirmed time.
 //
 // Records that all records up to an append time existed at a confirmed time.
@@ -153,7 +153,7 @@ class ShardState final : public StateMachine {
   // Returns null if the shard is not open. The pointer is valid until the next apply().
   [[nodiscard]] const Shard* find(ShardKey key) const;
   [[nodiscard]] const std::map<ShardKey, Shard>& shards() const { return shards_; }
-  [[nodiscard]] const AppendAges& ages() const { return ages_; }
+  [[nodiscard]] const RecordAgeTracker& ages() const { return ages_; }
   // Returns the offsets and members of the Kafka consumer groups that this group stores.
   [[nodiscard]] const ConsumerTable& consumers() const { return consumers_; }
   // Forced recoveries from a lost quorum are numbered, and each may lose a seal. Returns the number
@@ -185,7 +185,7 @@ class ShardState final : public StateMachine {
   const std::size_t sessions_max_;
   std::map<ShardKey, Shard> shards_;
   ConsumerTable consumers_;
-  AppendAges ages_;
+  RecordAgeTracker ages_;
   bool ages_changed_ = false;
   std::uint64_t compared_ = 0;
   bool compared_changed_ = false;

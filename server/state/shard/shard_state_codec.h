@@ -13,7 +13,7 @@
 #include <string>
 #include <string_view>
 
-#include "net/routing/sections.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/state/shard/producer_table.h"

@@ -24,7 +24,7 @@
 #include "cli/agent/followed_file.h"
 #include "cli/agent/log_file.h"
 #include "cli/input/multiline.h"
-#include "cli/input/record_lines.h"
+#include "cli/input/multiline_assembler.h"
 #include "net/client/client.h"
 #include "net/client/ingest/item_reader.h"
 #include "net/client/ingest/record_parser.h"
@@ -145,7 +145,7 @@ TEST_F(FollowLines, UnwrapsContainerLogFormat) {
       "2026-01-05T08:00:00.9Z stderr F ValueError: no amount\n");
   EXPECT_THAT(shown(read()),
               ElementsAre("error {\"level\":\"error\",\"msg\":\"payment refused\"}"));
-  EXPECT_THAT(shown(read(RecordLines::kRecordEndsAfter)),
+  EXPECT_THAT(shown(read(MultilineAssembler::kRecordEndsAfter)),
               ElementsAre("error ERROR a long line that the runtime has cut",
                           "- Traceback (most recent call last):\nValueError: no amount"));
 }

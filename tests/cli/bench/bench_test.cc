@@ -14,7 +14,7 @@
 #include <system_error>
 #include <vector>
 
-#include "cli/bench/baseline_rig.h"
+#include "cli/bench/baseline_benchmark.h"
 #include "cli/bench/load_generator.h"
 #include "cli/bench/workload.h"
 #include "cli/commands/bench.h"
@@ -229,7 +229,7 @@ class BaselineTest : public testing::Test {
   }
   // A busy machine may complete no append in a short run, so this doubles the duration until one
   // completes.
-  static Result<RunResult> run_until_measured(BaselineRig& rig, Workload& workload) {
+  static Result<RunResult> run_until_measured(BaselineBenchmark& rig, Workload& workload) {
     constexpr std::chrono::seconds kLongest(20);
     while (true) {
       auto result = rig.run(workload, std::atomic<bool>{false});
@@ -242,8 +242,10 @@ class BaselineTest : public testing::Test {
 
 TEST_F(BaselineTest, RunsWithThreeReplicasAndRemovesItsFiles) {
   {
-    auto rig = BaselineRig::make(
-        {.directory = directory_, .files = 2, .replicas = 3, .kind = BaselineRig::Files::kFresh});
+    auto rig = BaselineBenchmark::make({.directory = directory_,
+                                        .files = 2,
+                                        .replicas = 3,
+                                        .kind = BaselineBenchmark::Files::kFresh});
     ASSERT_TRUE(rig) << rig.error().describe();
     Workload workload = kShort;
     workload.groups = 2;
@@ -258,8 +260,10 @@ TEST_F(BaselineTest, RunsWithThreeReplicasAndRemovesItsFiles) {
 }
 
 TEST_F(BaselineTest, RunsOpenLoopWithPrewrittenFilesAndLargeRecords) {
-  auto rig = BaselineRig::make(
-      {.directory = directory_, .files = 1, .replicas = 1, .kind = BaselineRig::Files::kRecycled});
+  auto rig = BaselineBenchmark::make({.directory = directory_,
+                                      .files = 1,
+                                      .replicas = 1,
+                                      .kind = BaselineBenchmark::Files::kRecycled});
   ASSERT_TRUE(rig) << rig.error().describe();
   Workload workload = kShort;
   workload.record_bytes = 16384;
@@ -276,18 +280,20 @@ TEST_F(BaselineTest, RunsOpenLoopWithPrewrittenFilesAndLargeRecords) {
 
 // A mistyped mount point would measure another disk.
 TEST_F(BaselineTest, DoesNotCreateMissingDirectory) {
-  const auto rig = BaselineRig::make({.directory = directory_ + "/none",
-                                      .files = 1,
-                                      .replicas = 1,
-                                      .kind = BaselineRig::Files::kFresh});
+  const auto rig = BaselineBenchmark::make({.directory = directory_ + "/none",
+                                            .files = 1,
+                                            .replicas = 1,
+                                            .kind = BaselineBenchmark::Files::kFresh});
   ASSERT_FALSE(rig);
   EXPECT_EQ(rig.error().code(), Errc::kNotFound);
   EXPECT_FALSE(std::filesystem::exists(directory_ + "/none"));
 }
 
 TEST_F(BaselineTest, InterruptCancelsRun) {
-  auto rig = BaselineRig::make(
-      {.directory = directory_, .files = 1, .replicas = 1, .kind = BaselineRig::Files::kFresh});
+  auto rig = BaselineBenchmark::make({.directory = directory_,
+                                      .files = 1,
+                                      .replicas = 1,
+                                      .kind = BaselineBenchmark::Files::kFresh});
   ASSERT_TRUE(rig);
   Workload workload = kShort;
   workload.duration = std::chrono::hours(1);

@@ -1,6 +1,6 @@
 // Tests the changes that `logctl cluster watch` detects between successive reports.
 
-#include "cli/commands/cluster.h"
+#include "cli/commands/cluster_changes.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "cli/input/multiline.h"
-#include "cli/input/record_lines.h"
+#include "cli/input/multiline_assembler.h"
 #include "net/client/ingest/item_reader.h"
 #include "raft/base/error.h"
 #include "raft/base/random.h"
@@ -128,7 +128,7 @@ TEST(Join, StartsNewRecordAtSizeLimit) {
 
 // The source returns `text`, times out repeatedly, and then ends.
 TEST(Join, EndsRecordAfterIdleTimeout) {
-  constexpr auto kSilences = RecordLines::kRecordEndsAfter / JoinedItems::kSilence;
+  constexpr auto kSilences = MultilineAssembler::kRecordEndsAfter / JoinedItems::kSilence;
   std::string_view text = "error\n\tat a\n";
   std::int64_t silences = 0;
   ingest::ItemReader items(
@@ -163,7 +163,7 @@ std::string container_line(std::string_view text) {
 }
 
 // Returns each record, prefixed with the position at which reading resumes after it.
-std::vector<std::string> taken(RecordLines& lines) {
+std::vector<std::string> taken(MultilineAssembler& lines) {
   std::vector<std::string> records;
   while (const auto record = lines.next()) {
     records.push_back(fmt::format("{} {}", record->next, record->lines.text));
@@ -171,8 +171,8 @@ std::vector<std::string> taken(RecordLines& lines) {
   return records;
 }
 
-TEST(RecordLines, JoinsContainerStdoutAndStderrSeparately) {
-  RecordLines lines(kContainers);
+TEST(MultilineAssembler, JoinsContainerStdoutAndStderrSeparately) {
+  MultilineAssembler lines(kContainers);
   std::uint64_t at = 0;
   for (const std::string_view text : {"o+ {\"a\":", "e Traceback (most recent call last):", "o 1}",
                                       "o x", "e   File \"a.py\"", "e ValueError", "e y", "o z"}) {
@@ -188,16 +188,16 @@ TEST(RecordLines, JoinsContainerStdoutAndStderrSeparately) {
   EXPECT_THAT(taken(lines), ElementsAre("7 y", "8 z"));
 }
 
-TEST(RecordLines, PartialLineWaitsForLastPart) {
-  RecordLines lines(kContainers);
-  RecordLines::Clock::time_point now;
+TEST(MultilineAssembler, PartialLineWaitsForLastPart) {
+  MultilineAssembler lines(kContainers);
+  MultilineAssembler::Clock::time_point now;
   lines.add({.text = container_line("o+ one "), .begin = 0, .end = 1}, now);
   lines.add({.text = container_line("e other"), .begin = 1, .end = 2}, now);
   lines.end({});
-  lines.end_quiet(now += RecordLines::kRecordEndsAfter);
+  lines.complete_idle_records(now += MultilineAssembler::kRecordEndsAfter);
   EXPECT_THAT(taken(lines), ElementsAre());
   lines.add({.text = container_line("o+ two "), .begin = 2, .end = 3}, now);
-  lines.end_quiet(now += RecordLines::kPartsEndAfter);
+  lines.complete_idle_records(now += MultilineAssembler::kPartsEndAfter);
   EXPECT_THAT(taken(lines), ElementsAre("0 one two ", "3 other"));
 }
 
@@ -226,11 +226,11 @@ ContainerFile random_file(Random& random) {
 // A reader that stops and restarts at random points, including between two overlapping records.
 struct RestartingReader {
   std::uint64_t next = 0;
-  std::array<std::uint64_t, RecordLines::kOutputs> ends{};
+  std::array<std::uint64_t, MultilineAssembler::kOutputs> ends{};
   std::vector<std::string> records;
 
   void run_once(const std::vector<std::string>& file, Random& random) {
-    RecordLines lines(kContainers);
+    MultilineAssembler lines(kContainers);
     for (std::size_t i = 0; i < ends.size(); ++i) lines.skip(i, ends.at(i));
     const std::uint64_t stop = std::min(next + 1 + random.below(30), file.size());
     for (std::uint64_t at = next; at < stop; ++at) {
@@ -247,7 +247,7 @@ struct RestartingReader {
   }
 };
 
-TEST(RecordLines, RestartsNeitherLoseNorRepeatRecords) {
+TEST(MultilineAssembler, RestartsNeitherLoseNorRepeatRecords) {
   Random random(7);
   for (int round = 0; round < 300; ++round) {
     const ContainerFile file = random_file(random);

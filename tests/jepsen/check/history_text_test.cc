@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "jepsen/check/history.h"
-#include "jepsen/check/log_check.h"
+#include "jepsen/check/linearizability_checker.h"
 #include "raft/base/error.h"
 #include "raft/base/random.h"
 #include "raft/base/types.h"

@@ -13,7 +13,7 @@
 #include "net/client/client.h"
 #include "net/client/connection_string.h"
 #include "net/tls/tls_server.h"
-#include "net/wire/login.h"
+#include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
 #include "tests/net/model_cluster.h"
 #include "tests/net/model_node.h"

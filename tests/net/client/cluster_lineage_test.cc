@@ -14,7 +14,7 @@
 #include "net/client/client_core.h"
 #include "net/client/connection_core.h"
 #include "net/proto/client.pb.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 

@@ -20,7 +20,7 @@
 #include "raft/base/error.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
-#include "storage/query/counting.h"
+#include "storage/query/count_aggregation.h"
 #include "storage/text/time_zone.h"
 #include "storage/text/units.h"
 

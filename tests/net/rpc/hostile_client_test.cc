@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "net/wire/server_session.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"

@@ -15,7 +15,7 @@
 #include <vector>
 
 #include <fmt/format.h>
-#include "net/wire/login.h"
+#include "net/wire/client_credentials.h"
 #include "raft/base/time.h"
 #include "server/access/caller.h"
 #include "server/access/rate_limits.h"

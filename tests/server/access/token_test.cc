@@ -16,7 +16,7 @@
 #include "server/group/data/data_group.h"
 #include "server/group/meta/meta_group.h"
 #include "server/service/call.h"
-#include "server/state/shard/append_ages.h"
+#include "server/state/shard/record_age_tracker.h"
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
 

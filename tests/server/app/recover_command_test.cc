@@ -23,7 +23,7 @@
 #include "server/group/host/data_directory.h"
 #include "server/group/host/group_files.h"
 #include "server/process/asio_env.h"
-#include "server/process/supervisor.h"
+#include "server/process/supervisor_interface.h"
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"
 

@@ -14,7 +14,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
-#include "server/replica/clocks.h"
+#include "server/replica/append_time_clocks.h"
 #include "server/service/call.h"
 #include "storage/node/state_store.h"
 #include "tests/server/batches.h"
@@ -234,7 +234,8 @@ TEST_F(NodeAge, IdleNodeWritesNothing) {
 class ClusterAge : public ClusterTest {
  protected:
   ClusterAge() {
-    for (std::size_t i = 0; i < cluster.size(); ++i) cluster.cell(i).clock_proof = 10 * kSecond;
+    for (std::size_t i = 0; i < cluster.size(); ++i)
+      cluster.cell(i).clock_stability_period = 10 * kSecond;
   }
   void begin(Duration kept) {
     const auto made = cluster.make_stream(kept_for(kept), testing::kData);

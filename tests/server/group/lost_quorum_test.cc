@@ -22,11 +22,11 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/output.h"
-#include "raft/recovery.h"
+#include "raft/quorum_loss_recovery.h"
 #include "server/base/env.h"
 #include "server/group/host/group_files.h"
-#include "server/group/host/offline_node.h"
-#include "server/group/host/recovery_report.h"
+#include "server/group/host/offline_quorum_recovery.h"
+#include "server/group/host/quorum_recovery_report.h"
 #include "server/replica/replica.h"
 #include "server/service/call.h"
 #include "storage/io/file.h"
@@ -58,7 +58,7 @@ using SurvivorsByGroup = std::map<GroupId, std::vector<raft::Survivor>>;
 class Opened {
  public:
   explicit Opened(jepsen::SimDisk& disk, storage::MemoryStateStore& store) : root_(disk.root()) {
-    auto opened = OfflineNode::open(
+    auto opened = OfflineQuorumRecovery::open(
         {.root = *root_,
          .store = store,
          .reset_store = [&store]() -> Result<void> {
@@ -74,7 +74,7 @@ class Opened {
       error = opened.error().message();
     }
   }
-  std::unique_ptr<OfflineNode> node;
+  std::unique_ptr<OfflineQuorumRecovery> node;
   std::string error;
 
  private:

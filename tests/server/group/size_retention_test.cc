@@ -16,7 +16,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/host/group_files.h"
-#include "server/group/stream_sizes.h"
+#include "server/group/size_retention_state.h"
 #include "server/state/meta/stream_size_retention.h"
 #include "server/state/shard/retention.h"
 #include "tests/server/batches.h"
@@ -61,7 +61,7 @@ class Model {
   // Simulates a change of the metadata leader.
   void forget() {
     limits_.clear();
-    for (StreamSizes& node : nodes_) node.resend_all();
+    for (SizeRetentionState& node : nodes_) node.resend_all();
   }
   void append(std::size_t shard, Batch batch) { shards_.at(shard).push_back(batch); }
 
@@ -96,7 +96,7 @@ class Model {
     for (std::size_t node = 0; node < nodes_.size(); ++node) {
       if (node != leaders_.at(number)) nodes_.at(node).forget(key);
     }
-    StreamSizes& sizes = nodes_.at(leaders_.at(number));
+    SizeRetentionState& sizes = nodes_.at(leaders_.at(number));
     const std::vector<Batch>& batches = shards_.at(number);
     std::size_t& start = starts_.at(number);
     const WallTime cut = sizes.cut(key, limit);
@@ -119,7 +119,7 @@ class Model {
 
   std::vector<std::vector<Batch>> shards_;
   std::vector<std::size_t> starts_;
-  std::vector<StreamSizes> nodes_;
+  std::vector<SizeRetentionState> nodes_;
   std::vector<std::size_t> leaders_;
   StreamLimits limits_;
   Random random_{3, "lost"};

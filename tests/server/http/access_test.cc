@@ -20,7 +20,7 @@
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/app/app.h"
-#include "server/http/backend.h"
+#include "server/http/handler_context.h"
 #include "server/http/routes.h"
 #include "tests/server/http/http_client.h"
 #include "tests/server/http/http_service_fixture.h"

@@ -15,7 +15,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
-#include "net/wire/login.h"
+#include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/access/access_table.h"

@@ -5,8 +5,8 @@
 #include <cstddef>
 
 #include "net/client/client.h"
-#include "net/wire/budget.h"
 #include "net/wire/memory_meter.h"
+#include "net/wire/resource_budget.h"
 #include "server/http/push_batch.h"
 
 namespace lignum::server::http {

@@ -24,7 +24,7 @@
 #include <utility>
 #include <vector>
 
-#include "net/wire/budget.h"
+#include "net/wire/resource_budget.h"
 #include "server/access/access_table.h"
 #include "server/app/app.h"
 #include "server/http/request.h"

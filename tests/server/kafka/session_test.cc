@@ -15,7 +15,7 @@
 #include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/consumers.pb.h"
-#include "net/wire/login_slots.h"
+#include "net/wire/unauthenticated_limits.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/consumers/consumer_membership.h"

@@ -16,11 +16,11 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
-#include "net/rpc/reactors.h"
+#include "net/rpc/event_loop_pool.h"
 #include "net/rpc/rpc_server.h"
 #include "net/tls/tls_server.h"
 #include "net/tls/tls_session.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "net/wire/session.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
@@ -130,7 +130,7 @@ class PeerLinkTest : public testing::Test {
     return report_;
   }
 
-  net::Reactors reactors_{{.count = 1}};
+  net::EventLoopPool reactors_{{.count = 1}};
   net::TestHandler handler_;
   std::optional<net::RpcServer> server_;
   std::optional<Peers> peers_;

@@ -15,12 +15,12 @@
 #include <vector>
 
 #include "jepsen/sim/env/sim_disk.h"
+#include "net/peer/peer_codec.h"
 #include "net/peer/peer_message.h"
-#include "net/peer/raft_codec.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/wire/cluster_lineage.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "net/wire/session.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"

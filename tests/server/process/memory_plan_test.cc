@@ -1,6 +1,6 @@
 // Tests reading the memory limit from cgroups, and dividing it into budgets.
 
-#include "server/process/resources.h"
+#include "server/process/resource_limits.h"
 
 #include <gtest/gtest.h>
 

@@ -15,7 +15,7 @@
 #include <thread>
 #include <vector>
 
-#include "net/rpc/reactors.h"
+#include "net/rpc/event_loop_pool.h"
 #include "tests/support/stress.h"
 
 namespace lignum::server {
@@ -73,7 +73,7 @@ TEST(Threads, CreationFailureThrowsWithoutAborting) {
   if (kSanitized) GTEST_SKIP() << "sanitizers need more address space than there is";
   const FewThreads few;
   EXPECT_THROW(const WorkPool pool({.threads = 100}), std::system_error);
-  EXPECT_THROW(const net::Reactors reactors({.count = 100}), std::system_error);
+  EXPECT_THROW(const net::EventLoopPool reactors({.count = 100}), std::system_error);
 }
 
 TEST(SerialQueue, KeepsItsOrderAndNeverOverlaps) {

@@ -24,7 +24,7 @@
 #include "server/base/env.h"
 #include "server/base/state_machine.h"
 #include "server/base/waiters.h"
-#include "server/replica/clocks.h"
+#include "server/replica/append_time_clocks.h"
 #include "server/replica/disk_watchdog.h"
 #include "server/replica/initial_state.h"
 #include "server/replica/replica.h"

@@ -30,8 +30,8 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "server/search/collectors.h"
 #include "server/search/field_columns.h"
+#include "server/search/filter_and_count.h"
 #include "server/search/index_filter.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
@@ -146,7 +146,7 @@ constexpr auto kJson = std::to_array<std::string_view>(
 constexpr auto kNames =
     std::to_array<std::string_view>({"id", "id", "host", "host", "a", "a.id", "a.", ".id", "key",
                                      "msg", "file_position", "level."});
-// Names that only a query has (storage/query/loki_names.h).
+// Names that only a query has (storage/query/loki_field_names.h).
 constexpr auto kLokiNames = std::to_array<std::string_view>(
     {"_line", "_label.id", "_label.host", "_label.a_id", "_label.key", "_label.msg", "_label.a_"});
 

@@ -17,7 +17,7 @@
 #include "jepsen/sim/env/sim_disk.h"
 #include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
-#include "net/wire/login.h"
+#include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

@@ -10,11 +10,11 @@
 #include <gtest/gtest.h>
 
 #include "net/proto/client.pb.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "server/group/data/change_feed.h"
+#include "server/group/data/shard_change_notifier.h"
 #include "server/service/call.h"
 #include "tests/server/batches.h"
 #include "tests/server/memory_node.h"
@@ -127,7 +127,7 @@ TEST_F(BulkTest, AWatchFromATimeThatIsNotInTheJournalGetsAReset) {
   EXPECT_TRUE(reply_of(node->call(watch(since + Duration(1)))).reset());
   append(app, 0, 1);
   // Many appends share a flush, which is slow in the memory log.
-  for (std::size_t i = 2; i < ChangeFeed::kEntriesMax; ++i) {
+  for (std::size_t i = 2; i < ShardChangeNotifier::kEntriesMax; ++i) {
     node->send(testing::append_request(web, 0), testing::make_batch(1, {}));
     if (i % 256 == 0) node->world.run();
   }

@@ -16,12 +16,12 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/replica/replica.h"
 #include "server/service/call.h"
-#include "server/service/node.h"
+#include "server/service/node_handlers.h"
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
 

@@ -12,7 +12,7 @@
 #include <utility>
 
 #include "net/proto/client.pb.h"
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/group/host/data_directory.h"

@@ -11,7 +11,7 @@
 #include "net/peer/peer_message.h"
 #include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
-#include "net/wire/login.h"
+#include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"

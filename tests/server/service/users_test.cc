@@ -9,7 +9,7 @@
 
 #include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
-#include "net/wire/login.h"
+#include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
 #include "server/access/access_table.h"
 #include "server/group/router.h"

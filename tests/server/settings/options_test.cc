@@ -11,7 +11,7 @@
 #include <vector>
 
 #include <fmt/format.h>
-#include "net/wire/message.h"
+#include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"

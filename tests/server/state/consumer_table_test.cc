@@ -14,7 +14,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "server/group/group_reader.h"
+#include "server/group/group_backup_reader.h"
 #include "server/state/shard/consumer_table.h"
 #include "server/state/shard/producer_table.h"
 #include "server/state/shard/shard_state.h"

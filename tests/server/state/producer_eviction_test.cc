@@ -17,7 +17,7 @@
 #include "raft/base/random.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "server/state/shard/admission.h"
+#include "server/state/shard/append_admission.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/record_batch.h"
 #include "storage/node/state_store.h"

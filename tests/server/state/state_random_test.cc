@@ -25,7 +25,7 @@
 #include "raft/base/random.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "server/state/shard/admission.h"
+#include "server/state/shard/append_admission.h"
 #include "server/state/shard/producer_table.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/record_batch.h"

@@ -13,7 +13,7 @@
 #include <variant>
 #include <vector>
 
-#include "net/wire/login.h"
+#include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"

@@ -18,7 +18,7 @@
 #include "raft/base/payload.h"
 #include "storage/io/file.h"
 #include "storage/io/posix_file.h"
-#include "storage/io/write_mode.h"
+#include "storage/io/write_mode_selector.h"
 #include "tests/support/errc_of.h"
 #include "tests/support/temporary_directory.h"
 

@@ -21,7 +21,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/io/file.h"
-#include "storage/log/compressed_file.h"
+#include "storage/log/compressed_segment_file.h"
 #include "storage/log/corruption_map.h"
 #include "storage/log/log.h"
 #include "storage/log/log_position.h"

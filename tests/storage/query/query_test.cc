@@ -24,7 +24,7 @@
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "storage/query/condition.h"
-#include "storage/query/json_text.h"
+#include "storage/query/json_normalization.h"
 #include "storage/query/matching.h"
 #include "storage/query/unicode.h"
 

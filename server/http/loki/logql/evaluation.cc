@@ -28,7 +28,7 @@
 #include "server/http/loki/logql/range_aggregation.h"
 #include "server/http/loki/logql/template.h"
 #include "server/http/loki/replies.h"
-#include "storage/query/match_guard.h"
+#include "storage/query/match_cancellation.h"
 
 namespace lignum::server::http {
 

@@ -11,7 +11,7 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "storage/format/level.h"
-#include "storage/query/loki_names.h"
+#include "storage/query/loki_field_names.h"
 
 namespace lignum::server::http {
 

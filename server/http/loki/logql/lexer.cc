@@ -18,7 +18,7 @@
 #include <utility>
 
 #include "raft/base/error.h"
-#include "storage/query/loki_names.h"
+#include "storage/query/loki_field_names.h"
 #include "storage/query/unicode.h"
 #include "storage/text/encoding.h"
 

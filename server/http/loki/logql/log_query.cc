@@ -26,9 +26,9 @@
 #include "server/http/loki/logql/lexer.h"
 #include "server/http/loki/logql/logql.h"
 #include "server/http/loki/logql/metric_expr.h"
-#include "server/http/loki/logql/parsers.h"
+#include "server/http/loki/logql/parser_stages.h"
 #include "server/http/loki/logql/stages.h"
-#include "storage/query/match_guard.h"
+#include "storage/query/match_cancellation.h"
 #include "storage/query/query.h"
 
 namespace lignum::server::http {

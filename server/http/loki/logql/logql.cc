@@ -24,7 +24,7 @@
 #include "server/http/loki/logql/log_query.h"
 #include "server/http/loki/logql/metric_expr.h"
 #include "server/http/loki/logql/stages.h"
-#include "storage/query/match_guard.h"
+#include "storage/query/match_cancellation.h"
 #include "storage/query/query.h"
 
 namespace lignum::server::http {

@@ -22,7 +22,7 @@
 #include "server/http/loki/logql/metric_expr.h"
 #include "server/http/loki/logql/stages.h"
 #include "storage/format/record_fields.h"
-#include "storage/query/match_guard.h"
+#include "storage/query/match_cancellation.h"
 
 namespace lignum::server::http {
 

@@ -17,7 +17,7 @@
 #include "server/http/loki/logql/filter.h"
 #include "server/http/loki/logql/labels.h"
 #include "server/http/loki/logql/lexer.h"
-#include "server/http/loki/logql/parsers.h"
+#include "server/http/loki/logql/parser_stages.h"
 #include "server/http/loki/logql/template.h"
 
 namespace lignum::server::http {

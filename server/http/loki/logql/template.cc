@@ -32,7 +32,7 @@
 #include "server/http/loki/logql/filter.h"
 #include "server/http/loki/logql/labels.h"
 #include "server/http/loki/logql/lexer.h"
-#include "storage/query/match_guard.h"
+#include "storage/query/match_cancellation.h"
 #include "storage/query/unicode.h"
 #include "storage/text/utf8.h"
 

@@ -1,0 +1,735 @@
+#include "cli/agent/followed_file_set.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cmath>
+#include <cstddef>
+#include <cstdint>
+#include <cstdlib>
+#include <deque>
+#include <filesystem>
+#include <iterator>
+#include <memory>
+#include <optional>
+#include <random>
+#include <span>
+#include <string>
+#include <system_error>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+#include "cli/agent/file_discovery.h"
+#include "cli/agent/follow_state.h"
+#include "cli/agent/followed_file.h"
+#include "cli/agent/log_file.h"
+
+namespace lignum::cli {
+
+namespace {
+
+namespace fs = std::filesystem;
+using Clock = FollowedFile::Clock;
+
+constexpr std::int64_t kRememberedNs = std::int64_t{24} * 3600 * 1'000'000'000;
+// A program may write to a renamed file until it opens the new one.
+constexpr std::chrono::minutes kQuietBeforeClose{5};
+// The shorter delay that applies if descriptors are scarce, or if kNewerFilesMax newer files have
+// been at the same path.
+constexpr std::chrono::seconds kQuietBeforeEarlyClose{2};
+constexpr std::size_t kNewerFilesMax = 3;
+// How long a file that always has new lines keeps its descriptor while others wait for one.
+constexpr std::chrono::seconds kTurn{2};
+// How often closed files that no pattern matches are checked.
+constexpr std::chrono::seconds kCheckEvery{60};
+constexpr std::chrono::seconds kCheckOftenEvery{2};
+
+bool has_new_lines(const TrackedFile& tracked, const FileStat& file_stat) {
+  return file_stat.bytes != tracked.position || file_stat.written_ns != tracked.written_ns;
+}
+
+// At startup, a renamed file is not reopened if its last write is older than this.
+constexpr std::int64_t kRecentNs = std::int64_t{300} * 1'000'000'000;
+
+// A rotation truncates a file within this time after copying it.
+constexpr std::int64_t kTruncatedWithinNs = 2'000'000'000;
+constexpr std::uint64_t kTellingBytes = std::uint64_t{64} << 10;
+
+std::string random_name() {
+  std::random_device random;
+  return fmt::format("{:06x}{:06x}", random() & 0xFFFFFFU, random() & 0xFFFFFFU);
+}
+
+// Returns the time at which a copy was complete.
+std::int64_t finished_ns(const FileStat& file_stat) {
+  return std::max(file_stat.born_ns, file_stat.written_ns);
+}
+
+// Returns the trace of the first KiB only.
+FileTrace head_of(const FileTrace& trace) {
+  if (trace.end <= FileTrace::kPartBytes || !trace.head) return trace;
+  return {.end = FileTrace::kPartBytes,
+          .head = trace.head,
+          .tail = static_cast<std::uint32_t>(*trace.head)};
+}
+
+}  // namespace
+
+FileSet::FileSet(Options options, const FollowState& state, std::int64_t now_ns, Notify tell)
+    : options_(std::move(options)),
+      notify_(std::move(tell)),
+      first_look_ns_(state.looked_ns == 0 ? now_ns : state.looked_ns),
+      now_ns_(now_ns) {
+  load(state.files);
+}
+
+void FileSet::load(std::vector<TrackedFile> tracked_files) {
+  // Registers all files before searching for any, so that none is mistaken for a copy.
+  std::unordered_map<std::string, std::int64_t> last_seen;
+  for (TrackedFile& tracked : tracked_files) {
+    if (tracked.id.born_ns == 0) {
+      // An older version did not store the time.
+      if (const auto found = directories_.numbered(tracked.path, tracked.id))
+        tracked.id = found->file_stat.id;
+    }
+    closed_.insert_or_assign(tracked.id, tracked);
+    const auto [seen, is_first] = last_seen.try_emplace(tracked.path, tracked.seen_ns);
+    if (!is_first && seen->second > tracked.seen_ns) continue;
+    seen->second = tracked.seen_ns;
+    paths_[tracked.path].last = tracked.id;
+  }
+  for (TrackedFile& tracked : tracked_files) {
+    closed_.erase(tracked.id);
+    reopen(std::move(tracked));
+  }
+}
+
+bool FileSet::look(std::int64_t now_ns) {
+  now_ns_ = now_ns;
+  added_ = false;
+  crowded_ = false;
+  undecided_ = false;
+  for (const auto& [id, file] : open_) file->is_listed = false;
+  std::vector<std::string> found = find_all();
+  // The files that got no descriptor last time go first.
+  const auto first = std::ranges::find(found, std::exchange(first_visited_, {}));
+  if (first != found.end()) std::ranges::rotate(found, first);
+  const auto listed = std::exchange(listed_, {});
+  for (const std::string& path : found) visit(path);
+  // Files that no longer match were renamed, possibly with new lines.
+  for (const FileId& id : listed) {
+    if (!listed_.contains(id)) check_closed(id);
+  }
+  return added_;
+}
+
+std::vector<std::string> FileSet::find_all() {
+  std::vector<std::string> all;
+  std::error_code error;
+  for (const std::string& pattern : options_.patterns) {
+    std::vector<std::string> found = find_files(pattern);
+    // The name may contain glob characters.
+    if (found.empty() && stat_path(pattern)) found.push_back(pattern);
+    if (found.empty()) {
+      tell_unread(options_.once
+                      ? fmt::format("there is no file '{}'", pattern)
+                      : fmt::format("no file '{}' yet; it is read once it exists", pattern));
+    } else if (std::ranges::all_of(found, is_compressed)) {
+      tell_unread(fmt::format("'{}' is compressed and was skipped; decompress it first", pattern));
+    } else if (fs::is_directory(pattern, error)) {
+      tell_unread(fmt::format("'{0}' is a directory; specify its files: '{0}/*'", pattern));
+    }
+    std::ranges::move(found, std::back_inserter(all));
+  }
+  std::erase_if(all, [&](const std::string& path) {
+    return is_compressed(path) ||
+           std::ranges::any_of(options_.excluded, [&](const std::string& pattern) {
+             return is_excluded(path, pattern);
+           });
+  });
+  return all;
+}
+
+void FileSet::visit(const std::string& path) {
+  const auto file_stat = stat_path(path);
+  if (!file_stat) return;
+  if (const auto open = open_.find(file_stat->id); open != open_.end()) {
+    open->second->is_listed = true;
+    if (open->second->tracked().path == path) open->second->set_seen(now_ns_);
+    return;
+  }
+  const auto closed = closed_.find(file_stat->id);
+  if (closed != closed_.end()) listed_.insert(file_stat->id);
+  if (closed != closed_.end() && !has_new_lines(closed->second, *file_stat)) {
+    closed->second.seen_ns = now_ns_;
+    return;
+  }
+  if (!has_capacity()) {
+    if (!crowded_) first_visited_ = path;
+    crowded_ = true;
+    return;
+  }
+  if (closed != closed_.end()) {
+    TrackedFile tracked = std::move(closed->second);
+    closed_.erase(closed);
+    reopen(std::move(tracked));
+    if (open_.contains(file_stat->id)) return;
+  }
+  auto file = open(path);
+  // The file was just renamed; the next scan finds both files.
+  if (!file || file->file_stat().id != file_stat->id) return;
+  if (!is_copy(path, *file)) arrive(path, *std::move(file));
+}
+
+FileSet::Progress FileSet::read(std::span<char> buffer, Clock::time_point now,
+                                std::deque<FollowedRecord>& records, const Send& send) {
+  Progress progress;
+  bool has_capacity = send();
+  auto next = paths_.lower_bound(first_read_);
+  for (std::size_t left = paths_.size(); left > 0; --left) {
+    if (next == paths_.end()) next = paths_.begin();
+    const Progress one =
+        read_path(next->second, has_capacity ? buffer : std::span<char>(), now, records);
+    progress.busy = progress.busy || one.busy;
+    progress.added = progress.added || one.added;
+    ++next;
+    if (has_capacity && !records.empty() && !send()) {
+      has_capacity = false;
+      first_read_ = next == paths_.end() ? std::string() : next->first;
+    }
+  }
+  progress.busy = progress.busy && has_capacity;
+  return progress;
+}
+
+FileSet::Progress FileSet::read_path(PathFiles& at, std::span<char> buffer, Clock::time_point now,
+                                     std::deque<FollowedRecord>& records) {
+  Progress progress;
+  for (std::size_t i = 0; i < at.files.size(); ++i) {
+    FollowedFile& file = *at.files[i];
+    if (file.begins()) {
+      const TrackedFile tracked = file.tracked();
+      tell_if_foreign(file);
+      const std::size_t missed = add_missed(tracked.path, i, tracked.seen_ns, &file.file());
+      if (missed > 0 || tracked.trace.end > 0) return {.busy = true, .added = true};
+    }
+    const bool rests = crowded_ && file.age(now) > kTurn;
+    const auto got = file.read(rests ? std::span<char>() : buffer, now, records);
+    tell_if_other_text(file);
+    if (got == FollowedFile::Progress::kReplaced) {
+      restart(at, i, records);
+      return {.busy = true, .added = true};
+    }
+    progress.busy = progress.busy || got == FollowedFile::Progress::kRead;
+    // A file is read only after its predecessor is at its end and has no pending record.
+    if (!file.at_end()) {
+      buffer = {};
+    } else if (i + 1 < at.files.size()) {
+      file.end_record({}, records);
+    }
+  }
+  return progress;
+}
+
+void FileSet::end_records(FollowedFile::Ending ending, std::deque<FollowedRecord>& records) {
+  for (const auto& [path, at] : paths_) {
+    for (const auto& file : at.files) {
+      file->end_record(ending, records);
+      tell_if_other_text(*file);
+    }
+  }
+}
+
+bool FileSet::is_closable(const FollowedFile& file, std::size_t newer, Clock::time_point now,
+                          const PositionOf& position_of) const {
+  if (file.is_listed && !crowded_) return false;
+  const std::uint64_t in_log = position_of(file.number()).value_or(file.tracked().position);
+  if (in_log != file.records_to()) return false;
+  if (!file.at_end()) return file.is_listed && file.age(now) > kTurn;
+  const auto quiet = now - file.grown_at();
+  if (quiet >= kQuietBeforeClose) return true;
+  // A partial record is buffered.
+  if (file.records_to() != file.read_to()) return false;
+  if (file.is_listed) return true;
+  return quiet >= kQuietBeforeEarlyClose && (crowded_ || newer >= kNewerFilesMax);
+}
+
+std::vector<std::uint32_t> FileSet::close_idle_files(Clock::time_point now,
+                                                     const PositionOf& position_of) {
+  std::vector<std::uint32_t> numbers = std::exchange(ended_, {});
+  for (auto& [path, at] : paths_) {
+    for (std::size_t i = 0; i < at.files.size();) {
+      const FollowedFile& file = *at.files[i];
+      if (!is_closable(file, at.files.size() - i - 1, now, position_of)) {
+        ++i;
+        continue;
+      }
+      TrackedFile tracked = file.tracked();
+      tracked.position = file.at_end() ? file.read_to() : file.records_to();
+      numbers.push_back(file.number());
+      open_.erase(tracked.id);
+      at.files.erase(at.files.begin() + static_cast<std::ptrdiff_t>(i));
+      closed_.insert_or_assign(tracked.id, std::move(tracked));
+    }
+  }
+  if (now - checked_at_ >= (crowded_ ? kCheckOftenEvery : kCheckEvery)) {
+    checked_at_ = now;
+    check_all_closed();
+  }
+  return numbers;
+}
+
+void FileSet::check_closed(const FileId& id) {
+  const auto closed = closed_.find(id);
+  if (closed == closed_.end()) return;
+  TrackedFile tracked = closed->second;
+  const auto found = directories_.numbered(tracked.path, id);
+  const bool is_last = paths_[tracked.path].last == id;
+  if (found && found->file_stat.bytes > tracked.position) {
+    if (has_capacity()) {
+      closed_.erase(closed);
+      reopen(std::move(tracked));
+    } else {
+      crowded_ = true;
+      // The next scan revisits it.
+      listed_.insert(id);
+    }
+  } else if ((!found && !is_last) || now_ns_ - tracked.seen_ns > kRememberedNs) {
+    closed_.erase(closed);
+  }
+}
+
+void FileSet::check_all_closed() {
+  std::vector<FileId> ids;
+  for (const auto& [id, tracked] : closed_) {
+    // visit() checks the others.
+    if (!listed_.contains(id)) ids.push_back(id);
+  }
+  for (const FileId& id : ids) check_closed(id);
+  std::erase_if(paths_, [&](const auto& path) {
+    const PathFiles& at = path.second;
+    return at.files.empty() && !(at.last && closed_.contains(*at.last));
+  });
+}
+
+std::vector<TrackedFile> FileSet::tracked_files(const PositionOf& position_of) const {
+  std::vector<TrackedFile> tracked_files;
+  tracked_files.reserve(closed_.size() + open_.size());
+  for (const auto& [id, tracked] : closed_) tracked_files.push_back(tracked);
+  for (const auto& [path, at] : paths_) {
+    for (const auto& file : at.files) {
+      tracked_files.push_back(file->tracked());
+      tracked_files.back().position =
+          position_of(file->number()).value_or(file->tracked().position);
+    }
+  }
+  return tracked_files;
+}
+
+void FileSet::recall(std::vector<TrackedFile> tracked_files) {
+  open_.clear();
+  closed_.clear();
+  truncated_.clear();
+  paths_.clear();
+  load(std::move(tracked_files));
+  static_cast<void>(look(now_ns_));
+}
+
+void FileSet::rewind(const std::unordered_map<std::string, std::uint64_t>& positions) {
+  const auto rewound = [&positions](TrackedFile tracked) {
+    const auto found = positions.find(tracked.name);
+    if (found != positions.end()) tracked.position = found->second;
+    return tracked;
+  };
+  for (auto& [path, at] : paths_) {
+    for (std::unique_ptr<FollowedFile>& file : at.files) {
+      auto again = std::make_unique<FollowedFile>(file->number(), rewound(file->tracked()),
+                                                  file->take_file(), options_.input, options_.rule);
+      again->is_listed = file->is_listed;
+      open_.insert_or_assign(again->tracked().id, again.get());
+      file = std::move(again);
+    }
+  }
+  std::vector<TrackedFile> closed;
+  for (const auto& [id, tracked] : closed_) {
+    if (TrackedFile again = rewound(tracked); again.position < tracked.position)
+      closed.push_back(std::move(again));
+  }
+  for (TrackedFile& tracked : closed) {
+    PathFiles& at = paths_[tracked.path];
+    closed_.erase(tracked.id);
+    reopen(std::move(tracked));
+    // Rotated files are read before their successors.
+    std::ranges::sort(at.files, {}, [&at](const std::unique_ptr<FollowedFile>& file) {
+      return std::pair(file->tracked().id == at.last, file->tracked().written_ns);
+    });
+  }
+}
+
+void FileSet::skip_sent(const std::unordered_map<std::string, FilePosition>& sent) {
+  for (const auto& [id, file] : open_) {
+    const auto found = sent.find(file->tracked().name);
+    if (found != sent.end()) file->skip_to(found->second);
+  }
+  for (auto& [id, tracked] : closed_) {
+    const auto found = sent.find(tracked.name);
+    if (found != sent.end()) tracked.position = std::max(tracked.position, found->second.position);
+  }
+}
+
+// Rotation handling: the following functions locate the content of a file after it was renamed,
+// copied, truncated or replaced.
+
+void FileSet::reopen(TrackedFile tracked) {
+  auto file = find_content(tracked);
+  if (!file) {
+    truncated_.insert(tracked.id);
+    if (!open_.contains(tracked.id)) closed_.insert_or_assign(tracked.id, std::move(tracked));
+    return;
+  }
+  const FileStat file_stat = file->file_stat();
+  const auto at_path = stat_path(tracked.path);
+  const bool is_at_path = at_path && at_path->id == file_stat.id;
+  PathFiles& at = paths_[tracked.path];
+  if (is_at_path) at.last = file_stat.id;
+  // The original has new content.
+  if (tracked.id != file_stat.id) truncated_.insert(tracked.id);
+  tracked.id = file_stat.id;
+  const bool is_recent = now_ns_ - file_stat.written_ns < kRecentNs;
+  if (has_capacity() && (is_at_path || is_recent || file_stat.bytes > tracked.position)) {
+    add(at.files.size(), std::move(tracked), *std::move(file));
+  } else {
+    closed_.insert_or_assign(tracked.id, std::move(tracked));
+  }
+}
+
+std::optional<LogFile> FileSet::find_original(const TrackedFile& tracked) {
+  // Positions recovered from the log do not include the inode.
+  const bool is_unknown = tracked.id.device == 0;
+  const auto at_path = stat_path(tracked.path);
+  if (at_path && (is_unknown || may_be_same(at_path->id, tracked.id))) {
+    auto file = open(tracked.path);
+    // Otherwise the file was just renamed.
+    if (file && file->file_stat().id == at_path->id) return file;
+  }
+  auto found = directories_.numbered(tracked.path, tracked.id);
+  // An empty file without a birth time cannot be distinguished from another file that reuses its
+  // inode.
+  const bool is_certain = tracked.trace.end > 0 || tracked.id.born_ns != 0;
+  if (!found || (!is_certain && !is_rotated_name(tracked.path, found->path))) return std::nullopt;
+  return std::move(found->file);
+}
+
+std::optional<LogFile> FileSet::find_content(TrackedFile& tracked) {
+  auto original = find_original(tracked);
+  if (original) {
+    const FileStat file_stat = original->file_stat();
+    const bool holds = file_stat.bytes >= tracked.position && original->holds(tracked.trace);
+    if (!holds || open_.contains(file_stat.id)) original.reset();
+    const auto at_path = stat_path(tracked.path);
+    const bool is_at_path = at_path && at_path->id == file_stat.id;
+    if (original && (!is_at_path || file_stat.written_ns == tracked.written_ns)) return original;
+  }
+  // The file may have been truncated and then rewritten with the same first lines.
+  auto copy = find_copy(tracked, tracked.position, original ? &*original : nullptr);
+  if (!copy) return original;
+  // Alternatively the file is unchanged, and another service started with the same lines. Both
+  // files are then read again.
+  if (original && !copy->is_certain && tracked.trace.end < kTellingBytes) {
+    // No content has this trace.
+    tracked.trace = {.end = tracked.trace.end, .head = std::nullopt, .tail = ~tracked.trace.tail};
+    return std::nullopt;
+  }
+  return std::move(copy->file);
+}
+
+std::optional<DirectoryWatcher::Found> FileSet::find_copy(const TrackedFile& tracked,
+                                                          std::uint64_t position,
+                                                          const LogFile* original) {
+  if (tracked.trace.end == 0) return std::nullopt;
+  const std::int64_t found_ns = tracked.found_ns == 0 ? tracked.written_ns : tracked.found_ns;
+  auto found = directories_.rotated(tracked.path, [&](const FileStat& file_stat) {
+    return !open_.contains(file_stat.id) && file_stat.id != tracked.id &&
+           finished_ns(file_stat) + kClockLagNs >= found_ns;
+  });
+  std::erase_if(found, [&](const DirectoryWatcher::Found& other) {
+    return knows(other.file) || (original != nullptr && original->begins_with(other.file));
+  });
+  // Prefers the first copy made after the last scan, because later copies hold later content.
+  const auto order = [&](const DirectoryWatcher::Found& other) {
+    const std::int64_t after = finished_ns(other.file_stat) + kClockLagNs - tracked.seen_ns;
+    return std::pair(after < 0, std::abs(after));
+  };
+  std::ranges::sort(found, {}, order);
+  for (DirectoryWatcher::Found& other : found) {
+    const bool is_later = finished_ns(other.file_stat) + kClockLagNs >= tracked.written_ns;
+    if (is_later && other.file_stat.bytes >= position && other.file.holds(tracked.trace) &&
+        other.file.holds(tracked.prefix)) {
+      return std::move(other);
+    }
+  }
+  if (original != nullptr) return std::nullopt;
+  // The agent saw the program write between the copy and the truncation, so the copy is older than
+  // the last write.
+  for (DirectoryWatcher::Found& other : found) {
+    const bool is_older = finished_ns(other.file_stat) <= tracked.written_ns;
+    if (!is_older || !other.file.holds(head_of(tracked.trace))) continue;
+    if (other.file_stat.bytes >= position) return std::move(other);
+    // Everything in it was read from the original.
+    TrackedFile copy = tracked;
+    copy.id = other.file_stat.id;
+    copy.trace = other.file.trace(other.file_stat.bytes);
+    copy.prefix = {};
+    copy.position = other.file_stat.bytes;
+    copy.written_ns = other.file_stat.written_ns;
+    closed_.insert_or_assign(copy.id, std::move(copy));
+    break;
+  }
+  return std::nullopt;
+}
+
+void FileSet::arrive(const std::string& path, LogFile file) {
+  PathFiles& at = paths_[path];
+  if (const auto closed = at.last ? closed_.find(*at.last) : closed_.end();
+      closed != closed_.end()) {
+    // The file may have grown between the last scan and its rename.
+    TrackedFile tracked = std::move(closed->second);
+    closed_.erase(closed);
+    reopen(std::move(tracked));
+  }
+  if (continues_last(at, file)) return;
+  const auto seen = last_seen(at);
+  if (seen) add_missed(path, at.files.size(), *seen, nullptr);
+  const FileStat file_stat = file.file_stat();
+  const bool skips = options_.from_end && !seen && file_stat.born_ns + kClockLagNs < first_look_ns_;
+  at.last = file_stat.id;
+  add_new(path, at.files.size(), skips ? file_stat.bytes : 0, now_ns_, std::move(file));
+}
+
+bool FileSet::continues_last(PathFiles& at, LogFile& file) {
+  if (!at.last) return false;
+  const FileStat file_stat = file.file_stat();
+  if (const auto open = open_.find(*at.last); open != open_.end()) {
+    FollowedFile& before = *open->second;
+    const FileStat old = before.file().file_stat();
+    // rsync and editors write the copy first and then rename it over the file. A restarting service
+    // removes its old log first.
+    const bool was_replaced = old.names == 0 && file_stat.id.born_ns < old.changed_ns;
+    if (!was_replaced || old.bytes == 0 || !file.begins_with(before.file())) return false;
+    open_.erase(open);
+    before.continue_in(std::move(file));
+    open_.emplace(file_stat.id, &before);
+    at.last = file_stat.id;
+    added_ = true;
+    return true;
+  }
+  const auto closed = closed_.find(*at.last);
+  if (closed == closed_.end()) return false;
+  TrackedFile tracked = closed->second;
+  // A reused inode means that the old file was removed first.
+  const bool is_longer = tracked.trace.end > 0 && tracked.id.inode != file_stat.id.inode &&
+                         file_stat.bytes >= tracked.position && file.holds(tracked.trace) &&
+                         file.holds(tracked.prefix);
+  if (!is_longer || directories_.numbered(tracked.path, tracked.id)) return false;
+  closed_.erase(closed);
+  tracked.id = file_stat.id;
+  at.last = file_stat.id;
+  add(at.files.size(), std::move(tracked), std::move(file));
+  return true;
+}
+
+void FileSet::restart(PathFiles& at, std::size_t index, std::deque<FollowedRecord>& records) {
+  FollowedFile& file = *at.files[index];
+  const TrackedFile old = file.tracked();
+  open_.erase(old.id);
+  truncated_.insert(old.id);
+  if (auto copy = find_copy(old, file.read_to(), nullptr)) {
+    file.continue_in(std::move(copy->file));
+    open_.emplace(file.tracked().id, &file);
+    ++index;
+  } else {
+    tell_lost(old, file.read_to());
+    file.end_record({.last_line = true}, records);
+    ended_.push_back(file.number());
+    at.files.erase(at.files.begin() + static_cast<std::ptrdiff_t>(index));
+  }
+  auto again = LogFile::open(old.path);
+  // Otherwise another file is at the path by now, and the next scan finds it.
+  const bool is_there = again && again->file_stat().id == old.id;
+  index += add_missed(old.path, index, old.seen_ns, is_there ? &*again : nullptr);
+  if (is_there && !open_.contains(old.id)) {
+    add_new(old.path, index, 0, now_ns_, *std::move(again));
+  }
+}
+
+std::size_t FileSet::add_missed(const std::string& path, std::size_t index, std::int64_t since_ns,
+                                const LogFile* current) {
+  const std::optional<FileStat> now = current ? std::optional(current->file_stat()) : std::nullopt;
+  std::vector<DirectoryWatcher::Found> missed =
+      directories_.rotated(path, [&](const FileStat& file_stat) {
+        if (open_.contains(file_stat.id) || (now && now->id == file_stat.id)) return false;
+        return finished_ns(file_stat) + kClockLagNs >= since_ns ||
+               truncated_.contains(file_stat.id);
+      });
+  const PathFiles& at = paths_[path];
+  std::erase_if(missed, [&](const DirectoryWatcher::Found& other) {
+    // A copy may have overwritten an older one.
+    const bool is_new = other.file_stat.born_ns + kClockLagNs >= since_ns;
+    if (!is_new && !other.is_certain && !truncated_.contains(other.file_stat.id)) return true;
+    // restart() finds the copy of a file that was truncated.
+    const auto is_saved = [&](const auto& file) { return file->is_copied_to(other.file); };
+    if (knows(other.file) || std::ranges::any_of(at.files, is_saved)) return true;
+    return now && now->written_ns <= finished_ns(other.file_stat) &&
+           current->begins_with(other.file);
+  });
+  std::ranges::sort(missed, {}, [](const DirectoryWatcher::Found& other) {
+    return std::pair(finished_ns(other.file_stat), other.file_stat.born_ns);
+  });
+  for (DirectoryWatcher::Found& other : missed)
+    add_new(path, index++, 0, since_ns, std::move(other.file));
+  return missed.size();
+}
+
+bool FileSet::is_copy(const std::string& path, const LogFile& other) {
+  const FileStat file_stat = other.file_stat();
+  const bool is_young = std::abs(now_ns_ - file_stat.born_ns) < kTruncatedWithinNs;
+  for (const std::string& original : paths_before_rotation(path)) {
+    const auto at = paths_.find(original);
+    if (at == paths_.end()) continue;
+    // Two services may begin with the same lines, but not with that many.
+    const bool is_certain = path.starts_with(original) || file_stat.bytes >= kTellingBytes;
+    for (const auto& file : at->second.files) {
+      if (file->is_copied_to(other)) return true;
+      // A file found by the same scan as the original already existed.
+      const std::int64_t found_ns = file->tracked().found_ns;
+      const bool is_younger = found_ns < now_ns_ && file_stat.born_ns + kClockLagNs > found_ns;
+      if (!is_younger || !file->file().begins_with(other)) continue;
+      if (is_certain) return true;
+      if (!is_young) continue;
+      undecided_ = undecided_ || file_stat.bytes > 0;
+      return true;
+    }
+  }
+  return false;
+}
+
+void FileSet::add_new(const std::string& path, std::size_t index, std::uint64_t position,
+                      std::int64_t seen_ns, LogFile file) {
+  const FileStat file_stat = file.file_stat();
+  TrackedFile tracked{.name = random_name(),
+                      .path = path,
+                      .id = file_stat.id,
+                      .trace = file.present_trace(position),
+                      .position = position,
+                      .found_ns = now_ns_,
+                      .seen_ns = seen_ns,
+                      .written_ns = file_stat.written_ns,
+                      .start = position};
+  if (has_capacity()) {
+    add(index, std::move(tracked), std::move(file));
+  } else {
+    // check_all_closed() opens it again.
+    closed_.insert_or_assign(tracked.id, std::move(tracked));
+  }
+}
+
+void FileSet::add(std::size_t index, TrackedFile tracked, LogFile file) {
+  const FileId id = tracked.id;
+  // It has new content.
+  closed_.erase(id);
+  truncated_.erase(id);
+  auto& files = paths_[tracked.path].files;
+  const auto added =
+      files.insert(files.begin() + static_cast<std::ptrdiff_t>(std::min(index, files.size())),
+                   std::make_unique<FollowedFile>(next_number_++, std::move(tracked),
+                                                  std::move(file), options_.input, options_.rule));
+  open_.insert_or_assign(id, added->get());
+  added_ = true;
+  tell_if_foreign(**added);
+}
+
+void FileSet::tell_lost() const {
+  for (const auto& [id, tracked] : closed_) {
+    if (truncated_.contains(id)) tell_lost(tracked, tracked.position);
+  }
+}
+
+void FileSet::tell_lost(const TrackedFile& tracked, std::uint64_t position) const {
+  if (position >= tracked.trace.end) return;
+  notify_(fmt::format(
+      "{} bytes of '{}' were not read: the file was truncated, deleted or compressed first",
+      tracked.trace.end - position, tracked.path));
+}
+
+void FileSet::tell_if_foreign(const FollowedFile& file) {
+  const std::string& path = file.tracked().path;
+  switch (file.content()) {
+    case FileContent::kText:
+      return;
+    case FileContent::kUtf16:
+      return tell_unread(
+          fmt::format("'{0}' is UTF-16 and was skipped; append it with: iconv -f UTF-16 -t UTF-8 "
+                      "'{0}' | logctl append STREAM",
+                      path));
+    case FileContent::kJournal:
+      return tell_unread(
+          fmt::format("'{}' is a systemd journal and was skipped; read its directory with: "
+                      "--journal-directory '{}'",
+                      path, fs::path(path).parent_path().native()));
+    case FileContent::kCompressed:
+      return tell_unread(
+          fmt::format("'{}' is compressed and was skipped; decompress it first", path));
+  }
+}
+
+void FileSet::tell_if_other_text(const FollowedFile& file) {
+  if (!file.has_non_utf8_text()) return;
+  tell_once(
+      fmt::format("'{}' has text that is not UTF-8; it is stored unchanged, but searches do not "
+                  "match words with such characters",
+                  file.tracked().path));
+}
+
+bool FileSet::knows(const LogFile& file) const {
+  const FileStat file_stat = file.file_stat();
+  if (open_.contains(file_stat.id)) return true;
+  const auto closed = closed_.find(file_stat.id);
+  if (closed == closed_.end()) return false;
+  const TrackedFile& tracked = closed->second;
+  return file_stat.bytes >= tracked.position && file.holds(tracked.trace) &&
+         (file_stat.written_ns == tracked.written_ns || file.holds(tracked.prefix));
+}
+
+std::optional<std::int64_t> FileSet::last_seen(const PathFiles& at) const {
+  std::optional<std::int64_t> last;
+  const auto take = [&](const TrackedFile& tracked) {
+    last = std::max(last.value_or(tracked.seen_ns), tracked.seen_ns);
+  };
+  for (const auto& file : at.files) take(file->tracked());
+  if (const auto closed = at.last ? closed_.find(*at.last) : closed_.end();
+      closed != closed_.end()) {
+    take(closed->second);
+  }
+  return last;
+}
+
+std::optional<LogFile> FileSet::open(const std::string& path) {
+  auto file = LogFile::open(path);
+  if (file) return *std::move(file);
+  tell_unread(file.error().message() +
+              (options_.once ? "" : "; it is read once it becomes accessible"));
+  return std::nullopt;
+}
+
+void FileSet::tell_unread(const std::string& text) {
+  has_unread_ = true;
+  tell_once(text);
+}
+
+void FileSet::tell_once(const std::string& text) {
+  if (told_.insert(text).second) notify_(text);
+}
+
+}  // namespace lignum::cli

@@ -1,0 +1,104 @@
+#pragma once
+
+// The entry type of mutant_list.h, and the checks that its entries refer to. A mutant is a
+// deliberate bug that can be switched on to test the tests (mutant.h); a check "kills" a mutant if
+// the check fails while the mutant is on. `jepsen sim --mutants` recognizes each check by a
+// fragment of its failure message.
+
+#include <array>
+#include <string_view>
+
+#include "jepsen/mutants/mutant.h"
+
+namespace lignum {
+
+// The description of one mutant.
+struct MutantDescription {
+  Mutant mutant = Mutant::kNone;
+  std::string_view name;
+  std::string_view place;  // file and function that contain it
+  std::string_view bug;    // what it does wrong
+  // The checks that detect it; any of them may fail first. Unused elements are empty.
+  std::array<std::string_view, 3> killers;
+};
+
+// Each constant is a substring of a failure message, with "#" in place of each number.
+namespace killers {
+// Invariants checked at every step (jepsen/sim/checker/safety_checks.cc).
+inline constexpr std::string_view kVoteNotOnDisk = "in term #, which is not on its disk";
+inline constexpr std::string_view kVoteForgotten = "forgot that it voted for";
+inline constexpr std::string_view kVotedForLess = "although its own log is newer and ends in";
+inline constexpr std::string_view kWithoutVotes = "without the votes of a majority";
+inline constexpr std::string_view kTwoLeaders = "leads term #, which node";
+inline constexpr std::string_view kLeaderLacksCommitted = "without entry #, which is committed";
+inline constexpr std::string_view kTermWentBack = "its term went back";
+inline constexpr std::string_view kEarlierTermCounted =
+    "a leader committed entries of an earlier term by their count";
+inline constexpr std::string_view kCommittedByFew = "without a majority";
+inline constexpr std::string_view kCommittedOnFewDisks = "is committed, and on the disks of";
+inline constexpr std::string_view kMatchForgotten = "forgot that node # holds entry";
+inline constexpr std::string_view kJointLeft = "left a joint membership that is not committed";
+inline constexpr std::string_view kOtherApplied = "where another replica applied an entry";
+inline constexpr std::string_view kOtherLog = "differs from that of another replica";
+inline constexpr std::string_view kOtherMembers =
+    "its members differ from those of another replica";
+inline constexpr std::string_view kAckNotOnDisk =
+    "acknowledged (#, #), which its disk does not hold";
+inline constexpr std::string_view kAckNotOfLeader = "which is not in the log of its leader";
+inline constexpr std::string_view kAckLost = "and it has acknowledged";
+inline constexpr std::string_view kAppliedNotOnDisk =
+    "applied (#, #), which its disk does not hold";
+inline constexpr std::string_view kAppliedUnflushed = "applied what it has not flushed";
+inline constexpr std::string_view kFalselyDurable = "as durable, but its log does not hold it";
+inline constexpr std::string_view kCorruptWithoutCause = "group #: is corrupt";
+inline constexpr std::string_view kStatesDiverge =
+    "have applied entry # and came to different states";
+inline constexpr std::string_view kClosedDiffers = "and closed different times";
+inline constexpr std::string_view kClosedOutOfOrder =
+    "which is not between those of its neighbours";
+// Replica placement (jepsen/sim/workload/placement_workload.cc).
+inline constexpr std::string_view kFewerVoters = "voters, and it had";
+inline constexpr std::string_view kDeletedMember = "has deleted its replica of group #, which is";
+// Node startup and the end of a run (jepsen/sim/run.cc, nemesis/log_corruption.cc).
+inline constexpr std::string_view kLeftOver = "although no request is pending";
+inline constexpr std::string_view kHarmlessStart = "as corrupt, but no corruption was injected";
+inline constexpr std::string_view kCorruptionStays = "its log is still corrupt";
+inline constexpr std::string_view kStatesDiffer = "and came to different states";
+inline constexpr std::string_view kOffsetsJump = "found offset # instead of #";
+// The history checker (jepsen/check/violation.h).
+inline constexpr std::string_view kAgreement = "agreement: shard";
+inline constexpr std::string_view kPhantom = "phantom: shard";
+inline constexpr std::string_view kDuplicate = "duplicate: shard";
+inline constexpr std::string_view kAborted = "aborted: shard";
+inline constexpr std::string_view kLost = "lost: shard";
+inline constexpr std::string_view kOffset = "offset: shard";
+inline constexpr std::string_view kConditional = "conditional: shard";
+inline constexpr std::string_view kRead = "read: shard";
+inline constexpr std::string_view kOrder = "order: shard";
+inline constexpr std::string_view kSession = "session: shard";
+inline constexpr std::string_view kTail = "tail: shard";
+inline constexpr std::string_view kTrim = "trim: shard";
+inline constexpr std::string_view kMissed = "missed: shard";
+inline constexpr std::string_view kTime = "time: shard";
+// Tail delivery (jepsen/sim/checker/tail_order_checker.cc, workload/resuming_reader.cc).
+inline constexpr std::string_view kTailOrder = "is out of order: # of shard";
+inline constexpr std::string_view kTailProtocol = "a tail ended with protocol";
+// Retention under clock skew (jepsen/sim/workload/retention_workload.cc).
+inline constexpr std::string_view kYoungDeleted = "retention has deleted a record after # ms";
+inline constexpr std::string_view kTailStands = "a tail is stalled";
+inline constexpr std::string_view kTimeMoved = "a reader has moved the time of a group";
+// Authorization (jepsen/sim/workload/auth_workload.cc).
+inline constexpr std::string_view kForbidden = "although node # knew that it lacked permission";
+// Shard moves (jepsen/sim/workload/shard_move_workload.cc).
+inline constexpr std::string_view kSection = "section # of shard";
+inline constexpr std::string_view kSectionsDiffer = "and the cluster metadata disagree on section";
+// Backups (jepsen/sim/workload/backup_workload.cc).
+inline constexpr std::string_view kBackupLacks = "a backup lacks records";
+inline constexpr std::string_view kBackupUnusable = "a backup cannot be restored";
+inline constexpr std::string_view kHalfRestored = "a node starts from half of a restore";
+// Product CHECKs, identified by function name.
+inline constexpr std::string_view kRestoreForward = "LogView::restore";
+inline constexpr std::string_view kRetiredInOrder = "Admission::retire";
+}  // namespace killers
+
+}  // namespace lignum

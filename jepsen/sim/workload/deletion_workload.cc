@@ -1,0 +1,373 @@
+#include "jepsen/sim/workload/deletion_workload.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include <fmt/format.h>
+#include "jepsen/check/history.h"
+#include "jepsen/sim/env/sim_client.h"
+#include "jepsen/sim/env/world.h"
+#include "jepsen/sim/workload/record_registry.h"
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "storage/format/record.h"
+#include "storage/format/record_batch_reader.h"
+
+namespace lignum::jepsen {
+
+namespace {
+
+constexpr Duration kTrimTimeout = 5 * kSecond;
+// Shorter than the time that a run waits for pending operations.
+constexpr Duration kSettleMax = 40 * kSecond;
+constexpr std::uint32_t kTrimReadBytes = std::uint32_t{1} << 20;
+constexpr std::uint64_t kRecreatedBytesMax = 200;
+constexpr std::size_t kRetainedBytes = 2000;
+// Upper bound on the log bytes of a single-record batch.
+constexpr std::uint64_t kEntryBytesMax = kRetainedBytes + 256;
+
+// In offset order. Records that do not parse are unreadable.
+std::map<Offset, Value> records_of(const wire::ReadReply& reply, const Payload& payload) {
+  std::map<Offset, Value> records;
+  std::size_t at = 0;
+  for (const wire::BatchInfo& info : reply.batches()) {
+    const Offset base(info.base_offset());
+    if (info.bytes() > payload.size() - at) {
+      records.insert_or_assign(base, Value::unreadable());
+      return records;
+    }
+    auto reader = BatchReader::open(payload.bytes().subspan(at, info.bytes()));
+    at += info.bytes();
+    if (!reader) {
+      records.insert_or_assign(base, Value::unreadable());
+      continue;
+    }
+    for (auto record = reader->next(); record && *record != nullptr; record = reader->next()) {
+      const RecordView& view = **record;
+      records.insert_or_assign(view.offset,
+                               view.value ? value_of(*view.value) : Value::unreadable());
+    }
+  }
+  return records;
+}
+
+}  // namespace
+
+DeletionWorkload::DeletionWorkload(World& world, Kind kind, std::function<SimClient&()> client)
+    : world_(world),
+      kind_(kind),
+      client_(std::move(client)),
+      random_(world.stream(kind == Kind::kRecreated ? "remade stream" : "retained stream")),
+      follows_(world.stream(kind == Kind::kRecreated ? "remade tails" : "retained tails")),
+      writer_(kHistoryClientsMax - 2 - static_cast<std::uint32_t>(kind)),
+      shards_(static_cast<std::uint32_t>(1 + random_.below(2))) {
+  if (kind == Kind::kRetained) limit_ = (10'000 + random_.below(60'000)) * shards_;
+}
+
+void DeletionWorkload::begin() {
+  running_ = true;
+  later();
+}
+
+void DeletionWorkload::client_lost() {
+  if (!busy_) return;
+  if (std::exchange(removing_, false)) take_another_name();
+  ended(step_);
+}
+
+void DeletionWorkload::settle() {
+  if (!limit_ || !id_) return;
+  settle_by_ = world_.now() + kSettleMax;
+  later();
+}
+
+void DeletionWorkload::later() {
+  const Duration pause = draw_between(random_, 5 * kMillisecond, 200 * kMillisecond);
+  world_.queue.after(pause, [this, before = step_] {
+    if ((running_ || settle_by_) && !busy_ && before == step_) step();
+  });
+}
+
+void DeletionWorkload::step() {
+  if (settle_by_) return measure();
+  if (!id_) return create();
+  if (unread_ > 0) return read(ShardNumber(--unread_));
+  const std::uint64_t draw = random_.below(24);
+  if (draw < 4) {
+    read(ShardNumber(static_cast<std::uint32_t>(random_.below(shards_))));
+  } else if (draw < 6 && kind_ == Kind::kRecreated) {
+    remove();
+  } else {
+    append();
+  }
+}
+
+std::uint64_t DeletionWorkload::start() {
+  busy_ = true;
+  return ++step_;
+}
+
+bool DeletionWorkload::ended(std::uint64_t step) {
+  if (!busy_ || step != step_) return false;
+  busy_ = false;
+  later();
+  return true;
+}
+
+void DeletionWorkload::call(net::Call call, Use use) {
+  call.deadline = world_.now() + kTrimTimeout;
+  call.done = [this, step = start(), use = std::move(use)](const net::CallResult& result) {
+    if (ended(step)) use(result);
+  };
+  client_().call(std::move(call));
+}
+
+std::string DeletionWorkload::name() const {
+  return fmt::format("{}-{}", kind_ == Kind::kRecreated ? "remade" : "retained", names_);
+}
+
+void DeletionWorkload::take_another_name() {
+  ++names_;
+  id_.reset();
+}
+
+void DeletionWorkload::create() {
+  net::Call call;
+  wire::CreateStreamRequest& request = *call.request.mutable_create_stream();
+  request.set_name(name());
+  request.set_shards(shards_);
+  if (limit_) request.set_retention_bytes(static_cast<std::int64_t>(*limit_));
+  this->call(std::move(call), [this](const net::CallResult& result) { on_created(result); });
+}
+
+void DeletionWorkload::on_created(const net::CallResult& result) {
+  if (result.error) {
+    // An earlier attempt came late, with other settings.
+    if (result.error->code() == Errc::kAlreadyExists) take_another_name();
+    return;
+  }
+  if (!result.response.has_create_stream()) return;
+  const StreamId id(result.response.create_stream().stream().id());
+  world_.trace_event(TraceKind::kOutcome, 0, 20, id.value(),
+                     [&] { return fmt::format("made {} as stream {}", name(), id.value()); });
+  if (deleted_.contains(id)) return violation("a stream that was deleted is there again");
+  id_ = id;
+  first_ = sequence_;
+  acked_.clear();
+  unread_ = shards_;
+  if (follows_.chance(1, 2)) follow();
+}
+
+void DeletionWorkload::follow() {
+  TailOptions options;
+  options.streams = {name()};
+  options.start.kind = TailStart::Kind::kEarliest;
+  options.follow = true;
+  options.skip_gaps = true;
+  client_().open_tail(options, [this](SimTail& tail) { on_tail_update(tail); });
+}
+
+void DeletionWorkload::on_tail_update(SimTail& tail) {
+  while (true) {
+    const auto next = tail.reader.next();
+    if (!next) {
+      tail.closed = true;
+      return;
+    }
+    const auto& item = *next;
+    if (!item) return;
+    const auto* const record = std::get_if<ReadRecord>(&*item);
+    if (record == nullptr) continue;
+    const Value value = value_of(record->value);
+    if (value.client() != writer_ || value.sequence() >= sequence_) {
+      violation("a tail was given what was never appended to this stream");
+    }
+  }
+}
+
+void DeletionWorkload::remove() {
+  if (!id_) return;
+  removing_ = true;
+  net::Call call;
+  call.request.mutable_delete_stream()->set_name(name());
+  // Do not retry: a second attempt might delete the next stream of that name.
+  call.retry = net::Retry::kUnlessStarted;
+  this->call(std::move(call),
+             [this, id = *id_](const net::CallResult& result) { on_removed(id, result); });
+}
+
+void DeletionWorkload::on_removed(StreamId id, const net::CallResult& result) {
+  removing_ = false;
+  world_.trace_event(TraceKind::kOutcome, 0, 21, id.value(), [&] {
+    return fmt::format("delete {}, stream {}: {}", name(), id.value(),
+                       result.error ? result.error->describe() : "ok");
+  });
+  if (result.error || !result.response.has_delete_stream()) return take_another_name();
+  if (StreamId(result.response.delete_stream().id()) != id) {
+    return violation("another stream was deleted than the one of that name");
+  }
+  deleted_.insert(id);
+  id_.reset();
+  shards_ = static_cast<std::uint32_t>(1 + random_.below(2));
+}
+
+void DeletionWorkload::append() {
+  const Value value(writer_, sequence_++);
+  Record record;
+  record.value = record_bytes(
+      value, kind_ == Kind::kRecreated ? random_.below(kRecreatedBytesMax + 1) : kRetainedBytes);
+  record.key = to_bytes(fmt::format("k{}", random_.below(100)));
+  const std::uint64_t step = start();
+  const auto taken =
+      client_().append(name(), record, [this, step, value](const Result<AppendAck>& ack) {
+        if (ended(step) && ack) on_acked(value, *ack);
+      });
+  if (!taken) ended(step);
+}
+
+void DeletionWorkload::on_acked(Value value, const AppendAck& ack) {
+  // The producer may not know yet that the stream was recreated.
+  if (id_ != ack.stream) return;
+  if (ack.offset.value() >= sequence_ - first_) {
+    return violation(fmt::format("an append was acknowledged at {}, and there were only {}",
+                                 ack.offset.value(), sequence_ - first_));
+  }
+  if (!acked_[ack.shard].emplace(ack.offset, value).second) {
+    violation(fmt::format("two appends were acknowledged at {}", ack.offset.value()));
+  }
+}
+
+void DeletionWorkload::read(ShardNumber shard) {
+  if (!id_) return;
+  // In a stream that is continually trimmed, mostly read records that must still exist.
+  const auto& acked = acked_[shard];
+  const std::uint64_t end = acked.empty() ? 0 : acked.rbegin()->first.value() + 1;
+  const std::uint64_t kept = limit_ ? *limit_ / shards_ / kEntryBytesMax : end;
+  const Offset from(end - std::min(end, kept));
+  net::Call call;
+  wire::ReadRequest& request = *call.request.mutable_read();
+  request.set_stream(id_->value());
+  request.set_shard(shard.value());
+  request.set_from_offset(from.value());
+  request.set_bytes_max(kTrimReadBytes);
+  request.set_linearizable(true);
+  call.shard = ShardKey{.stream = *id_, .shard = shard};
+  this->call(std::move(call),
+             [this, shard, from](const net::CallResult& result) { on_read(shard, from, result); });
+}
+
+void DeletionWorkload::on_read(ShardNumber shard, Offset from, const net::CallResult& result) {
+  if (!result.error) {
+    if (!result.response.has_read()) return;
+    const wire::ReadReply& reply = result.response.read();
+    verify_bounds(shard, Offset(reply.start_offset()), Offset(reply.watermark()));
+    return verify_records(shard, from, result);
+  }
+  if (result.error->code() == Errc::kNotFound) {
+    return violation("the stream is reported as missing, but was never deleted");
+  }
+  // The read started at an acknowledged offset or at the beginning.
+  if (result.error->code() == Errc::kOffsetOutOfRange) {
+    return violation(fmt::format("shard {} ends before {}", shard.value(), from.value()));
+  }
+  const wire::Failure& failure = result.response.failure();
+  if (result.error->code() == Errc::kTrimmed && failure.has_start_offset() &&
+      failure.has_next_offset()) {
+    verify_bounds(shard, Offset(failure.start_offset()), Offset(failure.next_offset()));
+  }
+}
+
+// The last trimmed batch, together with all later batches and the other shards on any node,
+// exceeded the limit.
+void DeletionWorkload::verify_bounds(ShardNumber shard, Offset start, Offset next) {
+  if (start == Offset()) return;
+  std::uint64_t entries = next.value() + 1 - std::min(start, next).value();
+  for (const auto& [other, acked] : acked_) {
+    if (other != shard && !acked.empty()) entries += acked.rbegin()->first.value() + 2;
+  }
+  if (limit_ && start <= next && entries * kEntryBytesMax > *limit_) return;
+  violation(fmt::format(
+      "shard {} begins at {} and ends at {}: records within the retention limit were deleted",
+      shard.value(), start.value(), next.value()));
+}
+
+void DeletionWorkload::verify_records(ShardNumber shard, Offset from,
+                                      const net::CallResult& result) {
+  const wire::ReadReply& reply = result.response.read();
+  const std::map<Offset, Value> records = records_of(reply, result.payload);
+  for (const auto& [offset, value] : records) {
+    if (value.client() == writer_ && value.sequence() >= first_ && value.sequence() < sequence_) {
+      continue;
+    }
+    return violation(fmt::format("shard {} holds at {} what was never appended to this stream",
+                                 shard.value(), offset.value()));
+  }
+  const Offset start = std::max(from, Offset(reply.start_offset()));
+  for (const auto& [offset, value] : acked_[shard]) {
+    const bool ends_before = offset >= Offset(reply.watermark());
+    if (offset < start || (!ends_before && offset >= Offset(reply.next_offset()))) continue;
+    const auto found = records.find(offset);
+    if (!ends_before && found != records.end() && found->second == value) continue;
+    return violation(fmt::format("shard {} has lost what was acknowledged at {}", shard.value(),
+                                 offset.value()));
+  }
+}
+
+void DeletionWorkload::measure() {
+  if (!id_) return;
+  // Each leader knows its own shards.
+  const ShardNumber shard(static_cast<std::uint32_t>(sizes_.size()));
+  net::Call call;
+  call.request.mutable_describe_stream()->set_name(name());
+  // Otherwise a node whose replica has moved away would be retried forever.
+  call.request.mutable_describe_stream()->set_shard(shard.value());
+  call.shard = ShardKey{.stream = *id_, .shard = shard};
+  this->call(std::move(call),
+             [this, shard](const net::CallResult& result) { on_measured(shard, result); });
+}
+
+void DeletionWorkload::on_measured(ShardNumber shard, const net::CallResult& result) {
+  if (!settle_by_ || !limit_) return;
+  const wire::DescribeStreamReply& reply = result.response.describe_stream();
+  const auto status = std::ranges::find(reply.shards(), shard.value(),
+                                        [](const auto& each) { return each.shard(); });
+  const bool known = !result.error && status != reply.shards().end() &&
+                     !status->has_unavailable() && !status->elsewhere();
+  if (known) {
+    sizes_.push_back({.bytes = status->bytes(), .deleted = status->start_offset() > 0});
+    if (sizes_.size() < shards_) return;
+  }
+  const std::vector<Size> sizes = std::exchange(sizes_, {});
+  std::uint64_t bytes = 0;
+  for (const Size& size : sizes) bytes += size.bytes;
+  const bool fits = known && bytes <= *limit_;
+  if (!fits && world_.now() < *settle_by_) return;
+  settle_by_.reset();
+  if (!fits) {
+    return world_.violate(Verdict::kLiveness,
+                          fmt::format("{}: retention leaves more than {} bytes", name(), *limit_));
+  }
+  // Even after replicas and leaders have moved, retention deletes no more than necessary.
+  if (std::ranges::any_of(sizes, &Size::deleted) && bytes + (2 * kEntryBytesMax) <= *limit_) {
+    violation(fmt::format("retention left {} bytes of {}", bytes, *limit_));
+  }
+}
+
+void DeletionWorkload::violation(const std::string& what) {
+  world_.violate(Verdict::kSafety, fmt::format("{}: {}", name(), what));
+}
+
+}  // namespace lignum::jepsen

@@ -1,0 +1,116 @@
+#pragma once
+
+// The workload of the cluster simulator that checks stream deletion and size-based retention.
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "jepsen/check/history.h"
+#include "jepsen/sim/env/sim_client.h"
+#include "jepsen/sim/env/world.h"
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "raft/base/random.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+
+namespace lignum::jepsen {
+
+// Uses a stream whose records disappear during the run: it is deleted and created again, or its
+// size is limited.
+//
+// Owned by a Workload; uses the client of its first user. Nothing else uses the stream, and the
+// operations on it (steps) run one after the other, so this class can track what the stream must
+// contain. The steps are checked here and are not added to the history of client operations that is
+// checked at the end of the run. A deletion with an unknown outcome may take effect at any later
+// time, so the next stream then gets another name.
+class DeletionWorkload {
+ public:
+  // kRecreated: the stream is deleted and created again. kRetained: the stream has a size limit.
+  enum class Kind : std::uint8_t { kRecreated, kRetained };
+  // The world must outlive this object. `client` returns the client to use. It is called for every
+  // step, because a killed client is replaced.
+  DeletionWorkload(World& world, Kind kind, std::function<SimClient&()> client);
+
+  // Runs steps until quiet().
+  void begin();
+  void quiet() { running_ = false; }
+  // The client was killed: open requests get no reply.
+  void client_lost();
+  // All faults have ended: retention must now delete everything above the limit.
+  void settle();
+  // True if no step is running and the check that settle() started, if any, has ended.
+  [[nodiscard]] bool idle() const { return !busy_ && !settle_by_; }
+  // Streams whose deletion was acknowledged. No shard of them may exist at the end.
+  [[nodiscard]] const std::set<StreamId>& deleted() const { return deleted_; }
+
+ private:
+  using Use = std::function<void(const net::CallResult&)>;
+
+  void later();
+  void step();
+  // Starts a step and returns its number.
+  std::uint64_t start();
+  // Ends a step. Returns false if it was abandoned.
+  bool ended(std::uint64_t step);
+  void call(net::Call call, Use use);
+  [[nodiscard]] std::string name() const;
+  void take_another_name();
+
+  void create();
+  void on_created(const net::CallResult& result);
+  void remove();
+  void on_removed(StreamId id, const net::CallResult& result);
+  // Follows the stream until it is deleted or the client is killed.
+  void follow();
+  void on_tail_update(SimTail& tail);
+  void append();
+  void on_acked(Value value, const AppendAck& ack);
+  void read(ShardNumber shard);
+  void on_read(ShardNumber shard, Offset from, const net::CallResult& result);
+  void measure();
+  void on_measured(ShardNumber shard, const net::CallResult& result);
+  void verify_bounds(ShardNumber shard, Offset start, Offset next);
+  void verify_records(ShardNumber shard, Offset from, const net::CallResult& result);
+  void violation(const std::string& what);
+
+  World& world_;
+  const Kind kind_;
+  const std::function<SimClient&()> client_;
+  Random random_;
+  // Decides whether a new stream is followed by a tail.
+  Random follows_;
+  // The client number in the values of its records. No client in the history has it.
+  const std::uint32_t writer_;
+  std::uint32_t shards_;
+  // Size limit of the stream.
+  std::optional<std::uint64_t> limit_;
+
+  bool running_ = false;
+  bool busy_ = false;
+  bool removing_ = false;
+  std::uint64_t step_ = 0;
+  std::optional<MonotonicTime> settle_by_;
+  std::uint32_t names_ = 0;
+  std::optional<StreamId> id_;
+  std::set<StreamId> deleted_;
+  std::uint64_t sequence_ = 0;
+  // For the current stream: the first sequence number, and the acknowledged records.
+  std::uint64_t first_ = 0;
+  std::map<ShardNumber, std::map<Offset, Value>> acked_;
+  struct Size {
+    std::uint64_t bytes = 0;
+    bool deleted = false;
+  };
+  // The sizes of the shards that have been measured so far, after all faults have ended.
+  std::vector<Size> sizes_;
+  // Shards of a new stream that were not read yet.
+  std::uint32_t unread_ = 0;
+};
+
+}  // namespace lignum::jepsen

@@ -1,0 +1,321 @@
+#include "net/peer/peer_codec.h"
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "net/peer/non_raft_codec.h"
+#include "net/peer/peer_field_codec.h"
+#include "net/peer/peer_message.h"
+#include "net/proto/peer.pb.h"
+#include "net/wire/message_framing.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "raft/messages.h"
+
+namespace lignum::net {
+
+namespace {
+
+// ---------------------------------------------------------------- encode
+
+// Sets the body of the header and collects the payloads.
+class Encoder {
+ public:
+  Encoder(GroupIncarnation incarnation, peer::PeerHeader& out, std::vector<Payload>& payload)
+      : incarnation_(incarnation), out_(out), payload_(payload) {}
+
+  void operator()(const raft::RequestVote& body) {
+    auto& out = *out_.mutable_request_vote();
+    out.set_term(body.term.value());
+    put(body.last, *out.mutable_last());
+    out.set_kind(static_cast<std::uint32_t>(body.kind));
+  }
+  void operator()(const raft::RequestVoteReply& body) {
+    auto& out = *out_.mutable_request_vote_reply();
+    out.set_term(body.term.value());
+    out.set_candidacy(body.candidacy.value());
+    out.set_kind(static_cast<std::uint32_t>(body.kind));
+    out.set_granted(body.granted);
+  }
+  void operator()(const raft::AppendEntries& body) {
+    CHECK(body.entries.size() <= kPeerEntriesMax);
+    auto& out = *out_.mutable_append_entries();
+    out.set_term(body.term.value());
+    out.set_session(body.session);
+    put(body.previous, *out.mutable_previous());
+    out.set_commit(body.commit.value());
+    Index expected = body.previous.index;
+    for (const Entry& entry : body.entries) {
+      expected = expected.next();
+      CHECK(entry.header.index == expected && entry.header.group == incarnation_);
+      CHECK(entry.header.payload_bytes == entry.payload.size());
+      put(entry.header, *out.add_entries());
+      if (!entry.payload.empty()) payload_.push_back(entry.payload);
+    }
+  }
+  void operator()(const raft::AppendEntriesReply& body) {
+    auto& out = *out_.mutable_append_reply();
+    out.set_term(body.term.value());
+    out.set_session(body.session);
+    out.set_previous(body.previous.value());
+    out.set_match(body.match.value());
+    if (body.conflict) put(*body.conflict, *out.mutable_conflict());
+  }
+  void operator()(const raft::Heartbeat& body) {
+    auto& out = *out_.mutable_heartbeat();
+    out.set_term(body.term.value());
+    out.set_session(body.session);
+    out.set_commit(body.commit.value());
+    out.set_read_sequence(body.read_sequence);
+  }
+  void operator()(const raft::HeartbeatReply& body) {
+    auto& out = *out_.mutable_heartbeat_reply();
+    out.set_term(body.term.value());
+    out.set_session(body.session);
+    out.set_read_sequence(body.read_sequence);
+  }
+  // Never sent: a replica passes this message to its own core when it has the snapshot.
+  void operator()(const raft::InstallSnapshot& /*body*/) { CHECK(false); }
+  void operator()(const raft::TimeoutNow& body) {
+    out_.mutable_timeout_now()->set_term(body.term.value());
+  }
+  void operator()(const raft::ReadIndexRequest& body) {
+    out_.mutable_read_request()->set_term(body.term.value());
+    out_.mutable_read_request()->set_id(body.id);
+  }
+  void operator()(const raft::ReadIndexReply& body) {
+    out_.mutable_read_reply()->set_term(body.term.value());
+    out_.mutable_read_reply()->set_id(body.id);
+    out_.mutable_read_reply()->set_index(body.index.value());
+  }
+
+ private:
+  GroupIncarnation incarnation_;
+  peer::PeerHeader& out_;
+  std::vector<Payload>& payload_;
+};
+
+void put_gossip(const NodeGossip& gossip, peer::NodeGossip& out) {
+  CHECK(gossip.addresses.size() <= NodeGossip::kAddressesMax);
+  out.set_wall_us(to_micros(gossip.clock.wall));
+  out.set_monotonic_us(to_micros(gossip.clock.monotonic));
+  if (gossip.clock.echo) out.set_echo_us(to_micros(*gossip.clock.echo));
+  out.set_held_us(to_micros(gossip.clock.held));
+  out.set_addresses_hash(gossip.addresses_hash);
+  for (const KnownAddress& each : gossip.addresses) {
+    peer::KnownAddress& known = *out.add_addresses();
+    known.set_node(each.node.value());
+    known.set_address(each.address);
+    known.set_start(each.start);
+  }
+}
+
+// ---------------------------------------------------------------- decode
+
+std::optional<raft::Campaign> campaign_of(std::uint32_t kind) {
+  if (kind > static_cast<std::uint32_t>(raft::Campaign::kTransfer)) return std::nullopt;
+  return static_cast<raft::Campaign>(kind);
+}
+
+Result<raft::AppendEntries> decode(const peer::AppendEntries& in, GroupIncarnation group,
+                                   const Payload& payload) {
+  if (static_cast<std::size_t>(in.entries_size()) > kPeerEntriesMax) {
+    return broken("too many entries");
+  }
+  raft::AppendEntries out{.term = Term(in.term()),
+                          .session = in.session(),
+                          .previous = log_id_of(in.previous()),
+                          .commit = Index(in.commit()),
+                          .entries = {}};
+  if (!bounded(in.previous().index())) return broken("an index out of bounds");
+  out.entries.reserve(static_cast<std::size_t>(in.entries_size()));
+  PayloadSplitter splitter(payload);
+  LogId before = out.previous;
+  for (const peer::EntryHeader& each : in.entries()) {
+    TRY_ASSIGN(entry, entry_of(each, {.group = group, .before = before}, splitter));
+    if (entry.header.term > out.term) return broken("terms out of order");
+    before = entry.header.id();
+    out.entries.push_back(std::move(entry));
+  }
+  if (!splitter.exhausted()) return broken("payload belongs to no entry");
+  if (out.commit > before.index) {
+    return broken("a commit index beyond its entries");
+  }
+  return out;
+}
+
+Result<NodeGossip> decode(const peer::PeerHeader& header) {
+  const peer::NodeGossip& in = header.node_gossip();
+  for (const std::int64_t time : {in.wall_us(), in.monotonic_us(), in.echo_us(), in.held_us()}) {
+    if (!is_time_in_range(time)) return broken("a time out of bounds");
+  }
+  if (static_cast<std::size_t>(in.addresses_size()) > NodeGossip::kAddressesMax) {
+    return broken("too many addresses");
+  }
+  NodeGossip out{.from = replica_of(header.from()),
+                 .to = replica_of(header.to()),
+                 .clock = {.wall = wall_time(in.wall_us()),
+                           .monotonic = monotonic_time(in.monotonic_us()),
+                           .held = Duration(in.held_us())},
+                 .addresses_hash = in.addresses_hash()};
+  if (in.has_echo_us()) out.clock.echo = monotonic_time(in.echo_us());
+  for (const peer::KnownAddress& each : in.addresses()) {
+    out.addresses.push_back(
+        {.node = NodeId(each.node()), .address = each.address(), .start = each.start()});
+  }
+  return out;
+}
+
+using RaftBody = decltype(raft::Message::body);
+
+Result<RaftBody> decode_vote(const peer::PeerHeader& header) {
+  if (header.has_request_vote()) {
+    const peer::RequestVote& in = header.request_vote();
+    const auto kind = campaign_of(in.kind());
+    if (!kind) return broken("unknown campaign kind");
+    return raft::RequestVote{.term = Term(in.term()), .last = log_id_of(in.last()), .kind = *kind};
+  }
+  const peer::RequestVoteReply& in = header.request_vote_reply();
+  const auto kind = campaign_of(in.kind());
+  if (!kind) return broken("unknown campaign kind");
+  return raft::RequestVoteReply{.term = Term(in.term()),
+                                .candidacy = Term(in.candidacy()),
+                                .kind = *kind,
+                                .granted = in.granted()};
+}
+
+raft::AppendEntriesReply append_reply_of(const peer::AppendEntriesReply& in) {
+  raft::AppendEntriesReply out{.term = Term(in.term()),
+                               .session = in.session(),
+                               .previous = Index(in.previous()),
+                               .match = Index(in.match()),
+                               .conflict = std::nullopt};
+  if (in.has_conflict()) out.conflict = log_id_of(in.conflict());
+  return out;
+}
+
+Result<RaftBody> decode_body(const peer::PeerHeader& header, const Payload& payload) {
+  using Body = peer::PeerHeader::BodyCase;
+  if (header.body_case() == Body::kAppendEntries) {
+    TRY_ASSIGN(out,
+               decode(header.append_entries(), GroupIncarnation(header.incarnation()), payload));
+    return out;
+  }
+  if (!payload.empty()) return broken("payload belongs to no entry");
+  switch (header.body_case()) {
+    case Body::kRequestVote:
+    case Body::kRequestVoteReply:
+      return decode_vote(header);
+    case Body::kAppendReply:
+      return append_reply_of(header.append_reply());
+    case Body::kHeartbeat:
+      return raft::Heartbeat{.term = Term(header.heartbeat().term()),
+                             .session = header.heartbeat().session(),
+                             .commit = Index(header.heartbeat().commit()),
+                             .read_sequence = header.heartbeat().read_sequence()};
+    case Body::kHeartbeatReply:
+      return raft::HeartbeatReply{.term = Term(header.heartbeat_reply().term()),
+                                  .session = header.heartbeat_reply().session(),
+                                  .read_sequence = header.heartbeat_reply().read_sequence()};
+    case Body::kTimeoutNow:
+      return raft::TimeoutNow{.term = Term(header.timeout_now().term())};
+    case Body::kReadRequest:
+      return raft::ReadIndexRequest{.term = Term(header.read_request().term()),
+                                    .id = header.read_request().id()};
+    case Body::kReadReply:
+      return raft::ReadIndexReply{.term = Term(header.read_reply().term()),
+                                  .id = header.read_reply().id(),
+                                  .index = Index(header.read_reply().index())};
+    case Body::kSnapshotOffer:
+    case Body::kSnapshotPull:
+    case Body::kSnapshotLogChunk:
+    case Body::kSnapshotFileChunk:
+    case Body::kRepairRequest:
+    case Body::kRepairReply:
+    case Body::kRepairSnapshotFileRequest:
+    case Body::kRepairSnapshotFile:
+    case Body::kLeaveRequest:
+    case Body::kLeaveReply:
+    case Body::kSizeReport:
+    case Body::kSizeCuts:
+    case Body::kKeyUse:
+    case Body::kStalledLearner:
+    case Body::kNodeGossip:
+    case Body::kAppendEntries:
+    case Body::BODY_NOT_SET:
+      break;
+  }
+  return broken("missing or unknown body");
+}
+
+}  // namespace
+
+EncodedPeerMessage encode_peer_message(const PeerMessage& message) {
+  EncodedPeerMessage encoded;
+  peer::PeerHeader header;
+  header.set_group(message.group.value());
+  header.set_incarnation(message.incarnation.value());
+  header.set_max_append_time_us(to_micros(message.max_append_time));
+  if (message.confirmed) header.set_confirmed_us(to_micros(*message.confirmed));
+  if (message.wall_ahead) header.set_wall_ahead_us(to_micros(*message.wall_ahead));
+  put(message.from(), *header.mutable_from());
+  put(message.to(), *header.mutable_to());
+  if (const auto* const sent = std::get_if<raft::Message>(&message.body)) {
+    header.set_recovery(sent->recovery);
+    std::visit(Encoder(message.incarnation, header, encoded.payload), sent->body);
+  } else if (const auto* const gossip = std::get_if<NodeGossip>(&message.body)) {
+    put_gossip(*gossip, *header.mutable_node_gossip());
+  } else {
+    encode_non_raft_message(message, header, encoded.payload);
+  }
+  append_message(encoded.head, header, encoded.payload);
+  return encoded;
+}
+
+Result<PeerMessage> decode_peer_message(Bytes bytes, const Payload& payload) {
+  peer::PeerHeader header;
+  if (!header.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+    return broken("cannot parse the header");
+  }
+  if (!bounded(header.recovery())) return broken("a recovery out of bounds");
+  if (!is_time_in_range(header.max_append_time_us()) || !is_time_in_range(header.confirmed_us()) ||
+      !is_time_in_range(header.wall_ahead_us())) {
+    return broken("a time out of bounds");
+  }
+  PeerMessage message{.group = GroupId(header.group()),
+                      .incarnation = GroupIncarnation(header.incarnation()),
+                      .max_append_time = wall_time(header.max_append_time_us()),
+                      .body = {}};
+  if (header.has_confirmed_us()) message.confirmed = wall_time(header.confirmed_us());
+  if (header.has_wall_ahead_us()) message.wall_ahead = Duration(header.wall_ahead_us());
+  if (is_non_raft_message(header)) {
+    TRY(decode_non_raft_message(header, payload, message));
+    return message;
+  }
+  if (header.has_node_gossip()) {
+    if (!payload.empty()) return broken("payload belongs to no entry");
+    TRY_ASSIGN(gossip, decode(header));
+    message.body = std::move(gossip);
+    return message;
+  }
+  TRY_ASSIGN(body, decode_body(header, payload));
+  message.body = raft::Message{.from = replica_of(header.from()),
+                               .to = replica_of(header.to()),
+                               .recovery = header.recovery(),
+                               .body = std::move(body)};
+  // A higher term would leave no number for the next election.
+  if (!bounded(raft::term_of(std::get<raft::Message>(message.body)).value())) {
+    return broken("a term out of bounds");
+  }
+  return message;
+}
+
+}  // namespace lignum::net

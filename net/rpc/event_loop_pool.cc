@@ -1,0 +1,107 @@
+#include "net/rpc/event_loop_pool.h"
+
+#include <fmt/format.h>
+#include <pthread.h>
+
+#include <boost/asio/executor_work_guard.hpp>
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/post.hpp>
+#include <boost/asio/steady_timer.hpp>
+#include <boost/system/error_code.hpp>
+#include <chrono>
+#include <cstddef>
+#include <memory>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "raft/base/check.h"
+#include "raft/base/time.h"
+
+namespace lignum::net {
+
+namespace asio = boost::asio;
+
+struct EventLoopPool::Reactor {
+  // The argument tells Asio that only one thread runs the loop, which is faster.
+  asio::io_context io{1};
+  asio::executor_work_guard<asio::io_context::executor_type> work = asio::make_work_guard(io);
+  std::thread thread;
+
+  void run(Duration spin) {
+    if (spin == Duration::zero()) {
+      io.run();
+      return;
+    }
+    while (!io.stopped()) {
+      auto dry_since = std::chrono::steady_clock::now();
+      while (std::chrono::steady_clock::now() - dry_since < spin && !io.stopped()) {
+        if (io.poll() > 0) dry_since = std::chrono::steady_clock::now();
+      }
+      io.run_one();
+    }
+  }
+};
+
+EventLoopPool::EventLoopPool(const ReactorsOptions& options) {
+  CHECK(options.count > 0);
+  try {
+    for (std::size_t i = 0; i < options.count; ++i) {
+      Reactor& reactor = *reactors_.emplace_back(std::make_unique<Reactor>());
+      reactor.thread = std::thread([&reactor, spin = options.spin] { reactor.run(spin); });
+      // Visible in `top -H` and `perf`. Failure is harmless.
+      pthread_setname_np(reactor.thread.native_handle(), fmt::format("reactor-{}", i).c_str());
+    }
+  } catch (...) {
+    // Destroying a running std::thread would end the process.
+    stop();
+    throw;
+  }
+}
+
+EventLoopPool::~EventLoopPool() { stop(); }
+
+std::size_t EventLoopPool::count() const { return reactors_.size(); }
+
+void EventLoopPool::post(std::size_t reactor, Task task) {
+  asio::post(context(reactor), std::move(task));
+}
+
+void EventLoopPool::post_after(std::size_t reactor, Duration delay, Task task) {
+  auto timer = std::make_unique<asio::steady_timer>(context(reactor), delay);
+  asio::steady_timer& waiting = *timer;
+  waiting.async_wait([timer = std::move(timer),
+                      task = std::move(task)](const boost::system::error_code& error) mutable {
+    if (!error) task();
+  });
+}
+
+asio::io_context& EventLoopPool::context(std::size_t reactor) {
+  CHECK(reactor < reactors_.size());
+  return reactors_[reactor]->io;
+}
+
+std::vector<asio::io_context*> EventLoopPool::contexts() {
+  std::vector<asio::io_context*> all;
+  all.reserve(reactors_.size());
+  for (const auto& reactor : reactors_) all.push_back(&reactor->io);
+  return all;
+}
+
+void EventLoopPool::finish() {
+  for (const auto& reactor : reactors_) reactor->work.reset();
+  join();
+}
+
+void EventLoopPool::stop() {
+  for (const auto& reactor : reactors_) reactor->io.stop();
+  join();
+}
+
+void EventLoopPool::join() {
+  for (const auto& reactor : reactors_) {
+    if (reactor->thread.joinable()) reactor->thread.join();
+  }
+}
+
+}  // namespace lignum::net

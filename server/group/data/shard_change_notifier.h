@@ -1,0 +1,115 @@
+#pragma once
+
+// Notifies readers of many shards which shards of a group have changed, so that they need no long
+// poll per shard (docs/design/0029-many-streams.md).
+//
+// A data group is a Raft group that stores shards (Kafka's partitions) of many streams. A group's
+// closed time is the append time (the leader's timestamp) of its last applied entry; all later
+// entries have later times. A watch is one long poll for changes after such a time.
+
+#include <cstddef>
+#include <deque>
+#include <functional>
+#include <optional>
+#include <vector>
+
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "server/base/env.h"
+#include "server/group/data/shard_reader.h"
+#include "server/group/requests.h"
+#include "server/replica/replica.h"
+
+namespace lignum::server {
+
+struct WatchRequest {
+  // A closed time that the reader got from this group, on any replica.
+  WallTime since{};
+  // Selects the streams whose changes are reported. Called on the group's reactor.
+  std::function<bool(StreamId)> wanted;
+  // Also replies once the closed time has reached this; the leader commits an entry just to advance
+  // the closed time if necessary.
+  std::optional<WallTime> close;
+  // Waits for a change until this time. Does not wait if it is in the past.
+  MonotonicTime deadline{};
+};
+
+struct WatchOutcome {
+  WallTime closed_time{};
+  // The shards that were appended to, trimmed, sealed or dropped after `since` and up to
+  // `closed_time`, in ascending order. Sealed means that the shard has moved to another group. The
+  // keys have the shard numbers that clients use, not the numbers under which a group stores a
+  // moved shard.
+  std::vector<ShardKey> changed;
+  // The journal does not contain `since`, so any shard may have changed. `changed` is empty.
+  bool reset = false;
+};
+
+// A journal of the last applied entries of a data group, and the watches that wait on it.
+//
+// Owned by a data group; called on its reactor (event-loop thread). It keeps no state for a reader
+// between requests: the position in the journal is an append time, which is the same on all
+// replicas. A time that is not in the journal is too old or belongs to another history of the log;
+// both give a reset.
+class ShardChangeNotifier {
+ public:
+  // Maximum journal length, at 32 bytes per entry. Older entries are dropped.
+  static constexpr std::size_t kEntriesMax = 8192;
+  // Maximum number of waiting watches. Further ones get an immediate reply.
+  static constexpr std::size_t kWatchesMax = 1024;
+  // The journal is freed when it has not been used for this long.
+  static constexpr Duration kRetain = 60 * kSecond;
+
+  // All three must outlive the feed.
+  ShardChangeNotifier(Replica& replica, Env& env, ShardReader& reader)
+      : replica_(replica), env_(env), reader_(reader) {}
+
+  // Returns the closed time, and starts the journal so that a watch can continue from there.
+  WallTime position();
+  // Replies when a wanted shard has changed, `close` is reached, or at the deadline. Fails with
+  // kNotLeader, kHalted (the replica is corrupt) or kSkew (`close` is too far in the future).
+  void watch(WatchRequest request, Reply<WatchOutcome> reply);
+
+  // An entry was applied. `changed` is the shard that it affects, if any, under the key by which
+  // this group stores it (net/routing/shard_moves.h).
+  void on_applied(WallTime append_time, std::optional<ShardKey> changed);
+  // A snapshot has replaced the state. All watches get a reset.
+  void on_restored();
+  // Replies to watches whose deadline has passed. Returns when to call it next.
+  std::optional<MonotonicTime> on_timer(const Now& now);
+  // Replies to all watches.
+  void stop();
+  // The number of waiting watches.
+  [[nodiscard]] std::size_t parked() const { return parked_.size(); }
+
+ private:
+  struct Change {
+    WallTime append_time{};
+    std::optional<ShardKey> shard;
+  };
+  struct Parked {
+    WatchRequest request;
+    Reply<WatchOutcome> reply;
+  };
+
+  [[nodiscard]] WatchOutcome changes(const WatchRequest& request);
+  // Posts wake(), unless it is posted already.
+  void schedule_wake();
+  // Repeats all parked watches. Those that must still wait are parked again.
+  void wake();
+
+  Replica& replica_;
+  Env& env_;
+  ShardReader& reader_;
+  // Consecutive entries up to the last applied one. Empty while the feed is not used.
+  std::deque<Change> journal_;
+  MonotonicTime retain_until_;
+  std::vector<Parked> parked_;
+  // A lower bound for the deadlines of parked_.
+  MonotonicTime earliest_deadline_;
+  bool wake_posted_ = false;
+  bool stopping_ = false;
+  Lifetime lifetime_;
+};
+
+}  // namespace lignum::server

@@ -1,0 +1,217 @@
+#include "server/group/group_backup_reader.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <expected>
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+#include "net/proto/backup.pb.h"
+#include "net/proto/commands.pb.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "server/base/env.h"
+#include "server/base/state_machine.h"
+#include "server/base/waiters.h"
+#include "server/group/data/shard_reader.h"
+#include "server/group/requests.h"
+#include "server/replica/housekeeper.h"
+#include "server/replica/replica.h"
+#include "server/state/shard/consumer_table.h"
+#include "server/state/shard/shard_state.h"
+#include "server/state/shard/shard_state_codec.h"
+#include "storage/log/log.h"
+#include "storage/log/log_position.h"
+
+namespace lignum::server {
+
+namespace {
+
+void add_shard(const ShardState& shards, ShardKey key, schema::GroupState& state) {
+  const Shard* const shard = shards.find(key);
+  if (shard == nullptr) return;
+  schema::ShardEnd& end = *state.add_shards();
+  end.set_stream(key.stream.value());
+  end.set_shard(key.shard.value());
+  end.set_start(shard->start.value());
+  end.set_next(shard->next.value());
+  end.set_last_append_us(to_micros(shard->last_append));
+  end.set_event_lead_us(to_micros(shard->event_time_lead));
+  end.set_chain_low(shard->chain.low);
+  end.set_chain_high(shard->chain.high);
+}
+
+}  // namespace
+
+std::optional<std::string> backup_value(std::string_view key, std::string_view value) {
+  // Restored records start a new retention period, because time was not counted since the backup.
+  if (key == "ages") return std::nullopt;
+  // Exclude producer state, because producers that are still running are ahead of it.
+  if (key.starts_with('s')) {
+    const auto parsed = parse_state_key(key);
+    if (parsed && parsed->producer) return std::nullopt;
+  }
+  // Strip the members, so that all consumers rejoin after a restore and read the backed-up offsets.
+  // Stream keys in the metadata group also begin with 't', but they are shorter.
+  if (ConsumerTable::home_of(key)) return ConsumerTable::without_members(value);
+  // Replica placement.
+  if (key.starts_with('g')) return std::nullopt;
+  if (key == "c") {
+    schema::ClusterRecord record;
+    if (!record.ParseFromArray(value.data(), static_cast<int>(value.size()))) return std::nullopt;
+    record.clear_nodes();
+    return record.SerializeAsString();
+  }
+  return std::string(value);
+}
+
+GroupBackupReader::GroupBackupReader(Replica& replica, Env& env, const StateMachine& machine)
+    : replica_(replica),
+      env_(env),
+      machine_(machine),
+      shards_(dynamic_cast<const ShardState*>(&machine)) {}
+
+void GroupBackupReader::closed_time(MonotonicTime deadline, Reply<WallTime> reply) {
+  replica_.confirm_read(deadline, [this, reply = std::move(reply)](
+                                      const Result<void>& confirmed) mutable {
+    if (confirmed) return reply(replica_.closed_time());
+    reply(std::unexpected(Refusal{.error = confirmed.error(), .leader = replica_.other_leader()}));
+  });
+}
+
+void GroupBackupReader::state(const std::string& after_key, MonotonicTime deadline,
+                              Reply<GroupStatePage> reply) {
+  closed_time(deadline, [this, after_key, reply = std::move(reply)](
+                            const std::expected<WallTime, Refusal>& closed) mutable {
+    if (!closed) return reply(std::unexpected(closed.error()));
+    reply(page_after(after_key));
+  });
+}
+
+GroupStatePage GroupBackupReader::page_after(const std::string& after_key) const {
+  GroupStatePage page;
+  page.state.set_group(replica_.group().value());
+  page.applied = replica_.applied().index;
+  page.closed_time = replica_.closed_time();
+  std::size_t bytes = 0;
+  machine_.for_each([&](std::string_view key, std::string_view value) {
+    if (page.more || key <= after_key) return;
+    auto retained = backup_value(key, value);
+    if (!retained) return;
+    if (bytes > 0 && bytes + key.size() + retained->size() > kBytesMax) {
+      page.more = true;
+      return;
+    }
+    // Allows for the framing of the pair and the ShardEnd that may accompany it.
+    constexpr std::size_t kBesidePair = 80;
+    bytes += key.size() + retained->size() + kBesidePair;
+    schema::StatePair& pair = *page.state.add_pairs();
+    pair.set_key(std::string(key));
+    pair.set_value(*std::move(retained));
+    if (shards_ == nullptr) return;
+    if (const auto parsed = parse_state_key(key)) add_shard(*shards_, parsed->shard, page.state);
+  });
+  return page;
+}
+
+void GroupBackupReader::batches(const GroupBatchesRequest& request, Reply<GroupBatches> reply) {
+  if (replica_.closed_time() < request.until) {
+    return close(request, std::move(reply));
+  }
+  fetch(request, std::move(reply));
+}
+
+void GroupBackupReader::close(const GroupBatchesRequest& request, Reply<GroupBatches> reply) {
+  if (!replica_.admitting()) {
+    return reply(
+        std::unexpected(Refusal{.error = replica_.refusal(), .leader = replica_.other_leader()}));
+  }
+  if (request.until > closed_time_request_max(replica_, env_.now())) {
+    return reply(
+        refuse(Errc::kSkew, "the requested backup time is ahead of every clock in the cluster"));
+  }
+  // Use the reserve, because a backup is needed most when the disk is full.
+  switch (replica_.space(0, EntryUse::kFreesSpace)) {
+    case storage::SpaceStatus::kReady:
+      break;
+    case storage::SpaceStatus::kPreparing:
+      return reply(refuse(Errc::kOverloaded, "a segment is being prepared; retry"));
+    case storage::SpaceStatus::kNoSpace:
+    case storage::SpaceStatus::kFailed:
+      return reply(refuse(replica_.space_error()));
+  }
+  if (!replica_.can_wait()) {
+    return reply(refuse(Errc::kOverloaded, "too many pending requests; retry"));
+  }
+  Entry closed_time_entry;
+  closed_time_entry.header.kind = EntryKind::kNoOp;
+  const auto id = replica_.propose_at_least(request.until, std::move(closed_time_entry));
+  if (!id) return reply(refuse(id.error()));
+  const auto waits = replica_.wait_for(
+      *id, request.deadline,
+      [this, request, reply = std::move(reply)](ProposalOutcome outcome) mutable {
+        if (outcome == ProposalOutcome::kApplied) return fetch(request, std::move(reply));
+        reply(refuse(Errc::kUnavailable, "the group could not advance its closed time; retry"));
+      });
+  CHECK(waits.has_value());
+}
+
+void GroupBackupReader::fetch(const GroupBatchesRequest& request, Reply<GroupBatches> reply) {
+  const Index first = replica_.log().index_at(request.after);
+  const Index to = replica_.applied().index;
+  if (first > to) return finish(request, {}, to, std::move(reply));
+  using Items = Result<std::vector<storage::RetainedItem>>;
+  env_.run<Items>(Pool::kRead,
+                  replica_.log().read_retained(Index(first.value() - 1), to, kBytesMax),
+                  [this, alive = lifetime_.flag(), request, to,
+                   reply = std::move(reply)](Result<Items> items) mutable {
+                    if (!items) return reply(refuse(items.error()));
+                    if (!*alive)
+                      return reply(refuse(Errc::kShuttingDown, "the node is shutting down"));
+                    finish(request, std::move(*items), to, std::move(reply));
+                  });
+}
+
+bool GroupBackupReader::is_retained(const EntryHeader& batch) const {
+  const Shard* const shard = shards_ == nullptr ? nullptr : shards_->find(batch.shard);
+  return shard != nullptr && batch.base_offset + batch.record_count > shard->start;
+}
+
+void GroupBackupReader::finish(const GroupBatchesRequest& request,
+                               Result<std::vector<storage::RetainedItem>> items, Index to,
+                               Reply<GroupBatches> reply) {
+  if (!items) {
+    // Another replica may have an intact copy.
+    if (items.error().code() == Errc::kCorrupt) replica_.halt_unreadable(items.error());
+    return reply(refuse(items.error()));
+  }
+  GroupBatches found{
+      .batches = {}, .next_after = request.until, .closed_time = replica_.closed_time()};
+  WallTime last = request.after;
+  Index reached;
+  for (storage::RetainedItem& item : *items) {
+    if (found.batches.size() == kBatchesMax) break;
+    const EntryHeader& header = item.entry.header;
+    const WallTime time = item.skip_to ? item.skip_to->append_time : header.append_time;
+    reached = item.skip_to ? item.skip_to->id.index : header.index;
+    if (time > request.until) {
+      reached = to;
+      break;
+    }
+    last = std::max(last, time);
+    const bool wanted = !item.skip_to && header.kind == EntryKind::kBatch && time > request.after;
+    if (wanted && is_retained(header)) found.batches.push_back(std::move(item.entry));
+  }
+  if (!items->empty() && reached < to) found.next_after = last;
+  reply(std::move(found));
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,321 @@
+// Appends the records in the body of a request to a stream.
+
+#include "server/http/api/json_record_input.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <boost/json/array.hpp>
+#include <boost/json/object.hpp>
+#include <boost/json/serialize.hpp>
+#include <cstddef>
+#include <cstdint>
+#include <cstring>
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "net/client/ingest/item_reader.h"
+#include "net/client/ingest/record_builder.h"
+#include "net/client/ingest/record_parser.h"
+#include "net/proto/client.pb.h"
+#include "net/wire/memory_meter.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/http/api/request_appender.h"
+#include "server/http/exchange.h"
+#include "server/http/handler_context.h"
+#include "server/http/http_server.h"
+#include "server/http/push_batch.h"
+#include "server/http/request.h"
+#include "server/http/routes.h"
+#include "server/http/tenants.h"
+#include "storage/format/level.h"
+#include "storage/parse/level_parser.h"
+#include "storage/parse/line_parser.h"
+
+namespace lignum::server::http {
+
+namespace {
+
+constexpr std::string_view kSpace = " \t\r\n";
+
+void skip(std::string_view& text, std::string_view characters) {
+  text.remove_prefix(std::min(text.size(), text.find_first_not_of(characters)));
+}
+
+// Length of the value at the front; 0 if it does not end.
+std::size_t value_length(std::string_view text) {
+  std::size_t depth = 0;
+  bool in_string = false;
+  for (std::size_t i = 0; i < text.size(); ++i) {
+    const char c = text[i];
+    if (in_string) {
+      if (c == '\\') ++i;
+      if (c != '"') continue;
+      in_string = false;
+      if (depth == 0) return i + 1;
+    } else if (c == '"') {
+      in_string = true;
+    } else if (c == '{' || c == '[') {
+      ++depth;
+    } else if (c == '}' || c == ']') {
+      if (depth == 0) return i;
+      if (--depth == 0) return i + 1;
+    } else if (depth == 0 && (c == ',' || kSpace.contains(c))) {
+      return i;
+    }
+  }
+  return depth == 0 && !in_string ? text.size() : 0;
+}
+
+}  // namespace
+
+bool visit_json_items(std::string_view text, const std::function<bool(std::string_view)>& visit) {
+  skip(text, kSpace);
+  const bool array = text.starts_with('[');
+  if (array) text.remove_prefix(1);
+  while (true) {
+    skip(text, array ? " \t\r\n," : kSpace);
+    if (text.empty() || text.front() == ']') break;
+    const std::size_t length = value_length(text);
+    if (length == 0 || !visit(text.substr(0, length))) return false;
+    text.remove_prefix(length);
+  }
+  if (array != text.starts_with(']')) return false;
+  if (array) text.remove_prefix(1);
+  skip(text, kSpace);
+  return text.empty();
+}
+
+namespace {
+
+namespace json = boost::json;
+
+Result<void> set_levels(const Request& request, ingest::InputOptions& options) {
+  if (const auto level = request.parameter("level")) {
+    options.level = level_from_name(*level);
+    if (!options.level) {
+      return fail(
+          Errc::kInvalidArgument,
+          fmt::format("level: '{}' is not a valid level; use debug, info, warn, error or fatal",
+                      *level));
+    }
+  }
+  if (const auto scale = request.parameter("levels")) {
+    options.scale = storage::scale_from_name(*scale);
+    if (!options.scale) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("levels: '{}' is unknown; use {}", *scale, storage::kScaleNames));
+    }
+  }
+  return {};
+}
+
+Result<ingest::InputOptions> input_options(const Request& request) {
+  TRY(request.check_parameters({"level", "levels", "key", "key_field", "message_field",
+                                "level_field", "time_field", "field", "create", "producer",
+                                "sequence"}));
+  ingest::InputOptions options;
+  TRY(set_levels(request, options));
+  options.key = request.parameter("key");
+  options.key_field = request.parameter("key_field");
+  options.message_field = request.parameter("message_field");
+  options.level_field = request.parameter("level_field");
+  options.time_field = request.parameter("time_field");
+  for (const auto& [name, value] : request.parameters) {
+    if (name != "field") continue;
+    const std::size_t equals = value.find('=');
+    if (equals == 0 || equals == std::string::npos) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("field: '{}' must be NAME=VALUE, such as field=host=web1", value));
+    }
+    options.fields.push_back({.name = value.substr(0, equals), .value = value.substr(equals + 1)});
+  }
+  return options;
+}
+
+// Collects the records of a body, and charges their memory.
+class BodyRecords {
+ public:
+  // `options` and `memory` must outlive this object.
+  BodyRecords(const ingest::InputOptions& options, net::MemoryMeter& memory)
+      : raw_(options.raw), ingest_(options, writer_name()), charge_(memory) {}
+
+  Result<void> add(const ingest::Item& item) {
+    // A raw item is not parsed, but copied and split into parts.
+    TRY(charge_.meter().scratch(raw_ ? 2 * item.text.size() : storage::parser_bytes(item.text)));
+    TRY_ASSIGN(taken, ingest_.take(item));
+    for (Record& record : taken.records) {
+      TRY(charge_.add(memory_of(record)));
+      records_.push_back(std::move(record));
+    }
+    return {};
+  }
+
+  // The records stay charged until the request ends.
+  std::vector<Record> take() && {
+    charge_.keep();
+    return std::move(records_);
+  }
+
+ private:
+  const bool raw_;
+  ingest::RecordBuilder ingest_;
+  net::MemoryCharge charge_;
+  std::vector<Record> records_;
+};
+
+Result<void> read_lines(std::string_view body, ingest::InputFormat format, BodyRecords& records) {
+  ingest::ItemReader reader(
+      [&body](char* buffer, std::size_t bytes) -> Result<std::size_t> {
+        const std::size_t count = std::min(bytes, body.size());
+        std::memcpy(buffer, body.data(), count);
+        body.remove_prefix(count);
+        return count;
+      },
+      {.format = format});
+  while (true) {
+    TRY_ASSIGN(item, reader.next());
+    if (!item) return {};
+    TRY(records.add(*item));
+  }
+}
+
+// The format of the records in a body.
+enum class BodyForm : std::uint8_t { kText, kJson, kJsonLines, kOneRecord };
+
+Result<BodyForm> form_of(std::string_view media) {
+  if (media == "application/octet-stream") return BodyForm::kOneRecord;
+  if (media == "application/json" || media.ends_with("+json")) return BodyForm::kJson;
+  for (const std::string_view lines :
+       {"application/x-ndjson", "application/ndjson", "application/jsonl",
+        "application/x-jsonlines", "application/jsonlines"}) {
+    if (media == lines) return BodyForm::kJsonLines;
+  }
+  // `curl -d` declares a form by default.
+  if (media.empty() || media.starts_with("text/") || media == "application/x-www-form-urlencoded") {
+    return BodyForm::kText;
+  }
+  return fail(Errc::kUnsupported,
+              fmt::format("Content-Type '{}' is not supported; send application/json, "
+                          "application/x-ndjson, text/plain or application/octet-stream",
+                          media));
+}
+
+// The records of a body, in their order.
+Result<std::vector<Record>> read_body(const Request& request, ingest::InputOptions options,
+                                      net::MemoryMeter& memory) {
+  Content content(memory);
+  TRY_ASSIGN(body, content.decode(request, HttpServer::kBodyBytesMax));
+  TRY_ASSIGN(form, form_of(request.media_type()));
+  if (form == BodyForm::kOneRecord) options.raw = true;
+  if (form == BodyForm::kJson || form == BodyForm::kJsonLines) {
+    options.format = ingest::InputFormat::kJson;
+  }
+  BodyRecords records(options, memory);
+  if (form == BodyForm::kOneRecord) {
+    TRY(records.add({.text = body}));
+  } else if (form == BodyForm::kJson && visit_json_items(body, [](auto) { return true; })) {
+    Result<void> added;
+    visit_json_items(body, [&](std::string_view item) {
+      added = records.add({.text = item});
+      return added.has_value();
+    });
+    TRY(added);
+  } else {
+    TRY(read_lines(body, options.format, records));
+  }
+  return std::move(records).take();
+}
+
+json::object position(ShardNumber shard, Offset offset, std::uint64_t records) {
+  json::object out;
+  out["shard"] = shard.value();
+  out["offset"] = offset.value();
+  out["records"] = records;
+  return out;
+}
+
+Reply acknowledged(std::uint64_t records, json::array positions, bool duplicate) {
+  json::object out;
+  out["records"] = records;
+  out["positions"] = std::move(positions);
+  if (duplicate) out["duplicate"] = true;
+  return {.body = json::serialize(out) + "\n"};
+}
+
+// Returns the key if the client has sent one (docs/http.md, safe retries).
+Result<std::optional<IdempotencyKey>> idempotency_key_of(const Request& request) {
+  TRY_ASSIGN(producer, request.number("producer"));
+  TRY_ASSIGN(sequence, request.number("sequence"));
+  if (!producer && !sequence) return std::nullopt;
+  if (!producer || !sequence) {
+    return fail(Errc::kInvalidArgument, "producer and sequence must be specified together");
+  }
+  if (request.parameter("key_field")) {
+    return fail(Errc::kInvalidArgument,
+                "key_field cannot be used with producer: all records of a request go to one shard; "
+                "use key");
+  }
+  return IdempotencyKey{.producer = ProducerId(static_cast<std::int64_t>(*producer)),
+                        .sequence = *sequence,
+                        .key = request.parameter("key")};
+}
+
+}  // namespace
+
+HandlerResult append_records(const HandlerContext& backend, Exchange& exchange) {
+  const Request& request = exchange.request();
+  const std::string stream = request.path.at(2);
+  TRY_ASSIGN(options, input_options(request));
+  TRY_ASSIGN(idempotency_key, idempotency_key_of(request));
+  TRY_ASSIGN(create, request.flag("create", true));
+  TRY_ASSIGN(tenant, writing_tenant(request));
+  // Added before splitting, so that each part of a large record leaves space for this field.
+  if (tenant) options.fields.push_back({.name = std::string(kTenantField), .value = *tenant});
+  TRY_ASSIGN(records,
+             backend.parse_body([&] { return read_body(request, options, backend.memory); }));
+  for (Record& record : records) {
+    if (tenant) set_tenant(*tenant, record);
+  }
+  TRY(backend.streams.find(stream, create, backend.client));
+  if (records.empty()) return acknowledged(0, {}, false);
+  std::uint64_t bytes = 0;
+  for (const Record& record : records) bytes += quota_bytes_of(record);
+  if (auto refusal = backend.admit_write(bytes)) return refusal;
+  if (idempotency_key) {
+    TRY_ASSIGN(ack, append_idempotent(backend.client, stream, *idempotency_key, records));
+    return acknowledged(records.size(), {position(ack.shard, ack.offset, records.size())},
+                        ack.duplicate);
+  }
+  RequestAppender run(backend.client);
+  for (const Record& record : records) run.add(stream, record);
+  const RequestAppender::Outcome outcome = run.wait();
+  if (outcome.error) {
+    if (outcome.error->code() == Errc::kNotFound) backend.streams.forget(stream);
+    return failed_append(*outcome.error, outcome.appended);
+  }
+  json::array positions;
+  for (const RequestAppender::Position& location : outcome.positions) {
+    positions.push_back(position(location.shard, location.offset, location.records));
+  }
+  return acknowledged(outcome.appended, std::move(positions), false);
+}
+
+HandlerResult new_producer(const HandlerContext& backend, Exchange& exchange) {
+  TRY(exchange.request().check_parameters({}));
+  wire::Request request;
+  request.mutable_init_producer();
+  TRY_ASSIGN(response, backend.client.send_request(std::move(request), std::nullopt,
+                                                   net::Retry::kIdempotent));
+  return Reply{.body =
+                   fmt::format("{{\"producer\":{}}}\n", response.init_producer().producer_id())};
+}
+
+}  // namespace lignum::server::http

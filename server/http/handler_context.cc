@@ -1,0 +1,109 @@
+#include "server/http/handler_context.h"
+
+#include <boost/json/object.hpp>
+#include <boost/json/serialize.hpp>
+#include <chrono>
+#include <cstdint>
+#include <expected>
+#include <future>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/client/admin/cluster_view.h"
+#include "net/client/asio_client.h"
+#include "net/client/client.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/base/types.h"
+#include "server/base/stream_validation.h"
+#include "server/http/authorized_client.h"
+#include "server/process/access_log.h"
+#include "server/state/shard/consumer_table.h"
+
+namespace lignum::server::http {
+
+Result<std::string> ClusterState::json(Client& client, const NodeStat& own) {
+  const MutexLock lock(mutex_);
+  const auto now = std::chrono::steady_clock::now();
+  if (!seen_.empty() && now - seen_at_ < kFreshFor) return seen_;
+  TRY_ASSIGN(members, client.members());
+  const std::vector<NodeView> nodes = query_all_nodes(members, clients_.options());
+  boost::json::object out = json_cluster(nodes, groups_of(nodes));
+  out["cluster"] = own.cluster_id;
+  out["node"] = own.node.value();
+  out["version"] = own.version;
+  seen_ = boost::json::serialize(out) + "\n";
+  seen_at_ = std::chrono::steady_clock::now();
+  return seen_;
+}
+
+bool ConsumerLags::in_use() const { return router_.table()->find(kConsumersStream) != nullptr; }
+
+ConsumerLags::Groups ConsumerLags::groups() {
+  const MutexLock lock(mutex_);
+  if (std::chrono::steady_clock::now() < fresh_until_) return seen_;
+  seen_ = nullptr;
+  ClientOptions options = clients_.options();
+  options.request_timeout = kTimeout;
+  net::AsioClient client(std::move(options));
+  if (client.start()) {
+    // The list takes several rounds of requests, and each has its own time limit.
+    auto requested =
+        std::async(std::launch::async, [&client] { return client.list_consumers({}); });
+    if (requested.wait_for(kTimeout) != std::future_status::ready) client.cancel();
+    if (auto listed = requested.get(); listed && !listed->missing) {
+      seen_ = std::make_shared<const std::vector<ConsumerGroup>>(std::move(listed->groups));
+    }
+  }
+  fresh_until_ = std::chrono::steady_clock::now() + kFreshFor;
+  return seen_;
+}
+
+Result<KnownStream> KnownStreams::find(const std::string& name, bool create,
+                                       AuthorizedClient& client) {
+  TRY(client.check_append(name));
+  {
+    const MutexLock lock(mutex_);
+    const auto known = streams_.find(name);
+    if (known != streams_.end()) return known->second;
+  }
+  auto described = client.describe_stream(name);
+  if (!described && described.error().code() == Errc::kNotFound && create) {
+    described = client.create_stream(name, {});
+    if (described) log_.note(client.caller(), {.action = "create stream", .name = name});
+    // Another request has created it with other settings meanwhile.
+    const bool exists = !described && described.error().code() == Errc::kAlreadyExists;
+    if (exists) described = client.describe_stream(name);
+  }
+  if (!described) return std::unexpected(described.error());
+  const KnownStream stream{.id = described->id,
+                           .shards = static_cast<std::uint32_t>(described->shards.size())};
+  const MutexLock lock(mutex_);
+  if (streams_.size() < kStreamsMax) streams_.insert_or_assign(name, stream);
+  return stream;
+}
+
+void KnownStreams::forget(const std::string& name) {
+  const MutexLock lock(mutex_);
+  streams_.erase(name);
+}
+
+std::optional<RecentLines::Position> RecentLines::find(StreamId stream, std::uint64_t fingerprint) {
+  const MutexLock lock(mutex_);
+  for (const Lines* const lines : {&newer_, &older_}) {
+    const auto found = lines->find({stream, fingerprint});
+    if (found != lines->end()) return found->second;
+  }
+  return std::nullopt;
+}
+
+void RecentLines::add(std::uint64_t fingerprint, const Position& position) {
+  const MutexLock lock(mutex_);
+  if (newer_.size() >= kLinesMax) older_ = std::exchange(newer_, {});
+  newer_.insert_or_assign({position.stream, fingerprint}, position);
+}
+
+}  // namespace lignum::server::http

@@ -1,0 +1,213 @@
+#pragma once
+
+// State and services shared by all HTTP request handlers. Each handler receives a HandlerContext,
+// through which it reaches the cluster and the node's caches. The internal clients are instances of
+// the client library (net/client/client.h) that run inside the node. A Caller holds the address and
+// credentials of a request's sender, and a user is the account that the sender has logged in to. A
+// stream is a named log and a shard one of its parts, like Kafka's topic and partition.
+
+#include <atomic>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/proto/client.pb.h"
+#include "net/wire/memory_meter.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/base/types.h"
+#include "server/access/caller.h"
+#include "server/group/router.h"
+#include "server/http/authenticator.h"
+#include "server/http/authorized_client.h"
+#include "server/http/exchange.h"
+#include "server/process/access_log.h"
+#include "server/process/internal_client.h"
+#include "server/process/latencies.h"
+
+namespace lignum::server::http {
+
+// Caches the status of all nodes as JSON. Many browsers may poll it, so the nodes are queried at
+// most once per second. Thread-safe.
+class ClusterState {
+ public:
+  // `clients` must outlive this object.
+  explicit ClusterState(const InternalClients& clients) : clients_(clients) {}
+
+  // Returns the status of all nodes. Blocks for up to two seconds for each unresponsive node.
+  // `client` acts for the requesting user, and `own` is the status of this node.
+  [[nodiscard]] Result<std::string> json(Client& client, const NodeStat& own) EXCLUDES(mutex_);
+
+ private:
+  static constexpr std::chrono::seconds kFreshFor{1};
+
+  const InternalClients& clients_;
+  Mutex mutex_;
+  std::string seen_ GUARDED_BY(mutex_);
+  std::chrono::steady_clock::time_point seen_at_ GUARDED_BY(mutex_);
+};
+
+// Caches all consumer groups and their lag for the metrics. The nodes are queried at most once per
+// kFreshFor. Thread-safe.
+class ConsumerLags {
+ public:
+  using Groups = std::shared_ptr<const std::vector<ConsumerGroup>>;
+
+  // `router` and `clients` must outlive this object.
+  ConsumerLags(const Router& router, const InternalClients& clients)
+      : router_(router), clients_(clients) {}
+
+  // False until the cluster has had a consumer group. Contacts no other node.
+  [[nodiscard]] bool in_use() const;
+  // Returns the consumer groups, or null if they cannot be listed within kTimeout. May block for
+  // that long. Does not check permissions.
+  [[nodiscard]] Groups groups() EXCLUDES(mutex_);
+
+ private:
+  static constexpr std::chrono::seconds kFreshFor{5};
+  static constexpr std::chrono::seconds kTimeout{2};
+
+  const Router& router_;
+  const InternalClients& clients_;
+  Mutex mutex_;
+  Groups seen_ GUARDED_BY(mutex_);
+  std::chrono::steady_clock::time_point fresh_until_ GUARDED_BY(mutex_);
+};
+
+// An existing stream and its number of shards.
+struct KnownStream {
+  StreamId id;
+  std::uint32_t shards = 0;
+};
+
+// Creates streams on their first append, logs the user responsible, and caches which streams exist.
+// Shared by all users; thread-safe.
+class KnownStreams {
+ public:
+  explicit KnownStreams(AccessLog& log) : log_(log) {}
+
+  // Returns the stream, or an error if the user of `client` may not append to it. A missing stream
+  // is created with the default settings if `create` is true; otherwise the call fails with
+  // kNotFound.
+  [[nodiscard]] Result<KnownStream> find(const std::string& name, bool create,
+                                         AuthorizedClient& client) EXCLUDES(mutex_);
+  // Evicts a stream that an append has found to be deleted.
+  void forget(const std::string& name) EXCLUDES(mutex_);
+
+ private:
+  // The cache capacity. Further streams are looked up on every request.
+  static constexpr std::size_t kStreamsMax = 10'000;
+
+  AccessLog& log_;
+  Mutex mutex_;
+  std::map<std::string, KnownStream, std::less<>> streams_ GUARDED_BY(mutex_);
+};
+
+// Caches the positions of the lines that this node has most recently appended for Loki clients.
+//
+// These clients rely on Loki storing a line with the same labels, time and text only once: an agent
+// that was killed rereads the end of its files and sends it together with new lines. Such a request
+// is not an exact retry, so the deduplication of whole batches by their content (ContentAppend)
+// does not detect the repeated lines. The cache is local to this node and is lost on restart.
+//
+// Thread-safe.
+class RecentLines {
+ public:
+  struct Position {
+    StreamId stream;
+    ShardNumber shard;
+    // The offset of the batch that contains the line.
+    Offset offset;
+  };
+
+  // The cache has a newer and an older generation. When the newer one reaches this many lines, it
+  // replaces the older one, whose lines are forgotten.
+  static constexpr std::size_t kLinesMax = 100'000;
+
+  // Returns where the line was appended, or nullopt if it is not cached. `fingerprint` is a hash of
+  // the line, its labels and its time. A writer can craft a line for any hash, so a line of one
+  // stream must never match a line of another.
+  [[nodiscard]] std::optional<Position> find(StreamId stream, std::uint64_t fingerprint)
+      EXCLUDES(mutex_);
+  void add(std::uint64_t fingerprint, const Position& position) EXCLUDES(mutex_);
+
+ private:
+  using Lines = std::map<std::pair<StreamId, std::uint64_t>, Position>;
+
+  Mutex mutex_;
+  Lines newer_ GUARDED_BY(mutex_);
+  Lines older_ GUARDED_BY(mutex_);
+};
+
+// Counts the writes that this node has rejected, for the metrics. Thread-safe.
+struct Rejections {
+  // These count records in Loki and OTLP requests. A record is forbidden if the user may not write
+  // to its stream, and invalid if it is malformed or its stream cannot be created.
+  std::atomic<std::uint64_t> forbidden_records = 0;
+  std::atomic<std::uint64_t> invalid_records = 0;
+  // Requests from users above their write quota.
+  std::atomic<std::uint64_t> rate_limited_requests = 0;
+};
+
+// The dependencies of one request's handler.
+struct HandlerContext {
+  // A cluster client that bootstraps from this node, so every node serves every stream and requests
+  // survive leader changes. It has the permissions of the request's sender.
+  AuthorizedClient& client;
+  KnownStreams& streams;
+  RecentLines& recent_lines;
+  ClusterState& cluster;
+  ConsumerLags& consumers;
+  // Sends a request to the local node on behalf of the given Caller, which may be the node itself
+  // (Caller::kNode). Blocks briefly.
+  std::function<wire::Response(const Caller&, wire::Request)> call_node;
+  const Authenticator& authenticator;
+  const Latencies& latencies;
+  // The handlers log administrative changes here, because the rest of the node sees only the
+  // internal client, not the request's sender.
+  AccessLog& log;
+  // Returns the number of open HTTP connections.
+  std::function<std::size_t()> connections;
+  // Tracks the request's memory. The handler charges everything that it decodes and collects.
+  net::MemoryMeter& memory;
+  // Call this after `memory` has failed with kOverloaded and the handler has freed what it can.
+  // Blocks until the request's memory reservation is large enough for another attempt; fails with
+  // kOverloaded on timeout.
+  std::function<Result<void>()> wait_for_memory;
+  // Counts `bytes`, the size of the request's decoded records, against the user's write quota, and
+  // blocks until the quota allows them. Call it once, before the first append. Returns nullopt if
+  // the write may proceed, and otherwise the HTTP reply that refuses it.
+  std::function<std::optional<Reply>(std::uint64_t bytes)> admit_write;
+  Rejections& rejections;
+
+  // Returns the result of `parse`, which decodes the records of the body. If memory is short, waits
+  // and parses again, so that a burst of writes is delayed rather than refused.
+  template <class Parse>
+  [[nodiscard]] auto parse_body(const Parse& parse) const -> decltype(parse()) {
+    const std::size_t before = memory.used();
+    while (true) {
+      auto parsed = parse();
+      if (!parsed) memory.remove(memory.used() - before);
+      memory.trim();
+      if (parsed || parsed.error().code() != Errc::kOverloaded) return parsed;
+      TRY(wait_for_memory());
+    }
+  }
+
+  // Returns the status of this node.
+  [[nodiscard]] wire::StatReply stat(const Caller& caller) const {
+    wire::Request request;
+    request.mutable_stat();
+    return call_node(caller, std::move(request)).stat();
+  }
+};
+
+}  // namespace lignum::server::http

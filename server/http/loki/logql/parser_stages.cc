@@ -1,0 +1,470 @@
+#include "server/http/loki/logql/parser_stages.h"
+
+#include <fmt/format.h>
+#include <re2/re2.h>
+#include <re2/stringpiece.h>
+
+#include <algorithm>
+#include <charconv>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <ranges>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include "net/wire/memory_meter.h"
+#include "raft/base/error.h"
+#include "server/http/loki/logql/filter.h"
+#include "server/http/loki/logql/labels.h"
+#include "server/http/loki/logql/lexer.h"
+#include "server/http/loki/logql/stages.h"
+#include "storage/query/match_cancellation.h"
+#include "storage/query/unicode.h"
+#include "storage/text/encoding.h"
+
+namespace lignum::server::http {
+
+namespace {
+
+constexpr std::size_t kNone = std::string_view::npos;
+
+void skip_space(std::string_view& text) { text = strip_left(text); }
+
+// Removes `c`, and the space before it, if it is next.
+bool skip(std::string_view& text, char c) {
+  skip_space(text);
+  if (!text.starts_with(c)) return false;
+  text.remove_prefix(1);
+  return true;
+}
+
+std::string_view take_front(std::string_view& text, std::size_t bytes) {
+  const std::string_view front = text.substr(0, bytes);
+  text.remove_prefix(front.size());
+  return front;
+}
+
+// ---------------------------------------------------------------- strings of JSON and logfmt
+
+// The length of the string at the front of `text`, with its quotes. kNone if it has no end.
+std::size_t string_length(std::string_view text) {
+  for (std::size_t at = 1; at < text.size(); at += text[at] == '\\' ? 2 : 1) {
+    if (text[at] == '"') return at + 1;
+  }
+  return kNone;
+}
+
+// The four digits after \u.
+std::optional<std::uint32_t> take_code_unit(std::string_view& text) {
+  const std::string_view digits = take_front(text, 4);
+  std::uint32_t code = 0;
+  const auto read = std::from_chars(digits.data(), digits.data() + digits.size(), code, 16);
+  return read.ptr - digits.data() == 4 ? std::optional(code) : std::nullopt;
+}
+
+// What follows \u, including the second half of a surrogate pair.
+std::optional<std::uint32_t> take_code_point(std::string_view& text) {
+  const auto high = take_code_unit(text);
+  if (!high || *high < 0xD800U || *high > 0xDFFFU) return high;
+  const auto low = take_front(text, 2) == "\\u" ? take_code_unit(text) : std::nullopt;
+  if (*high >= 0xDC00U || !low || *low < 0xDC00U || *low > 0xDFFFU) return std::nullopt;
+  return 0x10000U + ((*high - 0xD800U) << 10U) + (*low - 0xDC00U);
+}
+
+// The characters of a whole string in quotes. Nothing if it has an invalid escape.
+std::optional<std::string> unquoted(std::string_view text) {
+  constexpr std::string_view kLetters = "bfnrt\"\\/'";
+  constexpr std::string_view kMeanings = "\b\f\n\r\t\"\\/'";
+  text = text.substr(1, text.size() - 2);
+  std::string out;
+  while (true) {
+    out += take_front(text, text.find('\\'));
+    if (text.empty()) return out;
+    const char escape = take_front(text, 2).back();
+    if (const std::size_t letter = kLetters.find(escape); letter != kNone) {
+      out += kMeanings[letter];
+      continue;
+    }
+    const auto code = escape == 'u' ? take_code_point(text) : std::nullopt;
+    if (!code) return std::nullopt;
+    query::append_character(static_cast<std::int32_t>(*code), out);
+  }
+}
+
+// ---------------------------------------------------------------- JSON
+//
+// A validating parser would lose the members of a truncated line, and all of a line with text after
+// the object. Loki extracts both.
+
+// The length of the object or array at the front of `text`. kNone if it has no end.
+std::size_t container_length(std::string_view text) {
+  std::size_t depth = 0;
+  for (std::size_t at = 0; at < text.size(); ++at) {
+    const char c = text[at];
+    if (c == '"') {
+      const std::size_t length = string_length(text.substr(at));
+      if (length == kNone) break;
+      at += length - 1;
+    } else if (c == '{' || c == '[') {
+      ++depth;
+    } else if ((c == '}' || c == ']') && --depth == 0) {
+      return at + 1;
+    }
+  }
+  return kNone;
+}
+
+// Removes the next value and returns it as it is written. Empty if none is next.
+std::string_view take_value(std::string_view& text) {
+  skip_space(text);
+  if (text.starts_with('"') || text.starts_with('{') || text.starts_with('[')) {
+    const std::size_t length = text.starts_with('"') ? string_length(text) : container_length(text);
+    return length == kNone ? std::string_view() : take_front(text, length);
+  }
+  const std::string_view word = take_front(text, text.find_first_of(" \t\r\n,}]"));
+  const bool valid =
+      word == "true" || word == "false" || word == "null" || word.find_first_of("-0123456789") == 0;
+  return valid ? word : std::string_view();
+}
+
+// A string without quotes and escapes; another value as it is written.
+std::string value_text(std::string_view written) {
+  if (written.starts_with('"')) return unquoted(written).value_or("");
+  return std::string(written == "null" ? "" : written);
+}
+
+// Visits the members of the object at the front of `text` until `visit` returns false. Returns true
+// if it reached the end of a well-formed object.
+using MemberVisitor = std::function<bool(std::string_view name, std::string_view written)>;
+bool visit_members(std::string_view text, const MemberVisitor& visit) {
+  if (!skip(text, '{')) return false;
+  while (!skip(text, '}')) {
+    const std::string_view quoted = take_value(text);
+    const auto name = quoted.starts_with('"') ? unquoted(quoted) : std::nullopt;
+    if (!name || !skip(text, ':')) return false;
+    const std::string_view value = take_value(text);
+    if (value.empty() || !visit(*name, value)) return false;
+    if (!skip(text, ',') && !text.starts_with('}')) return false;
+  }
+  return true;
+}
+
+constexpr std::size_t kJsonDepthMax = 100;
+
+void set_json_error(LokiLabels& labels) {
+  labels.set_error(
+      "JSONParserErr",
+      fmt::format("the line is not a JSON object of at most {} levels", kJsonDepthMax));
+}
+
+bool add_members(std::string_view object, const std::string& outer, std::size_t depth,
+                 LokiLabels& labels) {
+  if (depth == kJsonDepthMax) return false;
+  return visit_members(object, [&](std::string_view member, std::string_view written) {
+    member = strip(member);
+    const std::string path =
+        outer + (outer.empty() || member.empty() ? "" : "_") + std::string(member);
+    // The enclosing objects have their paths, too.
+    if (!labels.reserve((depth + 2) * path.size())) return false;
+    if (written.starts_with('{')) return add_members(written, path, depth + 1, labels);
+    if (!path.empty() && !written.starts_with('[') && written != "null") {
+      labels.set_extracted(label_name(path), value_text(written));
+    }
+    return true;
+  });
+}
+
+// A member, or an element of an array.
+struct Step {
+  std::string member = {};
+  std::optional<std::size_t> index = std::nullopt;
+};
+
+// What follows a '['.
+std::optional<Step> take_index(LogqlLexer& in) {
+  std::optional<Step> step;
+  if (auto name = in.take_string()) {
+    step = {.member = *std::move(name)};
+  } else if (const std::string_view digits = in.take_number(); !digits.empty()) {
+    std::size_t index = 0;
+    const auto read = std::from_chars(digits.data(), digits.data() + digits.size(), index);
+    if (read.ec == std::errc{} && read.ptr == digits.data() + digits.size())
+      step = {.index = index};
+  }
+  return in.take("]") ? step : std::nullopt;
+}
+
+// a.b[0]["c d"]
+std::optional<std::vector<Step>> read_path(std::string_view text) {
+  std::vector<Step> steps;
+  LogqlLexer in(text);
+  while (!in.at_end()) {
+    if (in.take("[")) {
+      auto step = take_index(in);
+      if (!step) return std::nullopt;
+      steps.push_back(*std::move(step));
+      continue;
+    }
+    if (!steps.empty() && !in.take(".")) return std::nullopt;
+    const auto names = in.take_name();
+    if (!names) return std::nullopt;
+    // The lexer treats dots as part of a name.
+    for (const auto name : std::views::split(*names, '.')) {
+      steps.push_back({.member = std::string(name.begin(), name.end())});
+    }
+  }
+  return steps.empty() ? std::nullopt : std::optional(std::move(steps));
+}
+
+// Empty if there is no such value.
+std::string_view value_at(std::string_view text, const Step& step) {
+  std::string_view found;
+  if (!step.index) {
+    visit_members(text, [&](std::string_view name, std::string_view written) {
+      if (name == step.member) found = written;
+      return found.empty();
+    });
+    return found;
+  }
+  for (std::size_t i = 0; i <= *step.index; ++i) {
+    if (!skip(text, i == 0 ? '[' : ',')) return {};
+    found = take_value(text);
+  }
+  return found;
+}
+
+// Sets a label that the query names, or makes it empty if the line has no value for it.
+void set_wanted(const std::string& label, std::optional<std::string> value, LokiLabels& labels) {
+  if (value) {
+    labels.set(labels.extracted_name(label), *std::move(value));
+  } else if (labels.find(label) == nullptr) {
+    labels.set(label, "");
+  }
+}
+
+using Paths = std::vector<std::pair<std::string, std::vector<Step>>>;
+
+void add_paths(const Paths& paths, LokiRow& row) {
+  if (row.line.empty()) return;
+  if (row.line.find_first_of("{[\"") != 0) return set_json_error(row.labels);
+  for (const auto& [label, path] : paths) {
+    std::string_view value = row.line;
+    for (const Step& step : path) value = value_at(value, step);
+    set_wanted(label, value.empty() ? std::nullopt : std::optional(value_text(value)), row.labels);
+  }
+}
+
+// ---------------------------------------------------------------- logfmt
+
+struct Pair {
+  std::string_view name;
+  std::string value = {};
+};
+
+bool separates_pairs(char c) { return static_cast<unsigned char>(c) <= ' '; }
+
+std::string_view take_while(std::string_view& text, bool (*belongs)(char)) {
+  return take_front(
+      text, static_cast<std::size_t>(std::ranges::find_if_not(text, belongs) - text.begin()));
+}
+
+// The next name=value, name="value" or name. Skips a malformed pair and returns nothing.
+std::optional<Pair> take_pair(std::string_view& text) {
+  const auto is_bare = [](char c) { return !separates_pairs(c) && c != '=' && c != '"'; };
+  Pair pair{.name = take_while(text, is_bare)};
+  if (!pair.name.empty() && text.starts_with("=\"")) {
+    text.remove_prefix(1);
+    const std::size_t length = string_length(text);
+    const std::string_view quoted = take_front(text, length);
+    auto value = length == kNone ? std::nullopt : unquoted(quoted);
+    if (!value) return std::nullopt;
+    pair.value = *std::move(value);
+    return pair;
+  }
+  if (!pair.name.empty() && text.starts_with('=')) {
+    text.remove_prefix(1);
+    pair.value = take_while(text, is_bare);
+  }
+  const std::string_view rest = take_while(text, [](char c) { return !separates_pairs(c); });
+  return rest.empty() ? std::optional(std::move(pair)) : std::nullopt;
+}
+
+void add_pairs(const Wanted& wanted, LogfmtRules rules, LokiRow& row) {
+  for (const auto& [label, name] : wanted) set_wanted(label, std::nullopt, row.labels);
+  std::string_view rest = row.line;
+  while (true) {
+    take_while(rest, separates_pairs);
+    if (rest.empty()) return;
+    const std::size_t position = row.line.size() - rest.size() + 1;
+    auto pair = take_pair(rest);
+    if (!pair && rules.strict) {
+      return row.labels.set_error("LogfmtParserErr",
+                                  fmt::format("malformed logfmt pair at byte {}", position));
+    }
+    if (!pair) continue;
+    std::string name = label_name(pair->name);
+    for (const auto& [label, source] : wanted) {
+      if (source == name) set_wanted(label, pair->value, row.labels);
+    }
+    if (wanted.empty() && (rules.keep_empty || !pair->value.empty())) {
+      row.labels.set_extracted(std::move(name), std::move(pair->value));
+    }
+  }
+}
+
+// ---------------------------------------------------------------- patterns
+
+PatternPart take_part(std::string_view& pattern) {
+  PatternPart part;
+  while (!pattern.empty()) {
+    const std::size_t end = pattern.starts_with('<') ? pattern.find('>') : kNone;
+    const std::string_view name = end == kNone ? std::string_view() : pattern.substr(1, end - 1);
+    if (!name.empty() && label_name(name) == name) {
+      part.name = name;
+      pattern.remove_prefix(end + 1);
+      return part;
+    }
+    part.text += take_front(pattern, 1);
+  }
+  return part;
+}
+
+void find_parts(std::span<const PatternPart> parts, LokiRow& row) {
+  std::string_view rest(row.line);
+  if (rest.empty() || !rest.starts_with(parts.front().text)) return;
+  rest.remove_prefix(parts.front().text.size());
+  for (std::size_t i = 0; i + 1 < parts.size(); ++i) {
+    const std::string_view next = parts[i + 1].text;
+    const std::size_t end = next.empty() ? kNone : rest.find(next);
+    if (parts[i].finds_label())
+      row.labels.set_extracted(parts[i].name, std::string(rest.substr(0, end)));
+    // A line that ends early has fewer labels.
+    if (end == kNone) return;
+    rest.remove_prefix(end + next.size());
+  }
+}
+
+}  // namespace
+
+Result<LokiStage> json_stage(const Wanted& wanted) {
+  Paths paths;
+  for (const auto& [label, text] : wanted) {
+    auto path = read_path(text);
+    if (!path) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("'{}' is not a path such as user.ids[0]", text));
+    }
+    paths.emplace_back(label, *std::move(path));
+  }
+  return LokiStage{.run = [paths = std::move(paths)](LokiRow& row) {
+    if (!paths.empty()) {
+      add_paths(paths, row);
+    } else if (!add_members(row.line, "", 0, row.labels)) {
+      set_json_error(row.labels);
+    }
+    return true;
+  }};
+}
+
+LokiStage logfmt_stage(Wanted wanted, LogfmtRules rules) {
+  for (auto& [label, source] : wanted) source = label_name(source);
+  return {.run = [wanted = std::move(wanted), rules](LokiRow& row) {
+    add_pairs(wanted, rules, row);
+    return true;
+  }};
+}
+
+Result<std::vector<PatternPart>> split_pattern(std::string_view pattern) {
+  std::vector<PatternPart> parts = {take_part(pattern)};
+  while (!parts.back().name.empty()) {
+    parts.push_back(take_part(pattern));
+    if (parts.back().text.empty() && !parts.back().name.empty()) {
+      return fail(Errc::kInvalidArgument, "there must be text between two captures of a pattern");
+    }
+  }
+  return parts;
+}
+
+Result<LokiStage> pattern_stage(std::string_view pattern) {
+  TRY_ASSIGN(parts, split_pattern(pattern));
+  std::set<std::string> names;
+  for (const PatternPart& part : parts) {
+    if (part.finds_label() && !names.insert(part.name).second) {
+      return fail(Errc::kInvalidArgument, fmt::format("the pattern has <{}> twice", part.name));
+    }
+  }
+  if (names.empty()) {
+    return fail(Errc::kInvalidArgument, "a pattern needs a name, as in \"<ip> <_>\"");
+  }
+  return LokiStage{.run = [parts = std::move(parts)](LokiRow& row) {
+    find_parts(parts, row);
+    return true;
+  }};
+}
+
+Result<LokiStage> regexp_stage(std::string_view expression, net::MemoryMeter& memory) {
+  // Go also reads (?<name>...), which RE2 does only since 2023.
+  std::string portable(expression);
+  static const re2::RE2 kShortGroup(R"(((?:^|[^\\])(?:\\\\)*\(\?)(<\w))");
+  re2::RE2::GlobalReplace(&portable, kShortGroup, "\\1P\\2");
+  TRY_ASSIGN(pattern, compile_regex(portable, memory));
+  const std::size_t names = pattern->NamedCapturingGroups().size();
+  if (names == 0 || names != pattern->CapturingGroupNames().size()) {
+    return fail(Errc::kInvalidArgument,
+                "the expression needs groups with distinct names, as in (?P<status>\\d+)");
+  }
+  return LokiStage{.run = [pattern](LokiRow& row) {
+    std::vector<re2::StringPiece> groups(
+        static_cast<std::size_t>(pattern->NumberOfCapturingGroups()) + 1);
+    if (!query::may_capture(*pattern, row.line.size())) return false;
+    if (!pattern->Match(row.line, 0, row.line.size(), re2::RE2::UNANCHORED, groups.data(),
+                        static_cast<int>(groups.size()))) {
+      return true;
+    }
+    for (const auto& [number, name] : pattern->CapturingGroupNames()) {
+      const re2::StringPiece& group = groups.at(static_cast<std::size_t>(number));
+      row.labels.set_extracted(label_name(name), std::string(group.begin(), group.end()));
+    }
+    return true;
+  }};
+}
+
+LokiStage unpack_stage() {
+  const auto unpack = [](LokiRow& row) {
+    std::optional<std::string> entry;
+    Wanted found;
+    const bool valid = visit_members(row.line, [&](std::string_view name, std::string_view value) {
+      if (!value.starts_with('"')) return true;
+      if (name == "_entry") {
+        entry = value_text(value);
+      } else {
+        found.emplace_back(label_name(name), value_text(value));
+      }
+      return row.labels.reserve(found.capacity() * sizeof(Wanted::value_type)).has_value();
+    });
+    if (!valid && !row.line.empty()) set_json_error(row.labels);
+    // Another JSON object was not packed, and stays as it is.
+    if (!valid || !entry) return true;
+    for (auto& [name, value] : found) row.labels.set_extracted(std::move(name), std::move(value));
+    row.line = *std::move(entry);
+    return true;
+  };
+  return {.run = unpack, .changes_line = true};
+}
+
+std::string not_measurable(const LokiLabel& label, LogqlUnit unit) {
+  constexpr std::size_t kShownMax = 100;
+  std::string_view expected = unit == LogqlUnit::kSeconds ? "a duration" : "a number";
+  if (unit == LogqlUnit::kBytes) expected = "a size";
+  return fmt::format("{}=\"{}{}\" is not {}", label.name, label.value.substr(0, kShownMax),
+                     label.value.size() > kShownMax ? "..." : "", expected);
+}
+
+}  // namespace lignum::server::http

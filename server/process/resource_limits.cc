@@ -1,0 +1,293 @@
+#include "server/process/resource_limits.h"
+
+#include <fmt/format.h>
+#include <malloc.h>
+#include <pwd.h>
+#include <sys/resource.h>
+#include <sys/types.h>
+#include <unistd.h>
+#include <ctime>
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <filesystem>
+#include <fstream>
+#include <limits>
+#include <map>
+#include <optional>
+#include <sstream>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <thread>
+#include <utility>
+
+#include "net/wire/resource_budget.h"
+#include "net/wire/unauthenticated_limits.h"
+#include "raft/base/time.h"
+#include "server/base/env.h"
+#include "server/process/logging.h"
+#include "server/settings/options.h"
+#include "server/state/shard/consumer_table.h"
+#include "storage/text/units.h"
+
+namespace lignum::server {
+
+std::uint64_t resident_bytes() {
+  std::ifstream statm("/proc/self/statm");
+  std::uint64_t total = 0;
+  std::uint64_t resident = 0;
+  if (!(statm >> total >> resident)) return 0;
+  return resident * static_cast<std::uint64_t>(::sysconf(_SC_PAGESIZE));
+}
+
+std::pair<std::uint64_t, std::uint64_t> disk_use(const std::string& path) {
+  std::error_code failed;
+  const std::filesystem::space_info space = std::filesystem::space(path, failed);
+  if (failed) return {};
+  const std::uint64_t used = space.capacity - space.free;
+  return {used, used + space.available};
+}
+
+Duration process_cpu_time() {
+  rusage usage{};
+  if (::getrusage(RUSAGE_SELF, &usage) != 0) return Duration::zero();
+  return (usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) * kSecond +
+         Duration(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec);
+}
+
+Duration thread_cpu_time() {
+  timespec time{};
+  // NOLINTNEXTLINE(misc-include-cleaner): POSIX declares both in <time.h>
+  if (::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time) != 0) return Duration::zero();
+  return time.tv_sec * kSecond + Duration(time.tv_nsec / 1000);
+}
+
+std::string user_name() {
+  const uid_t user = ::geteuid();
+  // Called only after a failed start, by one thread.
+  const passwd* const entry = ::getpwuid(user);  // NOLINT(concurrency-mt-unsafe)
+  return entry == nullptr ? std::to_string(user) : entry->pw_name;
+}
+
+std::string absolute_path(const std::string& path) {
+  std::error_code error;
+  std::filesystem::path absolute = std::filesystem::absolute(path, error).lexically_normal();
+  if (error) return path;
+  // Strip a trailing slash, as in "data/".
+  if (!absolute.has_filename()) absolute = absolute.parent_path();
+  return absolute;
+}
+
+FileLimit raise_file_limit() {
+  rlimit limit{};
+  if (::getrlimit(RLIMIT_NOFILE, &limit) != 0) return {};
+  const std::uint64_t before = limit.rlim_cur;
+  if (limit.rlim_cur < limit.rlim_max) {
+    limit.rlim_cur = limit.rlim_max;
+    // On failure, the previous limit remains.
+    if (::setrlimit(RLIMIT_NOFILE, &limit) != 0) return {.before = before, .now = before};
+  }
+  return {.before = before, .now = limit.rlim_cur};
+}
+
+std::size_t connections_within(std::uint64_t files, std::size_t wanted) {
+  if (files == 0) return wanted;
+  const std::uint64_t retained = std::min<std::uint64_t>(kReservedFiles, files / 2);
+  return std::min<std::uint64_t>(wanted, files - retained);
+}
+
+namespace {
+
+namespace fs = std::filesystem;
+
+// Per group.
+constexpr std::uint64_t kCacheMin = std::uint64_t{64} << 10;
+constexpr std::uint64_t kCacheMax = std::uint64_t{8} << 20;
+// With these, a batch of the largest size always fits.
+constexpr std::uint64_t kCallersMin = std::uint64_t{30} << 20;
+constexpr std::uint64_t kInternalMin = std::uint64_t{18} << 20;
+// One decompressed batch.
+constexpr std::uint64_t kScratchMin = std::uint64_t{16} << 20;
+// Each malloc arena retains some freed memory.
+constexpr int kArenasMax = 4;
+// Every read and batch allocates and frees megabytes. Getting them from the kernel each time
+// reduced the throughput of reads from the page cache by 40%. A small container cannot retain as
+// much.
+constexpr std::uint64_t kMallocRetainedMin = std::uint64_t{256} << 10;
+constexpr std::uint64_t kMallocRetainedMax = std::uint64_t{8} << 20;
+constexpr std::uint64_t kNoLimit = std::numeric_limits<std::uint64_t>::max();
+
+// Reads a file that holds one number. A missing file or "max" means no limit.
+std::uint64_t read_limit(const fs::path& file) {
+  std::ifstream in(file);
+  std::uint64_t bytes = 0;
+  return in >> bytes ? bytes : kNoLimit;
+}
+
+// The path of this process in the hierarchy that has the controller "memory", by version.
+std::map<int, std::string> own_groups(const fs::path& root) {
+  std::map<int, std::string> groups;
+  std::ifstream in(root / "proc/self/cgroup");
+  for (std::string line; std::getline(in, line);) {
+    // number:controllers:path
+    const auto first = line.find(':');
+    const auto second = line.find(':', first + 1);
+    if (second == std::string::npos) continue;
+    const std::string controllers = "," + line.substr(first + 1, second - first - 1) + ",";
+    if (controllers == ",,") groups[2] = line.substr(second + 1);
+    if (controllers.contains(",memory,")) groups[1] = line.substr(second + 1);
+  }
+  return groups;
+}
+
+// Returns the lowest limit from the cgroup at `path` up to the root of `mount_point`.
+std::uint64_t lowest_limit(const fs::path& mount_point, const fs::path& path) {
+  constexpr std::array<std::string_view, 3> kFiles = {"memory.max", "memory.high",
+                                                      "memory.limit_in_bytes"};
+  std::uint64_t lowest = kNoLimit;
+  for (fs::path at = path;; at = at.parent_path()) {
+    for (const std::string_view file : kFiles) {
+      lowest = std::min(lowest, read_limit(mount_point / at / file));
+    }
+    if (at.empty()) return lowest;
+  }
+}
+
+std::uint64_t machine_bytes(const fs::path& root) {
+  std::ifstream in(root / "proc/meminfo");
+  std::string name;
+  std::uint64_t kilobytes = 0;
+  return in >> name >> kilobytes && name == "MemTotal:" ? kilobytes * 1024 : kNoLimit;
+}
+
+net::Budgets make_budgets(const MemoryPlan& plan, std::uint64_t files,
+                          std::size_t connections_max) {
+  // Login slots and authenticated connections share the files that storage does not need.
+  const std::size_t sockets = connections_within(files, SIZE_MAX / 2);
+  const std::size_t slots =
+      std::clamp<std::size_t>(sockets / 4, 1, net::LoginSlots::Options().slots);
+  // One user gets half of the pool.
+  const std::size_t connections = std::min(2 * connections_max, sockets - slots);
+  const std::size_t cores = std::thread::hardware_concurrency();
+  return {.memory = net::Budget(
+              {.name = "memory", .units = plan.callers, .bytes = true, .setting = "limits.memory"}),
+          .internal_memory = net::Budget({.name = "internal memory",
+                                          .units = plan.internal,
+                                          .bytes = true,
+                                          .setting = "limits.memory"}),
+          .workers = net::Budget({.name = "HTTP worker", .units = 256}),
+          .follows = net::Budget({.name = "live tail", .units = 256}),
+          .searches = net::Budget({.name = "search", .units = std::max<std::size_t>(2 * cores, 8)}),
+          .connections = net::Budget(
+              {.name = "connection", .units = connections, .setting = "limits.connections"}),
+          .logins = net::LoginSlots({.slots = slots, .bytes = plan.logins})};
+}
+
+}  // namespace
+
+MemoryPlan plan_memory(std::optional<std::uint64_t> requested, std::uint64_t limit,
+                       std::uint32_t groups) {
+  MemoryPlan plan;
+  if (requested) {
+    plan.total = *requested;
+  } else if (limit != 0) {
+    plan.total = std::min(MemoryPlan::kDefault, limit / 4 * 3);
+  }
+  const std::uint64_t caches = plan.total / 8;
+  plan.cache = std::clamp<std::uint64_t>(caches / (groups + 1), kCacheMin, kCacheMax);
+  plan.search_index = plan.total / 8;
+  plan.logins = std::min<std::uint64_t>(plan.total / 16, net::LoginSlots::Options().bytes);
+  const std::uint64_t scratch = std::max(plan.total / 16, kScratchMin);
+  const std::uint64_t reserved =
+      MemoryPlan::kFixed + scratch + plan.cache * (groups + 1) + plan.search_index + plan.logins;
+  const std::uint64_t rest = plan.total - std::min(plan.total, reserved);
+  plan.internal = std::max(rest / 8, kInternalMin);
+  plan.callers = std::max(rest - std::min<std::uint64_t>(rest, plan.internal), kCallersMin);
+  plan.planned = reserved + plan.internal + plan.callers;
+  // Each is an eighth of the total if this node has all shards.
+  plan.consumer_shard = plan.total / 8 / kConsumersShards;
+  plan.consumer_members = plan.total / 8 / std::clamp(groups, 1U, kConsumersShards);
+  plan.retained =
+      std::clamp<std::uint64_t>(plan.total / 64, kMallocRetainedMin, kMallocRetainedMax);
+  return plan;
+}
+
+void tune_malloc(const MemoryPlan& plan) {
+  ::mallopt(M_MMAP_THRESHOLD, static_cast<int>(plan.retained));
+  ::mallopt(M_TRIM_THRESHOLD, static_cast<int>(plan.retained));
+  ::mallopt(M_ARENA_MAX, kArenasMax);
+}
+
+void trim_malloc(const MemoryPlan& plan) {
+  const std::size_t free = ::mallinfo2().fordblks;
+  if (free > static_cast<std::size_t>(kArenasMax) * plan.retained) ::malloc_trim(0);
+}
+
+std::uint64_t memory_limit(const std::filesystem::path& root) {
+  std::uint64_t lowest = machine_bytes(root);
+  const std::map<int, std::string> groups = own_groups(root);
+  std::ifstream in(root / "proc/self/mountinfo");
+  for (std::string line; std::getline(in, line);) {
+    // id parent device root mount-point options ... - type source options
+    const auto dash = line.find(" - ");
+    if (dash == std::string::npos) continue;
+    std::istringstream front(line.substr(0, dash));
+    std::istringstream back(line.substr(dash + 3));
+    std::string skipped;
+    std::string top;
+    std::string mount_point;
+    std::string type;
+    if (!(front >> skipped >> skipped >> skipped >> top >> mount_point) || !(back >> type))
+      continue;
+    const auto own = groups.find(type == "cgroup2" ? 2 : type == "cgroup" ? 1 : 0);
+    if (own == groups.end()) continue;
+    // A container may see only its own part of the hierarchy, under its name outside.
+    const fs::path below = fs::path(own->second).lexically_relative(top);
+    const bool inside = !below.empty() && *below.begin() != "..";
+    lowest = std::min(lowest, lowest_limit(root / fs::path(mount_point).relative_path(),
+                                           inside && below != "." ? below : fs::path()));
+  }
+  return lowest == kNoLimit ? 0 : lowest;
+}
+
+Resources::Resources(const Options& options, Logging& logging)
+    : files_(raise_file_limit().now),
+      connections_(connections_within(files_, options.connections_max)),
+      memory_(plan_memory(options.memory_max, memory_limit(), options.groups)),
+      budgets_(make_budgets(memory_, files_, options.connections_max)) {
+  const std::size_t wanted = options.connections_max + kReservedFiles;
+  if (files_ < wanted) {
+    logging.write(Severity::kWarn,
+                  fmt::format("the open file limit is {}, but {} connections and the log may need "
+                              "{}: raise LimitNOFILE= of the service, or 'ulimit -Hn'. Until then "
+                              "at most {} connections are accepted",
+                              files_, options.connections_max, wanted, connections_));
+  }
+  const std::uint64_t limit = memory_limit();
+  const std::optional<std::uint64_t>& requested = options.memory_max;
+  tune_malloc(memory_);
+  if (memory_.planned > memory_.total) {
+    logging.write(
+        Severity::kWarn,
+        fmt::format(
+            "limits.memory is {}, but under load this node may need {} MiB: raise limits.memory",
+            exact_size(memory_.total), (memory_.planned >> 20) + 1));
+  }
+  if (requested && limit != 0 && *requested > limit) {
+    logging.write(Severity::kWarn,
+                  fmt::format("limits.memory is {}, but the machine or the container has only {}: "
+                              "the kernel may kill this process",
+                              exact_size(*requested), exact_size(limit)));
+  }
+}
+
+void Resources::release_memory(std::uint64_t traffic) {
+  const bool idle = traffic - std::exchange(traffic_, traffic) < memory_.retained;
+  // Each arena keeps what its largest request has freed, and together they can exceed the limit.
+  if (idle || resident_bytes() > memory_.total / 3 * 2) trim_malloc(memory_);
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,266 @@
+#include "server/search/filter_and_count.h"
+
+#include <algorithm>
+#include <bit>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <utility>
+#include <vector>
+
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "server/search/column_counter.h"
+#include "server/search/index_filter.h"
+#include "storage/format/compression.h"
+#include "storage/format/decoded_record.h"
+#include "storage/format/level.h"
+#include "storage/format/record_batch_reader.h"
+#include "storage/log/log_search.h"
+#include "storage/log/segment_index.h"
+#include "storage/query/count_aggregation.h"
+#include "storage/query/count_types.h"
+#include "storage/query/matching.h"
+#include "storage/query/prefilter.h"
+#include "storage/query/query.h"
+#include "storage/search/search_index.h"
+
+namespace lignum::server {
+
+namespace {
+
+using query::MatchExtent;
+
+// Leaves space in the message for the largest batch.
+constexpr std::size_t kReplyBytesMax = std::size_t{6} << 20;
+// A search ends when its counts reach this size, so that the next batch most likely still fits.
+constexpr std::size_t kReplyBytesEnough = std::size_t{2} << 20;
+// Upper bounds for the reply bytes of a group without its values, of its Numbers without the
+// rounded ones, and of each rounded number.
+constexpr std::size_t kGroupBytes = 48;
+constexpr std::size_t kNumbersBytes = 56;
+constexpr std::size_t kRoundedBytes = 18;
+
+query::BatchTraits traits_of(const EntryHeader& header) {
+  return {.earliest = header.event_time_min,
+          .latest = header.event_time_max,
+          .levels = header.level_mask};
+}
+
+std::size_t encoded_bytes(const RecordGroup& group) {
+  return kGroupBytes + (group.value ? group.value->size() : 0) +
+         (group.second_value ? group.second_value->size() : 0);
+}
+
+// Counts take this many times more memory than bytes in the reply.
+constexpr std::size_t kCountsMemoryFactor = 5;
+
+// Requests the memory for evaluating one batch from a MemoryCheck.
+class BatchMemory {
+ public:
+  explicit BatchMemory(const MemoryCheck& check) : check_(check) {}
+
+  // Fails also if the batch cannot be decoded.
+  Result<BatchReader> open(const Entry& batch) {
+    TRY_ASSIGN(reader, BatchReader::open(batch.payload.bytes(), {}, check_));
+    // The prefilter makes a copy of the records.
+    batch_bytes_ = 2 * reader.remaining().size();
+    if (check_) TRY(check_(batch_bytes_));
+    return std::move(reader);
+  }
+
+  // True if there is memory for the batch and `bytes` more. Calls the check only occasionally.
+  bool has_memory_for(std::size_t bytes) {
+    if (!check_ || bytes <= covered_) return true;
+    covered_ = bytes + bytes / 4;
+    return check_(batch_bytes_ + covered_).has_value();
+  }
+
+ private:
+  const MemoryCheck& check_;
+  std::size_t batch_bytes_ = 0;
+  std::size_t covered_ = 0;
+};
+
+}  // namespace
+
+// ---------------------------------------------------------------- filtering
+
+bool RecordFilter::begin(storage::SearchIndex& search_index) {
+  return index_filter_.emplace(query_, search_index).may_match();
+}
+
+RecordFilter::Need RecordFilter::need(const storage::ShardEntry& batch,
+                                      const storage::SearchIndexBatch& described) {
+  CHECK(index_filter_.has_value());
+  const MatchExtent share = index_filter_->match_extent_of(described, batch.level_mask);
+  if (share != MatchExtent::kUnknown)
+    return share == MatchExtent::kNone ? Need::kNothing : Need::kRecords;
+  const bool none =
+      std::ranges::all_of(index_filter_->extents_of(described, batch.level_mask),
+                          [](MatchExtent each) { return each == MatchExtent::kNone; });
+  return none ? Need::kNothing : Need::kRecords;
+}
+
+RecordFilter::Verdict RecordFilter::collect(const Entry& batch) {
+  const MatchExtent share = query_.match_extent_of(traits_of(batch.header));
+  if (share != MatchExtent::kUnknown) return {.wanted = share == MatchExtent::kAll};
+  BatchMemory memory(memory_);
+  auto reader = memory.open(batch);
+  if (!reader) return {.wanted = true};
+  const std::size_t bytes = reader->remaining().size();
+  query::Prefilter prefilter(query_.root(), reader->remaining());
+  if (!prefilter.may_match(reader->remaining())) return {.wanted = false, .bytes = bytes};
+  std::vector<FieldView> fields;
+  while (true) {
+    reader->skip_until([&](Bytes record) { return prefilter.may_match(record); });
+    const auto next = reader->next();
+    if (next && *next == nullptr) return {.wanted = false, .bytes = bytes};
+    if (!next) return {.wanted = true, .bytes = bytes};
+    const ReadRecord record = view_of(**next, fields);
+    if (!memory.has_memory_for(query::matching_bytes(record)) || query_.matches(record)) {
+      return {.wanted = true, .bytes = bytes};
+    }
+  }
+}
+
+// ---------------------------------------------------------------- counting
+
+std::size_t RecordCounter::group_bytes() const {
+  return kGroupBytes + (columns_ ? columns_->value_bytes_max() : 0) +
+         (scope_.by.of.empty() ? 0 : kNumbersBytes + kRoundedBytes);
+}
+
+std::size_t RecordCounter::reply_bytes() const {
+  return counts_bytes_ + (columns_ ? columns_->groups() * group_bytes() : 0);
+}
+
+bool RecordCounter::full() const { return reply_bytes() >= kReplyBytesEnough; }
+
+void RecordCounter::add(RecordGroup group, std::optional<double> number, std::uint64_t records) {
+  const auto [pos, is_new] = counts_.records.try_emplace(std::move(group));
+  pos->second += records;
+  if (is_new) counts_bytes_ += encoded_bytes(pos->first);
+  if (!number) return;
+  Numbers& numbers = counts_.numbers[pos->first];
+  const std::size_t before = numbers.rounded.size();
+  query::add_number(numbers, *number, records);
+  counts_bytes_ +=
+      (before == 0 ? kNumbersBytes : 0) + (numbers.rounded.size() - before) * kRoundedBytes;
+}
+
+// ---------------------------------------------------------------- counting from the search index
+
+bool RecordCounter::begin(storage::SearchIndex& search_index) {
+  columns_.emplace(search_index, scope_.by, scope_.level_mask);
+  return index_filter_.emplace(query_, search_index).may_match();
+}
+
+RecordCounter::Need RecordCounter::need(const storage::ShardEntry& batch,
+                                        const storage::SearchIndexBatch& described) {
+  CHECK(index_filter_.has_value() && columns_.has_value());
+  if (batch.append_time < scope_.since || batch.append_time >= scope_.until ||
+      index_filter_->match_extent_of(described, batch.level_mask) == MatchExtent::kNone) {
+    return Need::kNothing;
+  }
+  const Offset end = batch.base + batch.count;
+  const std::size_t from = std::clamp(scope_.from, batch.base, end) - batch.base;
+  const std::size_t below = std::clamp(scope_.below, batch.base + from, end) - batch.base;
+  const auto shares =
+      index_filter_->extents_of(described, batch.level_mask).subspan(from, below - from);
+  if (std::ranges::all_of(shares, [](MatchExtent each) { return each == MatchExtent::kNone; })) {
+    return Need::kNothing;
+  }
+  if (!columns_->prepare(described, from, shares)) return Need::kRecords;
+  // Batches that are read first may fill the reply up to kReplyBytesEnough.
+  const bool fits =
+      columns_->new_groups_max() * group_bytes() <= kReplyBytesMax - kReplyBytesEnough;
+  return fits ? Need::kIndexOnly : Need::kRecords;
+}
+
+void RecordCounter::collect_from_index() {
+  CHECK(columns_.has_value());
+  columns_->count(counts_);
+}
+
+void RecordCounter::end() {
+  CHECK(columns_.has_value());
+  for (ColumnCounter::Counted& each : columns_->take()) {
+    add(std::move(each.group), each.number, each.records);
+  }
+  columns_.reset();
+  index_filter_.reset();
+}
+
+// ---------------------------------------------------------------- counting records
+
+bool RecordCounter::count_by_header(const EntryHeader& batch) {
+  const CountBy& by = scope_.by;
+  if (!by.field.empty() || !by.second_field.empty() || !by.of.empty()) return false;
+  if (by.level && std::popcount(batch.level_mask) != 1) return false;
+  ReadRecord any{.event_time = batch.event_time_min};
+  const auto level = static_cast<std::uint8_t>(std::countr_zero(batch.level_mask));
+  if (by.level && level != 0) any.level = Level{level};
+  if (by.interval > Duration::zero() && query::interval_start(batch.event_time_min, by) !=
+                                            query::interval_start(batch.event_time_max, by)) {
+    return false;
+  }
+  add(query::group_of(by, any), std::nullopt, batch.record_count);
+  return true;
+}
+
+std::size_t RecordCounter::note_found(const ReadRecord& record) {
+  const Found& found =
+      found_.emplace_back(query::group_of(scope_.by, record), query::number_of(scope_.by, record));
+  if (!scope_.by.field.empty() && !found.group.value) {
+    for (const FieldView& other : record.fields) query::note_other_field(other.name, counts_);
+  }
+  return encoded_bytes(found.group) + (found.number ? kNumbersBytes + kRoundedBytes : 0);
+}
+
+RecordCounter::Verdict RecordCounter::collect(const Entry& batch) {
+  const EntryHeader& header = batch.header;
+  const MatchExtent share = query_.match_extent_of(traits_of(header));
+  if (share == MatchExtent::kNone || header.append_time < scope_.since ||
+      header.append_time >= scope_.until) {
+    return {.wanted = false};
+  }
+  const bool entire = header.base_offset >= scope_.from &&
+                      header.base_offset + header.record_count <= scope_.below &&
+                      share == MatchExtent::kAll && (header.level_mask & ~scope_.level_mask) == 0;
+  if (entire && count_by_header(header)) return {.wanted = false};
+  BatchMemory memory(memory_);
+  auto reader = memory.open(batch);
+  if (!reader) return {.wanted = true};
+  const std::size_t bytes = reader->remaining().size();
+  query::Prefilter prefilter(query_.root(), reader->remaining());
+  if (!prefilter.may_match(reader->remaining())) return {.wanted = false, .bytes = bytes};
+  // Matches are counted only after the entire batch was read.
+  found_.clear();
+  std::size_t reply_after = reply_bytes();
+  std::vector<FieldView> fields;
+  while (true) {
+    reader->skip_until([&](Bytes record) { return prefilter.may_match(record); });
+    const auto next = reader->next();
+    if (!next) return {.wanted = true, .bytes = bytes};
+    if (*next == nullptr) break;
+    const ReadRecord record = view_of(**next, fields);
+    if (!memory.has_memory_for(query::matching_bytes(record) + kCountsMemoryFactor * reply_after)) {
+      return {.wanted = true, .bytes = bytes};
+    }
+    const bool counts = record.offset >= scope_.from && record.offset < scope_.below &&
+                        (level_bit(record.level) & scope_.level_mask) != 0 &&
+                        (share == MatchExtent::kAll || query_.matches(record));
+    if (counts) reply_after += note_found(record);
+    if (reply_after > kReplyBytesMax) return {.wanted = true, .bytes = bytes};
+  }
+  for (Found& found : found_) add(std::move(found.group), found.number, 1);
+  return {.wanted = false, .bytes = bytes};
+}
+
+}  // namespace lignum::server

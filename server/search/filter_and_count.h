@@ -1,0 +1,115 @@
+#pragma once
+
+// The two ways in which a node applies a query to a shard: filtering out batches without a match,
+// and counting matches. A collector is the callback object that a log search
+// (storage/log/log_search.h) consults for each batch of one read.
+//
+// A search index summarizes the tokens and field values of a range of the log. The search brackets
+// the batches that one search index covers with begin() and end(); begin() returns false to skip
+// them all. For each batch, need() decides whether it is skipped, handled from the search index
+// alone (collect_from_index()), or read and passed to collect().
+//
+// A collector reports the memory that it needs for a batch to its MemoryCheck. If the check
+// refuses, the batch is returned unexamined, and the client filters or counts it.
+
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "server/search/column_counter.h"
+#include "server/search/index_filter.h"
+#include "storage/format/compression.h"
+#include "storage/format/decoded_record.h"
+#include "storage/log/log_search.h"
+#include "storage/log/segment_index.h"
+#include "storage/query/count_types.h"
+#include "storage/query/query.h"
+#include "storage/search/search_index.h"
+
+namespace lignum::server {
+
+// Selects the batches that have a matching record, and those that cannot be decoded, so that the
+// client reports the error.
+class RecordFilter final : public storage::BatchCollector {
+ public:
+  explicit RecordFilter(query::Query query, MemoryCheck memory = {})
+      : query_(std::move(query)), memory_(std::move(memory)) {}
+
+  bool begin(storage::SearchIndex& search_index) override;
+  void end() override { index_filter_.reset(); }
+  [[nodiscard]] Need need(const storage::ShardEntry& batch,
+                          const storage::SearchIndexBatch& described) override;
+  [[nodiscard]] Verdict collect(const Entry& batch) override;
+
+ private:
+  const query::Query query_;
+  const MemoryCheck memory_;
+  std::optional<IndexFilter> index_filter_;
+};
+
+// Counts matching records. Selects only the batches that the client has to count: those that cannot
+// be decoded, and those with more long values than fit into a reply.
+class RecordCounter final : public storage::BatchCollector {
+ public:
+  // Which records are counted, and how the counts are grouped.
+  struct Scope {
+    // The grouping of the counts, like SQL's GROUP BY.
+    CountBy by;
+    // Only records with these levels, offsets and append times are counted.
+    std::uint32_t level_mask = kLevelMaskAll;
+    Offset from;
+    Offset below{std::numeric_limits<std::uint64_t>::max()};
+    WallTime since = WallTime::min();
+    WallTime until = WallTime::max();
+  };
+  RecordCounter(query::Query query, Scope scope, MemoryCheck memory = {})
+      : query_(std::move(query)), scope_(std::move(scope)), memory_(std::move(memory)) {}
+
+  bool begin(storage::SearchIndex& search_index) override;
+  void end() override;
+  [[nodiscard]] Need need(const storage::ShardEntry& batch,
+                          const storage::SearchIndexBatch& described) override;
+  void collect_from_index() override;
+  [[nodiscard]] Verdict collect(const Entry& batch) override;
+  // True if the search must stop, because the counts fill a reply.
+  [[nodiscard]] bool full() const override;
+
+  // Valid after the search.
+  [[nodiscard]] const Counts& counts() const { return counts_; }
+  [[nodiscard]] Counts take_counts() { return std::move(counts_); }
+
+ private:
+  // A matching record found by collect().
+  struct Found {
+    RecordGroup group;
+    std::optional<double> number;
+  };
+
+  // Counts a batch by its header alone, if all its records are in one group.
+  [[nodiscard]] bool count_by_header(const EntryHeader& batch);
+  // Adds the record to found_. Returns an upper bound for the bytes that it adds to the reply.
+  [[nodiscard]] std::size_t note_found(const ReadRecord& record);
+  void add(RecordGroup group, std::optional<double> number, std::uint64_t records);
+  // Upper bounds for the reply bytes of one group of columns_, and of all groups.
+  [[nodiscard]] std::size_t group_bytes() const;
+  [[nodiscard]] std::size_t reply_bytes() const;
+
+  const query::Query query_;
+  const Scope scope_;
+  const MemoryCheck memory_;
+  Counts counts_;
+  std::size_t counts_bytes_ = 0;
+  std::vector<Found> found_;
+
+  // From begin() to end().
+  std::optional<IndexFilter> index_filter_;
+  std::optional<ColumnCounter> columns_;
+};
+
+}  // namespace lignum::server

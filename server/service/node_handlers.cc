@@ -1,0 +1,219 @@
+#include "server/service/node_handlers.h"
+
+#include <algorithm>
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "net/proto/client.pb.h"
+#include "net/proto/cluster.pb.h"
+#include "net/wire/resource_budget.h"
+#include "net/wire/unauthenticated_limits.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "raft/output.h"
+#include "server/access/access_table.h"
+#include "server/group/data/data_group.h"
+#include "server/group/host/hosted_group.h"
+#include "server/group/meta/meta_group.h"
+#include "server/group/router.h"
+#include "server/replica/replica.h"
+#include "server/service/call.h"
+#include "server/service/dispatch.h"
+
+namespace lignum::server {
+
+namespace {
+
+const char* role_name(raft::Role role) {
+  switch (role) {
+    case raft::Role::kFollower:
+      return "follower";
+    case raft::Role::kPreCandidate:
+      return "pre-candidate";
+    case raft::Role::kCandidate:
+      return "candidate";
+    case raft::Role::kLeader:
+      return "leader";
+  }
+  return "unknown";
+}
+
+// Total size limit for the corruption and error messages of all groups. A reply's header holds 256
+// KiB, and 1,024 groups take about 130 KiB without them.
+constexpr std::size_t kCorruptionBytesMax = std::size_t{96} << 10;
+// Maximum length of the data directory's path in a reply.
+constexpr std::size_t kPathBytesMax = 4096;
+
+// The reply under construction. Each group writes its own message.
+struct Stat {
+  ServiceReply result;
+  std::atomic<std::size_t> open{0};
+  std::atomic<bool> disk_full{false};
+  // Per group.
+  std::size_t corruption_bytes_max = 0;
+  Respond respond;
+
+  void one_done() {
+    if (open.fetch_sub(1) != 1) return;
+    wire::StatReply& reply = *result.response.mutable_stat();
+    reply.set_disk_full(disk_full.load());
+    respond(std::move(result));
+  }
+};
+
+const char* use_of(const net::Account& account) {
+  using Direction = net::Account::Direction;
+  if (account.direction == Direction::kConnection) return "connections";
+  return account.direction == Direction::kWrite ? "write" : "read";
+}
+
+void encode_pools(const ServiceContext& context, const Call& call, wire::StatReply& reply) {
+  constexpr std::size_t kAccountsMax = 5;
+  const net::Budgets& budgets = context.budgets;
+  const auto users = context.router.users();
+  // Without users, the accounts are addresses, and every client is an administrator.
+  const Permission needed = users->empty() ? Permission::kAdmin : Permission::kChangeUsers;
+  const bool sees_all = check_access(*users, context.access, call.caller, needed, {}).has_value();
+  const auto add = [&](const char* name, const net::Budget& budget) {
+    const net::Budget::Usage usage = budget.usage(kAccountsMax);
+    wire::PoolStatus& pool = *reply.add_pools();
+    pool.set_name(name);
+    pool.set_in_bytes(budget.options().bytes);
+    pool.set_size(budget.options().units);
+    pool.set_used(usage.held);
+    pool.set_waiting(usage.waiting);
+    pool.set_waits(usage.waits);
+    pool.set_refusals(usage.refusals);
+    for (const auto& [account, held] : usage.largest) {
+      wire::PoolAccount& entry = *pool.add_largest();
+      entry.set_use(&budget == &budgets.connections ? "connections" : use_of(account));
+      entry.set_used(held);
+      if (!sees_all && account.name != call.account.name) continue;
+      entry.set_name(account.name);
+      entry.set_is_user(users->contains(account.name));
+    }
+  };
+  add("memory", budgets.memory);
+  add("internal_memory", budgets.internal_memory);
+  add("workers", budgets.workers);
+  add("follows", budgets.follows);
+  add("searches", budgets.searches);
+  add("connections", budgets.connections);
+  const net::LoginSlots::Usage usage = budgets.logins.usage();
+  wire::PoolStatus& logins = *reply.add_pools();
+  logins.set_name("logins");
+  logins.set_size(budgets.logins.options().slots);
+  logins.set_used(usage.slots);
+  logins.set_refusals(usage.evictions);
+}
+
+void encode_node(const NodeInfo& info, wire::StatReply& reply) {
+  reply.set_cluster_id(info.cluster_id);
+  reply.set_node_id(info.node_id);
+  reply.set_version(info.version);
+  reply.set_uptime_ms(info.uptime_ms());
+  reply.set_data_directory(cut_text(info.data_directory, kPathBytesMax));
+  reply.set_disk_free_bytes(info.disk_free_bytes());
+  reply.set_resident_bytes(info.resident_bytes());
+  reply.set_connections(info.connections());
+  reply.set_connections_without_login(info.connections_without_login());
+  reply.set_insecure(info.insecure);
+  reply.set_cpu_us(to_micros(info.cpu_time()));
+  if (const auto ahead = info.clock_ahead()) reply.set_clock_ahead_us(to_micros(*ahead));
+  if (auto certificate = info.certificate()) {
+    certificate->set_error(cut_text(certificate->error(), kFailureTextMax));
+    *reply.mutable_certificate() = *std::move(certificate);
+  }
+  if (auto backup = info.backup()) {
+    backup->set_missing(cut_text(backup->missing(), kFailureTextMax));
+    backup->set_error(cut_text(backup->error(), kFailureTextMax));
+    *reply.mutable_backup() = *std::move(backup);
+  }
+}
+
+}  // namespace
+
+void encode_group(const ReplicaStatus& status, std::size_t corruption_bytes_max,
+                  wire::GroupStatus& group) {
+  group.set_role(status.corruption.empty() ? role_name(status.role) : "halted");
+  if (status.leader) group.set_leader(status.leader->node.value());
+  group.set_term(status.term.value());
+  group.set_commit(status.commit.value());
+  group.set_applied(status.applied.value());
+  group.set_durable(status.durable.value());
+  group.set_log_first(status.log_first.value());
+  group.set_log_last(status.log_last.value());
+  group.set_received(status.received.value());
+  group.set_log_bytes(status.usage.bytes);
+  group.set_live_bytes(status.usage.live_bytes);
+  group.set_disk_bytes(status.usage.disk_bytes);
+  group.set_search_index_bytes(status.usage.search_index_bytes);
+  group.set_waiting_segments(static_cast<std::uint32_t>(status.usage.waiting_segments));
+  group.set_segments(static_cast<std::uint32_t>(status.usage.segments));
+  for (const ReplicaId& voter : status.members.voters) group.add_voters(voter.node.value());
+  // During a joint change the group still needs its outgoing voters.
+  for (const ReplicaId& voter : status.members.outgoing) {
+    if (std::ranges::count(group.voters(), voter.node.value()) == 0)
+      group.add_voters(voter.node.value());
+  }
+  for (const ReplicaId& learner : status.members.learners) {
+    group.add_learners(learner.node.value());
+  }
+  group.set_corruption(cut_text(status.corruption, corruption_bytes_max));
+  // A truncated corruption message exceeds its limit by the truncation notice.
+  const std::size_t left =
+      corruption_bytes_max - std::min(corruption_bytes_max, group.corruption().size());
+  group.set_error(cut_text(status.error, left));
+}
+
+void serve_stat(const ServiceContext& context, const Call& call, Respond respond) {
+  const Router& router = context.router;
+  auto stat = std::make_shared<Stat>();
+  stat->respond = std::move(respond);
+  wire::StatReply& reply = *stat->result.response.mutable_stat();
+  encode_node(context.info, reply);
+  encode_pools(context, call, reply);
+  reply.set_appended_records(router.appended().records.load());
+  reply.set_appended_bytes(router.appended().bytes.load());
+  const auto hosted_groups = router.hosted_groups();
+  const std::size_t groups = hosted_groups->size() + 1;
+  stat->open = groups;
+  stat->corruption_bytes_max = kCorruptionBytesMax / groups;
+  // Allocate all messages before the first group replies.
+  for (std::size_t i = 0; i < groups; ++i) reply.add_groups();
+  reply.mutable_groups(0)->set_group(kMetaGroup.value());
+  router.on_meta([stat, &group = *reply.mutable_groups(0)](const MetaGroup& meta) {
+    encode_group(meta.status(), stat->corruption_bytes_max, group);
+    stat->one_done();
+  });
+  int next = 1;
+  for (const auto& [id, hosted_group] : *hosted_groups) {
+    wire::GroupStatus& group = *reply.mutable_groups(next++);
+    group.set_group(id.value());
+    const auto sent = router.on_group(id, [stat, &group](const DataGroup& data) {
+      encode_group(data.status(), stat->corruption_bytes_max, group);
+      group.set_shards(static_cast<std::uint32_t>(data.shard_count()));
+      if (data.disk_full()) stat->disk_full = true;
+      stat->one_done();
+    });
+    if (!sent) {
+      group.set_role("halted");
+      group.set_corruption(cut_text(hosted_group->corruption(), stat->corruption_bytes_max));
+      stat->one_done();
+    }
+  }
+}
+
+void serve_set_log_level(const NodeInfo& info, const Call& call, Respond respond) {
+  const auto before = info.set_log_level(call.request.set_log_level().level());
+  if (!before) return respond(failure(before.error()));
+  ServiceReply result;
+  result.response.mutable_set_log_level()->set_previous(*before);
+  respond(std::move(result));
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,311 @@
+#include "server/service/read_helpers.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <utility>
+
+#include "net/client/client.h"
+#include "net/proto/client.pb.h"
+#include "net/proto/counts.pb.h"
+#include "net/routing/routing_table.h"
+#include "net/wire/resource_budget.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "server/group/data/data_group.h"  // IWYU pragma: keep
+#include "server/group/group.h"
+#include "server/group/group_backup_reader.h"
+#include "server/group/meta/meta_group.h"  // IWYU pragma: keep
+#include "server/group/requests.h"
+#include "server/group/router.h"
+#include "server/search/filter_and_count.h"
+#include "server/service/call.h"
+#include "server/service/node_handlers.h"
+#include "server/service/request_handlers.h"
+#include "server/service/search.h"
+#include "storage/log/log.h"
+
+namespace lignum::server {
+
+namespace {
+
+// Returns nothing if the read does not ask for counts.
+std::optional<RecordCounter::Scope> count_in(const wire::ReadRequest& request) {
+  if (!request.has_count() && !request.has_count_more()) return std::nullopt;
+  const wire::CountSpec& requested =
+      request.has_count_more() ? request.count_more() : request.count();
+  RecordCounter::Scope params{.by = {.interval = Duration(requested.interval_us()),
+                                     .level = requested.level(),
+                                     .field = requested.field(),
+                                     .second_field = requested.second_field(),
+                                     .of = requested.of(),
+                                     .origin = wall_time(requested.origin_us())},
+                              .from = Offset(request.from_offset())};
+  if (request.level_mask() != 0) params.level_mask = request.level_mask();
+  if (requested.has_below_offset()) params.below = Offset(requested.below_offset());
+  if (requested.has_since_us()) params.since = wall_time(requested.since_us());
+  if (requested.has_until_us()) params.until = wall_time(requested.until_us());
+  return params;
+}
+
+void encode(const Numbers& numbers, wire::Counts::Numbers& out) {
+  out.set_sum(numbers.sum);
+  out.set_least(numbers.least);
+  out.set_most(numbers.most);
+  for (const auto& [number, times] : numbers.rounded) {
+    out.add_rounded(number);
+    out.add_times(times);
+  }
+}
+
+Payload encode(const Counts& counts) {
+  wire::Counts message;
+  for (const auto& [key, records] : counts.records) {
+    wire::Counts::Group& group = *message.add_groups();
+    group.set_time_us(to_micros(key.time));
+    if (key.level) group.set_level(static_cast<std::uint32_t>(*key.level));
+    if (key.value) group.set_value(*key.value);
+    if (key.second_value) group.set_second_value(*key.second_value);
+    group.set_records(records);
+    const auto numbers = counts.numbers.find(key);
+    if (numbers != counts.numbers.end()) encode(numbers->second, *group.mutable_numbers());
+  }
+  for (const std::string& name : counts.other_fields) message.add_other_fields(name);
+  const std::string text = message.SerializeAsString();
+  return Payload::copy_of(std::as_bytes(std::span(text)));
+}
+
+ServiceReply encode(ReadOutcome outcome) {
+  ServiceReply result;
+  wire::ReadReply& reply = *result.response.mutable_read();
+  result.payload.reserve(outcome.batches.size());
+  for (Entry& entry : outcome.batches) {
+    wire::BatchInfo& info = *reply.add_batches();
+    info.set_base_offset(entry.header.base_offset.value());
+    info.set_record_count(entry.header.record_count);
+    info.set_append_time_us(to_micros(entry.header.append_time));
+    info.set_level_mask(entry.header.level_mask);
+    info.set_bytes(static_cast<std::uint32_t>(entry.payload.size()));
+    result.payload.push_back(std::move(entry.payload));
+  }
+  reply.set_next_offset(outcome.next.value());
+  reply.set_start_offset(outcome.bounds.start.value());
+  reply.set_watermark(outcome.bounds.next.value());
+  reply.set_closed_time_us(to_micros(outcome.closed_time));
+  if (outcome.next_after) reply.set_next_after_us(to_micros(*outcome.next_after));
+  return result;
+}
+
+void add_counts(const Counts& counts, ServiceReply& result) {
+  Payload message = encode(counts);
+  if (message.empty()) return;
+  result.response.mutable_read()->set_counts_bytes(static_cast<std::uint32_t>(message.size()));
+  result.payload.push_back(std::move(message));
+}
+
+// A read for a group. It does not wait until the caller sets its deadlines.
+struct PreparedRead {
+  ReadRequest request;
+  // Null unless the request is a search.
+  std::shared_ptr<PooledSearchStep> step;
+};
+
+PreparedRead prepare_read(const wire::ReadRequest& wanted, const std::shared_ptr<Search>& search) {
+  PreparedRead read{
+      .request = {
+          .shard = {.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())},
+          .from = Offset(wanted.from_offset()),
+          .bytes_max = wanted.bytes_max(),
+          .level_mask = wanted.level_mask() == 0 ? kLevelMaskAll : wanted.level_mask()}};
+  if (wanted.has_after_us()) read.request.after = wall_time(wanted.after_us());
+  if (!search) return read;
+  read.request.search = read.step = std::make_shared<PooledSearchStep>(search, count_in(wanted));
+  return read;
+}
+
+void run_read(DataGroup& group, const PreparedRead& read, Respond respond) {
+  group.read(read.request, [step = read.step, respond = std::move(respond)](
+                               std::expected<ReadOutcome, Refusal> outcome) mutable {
+    if (!outcome) return respond(failure(outcome.error()));
+    ServiceReply result = encode(std::move(*outcome));
+    if (step && step->counts() != nullptr) add_counts(*step->counts(), result);
+    respond(std::move(result));
+  });
+}
+
+ServiceReply encode(const OffsetsOutcome& outcome, WallTime now) {
+  ServiceReply result;
+  encode_offsets(outcome, now, *result.response.mutable_offsets());
+  return result;
+}
+
+}  // namespace
+
+void encode_offsets(const OffsetsOutcome& outcome, WallTime now, wire::OffsetsReply& reply) {
+  reply.set_start_offset(outcome.bounds.start.value());
+  reply.set_watermark(outcome.bounds.next.value());
+  if (outcome.offset) reply.set_offset(outcome.offset->value());
+  reply.set_closed_time_us(to_micros(outcome.closed_time));
+  if (outcome.bounds.last_append)
+    reply.set_watermark_after_us(to_micros(*outcome.bounds.last_append));
+  if (outcome.offset_time) reply.set_offset_time_us(to_micros(*outcome.offset_time));
+  reply.set_now_us(to_micros(now));
+  reply.set_sealed(outcome.bounds.successor.has_value());
+  reply.set_bytes(outcome.bytes);
+  reply.set_event_lead_us(to_micros(outcome.bounds.event_time_lead));
+}
+
+void read_now(DataGroup& group, const wire::ReadRequest& wanted,
+              const std::shared_ptr<Search>& search, const std::shared_ptr<net::Grant>& memory,
+              Respond respond) {
+  PreparedRead read = prepare_read(wanted, search);
+  read.request.memory = memory;
+  run_read(group, read, std::move(respond));
+}
+
+void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wanted,
+                const std::shared_ptr<Search>& search, MonotonicTime deadline,
+                const std::shared_ptr<net::Grant>& memory, Respond respond) {
+  PreparedRead read = prepare_read(wanted, search);
+  read.request.memory = memory;
+  const MonotonicTime waits_until = router.now().monotonic + wanted.wait_ms() * kMillisecond;
+  read.request.deadline = std::min(waits_until, deadline);
+  read.request.linearizable = wanted.linearizable();
+  read.request.confirm_by = deadline;
+  if (wanted.has_close_us()) read.request.close = wall_time(wanted.close_us());
+  auto back = std::make_shared<Respond>(std::move(respond));
+  const auto sent = router.on_group(group, [read = std::move(read), back](DataGroup& data_group) {
+    run_read(data_group, read, std::move(*back));
+  });
+  if (!sent) (*back)(failure(sent.error()));
+}
+
+void serve_offsets(const Router& router, GroupId group, const wire::OffsetsRequest& wanted,
+                   MonotonicTime deadline, Respond respond) {
+  OffsetsRequest request{
+      .shard = {.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())},
+      .at = std::nullopt,
+      .linearizable = wanted.linearizable(),
+      .confirm_by = deadline};
+  if (wanted.has_at_us()) request.at = wall_time(wanted.at_us());
+  if (wanted.has_from_offset()) request.from = Offset(wanted.from_offset());
+  request.with_bytes = wanted.with_bytes();
+  auto back = std::make_shared<Respond>(std::move(respond));
+  const auto sent = router.on_group(group, [&router, request, back](DataGroup& data_group) {
+    data_group.offsets(
+        request, [&router, back](const std::expected<OffsetsOutcome, Refusal>& outcome) {
+          (*back)(outcome ? encode(*outcome, router.now().wall) : failure(outcome.error()));
+        });
+  });
+  if (!sent) (*back)(failure(sent.error()));
+}
+
+namespace {
+
+ServiceReply encode(GroupBatches found) {
+  ServiceReply result;
+  wire::ReadGroupReply& reply = *result.response.mutable_read_group();
+  reply.set_closed_time_us(to_micros(found.closed_time));
+  reply.set_next_after_us(to_micros(found.next_after));
+  result.payload.reserve(found.batches.size());
+  for (Entry& entry : found.batches) {
+    const EntryHeader& header = entry.header;
+    wire::GroupBatch& batch = *reply.add_batches();
+    batch.set_stream(header.shard.stream.value());
+    batch.set_shard(header.shard.shard.value());
+    batch.set_base_offset(header.base_offset.value());
+    batch.set_record_count(header.record_count);
+    batch.set_append_time_us(to_micros(header.append_time));
+    batch.set_level_mask(header.level_mask);
+    batch.set_event_min_ms(header.event_time_min);
+    batch.set_event_max_ms(header.event_time_max);
+    batch.set_bytes(header.payload_bytes);
+    batch.set_crc(header.payload_crc);
+    result.payload.push_back(std::move(entry.payload));
+  }
+  return result;
+}
+
+ServiceReply encode(const GroupStatePage& page, const std::string& cluster_key) {
+  ServiceReply result;
+  wire::ReadGroupReply& reply = *result.response.mutable_read_group();
+  reply.set_closed_time_us(to_micros(page.closed_time));
+  reply.set_more(page.more);
+  reply.set_applied(page.applied.value());
+  reply.set_command_version(net::kCommandVersion);
+  reply.set_cluster_key(cluster_key);
+  const std::string bytes = page.state.SerializeAsString();
+  result.payload.push_back(Payload::copy_of(std::as_bytes(std::span(bytes))));
+  return result;
+}
+
+void read(Group& group, const wire::ReadGroupRequest& wanted, MonotonicTime deadline,
+          const std::string& cluster_key, const std::shared_ptr<Respond>& back) {
+  GroupBackupReader& reader = group.group_reader();
+  if (wanted.has_batches()) {
+    const GroupBatchesRequest request{.after = wall_time(wanted.batches().after_us()),
+                                      .until = wall_time(wanted.batches().until_us()),
+                                      .deadline = deadline};
+    return reader.batches(request, [back](std::expected<GroupBatches, Refusal> found) {
+      (*back)(found ? encode(std::move(*found)) : failure(found.error()));
+    });
+  }
+  if (wanted.has_state()) {
+    return reader.state(wanted.state().after_key(), deadline,
+                        [back, cluster_key](const std::expected<GroupStatePage, Refusal>& page) {
+                          (*back)(page ? encode(*page, cluster_key) : failure(page.error()));
+                        });
+  }
+  reader.closed_time(
+      deadline, [&group, back, now = reader.now()](const std::expected<WallTime, Refusal>& time) {
+        if (!time) return (*back)(failure(time.error()));
+        ServiceReply result;
+        result.response.mutable_read_group()->set_closed_time_us(to_micros(*time));
+        result.response.mutable_read_group()->set_now_us(to_micros(now));
+        if (const auto leader = group.leader()) {
+          result.response.mutable_read_group()->set_leader_node(leader->value());
+        }
+        (*back)(std::move(result));
+      });
+}
+
+ServiceReply sign_backup_digest(const NodeInfo& info, const std::string& digest) {
+  constexpr std::size_t kSha256Bytes = 32;
+  if (digest.size() != kSha256Bytes) {
+    return failure(Error(Errc::kInvalidArgument, "the digest of a backup must have 32 bytes"));
+  }
+  std::string signature = info.sign_backup(digest);
+  if (signature.empty()) {
+    return failure(Error(Errc::kUnavailable, "cannot sign the backup: this node has no token yet"));
+  }
+  ServiceReply result;
+  result.response.mutable_read_group()->set_signature(std::move(signature));
+  return result;
+}
+
+}  // namespace
+
+void serve_read_group(const Router& router, const NodeInfo& info, const Call& call,
+                      Respond respond) {
+  if (call.request.read_group().has_sign()) {
+    return respond(sign_backup_digest(info, call.request.read_group().sign()));
+  }
+  auto back = std::make_shared<Respond>(std::move(respond));
+  const auto use = [wanted = call.request.read_group(), deadline = call.deadline,
+                    cluster_key = info.cluster_key(),
+                    back](Group& group) { read(group, wanted, deadline, cluster_key, back); };
+  const GroupId group(call.request.read_group().group());
+  if (group == kMetaGroup) return router.on_meta(use);
+  const auto sent = router.on_group(group, use);
+  if (!sent) (*back)(failure(sent.error()));
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,110 @@
+#pragma once
+
+// The services: one function for each kind of client request. dispatch() calls them.
+//
+// Each service calls `respond` exactly once. The Router gives access to the routing table and to
+// this node's Raft groups. A reactor is an event-loop thread; each group runs on one. A section is
+// the contiguous offset range of a shard that one Raft group stores; moving the shard to another
+// group seals the section and starts a new one.
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "net/proto/client.pb.h"
+#include "net/wire/resource_budget.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "server/access/access_table.h"
+#include "server/group/router.h"
+#include "server/service/call.h"
+#include "server/service/dispatch.h"
+#include "server/service/node_handlers.h"
+
+namespace lignum::server {
+
+// The append service: validates the batch, passes it to the group of its shard, and sends the
+// reply.
+//
+// Validation runs on the connection's reactor, so that it does not delay other groups on the
+// group's reactor. All later work is constant per batch (invariant A6).
+
+void serve_append(const ServiceContext& context, Call call, Respond respond);
+
+// The read services: read a section's batches from an offset, and get its first and next offsets.
+// These and serve_trim() use this node's replica of `group` (see shard_section_routing.h).
+
+// `search` holds the query of a filtering or counting read, and is otherwise null. `memory`, unless
+// null, is the request's memory reservation, which is enlarged to cover the reply.
+void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wanted,
+                const std::shared_ptr<Search>& search, MonotonicTime deadline,
+                const std::shared_ptr<net::Grant>& memory, Respond respond);
+void serve_offsets(const Router& router, GroupId group, const wire::OffsetsRequest& wanted,
+                   MonotonicTime deadline, Respond respond);
+
+// The services for readers of many shards of one group (bulk.cc). Both omit streams on which the
+// caller has no permission.
+
+// Reads many shards, or returns their offsets, without waiting for records.
+void serve_bulk(const ServiceContext& context, Call call, Respond respond);
+// Waits until a shard of the group gets records, or is trimmed, moved or deleted.
+void serve_watch(const ServiceContext& context, const Call& call, Respond respond);
+
+// Reads a whole group for a backup (server/group/group_backup_reader.h).
+void serve_read_group(const Router& router, const NodeInfo& info, const Call& call,
+                      Respond respond);
+
+// The stream services: create, list, describe, trim, change and delete streams.
+
+void serve_create_stream(const Router& router, const Call& call, Respond respond);
+// Omits streams on which the caller has no permission.
+void serve_list_streams(const Router& router, const AccessPolicy& access, const Call& call,
+                        Respond respond);
+// Queries the group of each shard. If a group is halted, the reply marks its shards as unavailable.
+void serve_describe_stream(const Router& router, const Call& call, Respond respond);
+// Deletes the records below an offset.
+void serve_trim(const Router& router, GroupId group, const wire::TrimRequest& wanted,
+                MonotonicTime deadline, Respond respond);
+void serve_change_stream(const Router& router, const Call& call, Respond respond);
+void serve_delete_stream(const Router& router, const Call& call, Respond respond);
+
+// Returns the host:port at which clients reach a node. Empty if it is unknown.
+using AddressOf = std::function<std::optional<std::string>(NodeId)>;
+
+// Tells a client how to reach the nodes and groups of the cluster.
+void serve_routing(const Router& router, const AddressOf& address_of, Respond respond);
+// Looks up the ids of streams and the groups of their shards by name. Omits streams on which the
+// caller has no permission.
+void serve_resolve(const Router& router, const AccessPolicy& access, const Call& call,
+                   Respond respond);
+// Allocates an id for an idempotent producer.
+void serve_init_producer(const Router& router, const Call& call, Respond respond);
+
+// Lists the members from this node's copy of the cluster metadata: immediately, or once that copy
+// is newer than the client's.
+void serve_cluster(const Router& router, const Call& call, Respond respond);
+// Adds a node to the cluster. Only the leader of the metadata group admits a node. Other nodes
+// reply with kNotLeader and name the leader. A caller without the token (the cluster's shared
+// secret) receives the path of this node's token file, never the token.
+void serve_join(const ServiceContext& context, const Call& call, Respond respond);
+// Marks a node as draining, so that its replicas move to other nodes, or clears the mark.
+void serve_drain_node(const Router& router, const Call& call, Respond respond);
+// Adds Raft groups that store shards.
+void serve_add_groups(const Router& router, const Call& call, Respond respond);
+void serve_remove_node(const Router& router, const Call& call, Respond respond);
+
+// Lists users. Administrators also change them, and get their keys.
+
+void serve_users(const ServiceContext& context, const Call& call, Respond respond);
+
+// Lists the load of shards, moves a shard, or shows and configures the balancer.
+void serve_shards(const ServiceContext& context, const Call& call, Respond respond);
+// Serves the requests that nodes send each other to move shards.
+void serve_section(const ServiceContext& context, Call call, Respond respond);
+
+// Finds, lists and deletes consumer groups, and sets their offsets.
+
+void serve_consumers(const ServiceContext& context, const Call& call, Respond respond);
+
+}  // namespace lignum::server

@@ -1,0 +1,198 @@
+#include "server/state/shard/append_admission.h"
+
+#include <fmt/format.h>
+
+#include <cstddef>
+#include <deque>
+#include <map>
+#include <optional>
+#include <span>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "server/state/shard/producer_table.h"
+#include "server/state/shard/shard_state.h"
+#include "storage/format/record_batch.h"
+
+namespace lignum::server {
+
+namespace {
+
+// Returns a state without batches if the producer is unknown.
+ProducerState applied_session(const Shard& shard, ProducerId producer, Offset retained_from) {
+  const ProducerState* const applied = shard.producers.find(producer);
+  if (applied == nullptr) return {};
+  // A content id whose records were deleted may be appended again.
+  const Offset retained = shard.start > shard.first ? shard.start : retained_from;
+  const bool deleted = is_content_id(producer) && applied->batches.back().base_offset < retained;
+  return deleted ? ProducerState() : *applied;
+}
+
+}  // namespace
+
+void Admission::begin() {
+  CHECK(!active_ && in_flight_.empty() && dropping_.empty() && sealing_.empty());
+  active_ = true;
+}
+
+void Admission::end() {
+  in_flight_.clear();
+  dropping_.clear();
+  sealing_.clear();
+  active_ = false;
+}
+
+const Admission::ShardQueue* Admission::queue_of(ShardKey shard) const {
+  const auto found = in_flight_.find(shard);
+  // A queue is never empty, because applied() removes empty ones.
+  return found == in_flight_.end() ? nullptr : &found->second;
+}
+
+std::span<const Admission::ProducerInFlight> Admission::ShardQueue::of(ProducerId producer) const {
+  const auto found = by_producer.find(producer);
+  return found == by_producer.end() ? std::span<const ProducerInFlight>() : found->second;
+}
+
+AdmissionVerdict Admission::decide(const AdmissionRequest& request) const {
+  if (!active_)
+    return Refused{.error = Error(Errc::kNotLeader, "this replica is not the active leader")};
+  CHECK(request.record_count > 0);
+  const Shard* shard = state_.find(request.shard);
+  // A batch after the drop in the log could not be applied, and would halt the replica.
+  if (shard == nullptr || dropping_.contains(request.shard)) {
+    return Refused{.error =
+                       Error(Errc::kUnavailable, fmt::format("shard {}/{} is not open here; retry",
+                                                             request.shard.stream.value(),
+                                                             request.shard.shard.value()))};
+  }
+  const auto seal = sealing_.find(request.shard);
+  if (shard->successor || seal != sealing_.end()) {
+    return Refused{.error = Error(Errc::kNotLeader, "the shard has moved to another group"),
+                   .depends_on = shard->successor ? std::nullopt : std::optional(seal->second)};
+  }
+  const ShardQueue* shard_queue = queue_of(request.shard);
+  const Offset next = shard_queue == nullptr ? shard->next
+                                             : shard_queue->queue.back().base_offset +
+                                                   shard_queue->queue.back().record_count;
+  // Check for duplicates first: a retried conditional append has itself advanced the offset.
+  AdmissionVerdict verdict = decide_producer(*shard, shard_queue, request, next);
+  if (!std::holds_alternative<Admitted>(verdict)) return verdict;
+  if (request.expected_offset && *request.expected_offset != next) {
+    return Refused{
+        .error = Error(Errc::kOffsetMismatch,
+                       fmt::format("offset {} was expected; the shard's next offset is {}",
+                                   request.expected_offset->value(), next.value())),
+        .depends_on =
+            shard_queue == nullptr ? std::nullopt : std::optional(shard_queue->queue.back().id)};
+  }
+  return verdict;
+}
+
+AdmissionVerdict Admission::decide_producer(const Shard& shard, const ShardQueue* shard_queue,
+                                            const AdmissionRequest& request, Offset next) const {
+  if (!request.producer) return Admitted{.base_offset = next};
+  // The producer state as it will be once all entries in flight are applied.
+  ProducerState session = applied_session(shard, request.producer->id, request.retained_from);
+  std::optional<LogId> depends_on;
+  const std::span<const ProducerInFlight> own = shard_queue == nullptr
+                                                    ? std::span<const ProducerInFlight>()
+                                                    : shard_queue->of(request.producer->id);
+  for (const auto& [batch, producer_info] : own) {
+    const bool same =
+        producer_info == *request.producer && batch.record_count == request.record_count;
+    if (same || is_content_id(producer_info.id)) {
+      return DuplicateInFlight{.original = batch.id};
+    }
+    if (producer_info.epoch != session.epoch) session.batches.clear();
+    session.epoch = producer_info.epoch;
+    session.batches.push_back(
+        {.first_sequence = producer_info.base_sequence,
+         .last_sequence = sequence_after(producer_info.base_sequence, batch.record_count - 1),
+         .base_offset = batch.base_offset,
+         .append_time = WallTime(),
+         .chain = {}});
+    depends_on = batch.id;
+  }
+  const ProducerVerdict verdict =
+      check_producer_batch(session.batches.empty() ? nullptr : &session, shard.producers.evicted(),
+                           *request.producer, request.record_count, request.eviction_recovery);
+  if (const auto* duplicate = std::get_if<ProducerDuplicate>(&verdict)) {
+    return DuplicateApplied{.original = duplicate->original};
+  }
+  if (const auto* error = std::get_if<Error>(&verdict)) {
+    return Refused{.error = *error, .depends_on = depends_on};
+  }
+  if (own.size() >= ProducerState::kBatchesMax) {
+    return Refused{
+        .error = Error(Errc::kOverloaded, fmt::format("producer {} has {} unacknowledged batches "
+                                                      "in this shard, which is the limit; retry",
+                                                      request.producer->id.value(), own.size()))};
+  }
+  return Admitted{.base_offset = next};
+}
+
+void Admission::accepted(const AdmissionRequest& request, Offset base_offset, LogId id) {
+  CHECK(active_);
+  ShardQueue& shard_queue = in_flight_[request.shard];
+  std::deque<InFlight>& queue = shard_queue.queue;
+  CHECK(queue.empty() || queue.back().base_offset + queue.back().record_count == base_offset);
+  InFlight batch{.id = id, .base_offset = base_offset, .record_count = request.record_count};
+  if (request.producer) {
+    batch.producer = request.producer->id;
+    shard_queue.by_producer[request.producer->id].push_back(
+        {.batch = batch, .producer_info = *request.producer});
+  }
+  queue.push_back(batch);
+}
+
+void Admission::dropping(ShardKey shard, LogId id) {
+  CHECK(active_);
+  dropping_.insert_or_assign(shard, id);
+}
+
+void Admission::sealing(ShardKey shard, LogId id) {
+  CHECK(active_);
+  sealing_.emplace(shard, id);
+}
+
+void Admission::applied(const Entry& entry) {
+  if (!active_) return;
+  if (entry.header.kind == EntryKind::kBatch) retire(entry);
+  if (entry.header.kind == EntryKind::kCommand) {
+    const auto is_it = [id = entry.header.id()](const auto& each) { return each.second == id; };
+    std::erase_if(dropping_, is_it);
+    std::erase_if(sealing_, is_it);
+  }
+}
+
+std::size_t Admission::in_flight() const {
+  std::size_t count = dropping_.size() + sealing_.size();
+  for (const auto& [shard, shard_queue] : in_flight_) count += shard_queue.queue.size();
+  return count;
+}
+
+void Admission::retire(const Entry& entry) {
+  const auto found = in_flight_.find(entry.header.shard);
+  // A leader applies entries in the order in which it admitted them.
+  CHECK(found != in_flight_.end());
+  ShardQueue& shard_queue = found->second;
+  CHECK(!shard_queue.queue.empty());
+  const InFlight& oldest = shard_queue.queue.front();
+  CHECK(oldest.id == entry.header.id());
+  if (oldest.producer) {
+    const auto own = shard_queue.by_producer.find(*oldest.producer);
+    CHECK(own != shard_queue.by_producer.end() && own->second.front().batch.id == oldest.id);
+    own->second.erase(own->second.begin());
+    if (own->second.empty()) shard_queue.by_producer.erase(own);
+  }
+  shard_queue.queue.pop_front();
+  if (shard_queue.queue.empty()) in_flight_.erase(found);
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,449 @@
+#include "storage/log/log_read_path.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <deque>
+#include <expected>
+#include <iterator>
+#include <memory>
+#include <optional>
+#include <set>
+#include <span>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "raft/base/buggify.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "storage/log/log.h"
+#include "storage/log/log_position.h"
+#include "storage/log/retained_entry_reader.h"
+#include "storage/log/segment.h"
+#include "storage/log/segment_index.h"
+
+namespace lignum::storage {
+
+namespace {
+
+struct IndexRange {
+  Index from;
+  Index to;
+};
+
+struct ShardRange {
+  ShardKey shard;
+  ShardReadOptions options;
+};
+
+using Query = std::variant<IndexRange, ShardRange>;
+
+// The frames that match a query in one segment.
+struct Found {
+  std::vector<Location> locations;
+  // For a query by shard: the offsets of each location.
+  std::vector<ReadError::Offsets> offsets;
+  // True if the segment has more matches. Then nothing from a later segment may be returned with
+  // these.
+  bool more = false;
+};
+
+// Each returns at least one match if there is one, and then as many as fit `bytes_max`.
+Found locate(const SegmentIndex& index, const IndexRange& range, std::size_t bytes_max) {
+  Found found;
+  std::size_t bytes = 0;
+  auto at =
+      std::lower_bound(index.entries().begin(), index.entries().end(), range.from,
+                       [](const IndexEntry& entry, Index wanted) { return entry.index < wanted; });
+  for (; at != index.entries().end() && at->index <= range.to; ++at) {
+    if (!found.locations.empty() && bytes >= bytes_max) {
+      found.more = true;
+      break;
+    }
+    bytes += at->bytes;
+    found.locations.push_back({.position = at->position, .bytes = at->bytes});
+  }
+  return found;
+}
+
+Found locate(const SegmentIndex& index, const ShardRange& range, std::size_t bytes_max) {
+  const auto list = index.shards().find(range.shard);
+  if (list == index.shards().end()) return {};
+  Found found;
+  std::size_t bytes = 0;
+  auto at = std::partition_point(
+      list->second.begin(), list->second.end(),
+      [&](const ShardEntry& batch) { return batch.base + batch.count <= range.options.from; });
+  for (; at != list->second.end() && at->base < range.options.below; ++at) {
+    if ((at->level_mask & range.options.level_mask) == 0) continue;
+    if (!found.locations.empty() && bytes >= bytes_max) {
+      found.more = true;
+      break;
+    }
+    bytes += at->bytes;
+    found.locations.push_back({.position = at->position, .bytes = at->bytes});
+    found.offsets.push_back({.from = at->base, .to = at->base + at->count});
+  }
+  return found;
+}
+
+// Returns the offsets that a query cannot find because the segment's footer is unreadable.
+std::optional<ReadError::Offsets> unfindable(const Segment& /*segment*/,
+                                             const IndexRange& /*range*/) {
+  return std::nullopt;
+}
+
+std::optional<ReadError::Offsets> unfindable(const Segment& segment, const ShardRange& range) {
+  const auto found = segment.shards().find(range.shard);
+  if (found == segment.shards().end()) return std::nullopt;
+  return ReadError::Offsets{.from = std::max(range.options.from, found->second.first),
+                            .to = found->second.end};
+}
+
+// True if the segment may contain matches.
+bool touches(const Segment& segment, const IndexRange& range) {
+  return range.from <= segment.record().after.id.index &&
+         range.to > segment.record().before.id.index;
+}
+
+bool touches(const Segment& segment, const ShardRange& range) {
+  const auto found = segment.shards().find(range.shard);
+  return found != segment.shards().end() && range.options.from < found->second.end &&
+         found->second.first < range.options.below;
+}
+
+class CachedPlan final : public ReadPlan {
+ public:
+  explicit CachedPlan(std::vector<Entry> entries) : entries_(std::move(entries)) {}
+  [[nodiscard]] bool in_memory() const override { return true; }
+  Result<std::vector<Entry>> run() override { return std::move(entries_); }
+  [[nodiscard]] const std::optional<ReadError>& error() const override { return error_; }
+
+ private:
+  std::vector<Entry> entries_;
+  std::optional<ReadError> error_;
+};
+
+// Reads matches from sealed segments, using their footers, and then the frames of the active
+// segment that were located when the plan was made.
+class DiskPlan final : public ReadPlan {
+ public:
+  DiskPlan(const Query& query, std::size_t bytes_max, std::shared_ptr<FooterCache> footers)
+      : query_(query), bytes_left_(bytes_max), footers_(std::move(footers)) {}
+
+  void add_sealed(SegmentPtr segment) { sealed_.push_back(std::move(segment)); }
+  void set_active(SegmentPtr segment, Found found) {
+    active_ = std::move(segment);
+    found_ = std::move(found);
+  }
+
+  [[nodiscard]] bool in_memory() const override {
+    return sealed_.empty() && found_.locations.empty();
+  }
+
+  Result<std::vector<Entry>> run() override {
+    std::vector<Entry> entries;
+    read_all(entries);
+    if (error_ && entries.empty()) return std::unexpected(error_->error);
+    return entries;
+  }
+  [[nodiscard]] const std::optional<ReadError>& error() const override { return error_; }
+
+ private:
+  void read_all(std::vector<Entry>& entries) {
+    for (const SegmentPtr& segment : sealed_) {
+      const auto index = footers_->get(*segment);
+      if (!index) {
+        error_ =
+            ReadError{.error = index.error(),
+                      .offsets = std::visit(
+                          [&](const auto& range) { return unfindable(*segment, range); }, query_)};
+        if (is_shortage(index.error())) error_->offsets.reset();
+        return;
+      }
+      const Found found = std::visit(
+          [&](const auto& range) { return locate(**index, range, bytes_left_); }, query_);
+      if (!read(*segment, found, entries)) return;
+    }
+    if (active_ != nullptr) read(*active_, found_, entries);
+  }
+
+  // Returns false if the read must end here: it is full, or the segment has more matches.
+  bool read(const Segment& segment, const Found& found, std::vector<Entry>& entries) {
+    if (found.locations.empty()) return true;
+    if (!entries.empty() && bytes_left_ == 0) return false;
+    Segment::Reading more = segment.read(found.locations, bytes_left_);
+    const std::size_t count = more.entries.size();
+    if (more.error) {
+      // Running out of file descriptors says nothing about the data.
+      const bool shortage = is_shortage(*more.error);
+      error_ = ReadError{.error = std::move(*more.error),
+                         .offsets = shortage ? std::nullopt : unreadable(segment, found, count)};
+    }
+    for (std::size_t i = 0; i < count; ++i) {
+      bytes_left_ -= std::min<std::size_t>(bytes_left_, found.locations[i].bytes);
+      entries.push_back(std::move(more.entries[i]));
+    }
+    return count == found.locations.size() && !found.more;
+  }
+
+  // Returns the offsets from location `first`, which cannot be read, to the next readable one. So a
+  // reader can skip them in one step.
+  static std::optional<ReadError::Offsets> unreadable(const Segment& segment, const Found& found,
+                                                      std::size_t first) {
+    if (found.offsets.empty()) return std::nullopt;
+    ReadError::Offsets offsets = found.offsets[first];
+    const std::span<const Location> locations = found.locations;
+    for (std::size_t next = first + 1; next < locations.size(); ++next) {
+      if (!segment.read(locations.subspan(next, 1), 1).error) break;
+      offsets.to = found.offsets[next].to;
+    }
+    return offsets;
+  }
+
+  Query query_;
+  std::size_t bytes_left_;
+  std::shared_ptr<FooterCache> footers_;
+  std::vector<SegmentPtr> sealed_;
+  SegmentPtr active_;
+  Found found_;
+  std::optional<ReadError> error_;
+};
+
+template <class Range>
+std::unique_ptr<ReadPlan> plan_of(const Range& range, std::size_t bytes_max,
+                                  const std::vector<SegmentPtr>& segments,
+                                  const SegmentIndex& active,
+                                  const std::shared_ptr<FooterCache>& footers) {
+  auto plan = std::make_unique<DiskPlan>(range, bytes_max, footers);
+  for (const SegmentPtr& segment : segments) {
+    if (segment->record().sealed && touches(*segment, range)) plan->add_sealed(segment);
+  }
+  plan->set_active(segments.back(), locate(active, range, bytes_max));
+  return plan;
+}
+
+}  // namespace
+
+void TailCache::add(const Entry& entry) {
+  shards_[entry.header.shard].push_back(entry);
+  order_.push_back(entry.header.shard);
+  bytes_ += kCachedEntryBytes + entry.payload.size();
+  const std::size_t most = buggify(Buggify::kStorageCacheEvicted) ? 0 : bytes_max_;
+  while (bytes_ > most) {
+    const auto oldest = shards_.find(order_.front());
+    order_.pop_front();
+    bytes_ -= kCachedEntryBytes + oldest->second.front().payload.size();
+    oldest->second.pop_front();
+    if (oldest->second.empty()) shards_.erase(oldest);
+  }
+}
+
+void TailCache::clear() {
+  shards_.clear();
+  order_.clear();
+  bytes_ = 0;
+}
+
+std::optional<std::vector<Entry>> TailCache::read(ShardKey shard,
+                                                  const ShardReadOptions& options) const {
+  const auto found = shards_.find(shard);
+  if (buggify(Buggify::kStorageCacheMiss)) return std::nullopt;
+  if (found == shards_.end() || options.from < found->second.front().header.base_offset) {
+    return std::nullopt;
+  }
+  const std::deque<Entry>& batches = found->second;
+  // Find the last batch that begins at or before `from`.
+  auto at = std::upper_bound(
+      batches.begin(), batches.end(), options.from,
+      [](Offset from, const Entry& entry) { return from < entry.header.base_offset; });
+  --at;
+  std::vector<Entry> entries;
+  std::size_t taken = 0;
+  for (; at != batches.end() && at->header.base_offset < options.below; ++at) {
+    if (at->header.base_offset + at->header.record_count <= options.from) continue;
+    if ((at->header.level_mask & options.level_mask) == 0) continue;
+    if (!entries.empty() && taken >= options.bytes_max) break;
+    taken += at->payload.size();
+    entries.push_back(*at);
+  }
+  return entries;
+}
+
+Index LogContents::first_index() const {
+  // The first index after the newest hole.
+  Index first = active()->record().before.id.index.next();
+  for (auto at = std::next(segments.rbegin()); at != segments.rend(); ++at) {
+    const SegmentRecord& record = (*at)->record();
+    if (record.after.id.index.next() != first || record.holes) break;
+    first = record.before.id.index.next();
+  }
+  return first;
+}
+
+std::optional<LogId> LogContents::id_at(Index index) const {
+  if (index > position.id.index || index.next() < first_index()) return std::nullopt;
+  // Find the last segment that begins at or before `index`.
+  const auto after = std::partition_point(
+      segments.begin(), segments.end(),
+      [index](const SegmentPtr& segment) { return segment->record().before.id.index < index; });
+  // The next segment's record names this entry even if the entry itself was removed by the cleaner.
+  if (after != segments.end() && (*after)->record().before.id.index == index) {
+    return (*after)->record().before.id;
+  }
+  CHECK(after != segments.begin());
+  const SegmentPtr& segment = *std::prev(after);
+  std::optional<Term> term;
+  if (!segment->record().sealed) {
+    term = active_index.term_at(index);
+  } else if (const auto sealed = index_of(segment)) {
+    term = sealed->term_at(index);
+  }
+  if (!term) return std::nullopt;
+  return LogId{.term = *term, .index = index};
+}
+
+std::unique_ptr<ReadPlan> LogContents::read(Index from, Index to, std::size_t bytes_max) const {
+  CHECK(from >= first_index());
+  if (buggify(Buggify::kStorageShortRead)) bytes_max = 1;
+  // Staged entries are not in the file yet.
+  return plan_of(IndexRange{.from = from, .to = std::min(to, durable)}, bytes_max, segments,
+                 active_index, footers);
+}
+
+std::unique_ptr<ReadPlan> LogContents::read_shard(ShardKey shard,
+                                                  const ShardReadOptions& options) const {
+  if (auto cached = cache.read(shard, options)) {
+    return std::make_unique<CachedPlan>(std::move(*cached));
+  }
+  return plan_of(ShardRange{.shard = shard, .options = options}, options.bytes_max, segments,
+                 active_index, footers);
+}
+
+std::shared_ptr<const SegmentIndex> LogContents::index_of(const SegmentPtr& segment) const {
+  auto index = footers->get(*segment);
+  return index ? *index : nullptr;
+}
+
+std::optional<Offset> LogContents::find_time(ShardKey shard, WallTime time) const {
+  const auto first_since = [time](const std::vector<ShardEntry>& batches) -> std::optional<Offset> {
+    const auto at =
+        std::partition_point(batches.begin(), batches.end(),
+                             [time](const ShardEntry& batch) { return batch.append_time < time; });
+    return at == batches.end() ? std::nullopt : std::optional(at->base);
+  };
+  for (const SegmentPtr& segment : segments) {
+    const auto summary = segment->shards().find(shard);
+    if (!segment->record().sealed || summary == segment->shards().end() ||
+        summary->second.last_time < time) {
+      continue;
+    }
+    const auto index = index_of(segment);
+    // If the footer is corrupt, start at the segment's first offset: too early rather than too
+    // late. Reading the shard reports the corruption.
+    const auto batches = index == nullptr ? nullptr : index->find(shard);
+    return batches == nullptr ? summary->second.first : first_since(*batches);
+  }
+  const auto newest = active_index.shards().find(shard);
+  return newest == active_index.shards().end() ? std::nullopt : first_since(newest->second);
+}
+
+std::optional<WallTime> LogContents::append_time_at(ShardKey shard, Offset offset) const {
+  const auto time_in = [offset](const std::vector<ShardEntry>* batches) -> std::optional<WallTime> {
+    if (batches == nullptr) return std::nullopt;
+    const auto after =
+        std::partition_point(batches->begin(), batches->end(),
+                             [offset](const ShardEntry& batch) { return batch.base <= offset; });
+    if (after == batches->begin()) return std::nullopt;
+    const ShardEntry& batch = *std::prev(after);
+    return offset < batch.base + batch.count ? std::optional(batch.append_time) : std::nullopt;
+  };
+  for (const SegmentPtr& segment : segments) {
+    const auto summary = segment->shards().find(shard);
+    if (!segment->record().sealed || summary == segment->shards().end() ||
+        offset < summary->second.first || offset >= summary->second.end) {
+      continue;
+    }
+    const auto index = index_of(segment);
+    return index == nullptr ? std::nullopt : time_in(index->find(shard));
+  }
+  return time_in(active_index.find(shard));
+}
+
+Index LogContents::index_at(WallTime time) const {
+  for (const SegmentPtr& segment : segments) {
+    const SegmentRecord& record = segment->record();
+    if (record.sealed && record.after.append_time <= time) continue;
+    if (!record.sealed) return active_index.first_after(time).value_or(position.id.index.next());
+    const auto index = index_of(segment);
+    if (index == nullptr) return record.before.id.index.next();
+    if (const auto first = index->first_after(time)) return *first;
+  }
+  return position.id.index.next();
+}
+
+std::vector<ShardKey> LogContents::shards() const {
+  std::set<ShardKey> found;
+  for (const SegmentPtr& segment : segments) {
+    if (!segment->record().sealed) continue;
+    for (const auto& [shard, summary] : segment->shards()) found.insert(shard);
+  }
+  for (const auto& [shard, batches] : active_index.shards()) found.insert(shard);
+  return {found.begin(), found.end()};
+}
+
+std::vector<LogPosition> LogContents::boundaries(std::size_t count_max) const {
+  std::vector<LogPosition> positions;
+  for (auto at = segments.rbegin(); at != segments.rend() && positions.size() < count_max; ++at) {
+    const bool listed = (*at)->record().sealed && !(*at)->index_resident();
+    if (listed) positions.push_back((*at)->record().after);
+  }
+  return positions;
+}
+
+PositionSearch LogContents::find_position(std::vector<LogPosition> known) const {
+  RetainedSource source = retained_source();
+  for (const LogPosition& each : known) {
+    const auto at =
+        std::ranges::lower_bound(active_index.entries(), each.id.index, {}, &IndexEntry::index);
+    const bool here = at != active_index.entries().end() && at->index == each.id.index;
+    if (here && each.id.index <= durable) {
+      source.candidates.emplace_back(each, Location{.position = at->position, .bytes = at->bytes});
+    }
+  }
+  return [source = std::move(source), known = std::move(known)] {
+    return find_known_position(source, known);
+  };
+}
+
+RetainedRead LogContents::read_retained(Index after, Index to, std::size_t bytes_max) const {
+  CHECK(after < to);
+  CHECK(to <= durable);
+  RetainedSource source = retained_source();
+  std::size_t bytes = 0;
+  const Index from = std::max(after, source.active_before.id.index).next();
+  auto at = std::ranges::lower_bound(active_index.entries(), from, {}, &IndexEntry::index);
+  for (; at != active_index.entries().end() && at->index <= to && bytes < bytes_max; ++at) {
+    bytes += at->bytes;
+    source.found.push_back({.position = at->position, .bytes = at->bytes});
+  }
+  return [source = std::move(source), after, to, bytes_max] {
+    return read_retained_items(source, after, to, bytes_max);
+  };
+}
+
+RetainedSource LogContents::retained_source() const {
+  RetainedSource source{.sealed = segments,
+                        .active = active(),
+                        .active_before = active()->record().before,
+                        .found = {},
+                        .candidates = {},
+                        .footers = footers};
+  source.sealed.pop_back();
+  return source;
+}
+
+}  // namespace lignum::storage

@@ -1,0 +1,90 @@
+#include "storage/query/match_cancellation.h"
+
+#include <fmt/format.h>
+#include <re2/re2.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <string_view>
+#include <utility>
+
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+
+namespace lignum::query {
+
+namespace {
+
+MatchGuard*& thread_guard() {
+  thread_local MatchGuard* guard = nullptr;
+  return guard;
+}
+
+std::uint64_t nfa_steps(const re2::RE2& pattern, std::size_t text_bytes) {
+  return static_cast<std::uint64_t>(pattern.ProgramSize()) * (text_bytes + 1);
+}
+
+bool run_regex(const re2::RE2& pattern, std::string_view text, RegexScope scope) {
+  const auto anchor =
+      scope == RegexScope::kWholeText ? re2::RE2::ANCHOR_BOTH : re2::RE2::UNANCHORED;
+  return pattern.Match({text.data(), text.size()}, 0, text.size(), anchor, nullptr, 0);
+}
+
+}  // namespace
+
+MatchGuard::MatchGuard(std::function<Result<void>()> check) : check_(std::move(check)) {
+  CHECK(thread_guard() == nullptr);
+  thread_guard() = this;
+}
+
+MatchGuard::~MatchGuard() { thread_guard() = nullptr; }
+
+const Result<void>& MatchGuard::poll() {
+  check_at_ = work_ + kWorkPerCheck;
+  if (status_) status_ = check_();
+  return status_;
+}
+
+bool MatchGuard::add_work(std::uint64_t work) {
+  work_ += work;
+  return (work_ < check_at_ ? status_ : poll()).has_value();
+}
+
+bool MatchGuard::reject(const re2::RE2& pattern, std::size_t text_bytes) {
+  if (!status_) return false;
+  status_ =
+      fail(Errc::kInvalidArgument,
+           fmt::format("a regular expression is too expensive for a text of {} bytes (its "
+                       "limit is {} bytes); simplify it, for example with shorter repetitions",
+                       text_bytes, kNfaStepsMax / nfa_steps(pattern, 0) - 1));
+  return false;
+}
+
+bool may_continue(std::uint64_t bytes) {
+  // What a call costs even for an empty text.
+  constexpr std::uint64_t kCallWork = 16;
+  MatchGuard* const guard = thread_guard();
+  return guard == nullptr || guard->add_work(kCallWork + bytes);
+}
+
+bool regex_matches(const re2::RE2& pattern, std::string_view text, RegexScope scope) {
+  return may_capture(pattern, text.size()) && run_regex(pattern, text, scope);
+}
+
+bool regex_may_match(const re2::RE2& pattern, std::string_view text) {
+  // The caller can check the records one by one instead, and be interrupted between them.
+  constexpr std::uint64_t kStepsMax = MatchGuard::kNfaStepsMax / 8;
+  if (thread_guard() != nullptr && nfa_steps(pattern, text.size()) > kStepsMax) return true;
+  return !may_capture(pattern, text.size()) || run_regex(pattern, text, RegexScope::kAnywhere);
+}
+
+bool may_capture(const re2::RE2& pattern, std::size_t text_bytes) {
+  MatchGuard* const guard = thread_guard();
+  if (guard == nullptr) return true;
+  const std::uint64_t steps = nfa_steps(pattern, text_bytes);
+  return steps <= MatchGuard::kNfaStepsMax ? guard->add_work(steps)
+                                           : guard->reject(pattern, text_bytes);
+}
+
+}  // namespace lignum::query
