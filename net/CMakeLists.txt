@@ -141,7 +141,7 @@ lignum_library(lignum_tail
   PRIVATE lignum_formats lignum_query lignum_parse fmt::fmt)
 
 # The combined state of all nodes.
-lignum_library(lignum_cluster_view
+lignum_library(lignum_cluster_view FRONT_END
   SOURCES
     client/admin/cluster_view.cc
   PUBLIC lignum_client Boost::json
@@ -162,7 +162,7 @@ lignum_library(lignum_backup
   PRIVATE lignum_tls fmt::fmt OpenSSL::Crypto)
 
 # Runs backups with real sockets, clocks and key files.
-lignum_library(lignum_backup_runner
+lignum_library(lignum_backup_runner FRONT_END
   SOURCES
     client/backup/encryption_key_file.cc
     client/backup/runner.cc

@@ -107,7 +107,7 @@ lignum_library(lignum_service
   PRIVATE lignum_client lignum_text)
 
 # Serves Kafka clients: their messages, and what these mean to the services.
-lignum_library(lignum_kafka
+lignum_library(lignum_kafka FRONT_END
   SOURCES
     kafka/apis.cc
     kafka/consumers.cc

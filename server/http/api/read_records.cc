@@ -363,7 +363,8 @@ void RecordSender::fail_with(const Error& error) {
 HandlerResult serve_search_hint(const HandlerContext& backend, Exchange& exchange) {
   const Request& request = exchange.request();
   TRY(request.check_parameters({"query"}));
-  TRY_ASSIGN(selection, parse_record_selection(request, 0, TimeOf::kAppend, backend.memory));
+  TRY_ASSIGN(selection,
+             parse_record_selection(request, WallTime(), TimeOf::kAppend, backend.memory));
   TRY_ASSIGN(query, query::Query::parse(request.parameter("query").value_or("")));
   for (const std::string& name : selection.names) {
     if (has_pattern({name})) continue;

@@ -309,7 +309,7 @@ Result<std::string> labels(LokiReader& reader) {
   TRY_ASSIGN(complete, scope.query.stages.empty() ? add_counted_names(reader, scope, names)
                                                   : Result<bool>(false));
   if (!complete) {
-    LineStats table(reader, scope, {}, 0);
+    LineStats table(reader, scope, {}, Duration::zero());
     TRY(table.measure_names());
     for (const auto& [group, volume] : table.groups()) names.insert(group.values.front());
   }
@@ -320,7 +320,7 @@ Result<std::string> label_values(LokiReader& reader) {
   Request& request = reader.exchange().request();
   TRY(take_loki_parameters(request, reader.memory(), {"query", "start", "end", "since"}));
   TRY_ASSIGN(scope, scope_of(reader, kLabelLookback));
-  LineStats table(reader, scope, {request.path.at(4)}, 0);
+  LineStats table(reader, scope, {request.path.at(4)}, Duration::zero());
   TRY(table.count());
   std::vector<std::string> values;
   for (const auto& [group, volume] : table.groups()) {
@@ -457,7 +457,7 @@ Result<std::string> stats(LokiReader& reader) {
   TRY(take_loki_parameters(reader.exchange().request(), reader.memory(),
                            {"query", "start", "end", "since"}));
   TRY_ASSIGN(scope, scope_of(reader));
-  LineStats table(reader, scope, {"stream"}, 0);
+  LineStats table(reader, scope, {"stream"}, Duration::zero());
   TRY(table.measure());
   LokiStats sum{.streams = table.groups().size(), .chunks = table.groups().size()};
   for (const auto& [group, volume] : table.groups()) {
