@@ -23,7 +23,7 @@ TEST_F(CommandTest, ContextsPersistInConfigFile) {
   const std::string path = directory_ + "/logctl/config.toml";
   const auto context = [&](std::vector<std::string> arguments) {
     arguments.insert(arguments.begin(), "context");
-    return run_logctl(client_, arguments, 0, path);
+    return run_logctl(client_, arguments, WallTime(), path);
   };
   EXPECT_EQ(context({"use", "prod"}).outcome.error().code(), Errc::kNotFound);
   ASSERT_TRUE(context({"add", "prod", "p:1,q:2"}).outcome);

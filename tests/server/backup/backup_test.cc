@@ -847,7 +847,7 @@ TEST_F(BackupTest, ExpiryKeepsBundlesReusedByRunningBackup) {
 }
 
 TEST(BackupAges, ComputesNextDueTime) {
-  constexpr WallTime kNow{100 * kDay};
+  static constexpr WallTime kNow{100 * kDay};
   const auto due = [](std::optional<WallTime> newest, std::optional<WallTime> complete) {
     return net::BackupAges{.newest = newest, .complete = complete, .missing = {}}.due(kNow, kDay);
   };

@@ -307,7 +307,7 @@ TEST(SnapshotTest, DiskStallsDoNotRestartTransfer) {
     }
     world.slow(Pool::kBackground, Duration::zero());
     ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
-    if (stall == 0) smooth = sent;
+    if (stall == Duration::zero()) smooth = sent;
     EXPECT_LT(sent.log, 2 * smooth.log);
     EXPECT_LT(sent.snapshot_file, 2 * smooth.snapshot_file);
   }
