@@ -3,9 +3,17 @@
 // Cancels an HTTP handler's query when its client disconnects or its time limit expires.
 //
 // A handler matches records itself: it filters the batches that the nodes return, and runs LogQL
-// stages. The watchdog interrupts that work too (storage/query/match_cancellation.h), and enforces
-// the user's --search-cpu quota. A handler that matches for more than a few milliseconds also needs
-// a slot of the search pool, so that one user's handlers cannot starve the node's other threads.
+// stages. Interruption is cooperative: the matching code reports its work to the watchdog's
+// MatchGuard (storage/query/match_cancellation.h), which calls check() on the handler's thread
+// after every MatchGuard::kWorkPerCheck units (a few milliseconds). Once a check has failed, all
+// matching on that thread returns at once and status() has the reason. A regular expression match
+// that has already started runs to its end. One unit of work is about one byte examined; a regular
+// expression counts each byte once per instruction of its compiled pattern.
+//
+// check() also enforces the user's --search-cpu quota, and acquires search pool slots, so that one
+// user's handlers cannot starve the node's other threads. The handler never acquires a slot itself.
+// Each check releases the current slot, and waits for a new one if kWorkPerCheck units were done
+// since the last request for one. A short query therefore needs no slot.
 //
 // The search pool is the node's fixed number of slots for CPU-heavy matching. An exchange is one
 // HTTP request and its connection.
@@ -42,10 +50,10 @@ class QueryWatchdog {
   // disconnected or the node is stopping, and kInvalidArgument that a pattern is too expensive.
   [[nodiscard]] const Result<void>& status() const { return guard_.status(); }
   // Like status(), but first checks the clock and the connection if a check is due. Blocks while
-  // the user is above its --search-cpu quota.
+  // the user is above its --search-cpu quota, or while waiting for a slot.
   [[nodiscard]] const Result<void>& poll();
-  // Releases the search pool slot. Call it before anything that may block. Returns false if the
-  // handler held none.
+  // Releases the search pool slot. Call it before anything that may block; a later check acquires a
+  // new one if matching continues. Returns false if the handler held none.
   bool release_slot();
   // As release_slot(), but only if the reply has begun: a write to the client may block.
   void release_slot_if_sending();
@@ -66,10 +74,10 @@ class QueryWatchdog {
   const std::chrono::milliseconds time_limit_;
   const Clock::time_point started_ = Clock::now();
   Clock::time_point poll_at_ = started_;
-  // At the last charge().
+  // The thread's CPU time and guard_.work(), in units of work, at the last charge().
   Duration cpu_time_ = node_.thread_cpu_time();
   std::uint64_t work_ = 0;
-  // The work count at the handler's last request for a slot.
+  // The value of work_ at the last request for a slot.
   std::uint64_t slot_work_ = 0;
   std::optional<net::Grant> slot_;
   query::MatchGuard guard_;

@@ -2,11 +2,15 @@
 
 // The state that /readyz reports.
 //
-// The node's tick refreshes it, so a probe needs no worker and never waits for a group. If a
-// reactor or the main thread hangs, the state goes stale and the probe fails.
+// The node's tick, a call that the main thread makes every second, refreshes the state. A probe (a
+// request for /readyz) only reads it, so it never waits for a group and needs no worker (a thread
+// of the pool that runs HTTP handlers). If a reactor or the main thread hangs, the state goes stale
+// and the probe fails.
 //
 // A group is one of the cluster's Raft groups, and a reactor is an event loop thread that runs
-// groups.
+// groups. Only the metadata group and the groups that this node hosts are checked. A group is
+// healthy if this node knows a leader for it, and the local replica reports neither corruption nor
+// an error that keeps its log from growing.
 
 #include <chrono>
 #include <cstdint>
@@ -28,8 +32,9 @@ class Readiness {
   // Which groups a reply names.
   enum class Detail : std::uint8_t { kNone, kFailures, kAll };
 
-  // Stores the state of the groups, from the node's replies to a routing request and a status
-  // request. `requested` is the time at which the two requests were sent.
+  // Stores the state of the groups, from the replies to two requests that the node sends to itself:
+  // a routing request, which returns the leader of each group, and a status request, which returns
+  // the condition of each local replica. `requested` is the time at which they were sent.
   void update(const wire::RoutingReply& routing, const wire::StatReply& stat,
               Clock::time_point requested) EXCLUDES(mutex_);
   // Returns 200 if every group is healthy and the state is younger than kAgeMax; otherwise 503.

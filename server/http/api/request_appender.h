@@ -22,8 +22,9 @@
 
 namespace lignum::server::http {
 
-// Returns a name that is unique across requests and nodes. An oversized record is split into
-// several records, its parts, which share an ID; this name is the prefix of such IDs.
+// Returns a new name for a writer, which here is one HTTP request that appends records. The name is
+// unique across requests and nodes. An oversized record is split into several records, its parts,
+// which share an ID; this name is the prefix of such IDs.
 [[nodiscard]] std::string writer_name();
 
 // Appends the records of one request, and waits for their outcomes.
@@ -52,11 +53,19 @@ class RequestAppender final : public AppendListener {
   RequestAppender(const RequestAppender&) = delete;
   RequestAppender& operator=(const RequestAppender&) = delete;
 
-  // Starts to append a record. Blocks while the client's buffer is full, at most for kBufferWait.
+  // Starts to append a record. Blocks while the client's buffer is full, at most for kBufferWait
+  // per call; if it is still full then, the record is dropped with kOverloaded.
+  //
+  // Errors are reported only by wait(). A failure does not stop later calls from appending, so the
+  // appended records need not be a prefix of those that were added.
   void add(std::string_view stream, const Record& record) EXCLUDES(mutex_);
   // Blocks until every record has its outcome.
   [[nodiscard]] Outcome wait() EXCLUDES(mutex_);
 
+  // Called by the client with the outcome of tags.size() records of one batch. A tag is a number
+  // that the caller attaches to a record; add() always passes 0, so only the count matters. `first`
+  // is the acknowledgement of the first record, which the others follow at consecutive offsets, or
+  // an error that applies to all of them.
   void on_appended(std::span<const std::uint64_t> tags, const Result<AppendAck>& first) override
       EXCLUDES(mutex_);
 
@@ -79,6 +88,10 @@ struct IdempotencyKey {
   // Number of records that the producer has appended to the stream before.
   std::uint64_t sequence = 0;
   // The partitioning key, which selects the shard. If it is absent, the producer ID selects it.
+  //
+  // A producer must keep the same key for a stream, because each shard tracks sequences separately.
+  // If a new key selects another shard, the append normally fails with kUnknownProducer or
+  // kOutOfSequence. With sequence 0, that shard can accept a retry and so duplicate the records.
   std::optional<std::string> key;
 };
 
@@ -90,8 +103,9 @@ struct IdempotentAck {
 };
 
 // Appends the records atomically as one batch. Fails with kOutOfSequence if preceding records are
-// missing, and with kTooLarge if they do not fit into a batch. After any other error the call may
-// be retried.
+// missing, with kUnknownProducer if the shard does not know the producer (request a new ID), and
+// with kTooLarge if the records do not fit into a batch. After any other error the call may be
+// retried.
 [[nodiscard]] Result<IdempotentAck> append_idempotent(net::AdminClient& client,
                                                       const std::string& stream,
                                                       const IdempotencyKey& idempotency_key,

@@ -2,8 +2,12 @@
 
 // The replies of Loki's HTTP interface, as Grafana and logcli expect them. All are JSON.
 //
-// Pure. https://grafana.com/docs/loki/latest/reference/loki-http-api/ describes them. Lines have
-// one label, `stream`. The level and the fields of a record are structured metadata.
+// The functions do no I/O and keep no state. The formats are described at
+// https://grafana.com/docs/loki/latest/reference/loki-http-api/.
+//
+// A Lignum stream is a named log. A Loki stream is the set of lines that have the same labels. Each
+// line has one indexed label, `stream`, whose value is the name of its Lignum stream. The level and
+// the fields of a record are structured metadata (Loki's term for labels that are not indexed).
 
 #include <cstddef>
 #include <cstdint>
@@ -44,14 +48,15 @@ struct LokiLine {
   LokiRow row;
 };
 
-// Where a reply puts the metadata of a line. Grafana requests kCategorized with the header
-// X-Loki-Response-Encoding-Flags: categorize-labels.
+// Where a reply puts the metadata of a line. With kMerged, one Lignum stream can appear as several
+// Loki streams. Grafana requests kCategorized with the header X-Loki-Response-Encoding-Flags:
+// categorize-labels.
 enum class LabelStyle : std::uint8_t {
-  kMerged,       // among the labels: lines with different metadata are in different streams
+  kMerged,       // among the labels: lines with different metadata are in different Loki streams
   kCategorized,  // with each line
 };
 
-// The reply to `query` and `query_range` for lines. Lines of one stream keep their order.
+// The reply to `query` and `query_range` for lines. Lines of one Loki stream keep their order.
 [[nodiscard]] std::string loki_lines(std::span<const LokiLine> lines, LabelStyle style);
 // A message of `tail`, which has the new lines in the same form.
 [[nodiscard]] std::string loki_live_lines(std::span<const LokiLine> lines, LabelStyle style);
@@ -69,8 +74,9 @@ struct LokiSeries {
   std::vector<LokiPoint> points;
 };
 
-// Estimates of the memory that a name or value, a line or a series takes: once in a container, and
-// in a reply while that grows.
+// Each overload estimates how many bytes of memory its argument needs until the reply is built: the
+// object itself, plus twice the size of its JSON text, because the reply buffer grows by doubling.
+// Callers charge the estimate to the request's memory. `text` is a name, a value or a line's text.
 [[nodiscard]] std::size_t reply_memory(std::string_view text);
 [[nodiscard]] std::size_t reply_memory(const LokiLine& line);
 [[nodiscard]] std::size_t reply_memory(const LokiSeries& series);
@@ -87,7 +93,8 @@ struct LokiSeries {
 // The reply to `series`: the labels of each.
 [[nodiscard]] std::string loki_series(std::span<const std::vector<Field>> series);
 
-// The amount of data that a selector matches. Lignum has no chunks and reports one per stream.
+// The amount of data that a selector matches. `streams` counts Lignum streams. Lignum has no chunks
+// (Loki's unit of storage), so `chunks` equals `streams`.
 struct LokiStats {
   std::uint64_t streams = 0;
   std::uint64_t chunks = 0;
