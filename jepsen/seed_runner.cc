@@ -259,7 +259,7 @@ void print_row(const MutantDescription& line, const MutantResult& run_mutant) {
   if (run_mutant.other != nullptr) {
     std::string reason = reason_of(run_mutant.other->what);
     reason.resize(std::min(reason.size(), kOtherColumns));
-    fmt::print("  {} seeds failed otherwise: seed {}: {}: {}\n", run_mutant.others,
+    fmt::print("  {} seeds failed another check: seed {}: {}: {}\n", run_mutant.others,
                run_mutant.other->seed, verdict_name(run_mutant.other->verdict), reason);
   }
   std::fflush(stdout);
@@ -283,8 +283,8 @@ std::string_view detected_by(const MutantDescription& line, const FailedSeed& fa
 int kill_mutants(const std::vector<std::uint64_t>& seeds, const SeedRunnerOptions& options) {
   std::size_t shown = 0;
   std::size_t used = 0;
-  fmt::print("{:<33} {:>7} {:>6} {:>8}  {:<{}}  {}\n", "bug", "seeds", "s", "at seed", "noticed by",
-             kKillerColumns, "expected: one of");
+  fmt::print("{:<33} {:>7} {:>6} {:>8}  {:<{}}  {}\n", "bug", "seeds", "s", "at seed",
+             "detected by", kKillerColumns, "expected: one of");
   for (const MutantDescription& line : kMutantList) {
     const auto shows = [&line](const FailedSeed& failed) {
       return !detected_by(line, failed).empty();

@@ -97,7 +97,7 @@ void LiveCluster::begin() {
     }
   }
   if (size() >= 3 && !wait_until_redundant(kStartTimeout)) {
-    give_up("the nodes did not become a cluster");
+    give_up("the nodes did not form a cluster");
   }
 }
 
@@ -117,7 +117,7 @@ void LiveCluster::record_node_error(std::uint32_t number, std::string_view what)
 void LiveCluster::check_runs(std::uint32_t number) {
   bool& must_run = slots_.at(number - 1).must_run;
   if (must_run && node(number).process().wait(milliseconds(0))) {
-    record_node_error(number, "ended by itself");
+    record_node_error(number, "exited unexpectedly");
   }
   must_run = false;
 }

@@ -67,7 +67,7 @@ bool Observer::pause() {
   const double to = recorder_.seconds();
   if (to - from < kStall) return true;
   const MutexLock lock(mutex_);
-  stalls_.push_back({.name = "standstill", .target = "this machine", .from = from, .to = to});
+  stalls_.push_back({.name = "stall", .target = "this machine", .from = from, .to = to});
   return true;
 }
 

@@ -234,8 +234,8 @@ class Run {
     bool recovered = probe_shards(work, recorder_, kRecovery);
     const auto stalls = observer.stalls();
     for (const FaultInterval& each : stalls) {
-      print_result(fmt::format("note: this machine stood still from {:.1f} s to {:.1f} s",
-                               each.from, each.to));
+      print_result(
+          fmt::format("note: this machine stalled from {:.1f} s to {:.1f} s", each.from, each.to));
     }
     // Time during which the whole machine was stalled does not count.
     if (!recovered && !stalls.empty() && stalls.back().to > timeline_.healed_at) {
@@ -280,9 +280,9 @@ class Run {
     if (!timeline_.violations.empty()) return conclude(kBroken, "a guarantee was broken");
     if (!cluster_.node_errors().empty())
       return conclude(kCrashed, "a node failed; no record is lost");
-    return conclude(0,
-                    fmt::format("no record is lost, doubled, changed or out of order; {} checked",
-                                checked.records));
+    return conclude(
+        0, fmt::format("no record is lost, duplicated, changed or out of order; {} checked",
+                       checked.records));
   }
 
   int conclude(int code, const std::string& verdict) {

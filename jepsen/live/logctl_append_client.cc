@@ -106,7 +106,7 @@ void Pipe::write_until(StopSignal& stop) {
     if (lines_[i].acked) continue;
     recorder_.end(options_.piped.shard(0),
                   Append{.value = Value(number_, i), .invoked = lines_[i].written},
-                  fail(Errc::kUnknownOutcome, "logctl did not say"));
+                  fail(Errc::kUnknownOutcome, "logctl reported no outcome"));
   }
 }
 

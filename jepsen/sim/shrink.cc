@@ -187,7 +187,7 @@ std::string ShrinkResult::describe() const {
   std::string text =
       plan.describe() +
       fmt::format(
-          "\n  links: delay {}..{} us, of a million: tail {}, loss {}, double {}, replay {}, "
+          "\n  links: delay {}..{} us, per million: tail {}, loss {}, duplicate {}, replay {}, "
           "corrupt {}, reset {}",
           to_micros(plan.link_conditions.delay_min), to_micros(plan.link_conditions.delay_max),
           plan.link_conditions.tail_rate, plan.link_conditions.loss_rate,

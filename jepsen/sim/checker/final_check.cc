@@ -213,7 +213,7 @@ void Audit::check_remaining() {
       report_violations(world_, check_shard(key, shard));
       continue;
     }
-    ++world_.faults["shard given up"];
+    ++world_.faults["shard lost"];
     report_violations(world_, check_agreement(key, shard));
   }
 }

@@ -47,7 +47,7 @@ bool SimThreadPools::submit(Pool pool, std::uint32_t line, server::Work& work,
   Queue& queue = others_.at(static_cast<std::size_t>(pool) - 1);
   if (queue.jobs.size() >= kWaitingMax) return false;
   if (pool != Pool::kPrepare && draw_chance(random_, pace_.refuse_rate)) {
-    ++world_.faults["disk work refused"];
+    ++world_.faults["disk work rejected"];
     return false;
   }
   queue.jobs.push_back({.work = std::move(work), .done = std::move(done)});

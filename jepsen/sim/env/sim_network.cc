@@ -78,7 +78,7 @@ void SimNetwork::close(HostNumber host, StreamNumber number) {
 
 void SimNetwork::flip_random_bit(std::vector<std::byte>& bytes) {
   if (bytes.empty()) return;
-  ++world_.faults["bit turned over in flight"];
+  ++world_.faults["bit flip in transit"];
   const std::uint64_t bit = random_.below(bytes.size() * 8);
   bytes[bit / 8] ^= static_cast<std::byte>(1U << (bit % 8));
 }
@@ -101,7 +101,7 @@ bool SimNetwork::send_message(HostNumber from, HostNumber to, std::vector<std::b
     if (fresh || random_.chance(1, 8)) at->second = bytes;
   }
   if (draw_chance(random_, link_conditions.duplicate_rate)) {
-    ++world_.faults["message doubled"];
+    ++world_.faults["message duplicated"];
     pass_message(from, to, bytes);
   }
   if (draw_chance(random_, link_conditions.corrupt_rate)) flip_random_bit(bytes);
@@ -114,7 +114,7 @@ void SimNetwork::pass_message(HostNumber from, HostNumber to, std::vector<std::b
   const MonotonicTime begins = std::max(world_.now(), way.clogged_until);
   MonotonicTime arrives = begins + draw_delay(way.link_conditions);
   if (draw_chance(random_, way.link_conditions.reorder_rate)) {
-    ++world_.faults["message out of order"];
+    ++world_.faults["message reordered"];
   } else {
     arrives = way.last_arrival = std::max(way.last_arrival, arrives);
   }

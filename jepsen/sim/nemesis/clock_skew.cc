@@ -21,7 +21,7 @@ ClockSkewNemesis::ClockSkewNemesis(World& world, std::vector<SimNode*> nodes,
 
 void ClockSkewNemesis::apply_permanent_skew() {
   for (std::size_t i = 0; i < plan_.always; ++i) {
-    ++world_.faults["wall clock always wrong"];
+    ++world_.faults["wall clock permanently skewed"];
     nodes_[i]->clock().jump_wall(draw_distance());
   }
 }
@@ -45,7 +45,7 @@ void ClockSkewNemesis::plan_next() {
 }
 
 void ClockSkewNemesis::inject() {
-  ++world_.faults["wall clock astray"];
+  ++world_.faults["wall clock skewed"];
   SimNode& node = *nodes_[random_.below(nodes_.size())];
   const Duration by = draw_distance();
   node.clock().jump_wall(by);

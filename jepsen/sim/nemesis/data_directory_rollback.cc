@@ -114,7 +114,7 @@ bool Rollback::make_stream() {
     made = !result.error && result.response.has_create_stream();
   };
   writers_.front()->call(std::move(call));
-  return wait_for("the stream cannot be made", [&made] { return made; });
+  return wait_for("the stream cannot be created", [&made] { return made; });
 }
 
 void Rollback::append(std::uint32_t writer) {
@@ -171,7 +171,7 @@ void Rollback::on_update(Reader& reader, SimTail& tail) {
     tail.closed = true;
     reader.cursor = tail.reader.cursor();
     if (!next && next.error().code() == Errc::kOtherHistory) {
-      ++world_.faults["reader of a lost history refused"];
+      ++world_.faults["stale reader rejected after rollback"];
       reader.cursor.clear();
     }
     world_.queue.after(draw_between(random_, 10 * kMillisecond, 900 * kMillisecond),

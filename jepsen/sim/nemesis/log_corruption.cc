@@ -275,7 +275,7 @@ std::string_view CorruptionInjector::corrupt_log_end(SimNode& node, Random& rand
     std::fill(target->bytes.begin() + static_cast<std::ptrdiff_t>(target->begin),
               target->bytes.end(), std::byte{0});
     node.disk().put(target->path, target->bytes);
-    return "end of a log rotten";
+    return "log tail zeroed";
   }
   return {};
 }
@@ -332,7 +332,7 @@ std::string_view CorruptionInjector::corrupt_before_torn(SimNode& node, Random& 
     *at(target->begin + random.below(*entry_end - target->begin)) ^= std::byte{1};
     std::fill(at(*entry_end), at(target->end), std::byte{0});
     node.disk().put(target->path, target->bytes);
-    return "entry before a torn write rotten";
+    return "bit flip in entry before torn write";
   }
   return {};
 }
@@ -351,8 +351,8 @@ std::string_view CorruptionInjector::corrupt_other_file(SimNode& node, Random& r
   if (bytes == 0) return {};
   node.disk().flip(path, random.below(bytes), static_cast<std::uint8_t>(1U << random.below(8)));
   if (path.starts_with(storage::kSnapshotFilesDirectoryName)) node.note_snapshot_files_corrupted();
-  return path.ends_with(storage::kManifestName) ? "bit of a manifest rotten"
-                                                : "bit of an image rotten";
+  return path.ends_with(storage::kManifestName) ? "bit flip in manifest"
+                                                : "bit flip in snapshot file";
 }
 
 std::optional<CorruptionInjector::Target> CorruptionInjector::draw_target(SimNode& node,
@@ -391,7 +391,7 @@ std::string_view CorruptionInjector::corrupt_segment(SimNode& node, Target& targ
     const std::uint64_t byte = target.record.footer_at + random.below(target.record.footer_bytes);
     if (byte >= target.bytes.size()) return {};
     node.disk().flip(target.path, byte, static_cast<std::uint8_t>(1U << random.below(8)));
-    return "bit of a footer rotten";
+    return "bit flip in segment footer";
   }
   target.begin = storage::kFramesStart;
   target.end = target.record.frames_end;
@@ -414,7 +414,7 @@ std::string_view CorruptionInjector::corrupt_compressed(SimNode& node, Target& t
       uncompressed_bytes(*location->directory, storage::segment_file_name(target.record.id));
   if (after != target.bytes && !allowed(node, target)) return {};
   node.disk().flip(target.path, byte, 1);
-  return "bit of a packed segment rotten";
+  return "bit flip in compressed segment";
 }
 
 std::string_view CorruptionInjector::corrupt_bit(SimNode& node, Target& target,
@@ -425,7 +425,7 @@ std::string_view CorruptionInjector::corrupt_bit(SimNode& node, Target& target,
   target.end = target.begin + 1;
   if (!allowed(node, target)) return {};
   node.disk().flip(target.path, target.begin, static_cast<std::uint8_t>(1U << random.below(8)));
-  return "bit rotten";
+  return "bit flip in log entry";
 }
 
 std::string_view CorruptionInjector::corrupt_blocks(SimNode& node, Target& target,

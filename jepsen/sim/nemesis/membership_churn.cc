@@ -307,7 +307,8 @@ void LeaderPromoter::promote(const SimNode& node, GroupId group) {
     for (server::Replica* replica : each->host()->replicas()) {
       const bool leads = replica->core().role() == raft::Role::kLeader;
       if (!leads || replica->group() != group) continue;
-      if (replica->transfer_leadership(node.self())) ++world_.faults["led after a snapshot"];
+      if (replica->transfer_leadership(node.self()))
+        ++world_.faults["leadership transferred after snapshot"];
     }
   }
 }

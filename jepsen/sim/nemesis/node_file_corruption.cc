@@ -87,11 +87,11 @@ std::string_view corrupt_identity(SimNode& node, Random& random) {
     std::vector<std::byte> bytes = disk.contents(path);
     bytes.resize(bytes.size() + 1 + random.below(storage::kBlockBytes));
     disk.put(path, bytes);
-    return "identity grown";
+    return "identity file extended";
   }
   const std::uint64_t copy = random.below(storage::kIdentityCopies);
   return flip_within(disk, path, copy * storage::kBlockBytes, storage::kBlockBytes, random,
-                     "bit of an identity rotten");
+                     "bit flip in identity file");
 }
 
 // One hard state block is also written over another.
@@ -101,7 +101,7 @@ std::string_view misdirect_hard_state(SimDisk& disk, std::uint64_t to, std::uint
   std::copy_n(bytes.begin() + static_cast<std::ptrdiff_t>(from), storage::kBlockBytes,
               bytes.begin() + static_cast<std::ptrdiff_t>(to));
   disk.put(storage::kHardStateFileName, bytes);
-  return "write of terms and votes misdirected";
+  return "hard state write misdirected";
 }
 
 // Both copies of a slot are equal unless a crash has torn them.
@@ -135,7 +135,7 @@ std::string_view lose_hard_state(SimDisk& disk, GroupId group, std::size_t copy)
       older, std::span(bytes).subspan(storage::hard_state_position(group, newest, copy),
                                       storage::kBlockBytes));
   disk.put(storage::kHardStateFileName, bytes);
-  return "write of terms and votes lost";
+  return "hard state write lost";
 }
 
 std::string_view corrupt_hard_state(SimNode& node, Random& random) {
@@ -151,7 +151,7 @@ std::string_view corrupt_hard_state(SimNode& node, Random& random) {
   if (random.chance(1, 4)) {
     const std::uint64_t header = random.below(storage::kHardStateHeaderCopies);
     return flip_within(disk, path, header * storage::kBlockBytes, storage::kBlockBytes, random,
-                       "bit of a header of terms and votes rotten");
+                       "bit flip in hard state header");
   }
   const GroupId group(static_cast<std::uint32_t>(random.below(node.plan().data_groups + 1)));
   // Otherwise the only good copy left by an earlier fault might be corrupted.
@@ -166,8 +166,7 @@ std::string_view corrupt_hard_state(SimNode& node, Random& random) {
     const std::size_t slot = random.below(storage::kHardStateSlots);
     return misdirect_hard_state(disk, block, storage::hard_state_position(other, slot, 0));
   }
-  return flip_within(disk, path, block, storage::kBlockBytes, random,
-                     "bit of terms and votes rotten");
+  return flip_within(disk, path, block, storage::kBlockBytes, random, "bit flip in hard state");
 }
 
 std::string_view corrupt_manifest(SimNode& node, Random& random) {
@@ -183,8 +182,7 @@ std::string_view corrupt_manifest(SimNode& node, Random& random) {
   const std::string path = group_path(group, storage::kManifestName);
   // Bytes outside both copies are never read.
   const storage::ManifestRead::Copy& injected = read->good[random.below(2)];
-  return flip_within(disk, path, injected.position, injected.bytes, random,
-                     "bit of a manifest rotten");
+  return flip_within(disk, path, injected.position, injected.bytes, random, "bit flip in manifest");
 }
 
 // The header block that identifies a segment, as its frames also do.
@@ -192,7 +190,7 @@ std::string_view corrupt_header(SimNode& node, Random& random) {
   const std::vector<std::string> paths = group_files(node.disk(), ".seg");
   if (paths.empty()) return {};
   return flip_within(node.disk(), paths[random.below(paths.size())], 0, storage::kBlockBytes,
-                     random, "bit of a segment's header rotten");
+                     random, "bit flip in segment header");
 }
 
 // A stray file from an editor or a backup tool next to the snapshot files. It must be ignored.
@@ -227,7 +225,7 @@ std::string_view both_copies(SimNode& node, Random& random) {
        at += file.copy) {
     disk.flip(file.path, at, 1);
   }
-  return "both copies rotten";
+  return "bit flip in both copies";
 }
 
 // Both kinds of versioned blocks store the version here and end with their checksum.
@@ -265,7 +263,7 @@ std::string_view another_version(SimNode& node, Random& random) {
     }
   }
   disk.put(path, bytes);
-  return "file of another version";
+  return "file format version changed";
 }
 
 // Truncates or extends the file.
@@ -280,7 +278,7 @@ std::string_view move_end_of_snapshot_file(SimNode& node, Random& random) {
   const std::uint64_t by = 1 + random.below(kLastBytes);
   bytes.resize(random.chance(1, 2) ? bytes.size() + by : bytes.size() - by);
   disk.put(path, bytes);
-  return "end of an image moved";
+  return "snapshot file resized";
 }
 
 // A segment without a header is indistinguishable from one that was never written.
@@ -292,7 +290,7 @@ std::string_view replace(SimDisk& disk, const std::string& path, const SimDisk& 
                       storage::decode_segment_header(Bytes(bytes).first(storage::kBlockBytes));
   if (path.ends_with(".seg") && !headed) return {};
   disk.put(path, bytes);
-  return &disk == &from ? "file of another place" : "file of another node";
+  return &disk == &from ? "file replaced from another path" : "file replaced from another node";
 }
 
 std::string_view mishap(SimNode& node, const SimNode& other, Random& random) {
@@ -311,7 +309,7 @@ std::string_view mishap(SimNode& node, const SimNode& other, Random& random) {
       bytes.resize(random.below(random.chance(1, 3) ? std::min<std::size_t>(bytes.size(), 4000) + 1
                                                     : bytes.size() + 1));
       disk.put(path, bytes);
-      return "file cut";
+      return "file truncated";
     case 2:
       // A file of another group, or another file of the same group.
       return replace(disk, path, disk, paths[random.below(paths.size())]);

@@ -175,7 +175,7 @@ void AuthWorkload::change(const std::vector<server::Rule>& rules) {
       [this, number, rules](const std::expected<server::Router::UsersPtr, server::Refusal>& users) {
         // The reply to an earlier attempt says nothing about what came after it.
         if (!users || number != change_ || !(*users)->contains(kTenantName)) return;
-        ++world_.faults["rights changed"];
+        ++world_.faults["permissions changed"];
         ++change_;
         rules_ = rules;
       };

@@ -125,13 +125,13 @@ void BackupWorkload::lose_object() {
     store_.written[object->first] = store_.clock + Duration(++touches_);
   }
   intact_.clear();
-  ++world_.faults["object of a backup lost"];
+  ++world_.faults["backup object lost"];
 }
 
 MemoryStore::Fault BackupWorkload::draw_fault(MemoryStore::Call call, const std::string& name) {
   using Fault = MemoryStore::Fault;
   if (!draw_chance(random_, fault_rate_)) return Fault::kNone;
-  ++world_.faults["store of backups failed"];
+  ++world_.faults["backup store failed"];
   if (call == MemoryStore::Call::kRemove && random_.chance(1, 2)) return Fault::kRefused;
   // Only before the backup's last check of the store.
   if (call == MemoryStore::Call::kPut && name.contains("/data/") && random_.chance(1, 2)) {

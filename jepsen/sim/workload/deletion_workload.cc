@@ -162,7 +162,7 @@ void DeletionWorkload::on_created(const net::CallResult& result) {
   if (!result.response.has_create_stream()) return;
   const StreamId id(result.response.create_stream().stream().id());
   world_.trace_event(TraceKind::kOutcome, 0, 20, id.value(),
-                     [&] { return fmt::format("made {} as stream {}", name(), id.value()); });
+                     [&] { return fmt::format("created {} as stream {}", name(), id.value()); });
   if (deleted_.contains(id)) return violation("a stream that was deleted is there again");
   id_ = id;
   first_ = sequence_;

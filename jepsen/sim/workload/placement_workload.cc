@@ -250,7 +250,7 @@ void PlacementWorkload::change(SimNode& node, Random& random) {
   const bool loses_disks = world_.seed() % 4 < 2;
   if (way == 0 && loses_disks) return wipe(node, wait);
   if (way == 1) {
-    ++world_.faults["node away for long"];
+    ++world_.faults["long node outage"];
     node.kill();
     return start_later(node, replace_after + wait);
   }

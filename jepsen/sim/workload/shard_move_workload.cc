@@ -213,7 +213,7 @@ void ShardMoveWorkload::move(SimNode& leader, const net::StreamRoute& stream, Sh
                    {.request = request, .payload = {}, .caller = {.has_token = true}},
                    [this](const server::ServiceReply& service_reply) {
                      if (service_reply.response.shards().move().withdrawn())
-                       ++world_.faults["move withdrawn"];
+                       ++world_.faults["shard move canceled"];
                    });
 }
 

@@ -31,7 +31,7 @@ RunPlan corruption_plan(std::uint64_t seed) {
 std::uint64_t corruptions(const RunReport& report) {
   std::uint64_t count = 0;
   for (const auto& [name, injected] : report.faults) {
-    if (name == "bit rotten" || name == "write lost" || name == "write misdirected" ||
+    if (name == "bit flip in log entry" || name == "write lost" || name == "write misdirected" ||
         name == "segment lost") {
       count += injected;
     }
@@ -57,7 +57,7 @@ TEST(CorruptionRuns, LosesGroupsButStaysSafeBeyondFaultModel) {
     plan.faults.corruption = 150 * kMillisecond;
     const RunReport report = run_plan(plan, nullptr);
     EXPECT_EQ(report.verdict, Verdict::kClean) << "seed " << seed << ": " << report.what;
-    if (report.faults.contains("shard given up")) ++lost;
+    if (report.faults.contains("shard lost")) ++lost;
   }
   EXPECT_GT(lost, 2U);
 }

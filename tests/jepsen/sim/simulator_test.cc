@@ -127,7 +127,7 @@ TEST(Simulator, GrowingClusterReachesTargetPlacement) {
   const RunReport report = run_plan(plan, nullptr);
   EXPECT_EQ(report.verdict, Verdict::kClean) << report.what;
   for (const auto* const change :
-       {"node joined", "node drained", "node away for long", "group added"}) {
+       {"node joined", "node drained", "long node outage", "group added"}) {
     EXPECT_TRUE(report.faults.contains(change)) << change;
   }
   EXPECT_GT(report.faults.at("node joined"), 3U);
