@@ -41,7 +41,7 @@ RunPlan crashing_plan() {
   plan.held_down = 1;
   return plan;
 }
-constexpr const char* kItsCheck = "CHECK failed: plan_.wipe == 0 || held == 0";
+constexpr const char* kItsCheck = "CHECK failed: plan_.wipe == Duration::zero() || held == 0";
 
 TEST(ReportLine, RoundTripsReport) {
   RunReport report = run_plan(short_plan(), nullptr);

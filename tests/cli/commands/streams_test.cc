@@ -132,7 +132,7 @@ TEST_F(CommandTest, TrimParsesOffsetAsDecimal) {
   EXPECT_THAT(client_.calls, ElementsAre("trim app/1 7", "trim app/1 10", "trim app/1 8"));
   const Run largest = logctl({"streams", "trim", "app/1", "--before", "18446744073709551615"});
   ASSERT_FALSE(largest.outcome);
-  EXPECT_THAT(largest.outcome.error().message(), HasSubstr("offset 18446744073709551615 is above"));
+  EXPECT_THAT(largest.outcome.error().message(), HasSubstr("offset 18446744073709551615 is past"));
 }
 
 // The server decides which shard counts are valid, so 0 is passed on.
