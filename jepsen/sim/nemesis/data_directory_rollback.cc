@@ -51,7 +51,7 @@ Rollback::Rollback(World& world, NodePlan plan)
       // The node, the writers, two readers, and the client that reads the entire log after each
       // round.
       network_(world, 1 + kWriters + 2 + kRounds),
-      node_(world, network_, 0, alone(plan), *this) {}
+      node_(world, network_, 0, alone(std::move(plan)), *this) {}
 
 Rollback::~Rollback() = default;
 
