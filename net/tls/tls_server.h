@@ -35,7 +35,8 @@ struct ChainValidity {
 // Shared by the servers of a node. Thread-safe; changes apply to new connections.
 class TlsServer {
  public:
-  // Without keys, encrypted connections are refused.
+  // Without keys, the server refuses TLS handshakes that request the server name `lignum`.
+  // Third-party clients do not depend on the keys: they are served once set_certificate() succeeds.
   explicit TlsServer(std::shared_ptr<const ClusterKeys> keys = nullptr);
 
   void set_keys(std::shared_ptr<const ClusterKeys> keys) EXCLUDES(mutex_);

@@ -8,6 +8,7 @@
 
 #include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/base/stream_validation.h"

@@ -10,6 +10,7 @@
 #include "cli/config/contexts.h"
 #include "cli/config/text_file.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "tests/cli/commands/command_fixture.h"
 
 namespace lignum::cli {
