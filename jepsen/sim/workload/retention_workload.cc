@@ -13,6 +13,7 @@
 #include "jepsen/sim/env/world.h"
 #include "net/client/call.h"
 #include "net/client/client.h"
+#include "net/client/tail/tail_cursor.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -184,7 +185,7 @@ void RetentionWorkload::on_tail_update(SimTail& tail) {
       return;
     }
     const auto& item = *next;
-    if (!item) return;
+    if (!item) return note_position(tail);
     if (const auto* const record = std::get_if<ReadRecord>(&*item)) {
       tailed_[record->shard] = record->offset.next();
     } else if (const auto* const gap = std::get_if<Gap>(&*item)) {
@@ -192,6 +193,16 @@ void RetentionWorkload::on_tail_update(SimTail& tail) {
     } else {
       return;
     }
+  }
+}
+
+// A tail that opens after retention has deleted the awaited records begins behind them, and returns
+// neither the records nor a gap.
+void RetentionWorkload::note_position(const SimTail& tail) {
+  const auto positions = net::parse_cursor(tail.reader.cursor());
+  if (!positions) return;
+  for (const auto& [key, position] : *positions) {
+    tailed_[key.shard] = std::max(tailed_[key.shard], position.offset);
   }
 }
 

@@ -53,6 +53,7 @@ class RetentionWorkload {
   void ask_for_far_future(ShardNumber shard);
   void open_tail();
   void on_tail_update(SimTail& tail);
+  void note_position(const SimTail& tail);
   void watch_settling();
 
   World& world_;
