@@ -181,6 +181,8 @@ class Agent {
   [[nodiscard]] Result<std::unique_ptr<Client>> connect_reader() const;
   // Scans for new files.
   void look();
+  // Sleeps until the next scan, or until unsent records are retried.
+  void idle() const;
   // Reads one chunk from each file and from the journal. Returns false if there was nothing to do.
   [[nodiscard]] bool read(Clock::time_point now);
   [[nodiscard]] bool read_files(Clock::time_point now);
@@ -350,10 +352,12 @@ Outcome Agent::run() {
     if (failed_ || (options_.once && at_ends)) break;
     monitor_outage(now);
     store_if_due(now);
-    if (!busy) interruptible_sleep(records_.empty() ? kScanEvery : kRetryEvery);
+    if (!busy) idle();
   }
   return finish();
 }
+
+void Agent::idle() const { interruptible_sleep(records_.empty() ? kScanEvery : kRetryEvery); }
 
 void Agent::look() {
   files_changed_ = files_.look(wall_ns()) || files_changed_;

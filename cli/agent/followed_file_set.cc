@@ -606,9 +606,8 @@ bool FileSet::is_copy(const std::string& path, const LogFile& other) {
       const std::int64_t found_ns = file->tracked().found_ns;
       const bool is_younger = found_ns < now_ns_ && file_stat.born_ns + kClockLagNs > found_ns;
       if (!is_younger || !file->file().begins_with(other)) continue;
-      if (is_certain) return true;
-      if (!is_young) continue;
-      undecided_ = undecided_ || file_stat.bytes > 0;
+      if (!is_certain && !is_young) continue;
+      undecided_ = undecided_ || (!is_certain && file_stat.bytes > 0);
       return true;
     }
   }

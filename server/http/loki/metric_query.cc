@@ -18,7 +18,6 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
-#include "raft/base/types.h"
 #include "server/http/api/read_records.h"
 #include "server/http/exchange.h"
 #include "server/http/handler_context.h"
