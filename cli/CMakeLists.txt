@@ -24,7 +24,9 @@ lignum_library(lignum_cli FRONT_END
     agent/journal_record.cc
     agent/journal_follower.cc
     agent/log_file.cc
+    agent/namespace_supervisor.cc
     agent/sent_record_recovery.cc
+    agent/stream_template.cc
     append/append_report.cc
     append/destination_stream.cc
     config/cluster_access.cc
@@ -40,7 +42,7 @@ lignum_library(lignum_cli FRONT_END
   PUBLIC lignum_client lignum_cluster_view lignum_formats lignum_ingest lignum_query lignum_tail
     lignum_text Boost::json fmt::fmt
   PRIVATE lignum_backup_runner lignum_bench lignum_verify lignum_tls lignum_words CLI11::CLI11 PkgConfig::RE2 PkgConfig::SYSTEMD PkgConfig::XXHASH
-    tomlplusplus::tomlplusplus)
+    PkgConfig::CURL tomlplusplus::tomlplusplus)
 target_compile_definitions(lignum_cli PRIVATE LIGNUM_VERSION="${PROJECT_VERSION}")
 
 add_executable(logctl main.cc)

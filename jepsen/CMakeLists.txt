@@ -30,6 +30,7 @@ lignum_library(lignum_simulator
     sim/workload/deletion_workload.cc sim/workload/workload.cc sim/env/world.cc
     sim/workload/backup_workload.cc sim/workload/shard_move_workload.cc
     sim/workload/resuming_reader.cc sim/workload/client_workload_reads.cc
+    sim/nemesis/bootstrap_scenario.cc
   PUBLIC lignum_sim lignum_check lignum_restore lignum_service lignum_wire lignum_peer
     lignum_client lignum_routing lignum_formats fmt::fmt)
 

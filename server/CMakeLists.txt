@@ -41,6 +41,7 @@ lignum_library(lignum_group
     group/data/shard_reader.cc
     group/group.cc
     group/group_backup_reader.cc
+    group/host/cluster_bootstrap.cc
     group/host/data_directory.cc
     group/host/group_files.cc
     group/host/group_host.cc
@@ -89,6 +90,7 @@ lignum_library(lignum_service
     service/balancer.cc
     service/bulk.cc
     service/call.cc
+    service/catch_up_monitor.cc
     service/cluster.cc
     service/consumers.cc
     service/dispatch.cc
@@ -128,6 +130,7 @@ lignum_library(lignum_kafka FRONT_END
 # Requests and replies of other log systems, for the HTTP interface.
 lignum_library(lignum_http_formats
   SOURCES
+    http/api/metrics_writer.cc
     http/json_body.cc
     http/loki/logql/ip_matcher.cc
     http/loki/logql/lexer.cc
@@ -182,6 +185,7 @@ lignum_library(lignum_http FRONT_END
     http/readiness.cc
     http/request.cc
     http/routes.cc
+    http/startup_server.cc
     http/api/streams.cc
     http/tenants.cc
     http/transport.cc
@@ -198,7 +202,7 @@ lignum_library(lignum_http FRONT_END
     http/web_socket.cc
   PUBLIC lignum_service lignum_client lignum_process lignum_rpc lignum_tls
   PRIVATE lignum_cluster_view lignum_http_formats lignum_ingest lignum_query lignum_tail lignum_parse lignum_text
-    Boost::headers Boost::json fmt::fmt OpenSSL::Crypto PkgConfig::XXHASH prometheus-cpp::core)
+    Boost::headers Boost::json fmt::fmt OpenSSL::Crypto PkgConfig::XXHASH)
 # The WebSocket of Boost 1.83 (Debian 13) uses std::aligned_storage, which C++23 deprecates.
 set_source_files_properties(http/web_socket.cc PROPERTIES
   COMPILE_OPTIONS -Wno-deprecated-declarations)
@@ -240,6 +244,7 @@ lignum_library(lignum_app FRONT_END
     backup/backup_schedule.cc
     backup/restore_command.cc
     app/front_ends.cc
+    app/peer_discovery.cc
     process/credentials.cc
     app/startup.cc
     process/supervisor_interface.cc

@@ -163,7 +163,10 @@ int run(int argc, char** argv) {
   // time-limited.
   Signals signals(App::kStopMax + kStopMargin);
   App app(std::move(command->settings));
-  if (const auto started = app.start(); !started) return complain(started.error());
+  const auto stopping = [&signals] { return signals.wait({}) == Signals::Event::kStop; };
+  if (const auto started = app.start(stopping); !started) {
+    return started.error().code() == Errc::kCancelled ? 0 : complain(started.error());
+  }
   serve(app, signals, input);
   // Exit without cleanup if the shutdown timed out. All acknowledged records are on disk.
   if (!app.stop()) std::_Exit(0);

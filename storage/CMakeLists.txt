@@ -122,6 +122,7 @@ lignum_library(lignum_query
 # Object stores for backups: a directory, or S3.
 lignum_library(lignum_object
   SOURCES
+    object/ca_bundle.cc
     object/directory_store.cc
     object/store_url.cc
     object/s3_store.cc

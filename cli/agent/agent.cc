@@ -4,6 +4,7 @@
 #include <sys/resource.h>
 
 #include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -29,8 +30,10 @@
 #include "cli/append/append_options.h"
 #include "cli/append/append_report.h"
 #include "cli/append/destination_stream.h"
+#include "cli/config/global_flags.h"
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
+#include "cli/output/terminal.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
@@ -141,11 +144,15 @@ void Delivery::restart() {
 // A restore, or a recovery from a lost quorum, can remove acknowledged records. The shard then
 // refuses the producer's next batch, or a periodic check finds the anchor missing. The agent
 // reconnects and rewinds the files to the last records that the log still has.
+//
+// An agent on its own exits at an error that waiting does not resolve, such as a missing stream. A
+// supervised agent shares its process with others, so it keeps its files open and retries.
 class Agent {
  public:
-  // `state` was loaded from `file`. All arguments but `state` outlive the object.
+  // `state` was loaded from `file`. `share` is null unless the agent is supervised. All arguments
+  // but `state` outlive the object.
   Agent(Session& session, const FollowOptions& options, const StateFile& file,
-        const FollowState& state);
+        const FollowState& state, const AgentShare* share);
   Agent(const Agent&) = delete;
   Agent& operator=(const Agent&) = delete;
   // Closes the client.
@@ -160,6 +167,14 @@ class Agent {
   [[nodiscard]] bool stops() const { return session_.interrupted.load(); }
   // Fails only if waiting for a node does not help.
   [[nodiscard]] Result<void> try_to_open_log();
+  // True if the agent is supervised, and tries again after this error.
+  [[nodiscard]] bool retries_after(const Error& error) const;
+  // Reports the error, and delays the next attempt to open the log.
+  void back_off(const Error& error);
+  // Reconnects after a failed append, if the agent retries after its error.
+  [[nodiscard]] Result<void> retry_failed_append();
+  // True if a supervised agent has nothing left to send, or gives up on its deleted files.
+  [[nodiscard]] bool is_obsolete(Clock::time_point now);
   // Finds or creates the stream, and skips what an earlier run has appended.
   [[nodiscard]] Result<void> open_log();
   [[nodiscard]] Result<void> skip_sent_records();
@@ -176,7 +191,6 @@ class Agent {
   // Replaces the client and returns to the acknowledged positions, like a restart that keeps all
   // files open.
   [[nodiscard]] Result<void> reconnect();
-  [[nodiscard]] ClientOptions client_options() const;
   // Connects a separate client, on which a failed append does not fail later ones.
   [[nodiscard]] Result<std::unique_ptr<Client>> connect_reader() const;
   // Scans for new files.
@@ -195,12 +209,15 @@ class Agent {
   void store_if_due(Clock::time_point now);
   // Reports the start and the end of an outage.
   void monitor_outage(Clock::time_point now);
+  // Prints a message. A supervised agent prefixes it with its stream.
+  void tell(std::string_view text);
   void tell_waiting(std::string_view reason);
   void tell_resumed();
 
   Session& session_;
   const FollowOptions& options_;
   const StateFile& state_file_;
+  const AgentShare* const share_;
   // The session's client, or own_client_ after reconnect().
   Client* client_;
   std::unique_ptr<Client> own_client_;
@@ -235,6 +252,16 @@ class Agent {
   std::uint64_t last_acknowledged_ = 0;
   // The last acknowledgement, or the last time at which none was expected.
   Clock::time_point quiet_since_;
+
+  // The remaining members apply only to a supervised agent.
+
+  // The time of the next attempt to open the log, and the delay that preceded it.
+  Clock::time_point open_at_;
+  std::chrono::seconds open_delay_{0};
+  // Set while the stream is missing or refuses this user.
+  std::optional<Clock::time_point> refused_since_;
+  // The last time at which the agent had a path to read.
+  Clock::time_point matched_at_;
 };
 
 constexpr std::chrono::milliseconds kScanEvery{100};
@@ -247,6 +274,10 @@ constexpr std::chrono::milliseconds kOutageNoticeDelay{2000};
 constexpr std::chrono::milliseconds kShutdownTimeout{5000};
 // How often the agent checks that the log still has its last record.
 constexpr std::chrono::milliseconds kProbeEvery{5000};
+// The longest delay between the attempts of a supervised agent whose stream is refused.
+constexpr std::chrono::seconds kOpenDelayMax{30};
+// How long such an agent keeps deleted files open after its last path is gone.
+constexpr std::chrono::hours kAbandonAfter{1};
 constexpr std::size_t kAgentReadBytes = std::size_t{256} << 10;
 
 std::int64_t wall_ns() {
@@ -278,22 +309,32 @@ bool has_changed(Client& client, const std::string& name, const std::string& clu
   return check_anchor(client, *stream, cluster, *anchor) == AnchorStatus::kLost;
 }
 
-// Raises the descriptor limit to its maximum. Returns the number of descriptors available for log
-// files, after reserving some for connections and state files.
-std::size_t log_files_max() {
-  constexpr rlim_t kOthersMax = 64;
-  rlimit limit{};
-  if (::getrlimit(RLIMIT_NOFILE, &limit) != 0) return kOthersMax;
-  const rlim_t before = std::exchange(limit.rlim_cur, limit.rlim_max);
-  if (::setrlimit(RLIMIT_NOFILE, &limit) != 0) limit.rlim_cur = before;
-  return limit.rlim_cur - std::min(kOthersMax, limit.rlim_cur / 2);
+// True if the stream is missing, the user may not use it, or a limit prevents its creation.
+bool is_stream_refusal(const Error& error) {
+  return error.code() == Errc::kNotFound || error.code() == Errc::kPermissionDenied ||
+         error.code() == Errc::kInvalidArgument;
+}
+
+ClientOptions agent_client_options(const GlobalOptions& global) {
+  ClientOptions options = global.access.client();
+  options.connect_timeout = global.timeout;
+  options.request_timeout = global.timeout;
+  return options;
+}
+
+Result<std::unique_ptr<Client>> connect_appender(const GlobalOptions& global,
+                                                 const FollowOptions& follow) {
+  ClientOptions options = agent_client_options(global);
+  configure_follow(follow, options);
+  return Client::connect(std::move(options));
 }
 
 Agent::Agent(Session& session, const FollowOptions& options, const StateFile& file,
-             const FollowState& state)
+             const FollowState& state, const AgentShare* share)
     : session_(session),
       options_(options),
       state_file_(file),
+      share_(share),
       client_(&session.client),
       unsure_(state.unsure),
       positions_lost_(!state.corruption.empty()),
@@ -303,7 +344,8 @@ Agent::Agent(Session& session, const FollowOptions& options, const StateFile& fi
               .once = options.once,
               .input = options.input,
               .rule = options.rule,
-              .open_max = log_files_max()},
+              .open_max = share != nullptr ? share->open_max : raise_descriptor_limit(),
+              .list_files = share != nullptr ? share->list_files : nullptr},
              state, wall_ns(),
              [&terminal = session.terminal](const std::string& text) { terminal.status(text); }),
       buffer_(kAgentReadBytes, '\0'),
@@ -336,6 +378,11 @@ Outcome Agent::run() {
       look_at = done + std::max<Clock::duration>(kScanEvery, 9 * (done - now));
     }
     if (std::exchange(files_changed_, false)) store();
+    if (is_obsolete(now)) {
+      if (log_is_open_) break;
+      files_.tell_lost();
+      return ExitCode::kOk;
+    }
     if (!log_is_open_) {
       TRY(try_to_open_log());
       // Files may be truncated during the outage.
@@ -346,6 +393,8 @@ Outcome Agent::run() {
       TRY(reconnect());
       continue;
     }
+    if (failed_) TRY(retry_failed_append());
+    if (!log_is_open_) continue;
     const bool busy = read(now);
     const bool at_ends =
         !busy && records_.empty() && !files_.is_short_of_descriptors() && !files_.is_undecided();
@@ -371,14 +420,65 @@ bool Agent::read(Clock::time_point now) {
 }
 
 Result<void> Agent::try_to_open_log() {
+  if (Clock::now() < open_at_) {
+    interruptible_sleep(kScanEvery);
+    return {};
+  }
   auto opened = open_log();
   log_is_open_ = opened.has_value();
   if (opened) return {};
   const Error& error = opened.error();
+  if (retries_after(error)) {
+    back_off(error);
+    return {};
+  }
   const bool passing = error.may_retry() || error.outcome_unknown();
   if (options_.once || !passing) return opened;
   tell_waiting(error.message());
   return {};
+}
+
+bool Agent::retries_after(const Error& error) const {
+  // Invalid credentials affect all streams.
+  return share_ != nullptr && !options_.once && error.code() != Errc::kUnauthenticated;
+}
+
+void Agent::back_off(const Error& error) {
+  constexpr std::chrono::seconds kShortest{1};
+  const auto now = Clock::now();
+  open_delay_ =
+      error.may_retry() ? kShortest : std::clamp(2 * open_delay_, kShortest, kOpenDelayMax);
+  open_at_ = now + open_delay_;
+  if (is_stream_refusal(error) && !refused_since_) {
+    refused_since_ = now;
+    // A refusal is reported even if it follows an outage.
+    waiting_ = false;
+  }
+  tell_waiting(error.message());
+}
+
+Result<void> Agent::retry_failed_append() {
+  const std::optional<Error> failure = delivery_.state().failure;
+  if (!failure || !retries_after(*failure)) return {};
+  back_off(*failure);
+  failed_ = false;
+  files_changed_ = true;
+  return reconnect();
+}
+
+bool Agent::is_obsolete(Clock::time_point now) {
+  if (share_ == nullptr || journal_) return false;
+  if (files_.has_matches()) {
+    matched_at_ = now;
+    return false;
+  }
+  if (refused_since_ && now - std::max(*refused_since_, matched_at_) >= kAbandonAfter) {
+    tell("its files are gone and the stream still refuses them; their unsent lines are lost");
+    return true;
+  }
+  const Delivery::State state = delivery_.state();
+  return !files_.has_open_files() && !files_.is_short_of_descriptors() && records_.empty() &&
+         state.in_flight_count == 0 && !state.failure;
 }
 
 Result<void> Agent::open_log() {
@@ -388,6 +488,11 @@ Result<void> Agent::open_log() {
                   .global = session_.global,
                   .interrupted = session_.interrupted};
   TRY(open_stream(session, append, {.stream = options_.stream}));
+  if (share_ != nullptr && (refused_since_ || !unsure_.empty())) {
+    // Without this permission, the lookup below would be skipped and records repeated later.
+    TRY_ASSIGN(client, connect_reader());
+    TRY(check_writable(*client, options_.stream));
+  }
   TRY_ASSIGN(stat, client_->stat());
   cluster_ = std::move(stat.cluster_id);
   if (!anchors_.empty()) TRY(check_anchors());
@@ -401,20 +506,14 @@ Result<void> Agent::open_log() {
     unsure_.push_back({.shard = shard.number.value(), .offset = shard.next.value()});
   }
   files_.tell_lost();
+  refused_since_.reset();
   tell_resumed();
   files_changed_ = true;
   return {};
 }
 
-ClientOptions Agent::client_options() const {
-  ClientOptions options = session_.global.access.client();
-  options.connect_timeout = session_.global.timeout;
-  options.request_timeout = session_.global.timeout;
-  return options;
-}
-
 Result<std::unique_ptr<Client>> Agent::connect_reader() const {
-  return Client::connect(client_options());
+  return Client::connect(agent_client_options(session_.global));
 }
 
 bool Agent::suspects_loss(Clock::time_point now) {
@@ -439,9 +538,7 @@ bool Agent::suspects_loss(Clock::time_point now) {
 }
 
 Result<void> Agent::reconnect() {
-  ClientOptions options = client_options();
-  configure_follow(options_, options);
-  TRY_ASSIGN(client, Client::connect(std::move(options)));
+  TRY_ASSIGN(client, connect_appender(session_.global, options_));
   if (probe_.valid()) static_cast<void>(probe_.get());
   client_->close();
   own_client_ = std::move(client);
@@ -538,8 +635,8 @@ Result<void> Agent::skip_sent_records() {
   TRY_ASSIGN(client, connect_reader());
   auto found = find_sent_records(*client, options_.stream, unsure_);
   if (!found && found.error().code() == Errc::kPermissionDenied) {
-    session_.terminal.status(fmt::format(
-        "the last records before the interruption may be repeated: {}", found.error().message()));
+    tell(fmt::format("the last records before the interruption may be repeated: {}",
+                     found.error().message()));
     return {};
   }
   TRY_ASSIGN(sent, std::move(found));
@@ -563,11 +660,11 @@ Result<void> Agent::find_lost_positions() {
   files_.skip_sent(last.sent);
   if (journal_) journal_->recall(last.sent);
   positions_lost_ = false;
-  session_.terminal.status(
-      agent.paths.empty() ? "the positions were found in the log"
-                          : fmt::format("{} of the files have no recent record in the log, and are "
-                                        "read from their beginning",
-                                        agent.paths.size()));
+  tell(agent.paths.empty()
+           ? "the positions were found in the log"
+           : fmt::format("{} of the files have no recent record in the log, and are "
+                         "read from their beginning",
+                         agent.paths.size()));
   return {};
 }
 
@@ -677,7 +774,10 @@ void Agent::store_if_due(Clock::time_point now) {
 void Agent::monitor_outage(Clock::time_point now) {
   const Delivery::State state = delivery_.state();
   const bool advances = state.acknowledged != last_acknowledged_;
-  if (advances) tell_resumed();
+  if (advances) {
+    open_delay_ = {};
+    tell_resumed();
+  }
   if (advances || state.in_flight_count == 0) {
     last_acknowledged_ = state.acknowledged;
     quiet_since_ = now;
@@ -687,25 +787,28 @@ void Agent::monitor_outage(Clock::time_point now) {
   if (const auto append_error = client_->append_error()) tell_waiting(append_error->message());
 }
 
+void Agent::tell(std::string_view text) {
+  session_.terminal.status(share_ != nullptr ? fmt::format("{}: {}", options_.stream, text)
+                                             : std::string(text));
+}
+
 void Agent::tell_waiting(std::string_view reason) {
   if (!std::exchange(waiting_, true)) {
-    session_.terminal.status(fmt::format("follow is waiting and keeps the files open: {}", reason));
+    tell(fmt::format("follow is waiting and keeps the files open: {}", reason));
   }
 }
 
 void Agent::tell_resumed() {
-  if (std::exchange(waiting_, false)) session_.terminal.status("appending resumed");
+  if (std::exchange(waiting_, false)) tell("appending resumed");
 }
 
 }  // namespace
 
 // Without --once, an outage only delays the agent.
 void configure_follow(const FollowOptions& follow, ClientOptions& options) {
-  // The buffer can be small, because unread data stays in the files.
-  constexpr std::size_t kAppendBufferBytes = std::size_t{16} << 20;
   constexpr std::chrono::milliseconds kRequestTimeout{2000};
   options.compression = follow.compression;
-  options.buffer_bytes_max = kAppendBufferBytes;
+  options.buffer_bytes_max = follow.buffer_bytes_max;
   options.stop_at_failure = true;
   options.stop_at_lost_session = true;
   if (follow.once) return;
@@ -717,14 +820,39 @@ void configure_follow(const FollowOptions& follow, ClientOptions& options) {
 
 Outcome run_follow(Session& session, const FollowOptions& options) {
   if (options.journal) TRY(check_journal(options));
-  std::string path = options.state_file;
-  if (path.empty()) {
-    TRY_ASSIGN(usual, default_state_path(options.stream));
-    path = std::move(usual);
-  }
+  TRY_ASSIGN(path, state_path_of(options));
   TRY_ASSIGN(file, StateFile::open(std::move(path)));
   TRY_ASSIGN(state, file.load());
-  return Agent(session, options, file, state).run();
+  return Agent(session, options, file, state, nullptr).run();
+}
+
+Outcome run_supervised_agent(const GlobalOptions& global, const FollowOptions& options,
+                             const AgentShare& share, const std::atomic<bool>& stop) {
+  TRY_ASSIGN(file, StateFile::open(options.state_file));
+  TRY_ASSIGN(state, file.load());
+  // The agent learns of a file after the supervisor, so its own scans say nothing about which files
+  // are new.
+  state.looked_ns = share.first_run_ns;
+  TRY_ASSIGN(client, connect_appender(global, options));
+  // A Terminal is not thread-safe.
+  Terminal terminal(ColorChoice::kNever);
+  if (global.quiet) terminal.set_quiet();
+  Session session{.client = *client, .terminal = terminal, .global = global, .interrupted = stop};
+  return Agent(session, options, file, state, &share).run();
+}
+
+Result<std::string> state_path_of(const FollowOptions& options) {
+  if (!options.state_file.empty()) return options.state_file;
+  return default_state_path(options.stream);
+}
+
+std::size_t raise_descriptor_limit() {
+  constexpr rlim_t kOthersMax = 64;
+  rlimit limit{};
+  if (::getrlimit(RLIMIT_NOFILE, &limit) != 0) return kOthersMax;
+  const rlim_t before = std::exchange(limit.rlim_cur, limit.rlim_max);
+  if (::setrlimit(RLIMIT_NOFILE, &limit) != 0) limit.rlim_cur = before;
+  return limit.rlim_cur - std::min(kOthersMax, limit.rlim_cur / 2);
 }
 
 }  // namespace lignum::cli

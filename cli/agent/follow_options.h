@@ -3,6 +3,7 @@
 // The validated options of `logctl follow`, the agent that ships log files and the systemd journal
 // to a stream. The command line parser fills them in, and run_follow() uses them.
 
+#include <cstddef>
 #include <optional>
 #include <string>
 #include <vector>
@@ -29,7 +30,7 @@ struct JournalOptions {
 };
 
 struct FollowOptions {
-  // The stream to append to.
+  // The stream to append to, or a template (cli/agent/stream_template.h).
   std::string stream;
   // Absolute glob patterns of the files to read. They may also use {a,b} and **.
   std::vector<std::string> patterns;
@@ -44,6 +45,8 @@ struct FollowOptions {
   JoinRule rule;
   // The batch codec: none, gzip, snappy, lz4 or zstd.
   std::string compression = "none";
+  // The limit on unacknowledged records. It can be small, because unread data stays in the files.
+  std::size_t buffer_bytes_max = std::size_t{16} << 20;
   // The file that stores the read positions between runs. Empty: default_state_path().
   std::string state_file;
   // Creates the stream if it does not exist.

@@ -157,6 +157,8 @@ Anchor anchor_of(Members& anchor) {
           .append_time = wall_time(anchor.number<std::int64_t>("time_us"))};
 }
 
+std::string state_lock_path(const std::string& path) { return path + ".lock"; }
+
 }  // namespace
 
 std::string state_text(const FollowState& state) {
@@ -226,8 +228,7 @@ Result<StateFile> StateFile::open(std::string path) {
   std::error_code ignored;
   const std::filesystem::path directory = std::filesystem::path(path).parent_path();
   if (!directory.empty()) std::filesystem::create_directories(directory, ignored);
-  const std::string lock_path = path + ".lock";
-  const int lock = ::open(lock_path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
+  const int lock = ::open(state_lock_path(path).c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
   if (lock < 0) {
     return fail(Errc::kIo,
                 fmt::format("cannot write the positions to '{}': {}; choose a file with --state",
@@ -240,6 +241,12 @@ Result<StateFile> StateFile::open(std::string path) {
                                            file.path_));
   }
   return file;
+}
+
+void StateFile::remove(const std::string& path) {
+  std::error_code ignored;
+  std::filesystem::remove(state_lock_path(path), ignored);
+  std::filesystem::remove(path, ignored);
 }
 
 StateFile::StateFile(StateFile&& other) noexcept

@@ -98,6 +98,8 @@ class StateFile {
   // Creates the directory of `path` if necessary. Returns kLocked if another process uses the file,
   // and kIo if it cannot be written.
   [[nodiscard]] static Result<StateFile> open(std::string path);
+  // Deletes a state file that is not open, and its lock file. Ignores errors.
+  static void remove(const std::string& path);
   StateFile(StateFile&& other) noexcept;
   StateFile& operator=(StateFile&&) = delete;
   ~StateFile();

@@ -77,6 +77,35 @@ FileTrace head_of(const FileTrace& trace) {
 
 }  // namespace
 
+MatchingFiles find_matching_files(const FileSet::Options& options) {
+  MatchingFiles all;
+  std::error_code error;
+  for (const std::string& pattern : options.patterns) {
+    std::vector<std::string> found = find_files(pattern);
+    // The name may contain glob characters.
+    if (found.empty() && stat_path(pattern)) found.push_back(pattern);
+    if (found.empty()) {
+      all.problems.push_back(
+          options.once ? fmt::format("there is no file '{}'", pattern)
+                       : fmt::format("no file '{}' yet; it is read once it exists", pattern));
+    } else if (std::ranges::all_of(found, is_compressed)) {
+      all.problems.push_back(
+          fmt::format("'{}' is compressed and was skipped; decompress it first", pattern));
+    } else if (fs::is_directory(pattern, error)) {
+      all.problems.push_back(
+          fmt::format("'{0}' is a directory; specify its files: '{0}/*'", pattern));
+    }
+    std::ranges::move(found, std::back_inserter(all.paths));
+  }
+  std::erase_if(all.paths, [&](const std::string& path) {
+    return is_compressed(path) ||
+           std::ranges::any_of(options.excluded, [&](const std::string& pattern) {
+             return is_excluded(path, pattern);
+           });
+  });
+  return all;
+}
+
 FileSet::FileSet(Options options, const FollowState& state, std::int64_t now_ns, Notify tell)
     : options_(std::move(options)),
       notify_(std::move(tell)),
@@ -113,6 +142,7 @@ bool FileSet::look(std::int64_t now_ns) {
   undecided_ = false;
   for (const auto& [id, file] : open_) file->is_listed = false;
   std::vector<std::string> found = find_all();
+  has_matches_ = !found.empty();
   // The files that got no descriptor last time go first.
   const auto first = std::ranges::find(found, std::exchange(first_visited_, {}));
   if (first != found.end()) std::ranges::rotate(found, first);
@@ -126,30 +156,10 @@ bool FileSet::look(std::int64_t now_ns) {
 }
 
 std::vector<std::string> FileSet::find_all() {
-  std::vector<std::string> all;
-  std::error_code error;
-  for (const std::string& pattern : options_.patterns) {
-    std::vector<std::string> found = find_files(pattern);
-    // The name may contain glob characters.
-    if (found.empty() && stat_path(pattern)) found.push_back(pattern);
-    if (found.empty()) {
-      tell_unread(options_.once
-                      ? fmt::format("there is no file '{}'", pattern)
-                      : fmt::format("no file '{}' yet; it is read once it exists", pattern));
-    } else if (std::ranges::all_of(found, is_compressed)) {
-      tell_unread(fmt::format("'{}' is compressed and was skipped; decompress it first", pattern));
-    } else if (fs::is_directory(pattern, error)) {
-      tell_unread(fmt::format("'{0}' is a directory; specify its files: '{0}/*'", pattern));
-    }
-    std::ranges::move(found, std::back_inserter(all));
-  }
-  std::erase_if(all, [&](const std::string& path) {
-    return is_compressed(path) ||
-           std::ranges::any_of(options_.excluded, [&](const std::string& pattern) {
-             return is_excluded(path, pattern);
-           });
-  });
-  return all;
+  if (options_.list_files) return options_.list_files();
+  MatchingFiles found = find_matching_files(options_);
+  for (const std::string& problem : found.problems) tell_unread(problem);
+  return std::move(found.paths);
 }
 
 void FileSet::visit(const std::string& path) {

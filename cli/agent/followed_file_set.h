@@ -62,6 +62,8 @@ class FileSet {
     JoinRule rule;
     // The maximum number of open files.
     std::size_t open_max = std::numeric_limits<std::size_t>::max();
+    // If set, it returns the paths to read, and `patterns` and `excluded` are ignored.
+    std::function<std::vector<std::string>()> list_files{};
   };
   // Receives a message for each path that is missing or unreadable.
   using Notify = std::function<void(const std::string&)>;
@@ -100,6 +102,9 @@ class FileSet {
                                               const PositionOf& position_of);
   // Returns true if some paths were reported as missing or unreadable.
   [[nodiscard]] bool has_unread() const { return has_unread_; }
+  // Returns true if the last scan found any path.
+  [[nodiscard]] bool has_matches() const { return has_matches_; }
+  [[nodiscard]] bool has_open_files() const { return !open_.empty(); }
   // Returns true if some files are waiting for a descriptor.
   [[nodiscard]] bool is_short_of_descriptors() const { return crowded_; }
   // Returns true if more scans are needed to decide whether a new file is a rotated copy of a known
@@ -229,6 +234,15 @@ class FileSet {
   // The messages that were already reported.
   std::set<std::string> told_;
   bool has_unread_ = false;
+  bool has_matches_ = false;
 };
+
+struct MatchingFiles {
+  std::vector<std::string> paths;
+  // A message for each pattern that matches nothing, or nothing that can be read.
+  std::vector<std::string> problems;
+};
+// Returns the uncompressed files that match `options.patterns` but not `options.excluded`.
+[[nodiscard]] MatchingFiles find_matching_files(const FileSet::Options& options);
 
 }  // namespace lignum::cli

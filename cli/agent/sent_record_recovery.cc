@@ -137,6 +137,10 @@ Result<bool> has_record(Client& client, const std::string& stream, const Anchor&
 
 }  // namespace
 
+Result<void> check_writable(Client& client, std::string_view stream) {
+  return await_accepted(client, stream, ShardNumber(0));
+}
+
 Result<AnchorStatus> check_anchor(Client& client, const StreamDescription& stream,
                                   const std::string& cluster, const Anchor& anchor) {
   if (stream.id != StreamId(anchor.stream) || anchor.location.shard >= stream.shards.size()) {

@@ -38,6 +38,10 @@ namespace lignum::cli {
 [[nodiscard]] Result<std::unordered_map<std::string, FilePosition>> find_sent_records(
     Client& client, std::string_view stream, const std::vector<ShardOffset>& locations);
 
+// Returns an error, such as kPermissionDenied, if the stream would refuse the user's appends.
+// Appends nothing. `client` must not have ClientOptions::stop_at_failure.
+[[nodiscard]] Result<void> check_writable(Client& client, std::string_view stream);
+
 // Describes an agent whose state file is lost, so that its records can be recognized in the log.
 struct LostAgent {
   std::string stream;

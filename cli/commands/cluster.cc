@@ -1,11 +1,13 @@
-// `logctl cluster`: shows and watches the state of all nodes, and prints the cluster keys.
+// `logctl cluster`: shows and watches the state of all nodes, and handles the cluster keys.
 
 #include "cli/commands/cluster_changes.h"
 
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <CLI/App.hpp>
 #include <algorithm>
+#include <array>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
 #include <chrono>
@@ -24,15 +26,18 @@
 #include "cli/config/cluster_access.h"
 #include "cli/config/flag_value.h"
 #include "cli/config/session.h"
+#include "cli/config/text_file.h"
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
 #include "net/client/admin/cluster_view.h"
 #include "net/client/client.h"
 #include "net/tls/cluster_keys.h"
+#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/io/sleep.h"
+#include "storage/text/encoding.h"
 #include "storage/text/units.h"
 
 namespace lignum::cli {
@@ -41,7 +46,8 @@ namespace {
 
 constexpr const char* kClusterHelp = R"(
 Queries the state of every node. BEHIND is the number of committed entries that a node lacks.
-Exit code 10 means that a node does not respond or a group has no leader.
+Exit code 10 means that a node does not respond, a group has no leader, or a node of another
+cluster responds at the address of a member or at one of the endpoints.
 
 To join, a node on another machine needs a copy of the file 'token' from the data directory of a
 node: 'logd --join HOST:PORT --token-file token'.
@@ -76,8 +82,9 @@ struct ClusterKeyOptions {
 // per second.
 class ChangeWait {
  public:
-  // `access` as in net/client/admin/cluster_view.h.
-  explicit ChangeWait(ClientOptions access) : access_(std::move(access)) {}
+  // The arguments are as in net/client/admin/cluster_view.h.
+  ChangeWait(std::string cluster_id, ClientOptions access)
+      : cluster_id_(std::move(cluster_id)), access_(std::move(access)) {}
 
   // Blocks until nodes or streams have changed since the last call, for at most one second. Returns
   // a client that can list them, or an error if no node responds. The first call returns
@@ -85,6 +92,7 @@ class ChangeWait {
   [[nodiscard]] Result<std::unique_ptr<Client>> next(const std::vector<ClusterMember>& members);
 
  private:
+  const std::string cluster_id_;
   const ClientOptions access_;
   Epoch known_;
 };
@@ -98,7 +106,7 @@ constexpr milliseconds kChangeBurst{100};
 
 Result<std::unique_ptr<Client>> ChangeWait::next(const std::vector<ClusterMember>& members) {
   const auto end = steady_clock::now() + kChangeWaitMax;
-  auto client = connect_to_any(members, access_, kChangeWaitMax);
+  auto client = connect_to_any(members, cluster_id_, access_, kChangeWaitMax);
   const Result<Epoch> epoch =
       client ? (*client)->wait_for_change(known_) : std::unexpected(client.error());
   if (epoch && std::exchange(known_, *epoch) != *epoch) {
@@ -232,13 +240,20 @@ std::string state_of(const NodeView& node, const std::vector<NodeView>& all) {
   return groups_held(node) > 0 ? "draining" : "drained";
 }
 
+// The state of a member that has not responded. See check_identity().
+std::string state_of_absent(const Error& error) {
+  if (error.code() == Errc::kOtherHistory) return "other cluster";
+  return error.code() == Errc::kNotFound ? "other node" : "unreachable";
+}
+
 std::string table_of(const std::vector<NodeView>& nodes, const std::vector<GroupView>& groups) {
   Table table(
       {"NODE", "ADDRESS", "STATE", "GROUPS", "LEADS", "BEHIND", "DISK FREE", "UP", "VERSION"});
   for (const NodeView& node : nodes) {
     const std::string id = std::to_string(node.member.node.value());
     if (!node.stat) {
-      table.add({id, node.member.address, "unreachable", "-", "-", "-", "-", "-", "-"});
+      table.add({id, node.member.address, state_of_absent(node.stat.error()), "-", "-", "-", "-",
+                 "-", "-"});
       continue;
     }
     const NodeStat& stat = *node.stat;
@@ -275,16 +290,16 @@ std::string warnings(const std::vector<NodeView>& nodes, const std::vector<Group
 }
 
 ExitCode show_status(const Session& session, const std::vector<ClusterMember>& members,
-                     ListFormat format) {
+                     std::string_view cluster_id, ListFormat format) {
   Terminal& terminal = session.terminal;
   const ClientOptions access = session.global.access.client();
-  std::vector<NodeView> nodes = query_all_nodes(members, access);
+  std::vector<NodeView> nodes = query_all_nodes(members, cluster_id, access);
   const bool all_up = std::ranges::all_of(nodes, [](const auto& node) { return !!node.stat; });
   if (all_up && spare_nodes(groups_of(nodes)) < 0) {
     // The nodes are queried sequentially. A group that started in the meantime may be missing from
     // the first replies.
     interruptible_sleep(kSettle);
-    nodes = query_all_nodes(members, access);
+    nodes = query_all_nodes(members, cluster_id, access);
   }
   const std::vector<GroupView> groups = groups_of(nodes);
   const int spare = spare_nodes(groups);
@@ -294,22 +309,26 @@ ExitCode show_status(const Session& session, const std::vector<ClusterMember>& m
     terminal.data(verdict(nodes, groups) + "\n" + warnings(nodes, groups) + "\n" +
                   table_of(nodes, groups));
   }
+  const std::vector<std::string> foreign = foreign_endpoint_warnings(members, cluster_id, access);
+  for (const std::string& line : foreign) terminal.status("warning: " + line);
   const bool all_led = std::ranges::all_of(
       groups, [](const GroupView& group) { return group.leader || group.starting; });
   const bool all_valid = std::ranges::all_of(nodes, [](const NodeView& node) {
     return certificate_of(node) == nullptr || certificate_of(node)->valid;
   });
-  return all_led && all_up && all_valid && spare >= 0 ? ExitCode::kOk : ExitCode::kUnhealthy;
+  const bool healthy = all_led && all_up && all_valid && spare >= 0 && foreign.empty();
+  return healthy ? ExitCode::kOk : ExitCode::kUnhealthy;
 }
 
 Outcome run_cluster_status(Session& session, const ClusterStatusOptions& options) {
   TRY_ASSIGN(members, session.client.members());
-  if (!options.watch) return show_status(session, members, options.format);
-  ChangeWait wait(session.global.access.client());
+  TRY_ASSIGN(own, session.client.stat());
+  if (!options.watch) return show_status(session, members, own.cluster_id, options.format);
+  ChangeWait wait(own.cluster_id, session.global.access.client());
   while (!session.interrupted) {
     // Clears the screen.
     if (session.terminal.data_is_tty()) session.terminal.data("\033[H\033[2J");
-    show_status(session, members, options.format);
+    show_status(session, members, own.cluster_id, options.format);
     session.terminal.flush();
     // If no node responds, the last known members are kept.
     const auto client = wait.next(members);
@@ -341,14 +360,16 @@ void print(const Session& session, const ClusterChange& change, ListFormat forma
 
 Outcome run_cluster_watch(Session& session, const ClusterWatchOptions& options) {
   TRY_ASSIGN(members, session.client.members());
+  TRY_ASSIGN(own, session.client.stat());
   TRY_ASSIGN(streams, session.client.list_streams());
   session.terminal.status(fmt::format("watching {} node{}; press Ctrl-C to stop", members.size(),
                                       members.size() == 1 ? "" : "s"));
   ClusterChanges changes;
   const ClientOptions access = session.global.access.client();
-  ChangeWait wait(access);
+  ChangeWait wait(own.cluster_id, access);
   while (!session.interrupted) {
-    for (const ClusterChange& change : changes.update(query_all_nodes(members, access), streams)) {
+    const std::vector<NodeView> nodes = query_all_nodes(members, own.cluster_id, access);
+    for (const ClusterChange& change : changes.update(nodes, streams)) {
       print(session, change, options.format);
     }
     session.terminal.flush();
@@ -384,6 +405,27 @@ Action print_cluster_key(ClusterKey what) {
   };
 }
 
+// Keeps an existing token, so that a setup job can run the command before every start.
+Outcome run_create_token(Terminal& terminal, const std::string& path) {
+  TRY_ASSIGN(existing, read_text_file(path));
+  if (existing.has_value()) {
+    if (!net::ClusterKeys::derive(existing.value_or(""))) {
+      return fail(
+          Errc::kInvalidArgument,
+          fmt::format("'{}' exists and is not a cluster token; remove it, or choose another file",
+                      path));
+    }
+    terminal.status(fmt::format("keeping the cluster token in {}", path));
+    return ExitCode::kOk;
+  }
+  std::array<char, 32> bytes{};
+  CHECK(::getentropy(bytes.data(), bytes.size()) == 0);
+  const std::string token = encode_hex({bytes.data(), bytes.size()});
+  TRY(replace_text_file(path, token + "\n", FileReaders::kOwner));
+  terminal.status(fmt::format("created a cluster token in {}", path));
+  return ExitCode::kOk;
+}
+
 class ClusterCommand final : public Command {
  public:
   void declare(CLI::App& app) override {
@@ -400,6 +442,9 @@ class ClusterCommand final : public Command {
     cluster->add_subcommand("token")->group("");
     cluster->add_subcommand("certificate", "Print the CA certificate, for curl --cacert ca.pem");
     cluster->add_subcommand("key", "Print the public key used in connection strings");
+    cluster->add_subcommand("create-token", "Write the token for a new cluster to a file")
+        ->add_option("FILE", token_path_, "The file; an existing token is kept")
+        ->required();
   }
 
   Result<Action> prepare(const CLI::App& parsed, WallTime /*now*/) const override {
@@ -412,6 +457,11 @@ class ClusterCommand final : public Command {
                   "nodes do not disclose the cluster's token: copy the file 'token' from the data "
                   "directory of a node, such as /var/lib/lignum/token");
     }
+    if (name == "create-token") {
+      return [path = token_path_](Runtime& runtime) {
+        return run_create_token(runtime.terminal, path);
+      };
+    }
     if (name == "certificate") return print_cluster_key(ClusterKey::kCertificate);
     if (name == "key") return print_cluster_key(ClusterKey::kPublicKey);
     return with_client(run_cluster_status, ClusterStatusOptions{.format = format, .watch = watch_});
@@ -420,6 +470,7 @@ class ClusterCommand final : public Command {
  private:
   std::string output_ = "table";
   bool watch_ = false;
+  std::string token_path_;
 };
 
 }  // namespace

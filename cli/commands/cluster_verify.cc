@@ -366,12 +366,13 @@ void print_json(Terminal& terminal, const ReplicaCheck& check, const Summary& su
 
 Outcome run_cluster_verify(Session& session, const ClusterVerifyOptions& options) {
   TRY_ASSIGN(members, session.client.members());
+  TRY_ASSIGN(own, session.client.stat());
   TRY_ASSIGN(streams, session.client.list_streams());
   std::vector<std::unique_ptr<Client>> clients;
   std::map<NodeId, Client*> nodes;
   std::map<NodeId, Error> silent;
   for (const ClusterMember& member : members) {
-    auto connected = connect_to(member, session.global.access.client());
+    auto connected = connect_to(member, own.cluster_id, session.global.access.client());
     if (connected) {
       nodes.emplace(member.node, connected->client.get());
       clients.push_back(std::move(connected->client));

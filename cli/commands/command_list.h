@@ -19,6 +19,7 @@ namespace lignum::cli {
   X(make_consumers_command) \
   X(make_shards_command)    \
   X(make_stat_command)      \
+  X(make_ready_command)     \
   X(make_cluster_command)   \
   X(make_verify_command)    \
   X(make_version_command)   \

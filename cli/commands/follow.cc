@@ -15,6 +15,8 @@
 
 #include "cli/agent/agent.h"
 #include "cli/agent/follow_options.h"
+#include "cli/agent/namespace_supervisor.h"
+#include "cli/agent/stream_template.h"
 #include "cli/commands/append.h"
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"
@@ -37,6 +39,7 @@ Examples:
   logctl follow '/srv/**/*.log' app --exclude '*-debug.log'
   logctl follow /var/log/shop.json app --json    # members become fields
   logctl follow '/var/log/pods/*/*/*.log' apps   # the containers on a Kubernetes node
+  logctl follow '/var/log/pods/*/*/*.log' 'k8s-{namespace}' --create
   logctl follow app.log app --record-starts '^\d{4}-'
   logctl follow --journal hosts --unit nginx     # the systemd journal; omit --unit for all units
 
@@ -44,6 +47,8 @@ Reads each file from the beginning, or from where the last run stopped, and hand
 rename or by copy and truncate. Records get the fields host, file and file_position. A stack
 trace is joined with the preceding line; see --multiline. The log formats of containerd, CRI-O
 and Docker are unwrapped to the original output.
+{namespace} in the stream name is replaced with each file's Kubernetes namespace, or with
+'unknown' for other files and the journal.
 Journal entries get the fields host, unit, syslog_identifier and pid, and the program's fields.
 While no node is reachable, follow waits. The files must remain until then; a renamed or deleted
 file stays open. On SIGTERM or Ctrl-C, follow exits with code 0; the next run resumes there.)";
@@ -130,6 +135,7 @@ Result<FollowOptions> follow_options(const FollowArguments& arguments) {
                                                     "be the stream: logctl follow FILE... STREAM",
                                                     options.stream));
   }
+  if (is_stream_template(options.stream)) TRY(check_stream_template(options.stream));
   for (std::size_t i = 0; i + 1 < arguments.positionals.size(); ++i) {
     if (arguments.positionals[i] == "-") {
       return fail(Errc::kInvalidArgument,
@@ -164,8 +170,9 @@ class FollowCommand final : public Command {
   Result<Action> prepare(const CLI::App& /*parsed*/, WallTime /*now*/) const override {
     TRY_ASSIGN(options, follow_options(arguments_));
     return [options](Runtime& runtime) {
+      const auto run = is_stream_template(options.stream) ? run_follow_by_namespace : run_follow;
       return run_with_client(
-          runtime, [&](Session& session) { return run_follow(session, options); },
+          runtime, [&](Session& session) { return run(session, options); },
           [&](ClientOptions& client) { configure_follow(options, client); });
     };
   }

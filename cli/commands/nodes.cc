@@ -116,9 +116,11 @@ Outcome wait_until_drained(Session& session, NodeId node) {
   std::optional<std::size_t> before;
   std::set<std::string> told;
   auto progress_at = std::chrono::steady_clock::now();
+  TRY_ASSIGN(own, session.client.stat());
   while (!session.interrupted) {
     TRY_ASSIGN(members, session.client.members());
-    const std::vector<NodeView> nodes = query_all_nodes(members, session.global.access.client());
+    const std::vector<NodeView> nodes =
+        query_all_nodes(members, own.cluster_id, session.global.access.client());
     const std::vector<GroupView> groups = groups_of(nodes);
     const std::size_t left = groups_left(nodes, groups, node);
     if (left == 0) {
@@ -146,9 +148,9 @@ Outcome wait_until_drained(Session& session, NodeId node) {
 
 // True once every data group has a leader, so that streams can use all of them.
 bool all_started(const Session& session, const std::vector<ClusterMember>& members,
-                 std::uint32_t data_groups) {
+                 const std::string& cluster_id, std::uint32_t data_groups) {
   const std::vector<GroupView> groups =
-      groups_of(query_all_nodes(members, session.global.access.client()));
+      groups_of(query_all_nodes(members, cluster_id, session.global.access.client()));
   const auto led = std::ranges::count_if(groups, [](const GroupView& group) {
     return group.group != kMetaGroup && group.leader && !group.starting;
   });
@@ -193,12 +195,13 @@ Outcome run_node_change(Session& session, const NodeChangeOptions& options) {
 }
 
 Outcome run_groups_add(Session& session, const GroupsAddOptions& options) {
+  TRY_ASSIGN(own, session.client.stat());
   const auto groups = session.client.add_groups(options.count);
   if (!groups) return explain(groups.error(), {.what = "groups", .done = "added"});
   const auto end = std::chrono::steady_clock::now() + kStartWithin;
   while (!session.interrupted && std::chrono::steady_clock::now() < end) {
     TRY_ASSIGN(members, session.client.members());
-    if (all_started(session, members, *groups)) break;
+    if (all_started(session, members, own.cluster_id, *groups)) break;
     interruptible_sleep(kNodePollInterval);
   }
   session.terminal.status(

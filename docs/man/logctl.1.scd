@@ -17,10 +17,11 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *shards* *ls*|*move*++
 *logctl* *balance* [*on*|*off*]++
 *logctl* *stat*++
+*logctl* *ready* [*--live*] [*--wait* _DURATION_] [_URL_]++
 *logctl* *verify* [*--map*] _DIR_++
 *logctl* *verify* *--cluster*++
 *logctl* *bench* *append*|*baseline*|*read*++
-*logctl* *cluster* *status*|*watch*|*certificate*|*key*++
+*logctl* *cluster* *status*|*watch*|*certificate*|*key*|*create-token*++
 *logctl* *node* *drain*|*undrain*|*remove* _NODE_++
 *logctl* *node* *log-level* _LEVEL_++
 *logctl* *groups* *add* _COUNT_++
@@ -154,6 +155,10 @@ identify the source of each record; Kubernetes log files also get *namespace*, *
 level, key, fields, compression and multiline records are the same as for *append*, except that
 *--multiline* defaults to _auto_.
 
+If _STREAM_ contains *{namespace}*, as in _'k8s-{namespace}'_, each file is appended to the stream of
+its Kubernetes namespace. Other files and the journal use the namespace _unknown_. A namespace whose
+stream is missing or denied waits without delaying the others.
+
 *--journal*
 	Also read the systemd journal; files are then optional. Each entry becomes a record with its level,
 	time and message, and fields such as *host*, *unit*, *syslog_identifier* and *pid*. Only root and
@@ -174,7 +179,8 @@ level, key, fields, compression and multiline records are the same as for *appen
 	Exit at the end of the files, with status 7 if a file is missing or was not read.
 *--state* _FILE_
 	File in which read positions are saved. Default: follow-STREAM.json in *$STATE_DIRECTORY*,
-	*$XDG_STATE_HOME/logctl* or ~/.local/state/logctl.
+	*$XDG_STATE_HOME/logctl* or ~/.local/state/logctl. With *{namespace}*, the positions are saved in
+	the directory _FILE_.d.
 
 # READ AND TAIL
 
@@ -346,7 +352,15 @@ a log. *bench baseline* measures only the baseline. *bench read* measures read t
 *cluster status* [*-w*, *--watch*]
 	Query every node, and report how many node failures the cluster can tolerate and what the nodes are
 	waiting for. The exit status is 10 if a node is not responding or a group has no leader. *--watch*
-	refreshes every second until interrupted.
+	refreshes every second until interrupted. A member counts as not responding if a different node, or
+	a node of another cluster, answers at its address. The exit status is also 10 if the endpoints
+	belong to different clusters.
+*ready* [_URL_] [*--live*] [*--wait* _DURATION_]
+	Request /readyz, or with *--live* /livez, from the HTTP port of one node, and print the reply. The
+	exit status is 0 for HTTP status 200, and 1 for any other status or no reply. _URL_ may also be
+	_HOST_ or _HOST:PORT_, and defaults to localhost:7402; *ready* then tries HTTPS, and plain HTTP if
+	the node does not speak TLS. It does not verify the certificate, sends no credentials, and uses no
+	proxy or context. *--wait* retries until the check passes, for at most _DURATION_.
 *cluster watch*
 	List unresponsive nodes, then print one line per change until interrupted: a node joined, was
 	removed, stopped responding or recovered; a group changed its leader; a stream was created or
@@ -357,6 +371,9 @@ a log. *bench baseline* measures only the baseline. *bench read* measures read t
 	deterministically from the token, so no node is needed.
 *--token-file* _FILE_ *cluster key*
 	Print the cluster's public key, the last component of a connection string.
+*cluster create-token* _FILE_
+	Write a random token for a new cluster to _FILE_, readable only by its owner. If the file already
+	contains a token, it is kept; any other content is an error. No node is needed.
 
 *node drain* _NODE_ [*--dry-run*]
 	Move a node's replicas to other nodes, and wait until it has none. It can then be stopped and
@@ -436,7 +453,7 @@ the backup keys: *create* encrypts with the first, and *ls* and *verify* decrypt
 *0*
 	Success. Also on a broken output pipe, except with *append*.
 *1*
-	A failure not listed below.
+	A failure not listed below. *ready*: the check has failed, for any reason.
 *2*
 	Usage error.
 *3*

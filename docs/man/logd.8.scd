@@ -45,6 +45,11 @@ rejected.
 	Join the cluster of the node at this address. If the data directory already belongs to a
 	cluster, the address is used only for peer discovery.
 
+*--peers* _HOST:PORT,..._ (*LOGD_PEERS*, _peers_)
+	The advertised addresses of all nodes, identical on every node. A node without data joins
+	their cluster, or waits until all of them can create one together. Requires *--token-file*,
+	and cannot be combined with *--join*.
+
 *--token-file* _FILE_ (*LOGD_TOKEN_FILE*, _token_file_)
 	A copy of the _token_ file from another node's data directory. Required to join a remotely
 	reachable node; a new cluster adopts its token from this file. Ignored if the data directory

@@ -37,6 +37,8 @@ FaultShimControl& page() {
   return *kFound;
 }
 
+[[gnu::constructor]] void report_loaded() { page().loaded = 1; }
+
 template <class Function>
 Function* real(const char* name) {
   return reinterpret_cast<Function*>(::dlsym(RTLD_NEXT, name));

@@ -20,6 +20,8 @@ struct FaultShimControl {
   std::atomic<std::int32_t> write_error;
   // If not 0, fsync and fdatasync report success and do nothing.
   std::atomic<std::int32_t> sync_lies;
+  // Set to 1 by the library. It stays 0 if logd is static, because that ignores LD_PRELOAD.
+  std::atomic<std::int32_t> loaded;
 };
 static_assert(std::atomic<std::int64_t>::is_always_lock_free);
 

@@ -95,6 +95,11 @@ void LiveCluster::begin() {
     if (!node(number).start()) {
       give_up(fmt::format("node {} did not start:\n{}", number, node(number).errors()));
     }
+    if (page(number).loaded == 0) {
+      give_up(
+          "logd did not load liblignum_faults.so, so disk and clock faults would have no effect. "
+          "Put that library and a dynamically linked logd next to jepsen, as './dev build' does");
+    }
   }
   if (size() >= 3 && !wait_until_redundant(kStartTimeout)) {
     give_up("the nodes did not form a cluster");

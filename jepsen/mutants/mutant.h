@@ -134,6 +134,9 @@ enum class Mutant : std::uint8_t {
   kUnlistedSectionDropped,
   kEmptySectionDropped,
   kNewestTrimsFirst,
+  kSilentPeerIsEmpty,
+  kServesWhileForming,
+  kReadyWithoutReplicas,
 };
 
 #ifdef LIGNUM_MUTANTS

@@ -96,6 +96,10 @@ inline constexpr std::string_view kSectionsDiffer = "and the cluster metadata di
 inline constexpr std::string_view kBackupLacks = "a backup lacks records";
 inline constexpr std::string_view kBackupUnusable = "a backup cannot be restored";
 inline constexpr std::string_view kHalfRestored = "a node starts from half of a restore";
+// Startup from a list of peers (jepsen/sim/nemesis/bootstrap_scenario.cc).
+inline constexpr std::string_view kSecondCluster = "a node has created a second cluster";
+inline constexpr std::string_view kTwoClusters = "two clusters have acknowledged requests";
+inline constexpr std::string_view kReadyTooEarly = "all nodes were ready, but group";
 // Product CHECKs, identified by function name.
 inline constexpr std::string_view kRestoreForward = "LogView::restore";
 inline constexpr std::string_view kRetiredInOrder = "Admission::retire";

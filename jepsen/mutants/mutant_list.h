@@ -33,7 +33,7 @@
 
 namespace lignum {
 
-inline constexpr std::array<MutantDescription, 114> kMutantList = {{
+inline constexpr std::array<MutantDescription, 117> kMutantList = {{
     {.mutant = Mutant::kVoteBeforeFlush,
      .name = "vote-before-flush",
      .place = "raft/election.cc on_vote_request",
@@ -604,6 +604,21 @@ inline constexpr std::array<MutantDescription, 114> kMutantList = {{
      .place = "server/group/data/shard_mover.cc is_oldest",
      .bug = "retention trims a section before the older ones",
      .killers = {killers::kSection}},
+    {.mutant = Mutant::kSilentPeerIsEmpty,
+     .name = "silent-peer-is-empty",
+     .place = "server/group/host/cluster_bootstrap.cc obstacle",
+     .bug = "the first peer creates a cluster although another peer has not answered",
+     .killers = {killers::kSecondCluster}},
+    {.mutant = Mutant::kServesWhileForming,
+     .name = "serves-while-forming",
+     .place = "server/state/meta/meta_state.cc execute",
+     .bug = "a new cluster serves clients before all peers have joined",
+     .killers = {killers::kTwoClusters}},
+    {.mutant = Mutant::kReadyWithoutReplicas,
+     .name = "ready-without-replicas",
+     .place = "server/service/catch_up_monitor.cc pending_group",
+     .bug = "a node is ready as soon as every group has a leader",
+     .killers = {killers::kReadyTooEarly}},
 }};
 
 }  // namespace lignum

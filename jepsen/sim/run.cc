@@ -20,6 +20,7 @@
 #include "jepsen/sim/env/sim_network.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
+#include "jepsen/sim/nemesis/bootstrap_scenario.h"
 #include "jepsen/sim/nemesis/buggify_plan.h"
 #include "jepsen/sim/nemesis/clock_skew.h"
 #include "jepsen/sim/nemesis/data_directory_rollback.h"
@@ -58,10 +59,11 @@ void add_violation(const World& world, RunReport& report) {
 }
 
 // Runs in a separate world.
-void roll_back(const RunPlan& plan, std::FILE* trace_output, RunReport& report) {
+template <class Scenario>
+void run_scenario(const RunPlan& plan, std::FILE* trace_output, RunReport& report) {
   World world(plan.seed, trace_output);
-  Rollback fault_context(world, plan.node);
-  fault_context.play();
+  Scenario scenario(world, plan.node);
+  scenario.play();
   report.trace_hash = report.trace_hash * 31 + world.trace.hash();
   report.simulated += world.elapsed();
   report.steps += world.queue.steps();
@@ -470,7 +472,12 @@ class Run final : public NodeObserver {
 
 RunReport run_plan(const RunPlan& plan, std::FILE* trace_output) {
   RunReport report = Run(plan, trace_output).execute();
-  if (plan.rolls_back && report.verdict == Verdict::kClean) roll_back(plan, trace_output, report);
+  if (plan.rolls_back && report.verdict == Verdict::kClean) {
+    run_scenario<Rollback>(plan, trace_output, report);
+  }
+  if (plan.bootstraps && report.verdict == Verdict::kClean) {
+    run_scenario<BootstrapScenario>(plan, trace_output, report);
+  }
   return report;
 }
 

@@ -44,6 +44,8 @@ struct RunPlan {
   // After the run, also runs a separate simulation in which a node's data directory is replaced by
   // an earlier copy (nemesis/data_directory_rollback.h).
   bool rolls_back = false;
+  // Afterwards, a separate cluster is started from a list of peers (BootstrapScenario).
+  bool bootstraps = false;
 
   // Describes the plan in one line.
   [[nodiscard]] std::string describe() const;

@@ -67,10 +67,11 @@ struct StreamRoute {
 // handshake; 0 means not reported. Raise it together with storage::kDataFormatVersionCommands.
 // Version 1 added commands for replica placement and the cluster's shared secret, 2 for users, 3
 // for consumer groups, 4 for shard moves, and 5 for topic settings and stream creators.
-inline constexpr std::uint32_t kCommandVersion = 5;
-// The first versions that support shard moves and topic settings, respectively.
+inline constexpr std::uint32_t kCommandVersion = 6;
+// The first versions that support shard moves, topic settings and --peers, respectively.
 inline constexpr std::uint32_t kMovesCommandVersion = 4;
 inline constexpr std::uint32_t kConfigCommandVersion = 5;
+inline constexpr std::uint32_t kBootstrapCommandVersion = 6;
 
 // One node of the cluster.
 struct NodeRoute {
@@ -121,7 +122,8 @@ class RoutingTable {
   // Call this before the table is shared.
   void set_next_stream(StreamId next) { next_stream_ = next; }
   [[nodiscard]] StreamId next_stream() const { return next_stream_; }
-  // These two setters must also be called before the table is shared.
+  // These setters must also be called before the table is shared.
+  void set_founders(std::vector<std::string> founders) { founders_ = std::move(founders); }
   void set_nodes(std::vector<NodeRoute> nodes) {
     nodes_ = std::make_shared<const std::vector<NodeRoute>>(std::move(nodes));
   }
@@ -140,6 +142,10 @@ class RoutingTable {
   [[nodiscard]] std::span<const NodeRoute> nodes() const {
     return nodes_ ? std::span(*nodes_) : std::span<const NodeRoute>();
   }
+  // True if the cluster was created with --peers and serves no clients yet, because not all of the
+  // founders(), the host:port addresses in that list, have joined.
+  [[nodiscard]] bool is_forming() const { return !founders_.empty(); }
+  [[nodiscard]] const std::vector<std::string>& founders() const { return founders_; }
   // Covers all groups, including the metadata group; empty before the cluster is initialized.
   [[nodiscard]] const GroupRoutes& group_routes() const;
   // The groups that store shards (all but the metadata group), in ascending order.
@@ -169,6 +175,7 @@ class RoutingTable {
   // The default makes too_old_for() false for every id.
   StreamId next_stream_{UINT64_MAX};
   std::vector<GroupId> groups_;
+  std::vector<std::string> founders_;
   std::shared_ptr<const std::vector<NodeRoute>> nodes_;
   std::shared_ptr<const GroupRoutes> group_routes_;
   using Route = std::shared_ptr<const StreamRoute>;

@@ -36,6 +36,7 @@
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/app/front_ends.h"
+#include "server/app/peer_discovery.h"
 #include "server/app/startup.h"
 #include "server/backup/backup_schedule.h"
 #include "server/base/env.h"
@@ -43,7 +44,9 @@
 #include "server/group/host/group_host.h"
 #include "server/group/host/hosted_group.h"
 #include "server/http/authenticator.h"
+#include "server/http/http_server.h"
 #include "server/http/http_service.h"
+#include "server/http/startup_server.h"
 #include "server/peer/join.h"
 #include "server/peer/peer_transport.h"
 #include "server/process/asio_env.h"
@@ -54,6 +57,7 @@
 #include "server/process/supervisor_interface.h"
 #include "server/process/work_pool.h"
 #include "server/service/authorization.h"
+#include "server/service/catch_up_monitor.h"
 #include "server/service/dispatch.h"
 #include "server/service/node_handlers.h"
 #include "server/settings/command_line.h"
@@ -79,7 +83,7 @@ class App::Impl {
     settings_.options.data = absolute_path(settings_.options.data);
   }
 
-  Result<void> start();
+  Result<void> start(const std::function<bool()>& stopping);
   bool stop();
   void watch_directory();
   void release_memory();
@@ -94,7 +98,14 @@ class App::Impl {
   [[nodiscard]] Result<void> check_token() const;
   // Logs `why` and exits immediately.
   [[noreturn]] void end(const Error& why);
-  Result<void> open_groups();
+  // Loads the token and finds this node's cluster, which may involve waiting for other nodes.
+  Result<Joined> find_own_cluster(const std::function<bool()>& stopping);
+  // Derives the TLS keys from the token and installs the certificate. Idempotent.
+  Result<void> load_keys();
+  // Answers health probes until open_http(), if the HTTP address is known and free.
+  void open_startup_http();
+  [[nodiscard]] http::HttpServerOptions http_options(const HostPort& address) const;
+  Result<void> open_groups(const Joined& joined);
   // Sets up peer links and the server. Must precede start_groups().
   Result<void> connect_cluster(const Joined& joined, const StartNumber& start);
   // Returns once the groups are serving. Corrupt cluster metadata is first repaired from other
@@ -102,6 +113,8 @@ class App::Impl {
   Result<void> start_groups();
   // Called after the main port is open. A bind failure is fatal only for an explicit address.
   Result<void> open_http();
+  // A probe without a login is not told why the node is not ready, so the log has to say it.
+  void watch_catch_up();
   // Returns the previous level.
   Result<std::string> change_log_level(std::string_view level);
   // Returns the host:port on which clients are served.
@@ -122,6 +135,7 @@ class App::Impl {
   std::unique_ptr<TokenFile> token_file_;
   NodeKeys keys_;
   std::unique_ptr<CertificateManager> certificate_;
+  std::unique_ptr<http::StartupServer> startup_http_;
   std::unique_ptr<WorkPool> flush_pool_;
   std::unique_ptr<WorkPool> read_pool_;
   std::unique_ptr<WorkPool> background_pool_;
@@ -134,6 +148,7 @@ class App::Impl {
   std::unique_ptr<PeerTransport> links_;
   BootReport report_;
   std::unique_ptr<ServiceContext> services_;
+  std::unique_ptr<CatchUpMonitor> catch_up_;
   std::unique_ptr<FrontEnds> front_ends_;
   std::unique_ptr<net::RpcServer> server_;
   std::unique_ptr<http::HttpService> http_;
@@ -144,12 +159,14 @@ class App::Impl {
   bool ready_ = false;
   bool stopped_ = false;
   bool format_raised_ = false;
+  // The ticks for which the node has been catching up.
+  int catch_up_ticks_ = 0;
 };
 
 App::App(Settings settings) : impl_(std::make_unique<Impl>(std::move(settings))) {}
 App::~App() { stop(); }
-Result<void> App::start() {
-  const auto started = impl_->start();
+Result<void> App::start(const std::function<bool()>& stopping) {
+  const auto started = impl_->start(stopping);
   if (started) return {};
   return std::unexpected(explain_permission(started.error(), impl_->data_directory()));
 }
@@ -170,6 +187,7 @@ void App::Impl::watch_directory() {
     refresh_users(host_->router());
     services_->balancer->on_tick(*services_);
     front_ends_->clients().on_tick();
+    watch_catch_up();
     if (http_) http_->on_tick();
     if (backups_ && services_) backups_->on_tick(*services_, bound_address(), logging_);
     certificate_->on_tick(keys_.keys().get(), to_millis(clock_.now().wall));
@@ -178,6 +196,19 @@ void App::Impl::watch_directory() {
   end(Error(there.error().code(), there.error().message() +
                                       ". Stopping the node because new records would be lost; see "
                                       "docs/operating/disk-failure.md"));
+}
+
+void App::Impl::watch_catch_up() {
+  constexpr int kTicksToReport = 10;
+  constexpr int kTicksPerReport = 60;
+  catch_up_->on_tick();
+  const std::string pending = catch_up_->pending();
+  if (pending.empty()) {
+    if (std::exchange(catch_up_ticks_, 0) < kTicksToReport) return;
+    logging_.write(Severity::kInfo, "this node has caught up with the cluster");
+  } else if (++catch_up_ticks_ % kTicksPerReport == kTicksToReport) {
+    logging_.write(Severity::kInfo, "not ready yet: " + pending);
+  }
 }
 
 Result<void> App::Impl::check_token() const {
@@ -199,25 +230,71 @@ void App::Impl::release_memory() {
   resources_->release_memory(counters.bytes_received + counters.bytes_sent);
 }
 
-Result<void> App::Impl::start() {
+Result<void> App::Impl::start(const std::function<bool()>& stopping) {
   resources_ = std::make_unique<Resources>(settings_.options, logging_);
   TRY(check_new_address(settings_.options));
   TRY_ASSIGN(opened, NodeStorage::open(settings_.options.data));
   storage_ = std::move(opened);
   port_file_.remove_stale();
-  TRY(open_groups());
+  TRY_ASSIGN(joined, find_own_cluster(stopping));
+  TRY(open_groups(joined));
   if (!listening_) TRY(server_->start());
   links_->announce();
+  catch_up_ = std::make_unique<CatchUpMonitor>(*services_, peer_addresses(settings_.options));
+  catch_up_->on_tick();
   TRY(open_http());
   return announce();
 }
 
-Result<void> App::Impl::open_groups() {
+Result<Joined> App::Impl::find_own_cluster(const std::function<bool()>& stopping) {
   const Options& options = settings_.options;
   token_file_ = std::make_unique<TokenFile>(storage_->root(), options.data);
-  TRY_ASSIGN(joined, find_cluster(storage_->root(), options, *token_file_, logging_));
+  const auto discover = [&]() -> Result<std::optional<Joined>> {
+    TRY(load_keys());
+    open_startup_http();
+    net::RpcServerOptions server = rpc_options(options, *resources_, logging_);
+    server.tls = keys_.server();
+    server.session.hello = hello_of({}, server.session.limits);
+    server.requires_login = [] { return true; };
+    return discover_cluster(storage_->root(), {.options = options,
+                                               .token = token_file_->token(),
+                                               .server = std::move(server),
+                                               .stopping = stopping,
+                                               .logging = logging_});
+  };
+  TRY_ASSIGN(joined, find_cluster(storage_->root(), options, *token_file_, logging_, discover));
+  TRY(load_keys());
+  return joined;
+}
+
+Result<void> App::Impl::load_keys() {
+  if (certificate_) return {};
   logging_.redact(token_file_->token());
   keys_.learn(token_file_->token());
+  certificate_ = std::make_unique<CertificateManager>(
+      settings_.options, *keys_.server(),
+      [this](const std::string& text) { logging_.write(Severity::kWarn, text); });
+  return certificate_->start(keys_.keys().get(), to_millis(clock_.now().wall));
+}
+
+http::HttpServerOptions App::Impl::http_options(const HostPort& address) const {
+  return {.host = address.host,
+          .port = address.port,
+          .tls = keys_.server().get(),
+          .plain_text = is_loopback(address.host) || settings_.options.insecure};
+}
+
+void App::Impl::open_startup_http() {
+  const auto address = http_address(settings_.options);
+  if (startup_http_ || !address || address->port == 0) return;
+  startup_http_ =
+      std::make_unique<http::StartupServer>(http_options(*address), resources_->budgets());
+  // open_http() reports the failure.
+  if (!startup_http_->start()) startup_http_.reset();
+}
+
+Result<void> App::Impl::open_groups(const Joined& joined) {
+  const Options& options = settings_.options;
   flush_pool_ = std::make_unique<WorkPool>(
       WorkPoolOptions{.threads = options.flush_workers, .queue_max = SIZE_MAX});
   const std::size_t cores = std::max(2U, std::thread::hardware_concurrency());
@@ -265,13 +342,11 @@ Result<void> App::Impl::open_groups() {
       .replace_after = options.replace_after,
       .begin_repair = repair_segmented_log({})});
   host_->router().set_cluster_token(token_file_->token());
+  // Recovering large logs can outlast a liveness probe.
+  if (!options.peers.empty()) open_startup_http();
   TRY_ASSIGN(report, host_->open());
   report_ = report;
   TRY(check_token());
-  certificate_ = std::make_unique<CertificateManager>(
-      options, *keys_.server(),
-      [this](const std::string& text) { logging_.write(Severity::kWarn, text); });
-  TRY(certificate_->start(keys_.keys().get(), to_millis(clock_.now().wall)));
   TRY(forget_joining(storage_->root()));
   TRY_ASSIGN(start, count_start(storage_->root(), generate_number()));
   TRY(connect_cluster(joined, start));
@@ -321,7 +396,8 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
       .start = start,
       .root = storage_->root(),
       .addresses = joined.addresses,
-      .seed_address = settings_.options.join,
+      .seed_addresses = settings_.options.peers.empty() ? std::vector{settings_.options.join}
+                                                        : peer_addresses(settings_.options),
       .access = services_->access,
       .tls = [this] { return keys_.client(); },
       .hello = options.session.hello,
@@ -338,7 +414,10 @@ Result<void> App::Impl::start_groups() {
   auto serving = std::make_shared<std::promise<void>>();
   host_->start([serving] { serving->set_value(); });
   // Repair needs the server, which receives the replies of other nodes.
-  if (needs_others) TRY(server_->start());
+  if (needs_others) {
+    TRY(server_->start());
+    open_startup_http();
+  }
   listening_ = needs_others;
   serving->get_future().wait();
   serving_ = true;
@@ -390,21 +469,20 @@ NodeInfo App::Impl::node_info() {
 }
 
 Result<void> App::Impl::open_http() {
+  startup_http_.reset();
   const auto address = http_address(settings_.options);
   if (!address) return {};
   CHECK(services_ != nullptr);
-  http_ = std::make_unique<http::HttpService>(http::HttpService::Deps{
-      .server = {.host = address->host,
-                 .port = address->port,
-                 .tls = keys_.server().get(),
-                 .plain_text = is_loopback(address->host) || settings_.options.insecure},
-      .clients = front_ends_->clients(),
-      .node = *services_,
-      .latencies = latencies_,
-      .unauthenticated = unauthenticated_,
-      .log = front_ends_->access_log(),
-      .host_names = names_of_node(settings_.options),
-      .query_time = settings_.options.query_time});
+  http_ = std::make_unique<http::HttpService>(
+      http::HttpService::Deps{.server = http_options(*address),
+                              .clients = front_ends_->clients(),
+                              .node = *services_,
+                              .latencies = latencies_,
+                              .unauthenticated = unauthenticated_,
+                              .log = front_ends_->access_log(),
+                              .host_names = names_of_node(settings_.options),
+                              .query_time = settings_.options.query_time,
+                              .pending_catch_up = [this] { return catch_up_->pending(); }});
   const auto started = http_->start();
   if (started) return {};
   http_.reset();
@@ -431,7 +509,7 @@ Result<void> App::Impl::announce() {
                       std::chrono::steady_clock::now() - started_),
                   .files_max = resources_->files()}));
   // A node that has just joined does not know the users yet.
-  const bool knows_users = options.join.empty() || !report_.made;
+  const bool knows_users = (options.join.empty() && options.peers.empty()) || !report_.made;
   const AccessPolicy& access = services_->access;
   if (knows_users && access.reachable && !access.insecure && host_->router().users()->empty()) {
     logging_.write(Severity::kWarn, first_user_line(options, server_->port()));
@@ -466,6 +544,7 @@ bool App::Impl::stop() {
   bool in_time = true;
   port_file_.remove();
   if (backups_) backups_->stop();
+  startup_http_.reset();
   http_.reset();
   if (front_ends_) front_ends_->cancel_clients();
   if (server_) {

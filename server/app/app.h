@@ -5,6 +5,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -35,7 +36,9 @@ class App {
 
   // Starts the node and returns once it is serving. Fails with kLocked (data directory),
   // kUnavailable (address), kCorrupt, kIo, kNoSpace and others. The message names the object.
-  Result<void> start();
+  // While the node waits for its peers, it polls `stopping`, and fails with kCancelled if that
+  // returns true.
+  Result<void> start(const std::function<bool()>& stopping = [] { return false; });
   // Shuts down gracefully. Returns true if the shutdown took at most kStopMax. Idempotent.
   bool stop();
 

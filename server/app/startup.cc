@@ -12,6 +12,7 @@
 #include <filesystem>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <random>
 #include <set>
 #include <string>
@@ -32,6 +33,7 @@
 #include "raft/base/types.h"
 #include "raft/options.h"
 #include "server/access/access_table.h"
+#include "server/app/peer_discovery.h"
 #include "server/base/env.h"
 #include "server/group/host/data_directory.h"
 #include "server/group/host/group_files.h"
@@ -267,7 +269,7 @@ std::string generate_user_key() {
 }
 
 Result<Joined> find_cluster(storage::Directory& root, const Options& options, TokenFile& token,
-                            Logging& logging) {
+                            Logging& logging, const DiscoverCluster& discover) {
   TRY(check_not_restoring(root));
   TRY(token.load(options.token_file));
   if (token.given_differs()) {
@@ -278,7 +280,13 @@ Result<Joined> find_cluster(storage::Directory& root, const Options& options, To
   }
   TRY_ASSIGN(exists, root.exists(storage::kIdentityFileName));
   Joined joined{.bootstrap = generate_identity(options.groups), .addresses = {}};
+  joined.bootstrap.founders = peer_addresses(options);
   if (exists) {
+    if (!options.peers.empty()) {
+      // GroupHost::open() reports a damaged identity.
+      const auto read = storage::read_identity(root).value_or(std::nullopt);
+      if (read) TRY(check_cluster_of_peers(options, read->identity.cluster));
+    }
     if (!options.join.empty()) {
       logging.write(Severity::kInfo, fmt::format("the data directory already belongs to a cluster; "
                                                  "--join {} is only used to find its other nodes",
@@ -289,6 +297,12 @@ Result<Joined> find_cluster(storage::Directory& root, const Options& options, To
                 fmt::format("the file {}/{} is missing: copy it from another node of the cluster. "
                             "If there is no copy, rotate the token (docs/operating/access.md)",
                             options.data, storage::kTokenFileName));
+  }
+  if (!options.peers.empty()) {
+    // A directory that cannot be written must fail before the peers rely on this node.
+    TRY(token.store(token.token()));
+    TRY_ASSIGN(found, discover());
+    return std::move(found).value_or(joined);
   }
   if (options.join.empty()) {
     TRY(token.store(token.token().empty() ? generate_token() : token.token()));

@@ -8,7 +8,9 @@
 // The token is the cluster's shared secret. A hello is the first message on a connection.
 
 #include <cstdint>
+#include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "net/proto/client.pb.h"
@@ -85,11 +87,14 @@ class NodeStorage {
 // Returns "lgn_" followed by 32 random bytes as 43 characters (base64url).
 [[nodiscard]] std::string generate_user_key();
 
-// Determines the cluster of a new data directory: either a new one, or the one named by --join, in
-// which case the call blocks until the node has joined (join.h). `token` then holds that cluster's
-// token, if it has one yet. An existing data directory keeps its cluster.
+// Determines the cluster of a new data directory: a new one, the one named by --join (join.h), or
+// with --peers the result of `discover` (peer_discovery.h). The call blocks until the node has
+// joined. `token` then holds that cluster's token, if it has one yet. An existing data directory
+// keeps its cluster.
+using DiscoverCluster = std::function<Result<std::optional<Joined>>()>;
 [[nodiscard]] Result<Joined> find_cluster(storage::Directory& root, const Options& options,
-                                          TokenFile& token, Logging& logging);
+                                          TokenFile& token, Logging& logging,
+                                          const DiscoverCluster& discover);
 
 // Raises the format version in `identity` once all nodes support the newest commands, because an
 // older build must not open logs that may contain them. `table` may be null. Returns false if the

@@ -45,6 +45,7 @@ Router::TablePtr Router::table() const {
 }
 
 void Router::set_table(TablePtr table) {
+  forming_ = table->is_forming();
   if (table->nodes().size() > 1) alone_ = false;
   const MutexLock lock(mutex_);
   std::erase_if(learned_, [&table](const auto& each) { return is_settled(*table, each.first); });

@@ -68,6 +68,9 @@ class Router {
   // Called on the metadata group's reactor.
   void set_table(TablePtr table) EXCLUDES(mutex_);
 
+  // Equals table()->is_forming(), without the lock. May be called from any thread.
+  [[nodiscard]] bool is_forming() const { return forming_.load(); }
+
   // All producer ids that were allocated, as far as this node knows, are below this. May be called
   // from any thread; set on the metadata group's reactor.
   [[nodiscard]] ProducerId producers_end() const { return ProducerId(producers_end_.load()); }
@@ -169,6 +172,7 @@ class Router {
   HostedGroup* meta_ = nullptr;
   NodeId node_;
   std::atomic<bool> alone_ = true;
+  std::atomic<bool> forming_ = false;
   std::atomic<std::int64_t> producers_end_ = 0;
   mutable std::atomic<std::size_t> next_replica_node_ = 0;
   mutable std::atomic<MonotonicTime> next_key_note_ = MonotonicTime();

@@ -30,7 +30,7 @@ Result<std::string> ClusterState::json(Client& client, const NodeStat& own) {
   const auto now = std::chrono::steady_clock::now();
   if (!seen_.empty() && now - seen_at_ < kFreshFor) return seen_;
   TRY_ASSIGN(members, client.members());
-  const std::vector<NodeView> nodes = query_all_nodes(members, clients_.options());
+  const std::vector<NodeView> nodes = query_all_nodes(members, own.cluster_id, clients_.options());
   boost::json::object out = json_cluster(nodes, groups_of(nodes));
   out["cluster"] = own.cluster_id;
   out["node"] = own.node.value();

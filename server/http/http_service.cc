@@ -247,7 +247,7 @@ class HttpService::Impl final : public Application {
   ClusterState cluster_{clients_};
   ConsumerLags consumers_{deps_.node.router, clients_};
   // Shared with the request that refreshes it, which may outlive the service.
-  const std::shared_ptr<Readiness> readiness_ = std::make_shared<Readiness>();
+  const std::shared_ptr<Readiness> readiness_ = std::make_shared<Readiness>(deps_.pending_catch_up);
   std::future<void> refreshed_;
   HttpServer server_;
   // The node continues without HTTP if it cannot start, and then still needs the clients.

@@ -4,6 +4,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -38,6 +39,8 @@ class HttpService {
     std::vector<std::string> host_names;
     // The time limit of a query (the setting limits.query_time).
     std::chrono::milliseconds query_time;
+    // Returns CatchUpMonitor::pending().
+    std::function<std::string()> pending_catch_up = [] { return std::string(); };
   };
 
   explicit HttpService(Deps deps);

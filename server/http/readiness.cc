@@ -41,14 +41,16 @@ void Readiness::update(const wire::RoutingReply& routing, const wire::StatReply&
 }
 
 Reply Readiness::report(Detail detail, Clock::time_point now) const {
+  const std::string pending = pending_catch_up_();
   const MutexLock lock(mutex_);
   const bool stale = now >= expires_;
-  const bool ready = !stale && failures_.empty();
+  const bool ready = !stale && failures_.empty() && pending.empty();
   std::string text;
   if (detail != Detail::kNone && stale) {
     text = fmt::format("the node has not reported its state for {} s\n", kAgeMax.count());
   } else if (detail != Detail::kNone) {
     text = detail == Detail::kAll ? all_ : failures_;
+    if (!pending.empty()) text += pending + "\n";
   }
   text += ready ? "ready\n" : "not ready\n";
   return {.status = ready ? 200U : 503U, .type = "text/plain", .body = std::move(text)};

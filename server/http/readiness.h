@@ -10,11 +10,14 @@
 // A group is one of the cluster's Raft groups, and a reactor is an event loop thread that runs
 // groups. Only the metadata group and the groups that this node hosts are checked. A group is
 // healthy if this node knows a leader for it, and the local replica reports neither corruption nor
-// an error that keeps its log from growing.
+// an error that keeps its log from growing. After a start, the node must also catch up with the
+// cluster once (server/service/catch_up_monitor.h).
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <string>
+#include <utility>
 
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
@@ -32,15 +35,22 @@ class Readiness {
   // Which groups a reply names.
   enum class Detail : std::uint8_t { kNone, kFailures, kAll };
 
+  // `pending_catch_up` returns what the node is still waiting for after its start, or an empty
+  // string. It must be thread-safe and must not block.
+  explicit Readiness(std::function<std::string()> pending_catch_up = [] { return std::string(); })
+      : pending_catch_up_(std::move(pending_catch_up)) {}
+
   // Stores the state of the groups, from the replies to two requests that the node sends to itself:
   // a routing request, which returns the leader of each group, and a status request, which returns
   // the condition of each local replica. `requested` is the time at which they were sent.
   void update(const wire::RoutingReply& routing, const wire::StatReply& stat,
               Clock::time_point requested) EXCLUDES(mutex_);
-  // Returns 200 if every group is healthy and the state is younger than kAgeMax; otherwise 503.
+  // Returns 200 if the node has caught up, every group is healthy and the state is younger than
+  // kAgeMax; otherwise 503.
   [[nodiscard]] Reply report(Detail detail, Clock::time_point now) const EXCLUDES(mutex_);
 
  private:
+  const std::function<std::string()> pending_catch_up_;
   mutable Mutex mutex_;
   // One line for each group, and one for each unhealthy group.
   std::string all_ GUARDED_BY(mutex_);

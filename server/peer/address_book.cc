@@ -91,14 +91,14 @@ void AddressTable::guess(NodeId node, std::string address) {
   guesses_.insert_or_assign(node, std::move(address));
 }
 
-void AddressTable::set_seed_address(std::string address) {
+void AddressTable::add_seed_address(std::string address) {
   const MutexLock lock(mutex_);
-  seed_address_ = std::move(address);
+  seed_addresses_.push_back(std::move(address));
 }
 
 void AddressTable::answered(const std::string& address) {
   const MutexLock lock(mutex_);
-  if (address == seed_address_) seed_address_.clear();
+  std::erase(seed_addresses_, address);
 }
 
 std::vector<std::string> AddressTable::candidates(NodeId node) const {
@@ -110,7 +110,7 @@ std::vector<std::string> AddressTable::candidates(NodeId node) const {
   };
   if (const auto guess = guesses_.find(node); guess != guesses_.end()) add(guess->second);
   if (const auto known = reported_.find(node); known != reported_.end()) add(known->second.address);
-  add(seed_address_);
+  for (const std::string& seed : seed_addresses_) add(seed);
   return candidates;
 }
 

@@ -63,9 +63,9 @@ class AddressTable {
   // Adds an unconfirmed address from the file, which the operator may edit. It is preferred until
   // the node sends a hello or is reported to have restarted.
   void guess(NodeId node, std::string address) EXCLUDES(mutex_);
-  // Any member may be at this address (--join). It is tried for every node that is not found, until
-  // a member has replied there.
-  void set_seed_address(std::string address) EXCLUDES(mutex_);
+  // Any member may be at this address (--join, --peers). It is tried for every node that is not
+  // found, until a member has replied there.
+  void add_seed_address(std::string address) EXCLUDES(mutex_);
   // Records that some member of the cluster has replied at this address, even if it is not the node
   // that was dialed.
   void answered(const std::string& address) EXCLUDES(mutex_);
@@ -87,7 +87,7 @@ class AddressTable {
   std::map<NodeId, net::KnownAddress> reported_ GUARDED_BY(mutex_);
   std::uint64_t hash_ GUARDED_BY(mutex_) = 0;
   std::map<NodeId, std::string> guesses_ GUARDED_BY(mutex_);
-  std::string seed_address_ GUARDED_BY(mutex_);
+  std::vector<std::string> seed_addresses_ GUARDED_BY(mutex_);
 };
 
 }  // namespace lignum::server

@@ -34,7 +34,6 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-constexpr std::chrono::seconds kPatience{60};
 constexpr std::chrono::seconds kReportEvery{10};
 constexpr std::chrono::milliseconds kPause{500};
 // Timeouts for one attempt.
@@ -74,7 +73,7 @@ Result<wire::Response> request_once(const JoinOptions& how, wire::Request reques
 }
 
 Result<wire::Response> request_with_retries(const JoinOptions& how, const wire::Request& request) {
-  const Clock::time_point deadline = Clock::now() + kPatience;
+  const Clock::time_point deadline = Clock::now() + how.patience;
   std::string reported;
   Clock::time_point report_at = Clock::now();
   while (true) {

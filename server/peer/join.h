@@ -10,6 +10,7 @@
 // same node. The token is the cluster's shared secret. A member is a node that already belongs to
 // the cluster.
 
+#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <string>
@@ -50,11 +51,13 @@ struct JoinOptions {
   NodeIncarnation fresh;
   // Logs what this node is waiting for: immediately, and then every ten seconds.
   std::function<void(std::string)> report;
+  // How long temporary failures are retried.
+  std::chrono::seconds patience{60};
 };
 
 // Sends a join request to the cluster at `how.endpoint`. That node may be starting at the same
-// time, so this waits for it for up to a minute. Errors name the endpoint and say why it cannot be
-// reached or why the cluster refuses.
+// time, so this waits for it for up to `how.patience`. Errors name the endpoint and say why it
+// cannot be reached or why the cluster refuses.
 [[nodiscard]] Result<Joined> join_cluster(storage::Directory& root, const JoinOptions& how);
 
 // Deletes the file with the incarnation. Called after the data directory is created.

@@ -72,7 +72,9 @@ PeerTransport::PeerTransport(const Deps& deps)
               .report = deps.report},
              deps.reactors) {
   address_table_.learn(address_of_route(self_));
-  address_table_.set_seed_address(deps.seed_address);
+  for (const std::string& seed : deps.seed_addresses) {
+    if (!seed.empty() && seed != deps.address) address_table_.add_seed_address(seed);
+  }
   const auto stored = address_file_.load();
   if (!stored)
     report_("cannot load the addresses of the other nodes: " + stored.error().describe());

@@ -63,8 +63,8 @@ class PeerTransport {
     storage::Directory& root;
     // Addresses of the members, if this node has just joined.
     std::vector<std::pair<NodeId, std::string>> addresses;
-    // The host:port of a member to contact if the known addresses are out of date. May be empty.
-    std::string seed_address;
+    // The host:port of members to contact if the known addresses are out of date.
+    std::vector<std::string> seed_addresses;
     // Determines when unencrypted peers are trusted.
     AccessPolicy access;
     // Returns the current TLS settings for connections to other nodes. Never returns null.

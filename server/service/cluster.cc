@@ -17,6 +17,7 @@
 #include "server/access/access_table.h"
 #include "server/base/waiters.h"
 #include "server/group/group.h"
+#include "server/group/host/cluster_bootstrap.h"
 #include "server/group/host/hosted_group.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/meta/replica_allocator.h"
@@ -135,27 +136,29 @@ void encode_node(const net::NodeRoute& node, wire::ClusterNode& out) {
 // A client that waits for a change gets its reply this long before its deadline.
 constexpr Duration kReplyMargin = 200 * kMillisecond;
 
-ServiceReply members_of_cluster(const Router& router) {
-  const auto table = router.table();
+ServiceReply members_of_cluster(const ServiceContext& context) {
+  const auto table = context.router.table();
   ServiceReply result;
   wire::ClusterReply& reply = *result.response.mutable_cluster();
   reply.set_epoch(table->epoch().value());
   for (const net::NodeRoute& node : table->nodes()) encode_node(node, *reply.add_nodes());
+  *reply.mutable_bootstrap() = bootstrap_status(*table, context.info.cluster_id);
   return result;
 }
 
 }  // namespace
 
-void serve_cluster(const Router& router, const Call& call, Respond respond) {
+void serve_cluster(const ServiceContext& context, const Call& call, Respond respond) {
   const wire::ClusterRequest& request = call.request.cluster();
-  if (!request.has_above_epoch()) return respond(members_of_cluster(router));
-  router.on_meta(
+  if (!request.has_above_epoch()) return respond(members_of_cluster(context));
+  context.router.on_meta(
       [waiter = EpochWaiters::Waiter{
            .above = Epoch(request.above_epoch()),
            .deadline = call.deadline - kReplyMargin,
            .closed = call.closed,
-           .callback = [&router, respond = std::move(respond)](const Result<void>& waited) mutable {
-             respond(waited ? members_of_cluster(router) : failure(waited.error()));
+           .callback = [&context,
+                        respond = std::move(respond)](const Result<void>& waited) mutable {
+             respond(waited ? members_of_cluster(context) : failure(waited.error()));
            }}](MetaGroup& meta) mutable { meta.when_changed(std::move(waiter)); });
 }
 

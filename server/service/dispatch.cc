@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <exception>
+#include <expected>
 #include <memory>
 #include <new>
 #include <optional>
@@ -26,13 +27,27 @@
 #include "server/service/request_handlers.h"
 #include "server/service/search.h"
 #include "server/service/shard_section_routing.h"
+#include "server/state/meta/cluster_map.h"
 #include "storage/query/query.h"
 
 namespace lignum::server {
 
 namespace {
 
+// A forming cluster may be a second one that will never serve, so even its claim that a stream does
+// not exist could be wrong.
+Result<void> check_formed(const Router& router, const wire::Request& request) {
+  if (!router.is_forming()) return {};
+  if (request.has_routing() || request.has_cluster() || request.has_stat() || request.has_join() ||
+      request.has_set_log_level()) {
+    return {};
+  }
+  return std::unexpected(forming_error(router.table()->founders()));
+}
+
 void serve(const ServiceContext& context, Call call, Respond respond) {
+  if (const auto formed = check_formed(context.router, call.request); !formed)
+    return respond(failure(formed.error()));
   if (is_for_another_node(context, call))
     return forward_request(context, std::move(call), std::move(respond));
   call.search = Search::of(context, call);
@@ -78,7 +93,7 @@ void serve(const ServiceContext& context, Call call, Respond respond) {
     case Body::kAddGroups:
       return serve_add_groups(router, call, std::move(respond));
     case Body::kCluster:
-      return serve_cluster(router, call, std::move(respond));
+      return serve_cluster(context, call, std::move(respond));
     case Body::kUsers:
       return serve_users(context, call, std::move(respond));
     case Body::kReadGroup:

@@ -160,6 +160,7 @@ void encode_group(const ReplicaStatus& status, std::size_t corruption_bytes_max,
     if (std::ranges::count(group.voters(), voter.node.value()) == 0)
       group.add_voters(voter.node.value());
   }
+  group.set_reconfiguring(status.members.joint());
   for (const ReplicaId& learner : status.members.learners) {
     group.add_learners(learner.node.value());
   }

@@ -83,7 +83,7 @@ void serve_init_producer(const Router& router, const Call& call, Respond respond
 
 // Lists the members from this node's copy of the cluster metadata: immediately, or once that copy
 // is newer than the client's.
-void serve_cluster(const Router& router, const Call& call, Respond respond);
+void serve_cluster(const ServiceContext& context, const Call& call, Respond respond);
 // Adds a node to the cluster. Only the leader of the metadata group admits a node. Other nodes
 // reply with kNotLeader and name the leader. A caller without the token (the cluster's shared
 // secret) receives the path of this node's token file, never the token.

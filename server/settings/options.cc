@@ -13,6 +13,7 @@
 #include <expected>
 #include <functional>
 #include <optional>
+#include <ranges>
 #include <span>
 #include <string>
 #include <string_view>
@@ -110,6 +111,27 @@ Result<void> check_address(std::string_view text) {
 // Accepts an empty value, so that the output of --print-config can be read back.
 Result<void> check_optional_address(std::string_view text) {
   return text.empty() ? Result<void>() : check_address(text);
+}
+
+std::vector<std::string> split_peers(std::string_view text) {
+  std::vector<std::string> peers;
+  for (const auto part : std::views::split(text, ',')) {
+    std::string peer(part.begin(), part.end());
+    peer.erase(peer.find_last_not_of(' ') + 1);
+    peer.erase(0, peer.find_first_not_of(' '));
+    peers.push_back(std::move(peer));
+  }
+  return peers;
+}
+
+Result<void> check_peers(std::string_view text) {
+  const std::vector<std::string> peers = split_peers(text);
+  for (const std::string& peer : peers) {
+    TRY_ASSIGN(address, parse_host_port(peer));
+    if (address.port == 0) return invalid(fmt::format("'{}' needs a fixed port", peer));
+    if (std::ranges::count(peers, peer) > 1) return invalid(fmt::format("'{}' is repeated", peer));
+  }
+  return {};
 }
 
 Result<void> check_http(std::string_view text) {
@@ -215,8 +237,10 @@ const std::vector<Setting>& settings_table() {
       {"data", text(&Options::data, check_data), "data directory; created if it does not exist"},
       {"join", text(&Options::join, check_optional_address),
        "address of a node in the cluster to join (HOST:PORT)"},
+      {"peers", text(&Options::peers, check_peers),
+       "addresses of all nodes (HOST:PORT,...), identical on every node; replaces --join"},
       {"token_file", text(&Options::token_file),
-       "cluster token for --join: a copy of the file 'token' in a member's data directory"},
+       "cluster token for --peers and --join; a member has a copy in its data directory"},
       {"advertise", text(&Options::advertise, check_optional_address),
        "address advertised to clients and other nodes (default: listen)"},
       {"zone", text(&Options::zone),
@@ -409,14 +433,39 @@ std::optional<HostPort> http_address(const Options& options) {
   return HostPort{.host = listen.host, .port = kHttpPort};
 }
 
+std::string advertised_address(const Options& options) {
+  return options.advertise.empty() ? options.listen : options.advertise;
+}
+
+std::vector<std::string> peer_addresses(const Options& options) {
+  return split_peers(options.peers);
+}
+
 Result<void> validate(const Settings& settings) {
   const Options& options = settings.options;
-  if (options.tls_certificate.empty() == options.tls_key.empty()) return {};
-  const std::string_view name = options.tls_key.empty() ? "tls.certificate" : "tls.key";
-  const auto source = settings.sources.find(name);
-  return fail(Errc::kInvalidArgument,
-              fmt::format("{}: {}: a certificate needs its key; set tls.certificate and tls.key",
-                          source == settings.sources.end() ? "default" : source->second, name));
+  const auto reject = [&settings](std::string_view name, std::string_view why) {
+    const auto source = settings.sources.find(name);
+    return invalid(fmt::format(
+        "{}: {}: {}", source == settings.sources.end() ? "default" : source->second, name, why));
+  };
+  if (options.tls_certificate.empty() != options.tls_key.empty()) {
+    return reject(options.tls_key.empty() ? "tls.certificate" : "tls.key",
+                  "a certificate needs its key; set tls.certificate and tls.key");
+  }
+  if (options.peers.empty()) return {};
+  if (!options.join.empty()) return reject("peers", "cannot be combined with --join; remove one");
+  if (options.token_file.empty()) {
+    return reject("peers",
+                  "requires --token-file; give every node the same output of "
+                  "'openssl rand -hex 32'");
+  }
+  const std::string self = advertised_address(options);
+  if (std::ranges::count(peer_addresses(options), self) == 0) {
+    return reject("peers", fmt::format("the list does not contain this node's address {}; add it, "
+                                       "or set --advertise to this node's entry",
+                                       self));
+  }
+  return {};
 }
 
 }  // namespace lignum::server

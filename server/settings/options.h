@@ -41,6 +41,9 @@ struct Options {
   // host:port of a member of the cluster that a node without data joins. If empty, the node starts
   // a new cluster.
   std::string join;
+  // host:port of all nodes, separated by commas and identical on every node. An alternative to
+  // `join`; see server/group/host/cluster_bootstrap.h.
+  std::string peers;
   // A file with the cluster's token, the shared secret by which nodes authenticate each other.
   // Needed by a node that has no token in its data directory.
   std::string token_file;
@@ -152,6 +155,10 @@ struct HostPort {
 // Parses "127.0.0.1:7400", "[::1]:7400", "localhost:0".
 [[nodiscard]] Result<HostPort> parse_host_port(std::string_view text);
 [[nodiscard]] bool is_loopback(std::string_view host);
+// Returns `advertise`, or else `listen`.
+[[nodiscard]] std::string advertised_address(const Options& options);
+// Returns the entries of `peers` in order.
+[[nodiscard]] std::vector<std::string> peer_addresses(const Options& options);
 // Returns the HTTP address, or nullopt if HTTP is disabled. `options` must be valid.
 [[nodiscard]] std::optional<HostPort> http_address(const Options& options);
 

@@ -23,7 +23,7 @@ struct S3Options {
   std::string secret;
   // For temporary credentials. May be empty.
   std::string session_token;
-  // A PEM file with the trusted CA certificates. Empty: the system's trust store.
+  // A PEM file with the trusted CA certificates. Empty: libcurl's default, if it has one.
   std::string authorities;
 };
 

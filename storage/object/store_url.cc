@@ -18,6 +18,7 @@
 
 #include <fmt/format.h>
 #include "raft/base/error.h"
+#include "storage/object/ca_bundle.h"
 #include "storage/object/directory_store.h"
 #include "storage/object/object_store.h"
 #include "storage/object/s3_store.h"
@@ -94,6 +95,8 @@ Result<void> add_server(S3Options& options, Variables& file) {
     return {};
   };
   options.authorities = first_of({"AWS_CA_BUNDLE"});
+  if (options.authorities.empty()) options.authorities = first_of({"SSL_CERT_FILE"});
+  if (options.authorities.empty()) options.authorities = find_ca_bundle();
   options.region = first_of({"AWS_REGION", "AWS_DEFAULT_REGION"});
   if (options.region.empty()) options.region = "us-east-1";
   if (!has_only(options.region, "-_")) {

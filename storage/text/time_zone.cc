@@ -39,6 +39,11 @@ std::optional<Duration> offset_in(std::string_view text) {
   return (text[0] == '-' ? -60 : 60) * (number(1) * 60 + number(4)) * kSecond;
 }
 
+std::filesystem::path zone_directory() {
+  const char* const chosen = std::getenv("TZDIR");  // NOLINT(concurrency-mt-unsafe): never set.
+  return chosen != nullptr && *chosen != '\0' ? chosen : "/usr/share/zoneinfo";
+}
+
 // cctz opens any path, and never frees a name that it has tried. So it only gets the names of files
 // in the zone directory.
 bool is_zone_file(std::string_view name) {
@@ -49,11 +54,8 @@ bool is_zone_file(std::string_view name) {
   if (name.starts_with('/') || name.contains("//") || !std::ranges::all_of(name, is_allowed)) {
     return false;
   }
-  const char* const chosen = std::getenv("TZDIR");  // NOLINT(concurrency-mt-unsafe): never set.
-  const std::filesystem::path directory =
-      chosen != nullptr && *chosen != '\0' ? chosen : "/usr/share/zoneinfo";
   std::error_code error;
-  return std::filesystem::is_regular_file(directory / name, error);
+  return std::filesystem::is_regular_file(zone_directory() / name, error);
 }
 
 }  // namespace
@@ -75,6 +77,12 @@ TimeZone TimeZone::local() {
 Result<TimeZone> TimeZone::named(std::string_view name) {
   if (name == "UTC") return utc();
   if (const auto offset = offset_in(name)) return fixed(*offset);
+  if (std::error_code error; !std::filesystem::is_directory(zone_directory(), error)) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("unknown time zone '{}': this node has no time zone database in {}. "
+                            "Install tzdata there, or use an offset such as +05:30",
+                            name, zone_directory().string()));
+  }
   cctz::time_zone zone;
   if (!is_zone_file(name) || !cctz::load_time_zone(std::string(name), &zone)) {
     return fail(Errc::kInvalidArgument,

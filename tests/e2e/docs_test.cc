@@ -119,7 +119,7 @@ TEST(DocsTest, LogctlManualListsEveryCommandAndFlag) {
   EXPECT_GT(expect_described(document("docs/man/logctl.1.scd"), {"logctl"}), 30);
 }
 
-// An error in a page would fail `./dev package`.
+// An error in a page would fail `./dev dist`.
 TEST(DocsTest, ScdocAcceptsManualPages) {
   if (run({.command = {"/bin/sh", "-c", "command -v scdoc"}}).exit_code != 0) {
     GTEST_SKIP() << "scdoc is not installed";

@@ -152,6 +152,31 @@ class Membership(ClusterCase):
         self.start(3)
         self.assertEqual(drain.wait(90), 0, self.text("drain"))
 
+    def test_a_node_of_another_cluster_does_not_count_as_a_member(self):
+        def status(*numbers):
+            endpoints = ",".join(self.addresses[number] for number in numbers)
+            return subprocess.run([PROGRAMS / "logctl", "--endpoints", endpoints, "cluster", "status"],
+                                  capture_output=True, text=True, timeout=120, check=False)
+
+        self.start(1)
+        self.grow(2, 3)
+        for number in 1, 2, 3:
+            self.kill(number)
+        # Node 1 loses its disk and founds a second cluster. With a stream, it stays in that one.
+        shutil.rmtree(self.directory / "data1")
+        self.start(1)
+        self.logctl("streams", "create", "app")
+        self.start(2)
+        self.start(3)
+        wait_for(lambda: "3 nodes: can lose no more" in status(2).stdout, lambda: status(2))
+        old = status(2)
+        self.assertEqual(old.returncode, 10)
+        self.assertIn(f"{self.addresses[1]} is answered by a node of another cluster", old.stdout)
+        self.assertRegex(old.stdout, f"{self.addresses[1]} +other cluster")
+        both = status(1, 2)
+        self.assertEqual(both.returncode, 10)
+        self.assertIn("the endpoints belong to different clusters", both.stderr)
+
 
 class StreamList(ClusterCase):
     def test_the_list_is_marked_only_while_the_node_has_no_quorum(self):

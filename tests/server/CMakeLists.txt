@@ -22,13 +22,14 @@ lignum_test(server_replica_tests
   LIBRARIES lignum_group lignum_sim LABELS server)
 lignum_test(server_peer_tests
   SOURCES peer/clock_offset_monitor_test.cc group/membership_reconciler_test.cc
-    peer/peer_link_test.cc peer/peer_test.cc
+    peer/peer_link_test.cc peer/peer_test.cc group/cluster_bootstrap_test.cc
   LIBRARIES lignum_peers lignum_raw_client lignum_formats lignum_sim
   LABELS unit)
 lignum_test(server_node_tests
   SOURCES service/authorization_test.cc service/bulk_test.cc service/count_read_test.cc
     service/request_validation_test.cc service/listing_test.cc service/node_test.cc
     service/query_read_test.cc access/token_test.cc service/users_test.cc service/watch_test.cc
+    service/catch_up_monitor_test.cc
   LIBRARIES lignum_service lignum_client lignum_query lignum_sim
   LABELS server)
 lignum_test(server_cluster_tests
@@ -99,3 +100,9 @@ lignum_test(server_disk_tests
   SEPARATE group/disk_fault_test.cc group/rollback_test.cc
   LIBRARIES lignum_service lignum_sim
   LABELS server stress)
+
+# The static programs are never built with a sanitizer.
+if(NOT LIGNUM_SANITIZE)
+  lignum_test(static_runtime_tests
+    SOURCES deploy/static_runtime_test.cc LIBRARIES lignum_static_runtime LABELS unit)
+endif()

@@ -27,6 +27,7 @@ lignum_test(storage_verify_tests
   LIBRARIES lignum_verify lignum_sim LABELS "unit;stress")
 
 lignum_test(encoding_tests SOURCES text/encoding_test.cc LIBRARIES lignum_formats LABELS unit)
+lignum_test(object_tests SOURCES object/ca_bundle_test.cc LIBRARIES lignum_object LABELS unit)
 lignum_test(query_tests SOURCES query/match_cancellation_test.cc query/query_test.cc
   LIBRARIES lignum_query lignum_formats LABELS unit)
 lignum_test(parse_tests

@@ -205,7 +205,7 @@ Findings check_commands(const Tree& tree) {
 }
 
 Findings check_top_level(const Tree& tree) {
-  constexpr std::array<std::string_view, 18> kAllowed = {"CMakeLists.txt",
+  constexpr std::array<std::string_view, 23> kAllowed = {"CMakeLists.txt",
                                                          "CMakePresets.json",
                                                          "README.md",
                                                          "CONTRIBUTING.md",
@@ -222,6 +222,11 @@ Findings check_top_level(const Tree& tree) {
                                                          "jepsen",
                                                          "docs",
                                                          ".ci",
+                                                         ".github",
+                                                         "Containerfile",
+                                                         "Dockerfile",
+                                                         ".dockerignore",
+                                                         "compose.yaml",
                                                          "compile_commands.json"};
   Findings findings;
   for (const auto& [path, text] : tree.files()) {

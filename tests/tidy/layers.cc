@@ -97,8 +97,7 @@ const std::vector<Layer>& layers() {
       {.name = "server http",
        .files = {"server/http/"},
        .project = {"raft/", "storage/", "net/", "server/"},
-       .third_parties =
-           kCompression + Names{"fmt/", "boost/", "google/", "openssl/", "re2/", "prometheus/"}},
+       .third_parties = kCompression + Names{"fmt/", "boost/", "google/", "openssl/", "re2/"}},
       {.name = "server",
        .files = {"server/"},
        .project = {"raft/", "storage/", "net/", "server/"},
@@ -108,7 +107,7 @@ const std::vector<Layer>& layers() {
        .project = kBase + Names{"raft/entry.h", "storage/", "net/", "cli/"},
        // The baseline of the benchmark speaks the wire protocol; Boost.JSON reports by error_code.
        .third_parties = {"fmt/", "boost/json", "boost/system/", "google/", "CLI/", "toml++/",
-                         "re2/", "systemd/", "xxhash.h"}},
+                         "curl/", "re2/", "systemd/", "xxhash.h"}},
   };
   return kLayers;
 }
@@ -137,10 +136,9 @@ Include parse_include(std::string_view line) {
 // Standard C++ headers have no dot; those of C and POSIX are left to check_adapters.
 bool is_third_party(std::string_view target) {
   static const Names kKnown =
-      kCompression + Names{"fmt/",   "boost/",    "google/",    "leveldb/", "spdlog/",
-                           "CLI/",   "toml++/",   "openssl/",   "re2/",     "prometheus/",
-                           "gtest/", "gmock/",    "benchmark/", "systemd/", "curl/",
-                           "cctz/",  "utf8proc.h"};
+      kCompression + Names{"fmt/",     "boost/",   "google/", "leveldb/",  "spdlog/", "CLI/",
+                           "toml++/",  "openssl/", "re2/",    "gtest/",    "gmock/",  "benchmark/",
+                           "systemd/", "curl/",    "cctz/",   "utf8proc.h"};
   return matches(target, kKnown);
 }
 

@@ -48,6 +48,7 @@
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/checkpoints.h"
 #include "server/service/dispatch.h"
+#include "server/service/node_handlers.h"
 #include "storage/io/data_layout.h"
 #include "storage/io/disk_reserve.h"
 #include "storage/io/file.h"
@@ -75,6 +76,17 @@ constexpr std::string_view kAddressEnd = ":7400";
 std::size_t kind_of(const net::PeerMessage& message) {
   const auto* const raft = std::get_if<raft::Message>(&message.body);
   return raft == nullptr ? 1000 + message.body.index() : raft->body.index();
+}
+
+server::NodeInfo node_info(const storage::NodeIdentity& identity) {
+  const auto& cluster = identity.cluster.bytes;
+  return {.cluster_id = {reinterpret_cast<const char*>(cluster.data()), cluster.size()},
+          .node_id = identity.node.value(),
+          .uptime_ms = [] { return 0U; },
+          .disk_free_bytes = [] { return 0U; },
+          .resident_bytes = [] { return 0U; },
+          .cpu_time = [] { return Duration::zero(); },
+          .connections = [] { return 0U; }};
 }
 
 }  // namespace
@@ -201,8 +213,15 @@ void SimNode::join(const server::JoinOutcome& joined) {
   bootstrap_ = {
       .groups = 0, .cluster = joined.cluster, .incarnation = {}, .members = joined.first_members};
   self_.node = joined.node;
-  world_.hosts[self_.node] = number_;
+  (*hosts_)[self_.node] = number_;
   later(Duration::zero(), [this] { boot(); });
+}
+
+void SimNode::create_cluster(const storage::ClusterId& cluster, std::vector<std::string> founders) {
+  join({.cluster = cluster, .node = NodeId(1), .first_members = {}});
+  CHECK(bootstrap_.has_value());
+  bootstrap_->groups = plan_.data_groups;
+  bootstrap_->founders = std::move(founders);
 }
 
 void SimNode::boot() {
@@ -248,14 +267,14 @@ void SimNode::boot() {
     watcher_.on_refused(*this, fmt::format("{} groups are halted", opened->halted));
   }
   if (opened->repairing > 0) watcher_.on_repairing(*this, opened->repairing);
-  const auto address_of = [&hosts = world_.hosts](NodeId node) {
+  const auto address_of = [&hosts = *hosts_](NodeId node) {
     return hosts.contains(node) ? std::optional(node_address(hosts.at(node))) : std::nullopt;
   };
   net::Budgets budgets = net::unlimited_budgets();
   budgets.memory = net::Budget({.name = "memory", .units = plan_.memory_bytes, .bytes = true});
   life.services = std::make_unique<server::ServiceContext>(
       server::ServiceContext{.router = life.host->router(),
-                             .info = {.node_id = self_.node.value()},
+                             .info = node_info(life.host->identity()),
                              .address_of = address_of,
                              .access = {.reachable = true, .insecure = true},
                              .budgets = budgets});
@@ -439,7 +458,7 @@ void SimNode::send(const net::PeerMessage& message) {
     encoded.head.insert(encoded.head.end(), bytes.begin(), bytes.end());
   }
   // Addressed to the node, whatever its current identity.
-  const bool sent = network_.send_message(number_, world_.hosts.at(message.to().node),
+  const bool sent = network_.send_message(number_, hosts_->at(message.to().node),
                                           std::move(encoded.head), kind_of(message));
   // Like a broken connection, this is reported only sometimes, and after a delay.
   if (sent || !draw_chance(random_, kUnreachableRate)) return;

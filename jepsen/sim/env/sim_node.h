@@ -43,6 +43,7 @@
 #include "server/service/dispatch.h"
 #include "server/state/shard/producer_table.h"
 #include "storage/io/file.h"
+#include "storage/node/identity_file.h"
 #include "storage/node/state_store.h"
 
 namespace lignum::jepsen {
@@ -180,6 +181,11 @@ class SimNode final : public StreamHandler {
   void set_internal_client(server::Router::InternalClient client) {
     internal_client_ = std::move(client);
   }
+  // Replaces World::hosts for this node, in a world with several clusters. `hosts` must outlive it.
+  using Hosts = std::map<NodeId, HostNumber>;
+  void set_hosts(Hosts& hosts) { hosts_ = &hosts; }
+  // Makes a node without an identity the first node of a new cluster, which waits for `founders`.
+  void create_cluster(const storage::ClusterId& cluster, std::vector<std::string> founders);
   // Gives the node the identity that the cluster assigned to it when it was added.
   void join(const server::JoinOutcome& joined);
   // Actions on the node. start() is for a node that is down, power_cut() and wipe() for any node,
@@ -252,6 +258,7 @@ class SimNode final : public StreamHandler {
   }
 
   World& world_;
+  Hosts* hosts_ = &world_.hosts;
   SimNetwork& network_;
   const HostNumber number_;
   const NodePlan plan_;

@@ -16,6 +16,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -372,6 +373,21 @@ std::size_t groups_led(const NodeView& node, const std::vector<GroupView>& group
       groups, [&](const GroupView& group) { return group.leader == node.member.node; }));
 }
 
+Result<void> check_identity(const NodeStat& stat, const ClusterMember& member,
+                            std::string_view cluster_id) {
+  if (stat.cluster_id != cluster_id) {
+    return fail(Errc::kOtherHistory,
+                fmt::format("{} is answered by a node of another cluster ({}; this one is {})",
+                            member.address, stat.cluster_id.empty() ? "no id yet" : stat.cluster_id,
+                            cluster_id));
+  }
+  if (stat.node != member.node) {
+    return fail(Errc::kNotFound, fmt::format("{} is answered by node {} instead", member.address,
+                                             stat.node.value()));
+  }
+  return {};
+}
+
 namespace {
 
 // A reachable node replies almost immediately.
@@ -387,33 +403,34 @@ ClientOptions options_for(std::vector<std::string> endpoints, const ClientOption
           .request_timeout = kReplyTimeout};
 }
 
-Result<MemberClient> query_member(const ClusterMember& member, ClientOptions options) {
+Result<MemberClient> query_member(const ClusterMember& member, std::string_view cluster_id,
+                                  ClientOptions options) {
   options.only_endpoints = true;
   TRY_ASSIGN(client, Client::connect(std::move(options)));
   TRY_ASSIGN(stat, client->stat());
-  if (stat.node != member.node) {
-    return fail(Errc::kNotFound,
-                fmt::format("its address is in use by node {}", stat.node.value()));
-  }
+  TRY(check_identity(stat, member, cluster_id));
   return MemberClient{.client = std::move(client), .stat = std::move(stat)};
 }
 
 }  // namespace
 
-Result<MemberClient> connect_to(const ClusterMember& member, const ClientOptions& access) {
+Result<MemberClient> connect_to(const ClusterMember& member, std::string_view cluster_id,
+                                const ClientOptions& access) {
   if (member.address.empty()) return fail(Errc::kUnavailable, "it has not reported an address yet");
-  auto direct = query_member(member, options_for({member.address}, access));
+  auto direct = query_member(member, cluster_id, options_for({member.address}, access));
   if (direct) return direct;
   ClientOptions relayed = options_for(access.endpoints, access);
   relayed.forward_to = member.address;
   // If a different node responded, the address may be a tunnel to that node.
   if (direct.error().code() != Errc::kNotFound) std::erase(relayed.endpoints, member.address);
   if (relayed.endpoints.empty()) return direct;
-  auto forwarded = query_member(member, std::move(relayed));
-  return forwarded ? std::move(forwarded) : std::move(direct);
+  auto forwarded = query_member(member, cluster_id, std::move(relayed));
+  const bool responded = forwarded || forwarded.error().code() == Errc::kOtherHistory;
+  return responded ? std::move(forwarded) : std::move(direct);
 }
 
 Result<std::unique_ptr<Client>> connect_to_any(const std::vector<ClusterMember>& members,
+                                               std::string_view cluster_id,
                                                const ClientOptions& access,
                                                std::chrono::milliseconds request_timeout) {
   std::vector<std::string> endpoints;
@@ -422,21 +439,43 @@ Result<std::unique_ptr<Client>> connect_to_any(const std::vector<ClusterMember>&
   }
   // Through a tunnel, only these can be reached.
   endpoints.insert(endpoints.end(), access.endpoints.begin(), access.endpoints.end());
-  ClientOptions options = options_for(std::move(endpoints), access);
-  options.request_timeout = request_timeout;
-  return Client::connect(std::move(options));
+  // A client uses the first endpoint that it can reach.
+  for (; !endpoints.empty(); endpoints.erase(endpoints.begin())) {
+    ClientOptions options = options_for(endpoints, access);
+    options.request_timeout = request_timeout;
+    TRY_ASSIGN(client, Client::connect(std::move(options)));
+    TRY_ASSIGN(stat, client->stat());
+    if (stat.cluster_id == cluster_id) return client;
+  }
+  return fail(Errc::kUnavailable, "only nodes of another cluster respond");
 }
 
 std::vector<NodeView> query_all_nodes(const std::vector<ClusterMember>& members,
-                                      const ClientOptions& access) {
+                                      std::string_view cluster_id, const ClientOptions& access) {
   std::vector<NodeView> nodes;
   for (const ClusterMember& member : members) {
-    auto node = connect_to(member, access);
+    auto node = connect_to(member, cluster_id, access);
     nodes.push_back(
         {.member = member,
          .stat = node ? Result<NodeStat>(std::move(node->stat)) : std::unexpected(node.error())});
   }
   return nodes;
+}
+
+std::vector<std::string> foreign_endpoint_warnings(const std::vector<ClusterMember>& members,
+                                                   std::string_view cluster_id,
+                                                   const ClientOptions& access) {
+  // A single endpoint is the one that listed the members.
+  if (access.endpoints.size() < 2) return {};
+  std::vector<std::string> lines;
+  for (const std::string& endpoint : access.endpoints) {
+    if (std::ranges::count(members, endpoint, &ClusterMember::address) > 0) continue;
+    const auto node =
+        query_member({.address = endpoint}, cluster_id, options_for({endpoint}, access));
+    if (node || node.error().code() != Errc::kOtherHistory) continue;
+    lines.push_back("the endpoints belong to different clusters: " + node.error().message());
+  }
+  return lines;
 }
 
 namespace json = boost::json;

@@ -11,6 +11,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "net/client/client.h"
@@ -95,6 +96,12 @@ struct GroupView {
 [[nodiscard]] std::optional<int> percent_rebuilt(const NodeView& node,
                                                  const std::vector<NodeView>& all);
 
+// Checks that `stat`, which was reported at the address of `member`, comes from that member of the
+// cluster `cluster_id`. Returns kOtherHistory if it comes from another cluster, and kNotFound if it
+// comes from another node of this one.
+[[nodiscard]] Result<void> check_identity(const NodeStat& stat, const ClusterMember& member,
+                                          std::string_view cluster_id);
+
 // A client pinned to one node. Its requests are never served by another node.
 struct MemberClient {
   std::unique_ptr<Client> client;
@@ -102,23 +109,32 @@ struct MemberClient {
 };
 
 // The functions below use only these members of `access`: endpoints, name, login, token and
-// insecure.
+// insecure. `cluster_id` is the NodeStat::cluster_id of the cluster that listed the members.
 
 // Connects to a node and fetches its status. If its address is unreachable from here, requests are
-// forwarded through the endpoints of `access`. Blocks for at most a few seconds. kNotFound if a
-// different node responds at the address.
+// forwarded through the endpoints of `access`. Blocks for at most a few seconds. Fails as
+// check_identity() does if a different node responds at the address.
 [[nodiscard]] Result<MemberClient> connect_to(const ClusterMember& member,
+                                              std::string_view cluster_id,
                                               const ClientOptions& access);
 
 // Connects to any of the nodes, with the given request timeout. A new connection is needed because
-// an existing client does not discover a node that joins a single-node cluster.
+// an existing client does not discover a node that joins a single-node cluster. Nodes of other
+// clusters are skipped.
 [[nodiscard]] Result<std::unique_ptr<Client>> connect_to_any(
-    const std::vector<ClusterMember>& members, const ClientOptions& access,
-    std::chrono::milliseconds request_timeout);
+    const std::vector<ClusterMember>& members, std::string_view cluster_id,
+    const ClientOptions& access, std::chrono::milliseconds request_timeout);
 
 // Fetches the status of each node sequentially.
 [[nodiscard]] std::vector<NodeView> query_all_nodes(const std::vector<ClusterMember>& members,
+                                                    std::string_view cluster_id,
                                                     const ClientOptions& access);
+
+// Returns a warning for each endpoint of `access` at which a node of another cluster responds. The
+// addresses of `members` are skipped, because query_all_nodes() checks them.
+[[nodiscard]] std::vector<std::string> foreign_endpoint_warnings(
+    const std::vector<ClusterMember>& members, std::string_view cluster_id,
+    const ClientOptions& access);
 
 // The state of the cluster as a JSON object. docs/cli.md describes the members.
 [[nodiscard]] boost::json::object json_cluster(const std::vector<NodeView>& nodes,

@@ -64,6 +64,9 @@ struct BootstrapOptions {
   // The voters of every group in a cluster of several nodes, including this node. All nodes get the
   // same list and cluster id. Empty if this node is alone. Kept in the identity.
   std::vector<ReplicaId> members;
+  // host:port of the nodes that must join a new cluster before it serves clients (--peers). Used
+  // until the first command of the cluster is committed.
+  std::vector<std::string> founders{};
 };
 
 struct OpenDirectory {

@@ -128,6 +128,7 @@ std::unique_ptr<Group> HostedGroup::make_group(OpenedGroup& opened) {
                       .state = std::move(opened.meta),
                       .identity = node.identity,
                       .data_groups = std::move(data_groups),
+                      .founders = shared_.host.bootstrap.founders,
                       .defaults = shared_.host.defaults,
                       .replace_after = shared_.host.replace_after,
                       .cluster_key = shared_.host.cluster_key,

@@ -161,6 +161,7 @@ MetaGroup::MetaGroup(Deps deps, Env& env, Router& router)
       sizes_(replica_, deps.sizes, env),
       identity_(deps.identity),
       data_groups_(std::move(deps.data_groups)),
+      founders_(std::move(deps.founders)),
       defaults_(deps.defaults),
       cluster_key_(std::move(deps.cluster_key)),
       metadata_changed_(std::move(deps.metadata_changed)) {
@@ -209,7 +210,8 @@ void MetaGroup::begin() {
   InitClusterCommand command{.cluster = identity_.cluster.bytes,
                              .node = {.node = identity_.node, .incarnation = identity_.incarnation},
                              .data_groups = data_groups_,
-                             .others = {}};
+                             .others = {},
+                             .founders = founders_};
   for (const ReplicaId& member : identity_.members) {
     if (member.node == identity_.node) continue;
     command.others.push_back(member);
@@ -781,6 +783,14 @@ void MetaGroup::record_token(const Now& now) {
   setting_token_ = true;
   propose(encode_set_token(cluster_key_), now.monotonic + kOwnDeadline,
           [this](const std::expected<Done, Refusal>& /*outcome*/) { setting_token_ = false; });
+}
+
+void MetaGroup::complete_bootstrap() {
+  if (!state_->table()->is_forming()) return;
+  propose(encode_complete_bootstrap(), env_.now().monotonic + kOwnDeadline,
+          [this](const std::expected<Done, Refusal>& outcome) {
+            if (outcome) env_.report(Severity::kInfo, "all peers have joined; serving clients");
+          });
 }
 
 // ---------------------------------------------------------------- id allocation

@@ -154,6 +154,8 @@ class MetaGroup final : public Group {
     storage::NodeIdentity identity;
     // The data groups in the data directory, for the first command of a cluster.
     std::vector<GroupId> data_groups;
+    // The nodes that must join a cluster that this node creates (--peers), as host:port.
+    std::vector<std::string> founders;
     MetaDefaults defaults;
     // The replicas of a node that has been unresponsive for this long are replaced.
     Duration replace_after{};
@@ -204,6 +206,9 @@ class MetaGroup final : public Group {
   // Reports that a group led by this node is waiting for an unresponsive learner on `node`. The
   // report is forwarded to the metadata leader, which places the replica elsewhere.
   void note_stalled(GroupId group, NodeId node);
+  // Lets a cluster that was created with --peers serve clients. The caller has checked that all of
+  // them have joined, and repeats the call until it has taken effect. Does nothing on a follower.
+  void complete_bootstrap();
   // Adds data groups. Replies with the new number of data groups.
   void add_groups(std::uint32_t count, MonotonicTime deadline, Reply<std::uint32_t> reply);
   // Handles a hello, the handshake message in which a connecting node describes itself. If the node
@@ -311,6 +316,7 @@ class MetaGroup final : public Group {
   EpochWaiters epoch_waiters_;
   storage::NodeIdentity identity_;
   std::vector<GroupId> data_groups_;
+  const std::vector<std::string> founders_;
   MetaDefaults defaults_;
   const std::string cluster_key_;
   bool setting_token_ = false;

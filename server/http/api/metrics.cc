@@ -1,16 +1,11 @@
 // Monitoring endpoints: the cluster state, and the Prometheus metrics.
 
 #include <fmt/format.h>
-#include <prometheus/client_metric.h>
-#include <prometheus/metric_family.h>
-#include <prometheus/metric_type.h>
-#include <prometheus/text_serializer.h>
 
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <map>
-#include <sstream>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -25,6 +20,7 @@
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
+#include "server/http/api/metrics_writer.h"
 #include "server/http/authenticator.h"
 #include "server/http/exchange.h"
 #include "server/http/handler_context.h"
@@ -46,71 +42,20 @@ namespace {
 
 // GET /metrics. docs/operating/metrics.md describes each metric.
 
-using prometheus::ClientMetric;
-using prometheus::MetricFamily;
-using prometheus::MetricType;
-using Labels = std::vector<ClientMetric::Label>;
-
-class Families {
- public:
-  // Starts a metric; add() then gives it values.
-  Families& begin(MetricType type, std::string name, std::string help) {
-    families_.push_back(
-        {.name = "lignum_" + std::move(name), .help = std::move(help), .type = type, .metric = {}});
-    return *this;
-  }
-  Families& add(double value, Labels labels = {}) {
-    ClientMetric metric;
-    metric.label = std::move(labels);
-    metric.counter.value = value;
-    metric.gauge.value = value;
-    families_.back().metric.push_back(std::move(metric));
-    return *this;
-  }
-  void gauge(std::string name, std::string help, double value) {
-    begin(MetricType::Gauge, std::move(name), std::move(help)).add(value);
-  }
-  void counter(std::string name, std::string help, double value) {
-    begin(MetricType::Counter, std::move(name), std::move(help)).add(value);
-  }
-  void histogram(std::string name, std::string help, const Histogram& durations) {
-    ClientMetric metric;
-    std::uint64_t count = 0;
-    for (std::size_t i = 0; i <= Histogram::kBounds.size(); ++i) {
-      count += durations.count(i);
-      if (i == Histogram::kBounds.size()) break;
-      metric.histogram.bucket.push_back(
-          {.cumulative_count = count, .upper_bound = to_seconds(Duration(Histogram::kBounds[i]))});
-    }
-    metric.histogram.sample_count = count;
-    metric.histogram.sample_sum = to_seconds(Duration(durations.sum_us()));
-    begin(MetricType::Histogram, std::move(name), std::move(help));
-    families_.back().metric.push_back(std::move(metric));
-  }
-  [[nodiscard]] std::string text() const {
-    std::ostringstream out;
-    prometheus::TextSerializer().Serialize(out, families_);
-    return std::move(out).str();
-  }
-
- private:
-  std::vector<MetricFamily> families_;
-};
-
 template <class Value>
-void add_for_groups(Families& out, const wire::StatReply& stat, Value value) {
+void add_for_groups(MetricsWriter& out, const wire::StatReply& stat, Value value) {
   for (const wire::GroupStatus& group : stat.groups()) {
     out.add(static_cast<double>(value(group)),
             {{.name = "group", .value = std::to_string(group.group())}});
   }
 }
 
-void add_groups(Families& out, const wire::StatReply& stat) {
+void add_groups(MetricsWriter& out, const wire::StatReply& stat) {
   using Group = wire::GroupStatus;
-  out.begin(MetricType::Gauge, "group_leader", "1 if this node leads the group");
+  out.begin(MetricType::kGauge, "group_leader", "1 if this node leads the group");
   add_for_groups(out, stat, [](const Group& group) { return group.role() == "leader" ? 1 : 0; });
   // Non-voters never detect the loss of their leader.
-  out.begin(MetricType::Gauge, "group_has_leader",
+  out.begin(MetricType::kGauge, "group_has_leader",
             "1 if this node knows the leader of the group. Reported by voters only");
   for (const Group& group : stat.groups()) {
     const bool votes = std::ranges::count(group.voters(), stat.node_id()) > 0 &&
@@ -119,37 +64,37 @@ void add_groups(Families& out, const wire::StatReply& stat) {
     out.add(group.has_leader() ? 1 : 0,
             {{.name = "group", .value = std::to_string(group.group())}});
   }
-  out.begin(MetricType::Gauge, "group_term", "Current Raft term of the group");
+  out.begin(MetricType::kGauge, "group_term", "Current Raft term of the group");
   add_for_groups(out, stat, [](const Group& group) { return group.term(); });
-  out.begin(MetricType::Gauge, "group_healthy",
+  out.begin(MetricType::kGauge, "group_healthy",
             "0 if the replica is corrupt or its log cannot be appended to");
   add_for_groups(out, stat, [](const Group& group) {
     return group.corruption().empty() && group.error().empty() ? 1 : 0;
   });
-  out.begin(MetricType::Counter, "group_committed_entries_total",
+  out.begin(MetricType::kCounter, "group_committed_entries_total",
             "Entries that this node knows to be committed");
   add_for_groups(out, stat, [](const Group& group) { return group.commit(); });
-  out.begin(MetricType::Gauge, "group_unapplied_entries", "Committed entries not yet applied");
+  out.begin(MetricType::kGauge, "group_unapplied_entries", "Committed entries not yet applied");
   add_for_groups(out, stat, [](const Group& group) {
     return group.commit() - std::min(group.commit(), group.applied());
   });
-  out.begin(MetricType::Gauge, "group_log_bytes", "Size of the log before segment compression");
+  out.begin(MetricType::kGauge, "group_log_bytes", "Size of the log before segment compression");
   add_for_groups(out, stat, [](const Group& group) { return group.log_bytes(); });
-  out.begin(MetricType::Gauge, "group_disk_bytes",
+  out.begin(MetricType::kGauge, "group_disk_bytes",
             "Size of the log and its search indexes on disk");
   add_for_groups(out, stat, [](const Group& group) { return group.disk_bytes(); });
-  out.begin(MetricType::Gauge, "group_waiting_segments",
+  out.begin(MetricType::kGauge, "group_waiting_segments",
             "Segments waiting to be indexed or compressed");
   add_for_groups(out, stat, [](const Group& group) { return group.waiting_segments(); });
-  out.begin(MetricType::Counter, "group_deleted_entries_total",
+  out.begin(MetricType::kCounter, "group_deleted_entries_total",
             "Entries deleted by retention and trims");
   add_for_groups(out, stat, [](const Group& group) {
     return group.log_first() == 0 ? 0 : group.log_first() - 1;
   });
 }
 
-void add_rejections(Families& out, const Rejections& rejections) {
-  out.begin(MetricType::Counter, "http_rejected_records_total",
+void add_rejections(MetricsWriter& out, const Rejections& rejections) {
+  out.begin(MetricType::kCounter, "http_rejected_records_total",
             "Records in Loki and OTLP requests that were not stored")
       .add(static_cast<double>(rejections.forbidden_records.load()),
            {{.name = "reason", .value = "forbidden"}})
@@ -160,21 +105,22 @@ void add_rejections(Families& out, const Rejections& rejections) {
               static_cast<double>(rejections.rate_limited_requests.load()));
 }
 
-void add_pools(Families& out, const wire::StatReply& stat) {
+void add_pools(MetricsWriter& out, const wire::StatReply& stat) {
   using Pool = wire::PoolStatus;
-  const auto add = [&](MetricType type, std::string name, std::string help, auto value) {
-    out.begin(type, std::move(name), std::move(help));
+  const auto add = [&](MetricType type, std::string_view name, std::string_view help, auto value) {
+    out.begin(type, name, help);
     for (const Pool& pool : stat.pools()) {
       out.add(static_cast<double>((pool.*value)()), {{.name = "pool", .value = pool.name()}});
     }
   };
-  add(MetricType::Gauge, "pool_size", "Size of the pool; in bytes for memory", &Pool::size);
-  add(MetricType::Gauge, "pool_used", "Amount of the pool in use", &Pool::used);
-  add(MetricType::Gauge, "pool_waiting", "Requests currently waiting for the pool", &Pool::waiting);
-  add(MetricType::Counter, "pool_waits_total", "Requests that had to wait for the pool",
+  add(MetricType::kGauge, "pool_size", "Size of the pool; in bytes for memory", &Pool::size);
+  add(MetricType::kGauge, "pool_used", "Amount of the pool in use", &Pool::used);
+  add(MetricType::kGauge, "pool_waiting", "Requests currently waiting for the pool",
+      &Pool::waiting);
+  add(MetricType::kCounter, "pool_waits_total", "Requests that had to wait for the pool",
       &Pool::waits);
-  add(MetricType::Counter, "pool_refusals_total", "Requests refused by the pool", &Pool::refusals);
-  out.begin(MetricType::Gauge, "pool_user_used", "Amount of the pool held by its largest users");
+  add(MetricType::kCounter, "pool_refusals_total", "Requests refused by the pool", &Pool::refusals);
+  out.begin(MetricType::kGauge, "pool_user_used", "Amount of the pool held by its largest users");
   for (const Pool& pool : stat.pools()) {
     for (const wire::PoolAccount& account : pool.largest()) {
       // Addresses would create an unbounded number of series.
@@ -186,9 +132,9 @@ void add_pools(Families& out, const wire::StatReply& stat) {
   }
 }
 
-void add_certificate(Families& out, const wire::StatReply& stat) {
-  const auto gauge = [&](std::string name, std::string help, double value) {
-    out.begin(MetricType::Gauge, std::move(name), std::move(help));
+void add_certificate(MetricsWriter& out, const wire::StatReply& stat) {
+  const auto gauge = [&](std::string_view name, std::string_view help, double value) {
+    out.begin(MetricType::kGauge, name, help);
     if (stat.has_certificate()) out.add(value);
   };
   const wire::CertificateStatus& certificate = stat.certificate();
@@ -202,9 +148,9 @@ void add_certificate(Families& out, const wire::StatReply& stat) {
 }
 
 // A node that makes no backups has no values.
-void add_backups(Families& out, const wire::StatReply& stat) {
-  const auto gauge = [&](std::string name, std::string help, double value) {
-    out.begin(MetricType::Gauge, std::move(name), std::move(help));
+void add_backups(MetricsWriter& out, const wire::StatReply& stat) {
+  const auto gauge = [&](std::string_view name, std::string_view help, double value) {
+    out.begin(MetricType::kGauge, name, help);
     if (stat.has_backup()) out.add(value);
   };
   const wire::BackupStatus& backup = stat.backup();
@@ -221,14 +167,14 @@ void add_backups(Families& out, const wire::StatReply& stat) {
 
 // Prometheus refuses the whole reply if a label is not UTF-8. Backslashes are escaped, too, so
 // that two names never get the same label.
-ClientMetric::Label label_of(const ConsumerGroup& group) {
+MetricLabel label_of(const ConsumerGroup& group) {
   std::string name;
   for (const char letter : group.name) name += letter == '\\' ? "\\x5c" : std::string(1, letter);
   return {.name = "consumer_group", .value = visible(name)};
 }
 
 struct StreamLag {
-  Labels labels;
+  std::vector<MetricLabel> labels;
   std::uint64_t records = 0;
   Duration time{};
   // Without any commit the two values above mean nothing.
@@ -262,7 +208,7 @@ void collect_lags(const ConsumerGroup& group, const StreamFilter& is_visible,
 }
 
 // The values describe the whole cluster, so only the metadata leader reports them.
-void add_consumers(Families& out, const HandlerContext& backend, const Caller& caller,
+void add_consumers(MetricsWriter& out, const HandlerContext& backend, const Caller& caller,
                    const wire::StatReply& stat) {
   const bool reports = backend.consumers.in_use() &&
                        std::ranges::any_of(stat.groups(), [](const wire::GroupStatus& group) {
@@ -276,7 +222,7 @@ void add_consumers(Families& out, const HandlerContext& backend, const Caller& c
   };
   bool known = groups != nullptr;
   std::vector<StreamLag> lags;
-  out.begin(MetricType::Gauge, "consumer_members", "Members of the consumer group");
+  out.begin(MetricType::kGauge, "consumer_members", "Members of the consumer group");
   for (std::size_t i = 0; groups && i < groups->size(); ++i) {
     const ConsumerGroup& group = (*groups)[i];
     const Requirement requirement{.permission = Permission::kGroup, .name = group.name};
@@ -287,17 +233,17 @@ void add_consumers(Families& out, const HandlerContext& backend, const Caller& c
               return shard.unavailable.has_value();
             });
   }
-  out.begin(MetricType::Gauge, "consumer_lag_partial",
+  out.begin(MetricType::kGauge, "consumer_lag_partial",
             "1 if a shard has records but no committed offset, so that the lag is a lower bound");
   for (const StreamLag& lag : lags) out.add(lag.partial ? 1 : 0, lag.labels);
   known = known && std::ranges::none_of(lags, &StreamLag::partial);
   std::erase_if(lags, [](const StreamLag& lag) { return !lag.committed; });
-  out.begin(MetricType::Gauge, "consumer_lag_records", "Records after the committed offsets");
+  out.begin(MetricType::kGauge, "consumer_lag_records", "Records after the committed offsets");
   for (const StreamLag& lag : lags) out.add(static_cast<double>(lag.records), lag.labels);
-  out.begin(MetricType::Gauge, "consumer_lag_seconds",
+  out.begin(MetricType::kGauge, "consumer_lag_seconds",
             "Age of the oldest record after the committed offsets");
   for (const StreamLag& lag : lags) out.add(to_seconds(lag.time), lag.labels);
-  out.begin(MetricType::Gauge, "consumer_lag_known",
+  out.begin(MetricType::kGauge, "consumer_lag_known",
             "0 if the lag of a consumer group is missing or partial");
   if (reports) out.add(known ? 1 : 0);
 }
@@ -311,8 +257,8 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
   wire::Request members;
   members.mutable_cluster();
   const int nodes = backend.call_node(exchange.caller(), std::move(members)).cluster().nodes_size();
-  Families out;
-  out.begin(MetricType::Gauge, "build_info", "Always 1")
+  MetricsWriter out;
+  out.begin(MetricType::kGauge, "build_info", "Always 1")
       .add(1, {{.name = "version", .value = stat.version()},
                {.name = "node", .value = std::to_string(stat.node_id())}});
   out.gauge("cluster_nodes", "Nodes in the cluster, including those that are down", nodes);
@@ -327,7 +273,7 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
   out.histogram("append_duration_seconds", "Time from the arrival of an append to its reply",
                 backend.latencies.append);
   out.histogram("flush_duration_seconds", "Time to write and sync a log", backend.latencies.flush);
-  out.begin(MetricType::Gauge, "connections", "Open connections")
+  out.begin(MetricType::kGauge, "connections", "Open connections")
       .add(stat.connections(), {{.name = "protocol", .value = "lignum"}})
       .add(static_cast<double>(backend.connections()), {{.name = "protocol", .value = "http"}});
   out.gauge("disk_free_bytes", "Free space on the file system of the data directory",

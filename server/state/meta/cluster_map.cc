@@ -1,6 +1,7 @@
 #include "server/state/meta/cluster_map.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cstddef>
@@ -9,6 +10,7 @@
 #include <optional>
 #include <set>
 #include <span>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -61,6 +63,12 @@ Result<void> check_joining_node(std::span<const net::NodeRoute> members,
       Errc::kUnsupported,
       "the new node runs an older version than the cluster; install the version of the other "
       "nodes");
+}
+
+Error forming_error(std::span<const std::string> founders) {
+  return {Errc::kUnavailable,
+          fmt::format("the cluster is new and serves no clients until all of {} have joined",
+                      fmt::join(founders, ", "))};
 }
 
 void ClusterMap::begin(const std::vector<net::NodeRoute>& nodes,

@@ -38,6 +38,9 @@ namespace lignum::server {
 [[nodiscard]] Result<void> check_joining_node(std::span<const net::NodeRoute> members,
                                               std::uint32_t command_version);
 
+// Returns the kUnavailable error of a new cluster that is waiting for `founders` to join.
+[[nodiscard]] Error forming_error(std::span<const std::string> founders);
+
 class ClusterMap {
  public:
   // Maximum number of data groups in a cluster.

@@ -123,6 +123,13 @@ Payload encode_init_cluster(const InitClusterCommand& command) {
     node.set_node(other.node.value());
     node.set_incarnation(other.incarnation.value());
   }
+  for (const std::string& founder : command.founders) body.add_founders(founder);
+  return payload_of(out);
+}
+
+Payload encode_complete_bootstrap() {
+  schema::MetaCommand out;
+  out.set_complete_bootstrap(true);
   return payload_of(out);
 }
 
@@ -240,6 +247,8 @@ std::uint32_t command_version_of(const Payload& command) {
                  : net::kConfigCommandVersion;
     case schema::MetaCommand::kChangeStream:
       return parsed.change_stream().config().empty() ? 0 : net::kConfigCommandVersion;
+    case schema::MetaCommand::kCompleteBootstrap:
+      return net::kBootstrapCommandVersion;
     case schema::MetaCommand::kInitCluster:
     case schema::MetaCommand::kDeleteStream:
     case schema::MetaCommand::kAllocateProducers:
@@ -263,6 +272,7 @@ std::string MetaState::cluster_record() const {
   record.set_recovery(recovery_);
   record.set_next_node(map_.next_node().value());
   for (const std::string& key : cluster_keys_) record.add_cluster_keys(key);
+  for (const std::string& founder : founders_) record.add_founders(founder);
   for (const net::NodeRoute& node : map_.nodes()) {
     schema::NodeRecord& out = *record.add_nodes();
     out.set_node(node.replica.node.value());
@@ -345,6 +355,7 @@ Result<void> MetaState::restore_cluster(std::string_view value) {
   next_producer_ = ProducerId(record.next_producer());
   recovery_ = record.recovery();
   cluster_keys_.assign(record.cluster_keys().begin(), record.cluster_keys().end());
+  founders_.assign(record.founders().begin(), record.founders().end());
   std::vector<net::NodeRoute> nodes;
   for (const schema::NodeRecord& node : record.nodes()) {
     nodes.push_back({.replica = {.node = NodeId(node.node()),

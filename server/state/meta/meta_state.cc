@@ -106,7 +106,15 @@ Result<void> MetaState::note_recovery(const Entry& entry) {
 }
 
 MetaOutcome MetaState::execute(const schema::MetaCommand& command, WallTime now) {
+  // A forming cluster may turn out to be the second one, so it must not acknowledge anything. All
+  // other data depends on a stream or a user.
+  if (!founders_.empty() && (command.has_create_stream() || command.has_add_user())) {
+    return forming_error(founders_);
+  }
   switch (command.body_case()) {
+    case schema::MetaCommand::kCompleteBootstrap:
+      founders_.clear();
+      return map_changed({});
     case schema::MetaCommand::kInitCluster:
       return init_cluster(command.init_cluster());
     case schema::MetaCommand::kCreateStream:
@@ -165,6 +173,7 @@ MetaOutcome MetaState::init_cluster(const schema::InitCluster& command) {
   std::memcpy(id.data(), command.cluster_id().data(), id.size());
   cluster_ = id;
   ring_version_ = command.ring_version();
+  founders_.assign(command.founders().begin(), command.founders().end());
   std::vector<net::NodeRoute> nodes;
   nodes.push_back({.replica = {.node = NodeId(command.node()),
                                .incarnation = NodeIncarnation(command.node_incarnation())},
@@ -373,6 +382,7 @@ std::shared_ptr<const net::RoutingTable> MetaState::table() const {
     std::ranges::sort(nodes, {}, &net::NodeRoute::replica);
     next->set_nodes(std::move(nodes));
     next->set_group_routes(map_.groups());
+    next->set_founders(founders_);
   } else {
     const std::vector<StreamId> changed(stale_streams_.begin(), stale_streams_.end());
     next = std::make_shared<net::RoutingTable>(table_->changed(epoch_, changed, streams_));

@@ -81,6 +81,8 @@ struct InitClusterCommand {
   std::vector<GroupId> data_groups;  // ascending, not empty
   // Additional initial members.
   std::vector<ReplicaId> others;
+  // host:port of the nodes that must join before streams or users can be created.
+  std::vector<std::string> founders{};
 };
 
 struct CreateStreamCommand {
@@ -110,6 +112,8 @@ struct ChangeStreamCommand {
 // Each encode function returns a command as the payload of a log entry, for the caller to propose.
 // The caller must check names and counts (stream_validation.h); apply() checks them again.
 [[nodiscard]] Payload encode_init_cluster(const InitClusterCommand& command);
+// Records that all of InitClusterCommand::founders have joined.
+[[nodiscard]] Payload encode_complete_bootstrap();
 [[nodiscard]] Payload encode_create_stream(const CreateStreamCommand& command);
 [[nodiscard]] Payload encode_change_stream(const ChangeStreamCommand& command);
 [[nodiscard]] Payload encode_delete_stream(std::string_view name);
@@ -240,6 +244,8 @@ class MetaState final : public StateMachine {
   std::uint32_t ring_version_ = net::kRingVersion;
   // The public keys of the tokens, oldest first. The last one belongs to the current token.
   std::vector<std::string> cluster_keys_;
+  // The nodes that a new cluster is waiting for. Empty once all have joined.
+  std::vector<std::string> founders_;
   ClusterMap map_;
   std::vector<GroupId> data_groups_;
   Epoch epoch_;

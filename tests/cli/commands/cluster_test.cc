@@ -1,4 +1,5 @@
-// Tests the changes that `logctl cluster watch` detects between successive reports.
+// Tests the changes that `logctl cluster watch` detects between successive reports, and
+// `logctl cluster create-token`.
 
 #include "cli/commands/cluster_changes.h"
 
@@ -10,10 +11,13 @@
 #include <utility>
 #include <vector>
 
+#include "cli/config/text_file.h"
+#include "cli/output/exit_code.h"
 #include "net/client/admin/cluster_view.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "tests/cli/commands/command_fixture.h"
 
 namespace lignum::cli {
 namespace {
@@ -90,6 +94,42 @@ TEST_F(ClusterChangesTest, ReportsLeaderChangeOnceNewLeaderExists) {
 TEST_F(ClusterChangesTest, ReportsRecreatedStreamAsDeletedAndCreated) {
   EXPECT_THAT(update({node(1, "leader"), node(2, "follower")}, {stream(2, "app")}),
               ElementsAre("stream app was deleted", "stream app was created"));
+}
+
+class CreateTokenTest : public CommandTest {
+ protected:
+  static std::string content(const std::string& path) {
+    return read_text_file(path).value().value_or("");
+  }
+
+  // Returns the content of the file after the command has succeeded.
+  std::string create(const std::string& path) {
+    const auto done = logctl({"cluster", "create-token", path});
+    EXPECT_TRUE(done.outcome && *done.outcome == ExitCode::kOk);
+    const std::string token = content(path);
+    EXPECT_FALSE((done.out + done.err).contains(token));
+    return token;
+  }
+};
+
+TEST_F(CreateTokenTest, WritesRandomTokenThatOnlyOwnerCanRead) {
+  const std::string token = create(directory_ + "/token");
+  EXPECT_THAT(token, testing::MatchesRegex("[0-9a-f]{64}\n"));
+  EXPECT_FALSE(is_readable_by_others(directory_ + "/token"));
+  EXPECT_NE(create(directory_ + "/other"), token);
+}
+
+TEST_F(CreateTokenTest, KeepsExistingToken) {
+  const std::string token = create(directory_ + "/token");
+  EXPECT_EQ(create(directory_ + "/token"), token);
+}
+
+TEST_F(CreateTokenTest, DoesNotOverwriteOtherFile) {
+  const std::string path = file("notes\n");
+  const auto done = logctl({"cluster", "create-token", path});
+  ASSERT_FALSE(done.outcome);
+  EXPECT_THAT(done.outcome.error().message(), testing::HasSubstr("is not a cluster token"));
+  EXPECT_EQ(content(path), "notes\n");
 }
 
 }  // namespace

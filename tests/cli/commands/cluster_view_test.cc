@@ -132,6 +132,22 @@ TEST(ClusterView, WaitReasonsNameBlockingNode) {
       << stuck.back();
 }
 
+TEST(ClusterView, IdentityCheckComparesClusterAndNode) {
+  const ClusterMember member{.node = NodeId(1), .address = "n1:7400"};
+  EXPECT_TRUE(check_identity({.cluster_id = "aa", .node = NodeId(1)}, member, "aa"));
+  for (const NodeId id : {NodeId(1), NodeId(2)}) {
+    const auto foreign = check_identity({.cluster_id = "bb", .node = id}, member, "aa");
+    ASSERT_FALSE(foreign);
+    EXPECT_EQ(foreign.error().code(), Errc::kOtherHistory);
+    EXPECT_EQ(foreign.error().message(),
+              "n1:7400 is answered by a node of another cluster (bb; this one is aa)");
+  }
+  const auto other = check_identity({.cluster_id = "aa", .node = NodeId(2)}, member, "aa");
+  ASSERT_FALSE(other);
+  EXPECT_EQ(other.error().code(), Errc::kNotFound);
+  EXPECT_EQ(other.error().message(), "n1:7400 is answered by node 2 instead");
+}
+
 TEST(ClusterView, WarnsAboutClockSkew) {
   std::vector<NodeView> nodes = {node(1, {}), node(2, {}), node(3, {}), silent(4)};
   nodes[0].stat->clock_ahead = std::chrono::milliseconds(3);

@@ -6,6 +6,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <cstdlib>
 #include <initializer_list>
 #include <map>
 #include <optional>
@@ -166,6 +167,17 @@ TEST(TimeZone, AppliesToTimesWithoutExplicitZone) {
   EXPECT_EQ(parse_time("2026-05-01", now, tokyo), utc("2026-04-30 15:00"));
   EXPECT_EQ(parse_time("today", now, tokyo), utc("2026-05-01 15:00"));
   EXPECT_EQ(parse_time("2026-05-01T00:00:00Z", now, tokyo), utc("2026-05-01"));
+}
+
+TEST(TimeZone, ReportsMissingDatabase) {
+  ::setenv("TZDIR", "/nonexistent", 1);
+  const auto berlin = TimeZone::named("Europe/Berlin");
+  EXPECT_TRUE(TimeZone::named("UTC"));
+  EXPECT_TRUE(TimeZone::named("+05:30"));
+  ::unsetenv("TZDIR");
+  ASSERT_FALSE(berlin);
+  EXPECT_THAT(berlin.error().message(),
+              testing::HasSubstr("no time zone database in /nonexistent"));
 }
 
 TEST(TimeZone, AcceptsOnlyZoneNamesAndOffsets) {

@@ -1,5 +1,5 @@
 lignum_test(http_formats_tests
-  SOURCES logql_test.cc loki_push_test.cc loki_replies_test.cc
+  SOURCES logql_test.cc loki_push_test.cc loki_replies_test.cc metrics_writer_test.cc
   SEPARATE logql_metric_test.cc otlp_test.cc
   LIBRARIES lignum_http_formats lignum_query LABELS unit)
 lignum_test(http_service_tests

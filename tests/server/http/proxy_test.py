@@ -97,7 +97,7 @@ class Insecure(HttpCase):
 
 
 class InsecureOnAllAddresses(HttpCase):
-    """As in server/deploy/compose/compose.yaml, where only the published port is on loopback."""
+    """As in a container, where only the published port is on loopback."""
 
     has_users = False
 

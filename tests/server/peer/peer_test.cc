@@ -222,7 +222,7 @@ TEST(AddressTable, GuessesAreTriedUntilTheNodeReportsItsAddress) {
   AddressTable book;
   static_cast<void>(book.learn({.node = kThree, .address = "old:1", .start = 4}));
   book.guess(kThree, "edited:1");
-  book.set_seed_address("join:1");
+  book.add_seed_address("join:1");
   EXPECT_EQ(book.candidates(kThree), (Places{"edited:1", "old:1", "join:1"}));
   EXPECT_EQ(book.candidates(NodeId(9)), Places{"join:1"});
   // Others still pass on the old address: that proves nothing.

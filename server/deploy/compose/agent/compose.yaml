@@ -1,28 +1,36 @@
-# A sidecar agent for a service that writes log files. Add it to the three nodes of ../compose.yaml:
+# A sidecar agent for a service that writes log files. To add it to the running nodes of the
+# top-level compose.yaml, create its user and start it, from the top of the repository:
 #
-#   docker compose -f server/deploy/compose/compose.yaml -f server/deploy/compose/agent/compose.yaml up --detach
-#   docker compose -f server/deploy/compose/compose.yaml exec node1 logctl tail -f shop
+#   echo "SHOP_LOGIN=$(docker compose run --rm -T logctl users add shop --write shop --read shop)" >> .env
+#   docker compose -f compose.yaml -f server/deploy/compose/agent/compose.yaml up --detach
+#   docker compose run --rm logctl tail -f shop
 
 services:
   # A placeholder for your service.
   shop:
-    image: debian:12-slim
+    image: docker.io/library/busybox
     command: sh -c 'while sleep 1; do date "+%FT%T order placed"; done >> /var/log/shop/shop.log'
+    init: true
     volumes: ["shop-logs:/var/log/shop"]
 
   agent:
-    image: lignum
-    command: logctl follow /var/log/shop/*.log shop --create --state /var/lib/lignum-follow/shop.json
+    image: localhost/lignum
+    pull_policy: never
+    command: [logctl, follow, "/var/log/shop/*.log", shop, --create, --state, /var/lib/lignum/shop.json]
     environment:
-      LOGCTL_ENDPOINTS: node1:7400,node2:7400,node3:7400
-      LOGCTL_INSECURE: "true"
+      LOGCTL_LOGIN: ${SHOP_LOGIN:?create the user as shown in server/deploy/compose/agent/compose.yaml}
     # The value of the `host` field.
     hostname: docker-1
     volumes:
+      # The files must be readable by user 65532.
       - shop-logs:/var/log/shop:ro
       # The positions must survive the container.
-      - agent-state:/var/lib/lignum-follow
-    restart: always
+      - agent-state:/var/lib/lignum
+    read_only: true
+    cap_drop: [ALL]
+    # The check of the image is for logd.
+    healthcheck: {disable: true}
+    restart: unless-stopped
 
 volumes:
   shop-logs:

@@ -1,0 +1,120 @@
+name: test
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  # Picks up changes in the distributions' packages.
+  schedule:
+    - cron: "17 4 * * 1"
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+env:
+  CCACHE_MAXSIZE: 1G
+
+jobs:
+  # The two commands of the README, on each supported system.
+  test:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {system: "debian:12", runner: ubuntu-24.04}
+          - {system: "debian:12", runner: ubuntu-24.04-arm}
+          - {system: "debian:13", runner: ubuntu-24.04}
+          - {system: "ubuntu:24.04", runner: ubuntu-24.04}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    container:
+      image: ${{ matrix.system }}
+      # Some tests mount file systems and create network namespaces.
+      options: --privileged --init
+    env:
+      CCACHE_DIR: /ccache
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/cache@v4
+        with:
+          path: /ccache
+          key: test-${{ matrix.system }}-${{ runner.arch }}-${{ github.sha }}
+          restore-keys: test-${{ matrix.system }}-${{ runner.arch }}-
+      - run: ./dev setup --dev
+      - run: ./dev demo --fast
+      - run: ./dev test
+
+  dist:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {arch: amd64, runner: ubuntu-24.04}
+          - {arch: arm64, runner: ubuntu-24.04-arm}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 90
+    container:
+      image: debian:12
+      options: --privileged --init
+    env:
+      CCACHE_DIR: /ccache
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/cache@v4
+        with:
+          path: /ccache
+          key: dist-${{ matrix.arch }}-${{ github.sha }}
+          restore-keys: dist-${{ matrix.arch }}-
+      - run: ./dev setup --dev
+      - run: ./dev test-dist
+      - uses: actions/upload-artifact@v4
+        with:
+          name: packages-${{ matrix.arch }}
+          path: build/dist-packages
+          if-no-files-found: error
+
+  # The image, the Compose file and the chart, with the programs of the job above.
+  deploy:
+    needs: dist
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/download-artifact@v5
+        with:
+          name: packages-amd64
+          path: build/dist-packages
+      - name: Unpack the programs
+        run: |
+          mkdir -p build/dist-amd64/root/usr
+          tar -xf build/dist-packages/*.tar.gz --strip-components=1 -C build/dist-amd64/root/usr
+      - run: sudo apt-get update && sudo apt-get install --yes podman runc aardvark-dns busybox-static
+      - uses: mamba-org/setup-micromamba@v2
+        id: tools
+        with:
+          environment-name: tools
+          create-args: >-
+            --channel conda-forge
+            actionlint docker-compose etcd kubernetes-client kubernetes-helm kubernetes-server
+      - name: Test
+        env:
+          TOOLS: ${{ steps.tools.outputs.environment-path }}/bin
+        run: |
+          "$TOOLS/actionlint"
+          sudo env "PATH=$TOOLS:$PATH" LIGNUM_NO_SKIP=1 tests/deploy/run.sh chart image compose pods
+
+  # A fresh clone with Docker itself, which compiles the programs inside the image.
+  docker:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+      - run: docker compose up --detach
+      - run: test "$(docker wait lignum-welcome-1)" = 0
+      - run: docker compose run --rm -T logctl cluster status
+      - if: always()
+        run: docker compose logs

@@ -1,0 +1,232 @@
+// `logctl ready`: the HTTP probes of a node, for containers that have neither a shell nor curl.
+
+#include <curl/curl.h>
+#include <fmt/format.h>
+
+#include <CLI/App.hpp>
+#include <algorithm>
+#include <array>
+#include <atomic>
+#include <chrono>
+#include <cstddef>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "cli/commands/command.h"
+#include "cli/commands/command_list.h"
+#include "cli/config/cluster_access.h"
+#include "cli/config/flag_value.h"
+#include "cli/config/session.h"
+#include "cli/output/exit_code.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "storage/io/sleep.h"
+#include "storage/text/units.h"
+#include "storage/text/utf8.h"
+
+namespace lignum::cli {
+
+namespace {
+
+constexpr const char* kReadyHelp = R"(
+Requests /readyz, or /livez, from the HTTP port of one node and prints the reply. The exit code is
+0 if the status is 200. It is 1 for any other status, and if the node does not reply.
+
+Without http:// or https://, ready tries HTTPS, and then plain HTTP if the node does not speak TLS.
+It does not verify the node's certificate, sends no credentials, and uses no proxy or context.
+
+Examples:
+  logctl ready                          # the health check of a container
+  logctl ready node2 --wait 10m         # before you restart the next node
+  logctl ready http://127.0.0.1:8080 --live)";
+
+constexpr std::string_view kProbePort = "7402";
+constexpr std::chrono::milliseconds kProbeRetryEvery{250};
+// The last request of --wait gets this much time, so that its result is meaningful.
+constexpr std::chrono::milliseconds kProbeTimeoutMin{1000};
+// The rest of a reply is discarded.
+constexpr std::size_t kProbeReplyBytesMax = 1024;
+
+struct ReadyOptions {
+  // Each URL is tried only if the TLS handshake with the previous one fails.
+  std::vector<std::string> urls;
+  bool live = false;
+  // Zero: a single attempt.
+  std::chrono::milliseconds wait{0};
+};
+
+// Returns ReadyOptions::urls for the argument [SCHEME://]HOST[:PORT][/PREFIX].
+Result<std::vector<std::string>> probe_urls(std::string_view text, std::string_view path) {
+  const std::size_t scheme_end = text.find("://");
+  const bool has_scheme = scheme_end != std::string_view::npos;
+  const std::string_view scheme = has_scheme ? text.substr(0, scheme_end) : "https";
+  const std::string_view rest = has_scheme ? text.substr(scheme_end + 3) : text;
+  std::string host(rest.substr(0, rest.find('/')));
+  // The message omits the argument, which may contain a password.
+  if ((scheme != "http" && scheme != "https") || host.empty() ||
+      rest.find_first_of("@?# ") != std::string_view::npos) {
+    return fail(Errc::kInvalidArgument,
+                "invalid URL; expected HOST, HOST:PORT or https://HOST:PORT, without credentials "
+                "or a query");
+  }
+  std::string_view prefix = rest.substr(host.size());
+  for (const std::string_view ending : {std::string_view("/"), path}) {
+    if (prefix.ends_with(ending)) prefix.remove_suffix(ending.size());
+  }
+  // An IPv6 address contains colons, and is enclosed in brackets.
+  const bool has_port = host.contains(':') && !host.ends_with(']');
+  if (!has_scheme && !has_port) host += fmt::format(":{}", kProbePort);
+  std::vector<std::string> urls = {fmt::format("{}://{}{}{}", scheme, host, prefix, path)};
+  if (!has_scheme) urls.push_back(fmt::format("http://{}{}{}", host, prefix, path));
+  return urls;
+}
+
+struct ProbeReply {
+  std::string url;
+  CURLcode code = CURLE_OK;
+  // The HTTP status, or 0 if the request has failed.
+  long status = 0;
+  // The first line of the body, or the reason why the request has failed.
+  std::string text;
+};
+
+std::size_t keep_probe_body(char* data, std::size_t /*size*/, std::size_t bytes, void* into) {
+  std::string& body = *static_cast<std::string*>(into);
+  body.append(data, std::min(bytes, kProbeReplyBytesMax - body.size()));
+  return bytes;
+}
+
+int cancel_probe_if_set(void* flag, curl_off_t /*unused*/, curl_off_t /*unused*/,
+                        curl_off_t /*unused*/, curl_off_t /*unused*/) {
+  return static_cast<const std::atomic<bool>*>(flag)->load() ? 1 : 0;
+}
+
+ProbeReply send_probe(const std::string& url, std::chrono::milliseconds timeout,
+                      const std::atomic<bool>& interrupted) {
+  static const CURLcode kStarted = curl_global_init(CURL_GLOBAL_DEFAULT);
+  CHECK(kStarted == CURLE_OK);
+  ProbeReply reply{.url = url};
+  std::array<char, CURL_ERROR_SIZE> details{};
+  const std::unique_ptr<CURL, void (*)(CURL*)> curl(curl_easy_init(), curl_easy_cleanup);
+  CHECK(curl != nullptr);
+  const auto set = [&curl](CURLoption option, auto value) {
+    CHECK(curl_easy_setopt(curl.get(), option, value) == CURLE_OK);
+  };
+  set(CURLOPT_URL, url.c_str());
+  // An empty proxy overrides http_proxy and the related variables.
+  set(CURLOPT_PROXY, "");
+  set(CURLOPT_SSL_VERIFYPEER, 0L);
+  set(CURLOPT_SSL_VERIFYHOST, 0L);
+  set(CURLOPT_USERAGENT, "logctl/" LIGNUM_VERSION);
+  set(CURLOPT_NOSIGNAL, 1L);
+  // libcurl rejects a timeout of more than 24 days.
+  const std::chrono::milliseconds longest = std::chrono::days(1);
+  set(CURLOPT_TIMEOUT_MS, static_cast<long>(std::min(timeout, longest).count()));
+  set(CURLOPT_WRITEFUNCTION, &keep_probe_body);
+  set(CURLOPT_WRITEDATA, &reply.text);
+  set(CURLOPT_NOPROGRESS, 0L);
+  set(CURLOPT_XFERINFOFUNCTION, &cancel_probe_if_set);
+  set(CURLOPT_XFERINFODATA, &interrupted);
+  set(CURLOPT_ERRORBUFFER, details.data());
+  reply.code = curl_easy_perform(curl.get());
+  if (reply.code == CURLE_OK) {
+    CHECK(curl_easy_getinfo(curl.get(), CURLINFO_RESPONSE_CODE, &reply.status) == CURLE_OK);
+  } else {
+    reply.text = details[0] != 0 ? details.data() : curl_easy_strerror(reply.code);
+  }
+  reply.text = visible(reply.text.substr(0, reply.text.find_first_of("\r\n")));
+  return reply;
+}
+
+ProbeReply probe_node(const std::vector<std::string>& urls, std::chrono::milliseconds timeout,
+                      const std::atomic<bool>& interrupted) {
+  ProbeReply reply;
+  for (const std::string& url : urls) {
+    reply = send_probe(url, timeout, interrupted);
+    if (reply.code != CURLE_SSL_CONNECT_ERROR) break;
+  }
+  return reply;
+}
+
+std::string probe_failure(const ProbeReply& reply) {
+  if (reply.code != CURLE_OK) return fmt::format("no reply from {}: {}", reply.url, reply.text);
+  return fmt::format("{} returned status {}{}{}", reply.url, reply.status,
+                     reply.text.empty() ? "" : ": ", reply.text);
+}
+
+// Every failure has exit code 1, because Docker reserves 2 and defines no others.
+Outcome run_ready(Runtime& runtime, const ReadyOptions& options) {
+  using std::chrono::steady_clock;
+  constexpr long kStatusOk = 200;
+  const bool waits = options.wait.count() > 0;
+  const auto deadline = steady_clock::now() + options.wait;
+  // The errors of libcurl contain timings, so only the node's own replies are compared.
+  std::optional<std::string> reported;
+  for (;;) {
+    const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline - steady_clock::now());
+    std::chrono::milliseconds timeout = runtime.global.timeout;
+    if (waits) timeout = std::min(timeout, std::max(left, kProbeTimeoutMin));
+    const ProbeReply reply = probe_node(options.urls, timeout, runtime.interrupted);
+    if (reply.status == kStatusOk) {
+      runtime.terminal.data(reply.text + "\n");
+      return ExitCode::kOk;
+    }
+    if (runtime.interrupted || steady_clock::now() >= deadline) {
+      runtime.terminal.error(
+          fmt::format("not {}: {}", options.live ? "live" : "ready", probe_failure(reply)));
+      return ExitCode::kFailed;
+    }
+    const std::string reason = reply.code == CURLE_OK ? reply.text : std::string();
+    if (std::exchange(reported, reason) != reason) {
+      runtime.terminal.status("waiting: " + probe_failure(reply));
+    }
+    interruptible_sleep(kProbeRetryEvery);
+  }
+}
+
+class ReadyCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override {
+    CLI::App* ready = app.add_subcommand("ready", "Check whether a node is ready, over HTTP");
+    ready->add_option("URL", url_,
+                      "The node's HTTP address: a URL or HOST[:PORT] [localhost:7402]");
+    ready->add_flag("--live", live_, "Check only that the process is alive");
+    ready->add_option("--wait", wait_, "Retry until the check passes, for at most this long: 5m");
+    ready->footer(kReadyHelp);
+  }
+
+  Result<Action> prepare(const CLI::App& /*parsed*/, WallTime /*now*/) const override {
+    TRY_ASSIGN(urls, probe_urls(url_.value_or("localhost"), live_ ? "/livez" : "/readyz"));
+    ReadyOptions options{.urls = std::move(urls), .live = live_};
+    if (wait_) {
+      TRY_ASSIGN(wait, flag_value("--wait", parse_wait(*wait_)));
+      options.wait = wait;
+    }
+    return [options, has_url = url_.has_value()](Runtime& runtime) -> Outcome {
+      // The local node must not answer for the one that the user has in mind.
+      const AccessFlags& flags = runtime.global.access_flags;
+      if (!has_url && (flags.endpoints || flags.context)) {
+        return fail(Errc::kInvalidArgument,
+                    "ready does not use --endpoints or --context; specify the node's HTTP address: "
+                    "logctl ready HOST:7402");
+      }
+      return run_ready(runtime, options);
+    };
+  }
+
+ private:
+  std::optional<std::string> url_;
+  bool live_ = false;
+  std::optional<std::string> wait_;
+};
+
+}  // namespace
+
+std::unique_ptr<Command> make_ready_command() { return std::make_unique<ReadyCommand>(); }
+
+}  // namespace lignum::cli

@@ -1,0 +1,218 @@
+#include "server/app/peer_discovery.h"
+
+#include <fmt/format.h>
+
+#include <chrono>
+#include <cstddef>
+#include <expected>
+#include <future>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/client/asio_client.h"
+#include "net/client/call.h"
+#include "net/proto/client.pb.h"
+#include "net/proto/cluster.pb.h"
+#include "net/rpc/event_loop_pool.h"
+#include "net/rpc/rpc_server.h"
+#include "net/wire/cluster_lineage.h"
+#include "net/wire/rpc_session.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "server/app/startup.h"
+#include "server/base/env.h"
+#include "server/group/host/cluster_bootstrap.h"
+#include "server/peer/join.h"
+#include "server/process/credentials.h"
+#include "server/service/call.h"
+#include "server/settings/options.h"
+#include "storage/io/file.h"
+#include "storage/io/sleep.h"
+#include "storage/node/identity_file.h"
+#include "storage/text/encoding.h"
+
+namespace lignum::server {
+
+namespace {
+
+constexpr const char* kDiscoveryClientName = "logd peer discovery";
+constexpr std::chrono::milliseconds kRoundPause{250};
+constexpr std::chrono::seconds kRoundTimeout{3};
+constexpr std::chrono::seconds kCheckTimeout{1};
+constexpr std::chrono::seconds kWaitReportInterval{10};
+
+using PeerAnswer = Result<wire::BootstrapStatus>;
+
+// Serves the status of a node without a cluster to its peers.
+class BootstrapHandler final : public net::RequestHandler {
+ public:
+  void set_status(wire::BootstrapStatus status) EXCLUDES(mutex_) {
+    const MutexLock lock(mutex_);
+    status_ = std::move(status);
+  }
+
+  // Other clients fail to connect, and therefore try their next endpoint.
+  void greet(const net::RequestContext& context, net::Reply reply) override {
+    if (context.has_token && context.client == kDiscoveryClientName) return reply({}, {});
+    reply(refusal(), {});
+  }
+
+  void handle(const net::RequestContext& /*context*/, wire::Request request, Payload /*payload*/,
+              net::Reply reply) override {
+    if (!request.has_cluster()) return reply(refusal(), {});
+    wire::Response response;
+    {
+      const MutexLock lock(mutex_);
+      *response.mutable_cluster()->mutable_bootstrap() = status_;
+    }
+    reply(std::move(response), {});
+  }
+
+ private:
+  static wire::Response refusal() {
+    return failure(Error(Errc::kUnavailable,
+                         "this node has no data yet and is waiting for its peers; see its log"))
+        .response;
+  }
+
+  Mutex mutex_;
+  wire::BootstrapStatus status_ GUARDED_BY(mutex_);
+};
+
+// Listens on the node's address until it is destroyed.
+class BootstrapServer {
+ public:
+  BootstrapServer(const net::RpcServerOptions& options, BootstrapHandler& handler)
+      : server_(options, reactors_.contexts(), handler) {}
+  ~BootstrapServer() {
+    server_.stop();
+    // This closes the listening socket, whose address is needed again.
+    reactors_.finish();
+  }
+  BootstrapServer(const BootstrapServer&) = delete;
+  BootstrapServer& operator=(const BootstrapServer&) = delete;
+
+  [[nodiscard]] Result<void> start() { return server_.start(); }
+
+ private:
+  net::EventLoopPool reactors_{net::ReactorsOptions{.count = 1}};
+  net::RpcServer server_;
+};
+
+PeerAnswer ask_peer(const std::string& peer, const std::string& token,
+                    std::chrono::seconds timeout) {
+  net::AsioClient client({.endpoints = {peer},
+                          .token = token,
+                          .name = kDiscoveryClientName,
+                          .connect_timeout = timeout,
+                          .request_timeout = timeout,
+                          .only_endpoints = true});
+  const Result<void> started = client.start();
+  if (!started) {
+    const Errc code = started.error().code();
+    if (code != Errc::kPermissionDenied && code != Errc::kUnauthenticated) {
+      return std::unexpected(started.error());
+    }
+    return fail(code, fmt::format("{} has a different token (--token-file must have the same "
+                                  "content on all nodes)",
+                                  peer));
+  }
+  wire::Request request;
+  request.mutable_cluster();
+  TRY_ASSIGN(response, client.send_request(std::move(request), std::nullopt, net::Retry::kNever));
+  return response.cluster().bootstrap();
+}
+
+std::vector<PeerAnswer> ask_peers(const std::vector<std::string>& peers, const std::string& token,
+                                  std::chrono::seconds timeout) {
+  std::vector<std::future<PeerAnswer>> requests;
+  requests.reserve(peers.size());
+  for (const std::string& peer : peers) {
+    requests.push_back(std::async(std::launch::async, ask_peer, peer, token, timeout));
+  }
+  std::vector<PeerAnswer> answers;
+  answers.reserve(peers.size());
+  for (auto& request : requests) answers.push_back(request.get());
+  return answers;
+}
+
+}  // namespace
+
+Result<std::optional<Joined>> discover_cluster(storage::Directory& root, const PeerDiscovery& how) {
+  using Clock = std::chrono::steady_clock;
+  using Kind = ClusterBootstrap::Step::Kind;
+  const std::string self = advertised_address(how.options);
+  ClusterBootstrap bootstrap(peer_addresses(how.options), self);
+  BootstrapHandler handler;
+  handler.set_status(bootstrap.status());
+  BootstrapServer server(how.server, handler);
+  TRY(server.start());
+  how.logging.write(Severity::kInfo,
+                    fmt::format("the data directory is empty; looking for a cluster among {}",
+                                how.options.peers));
+  // Peers that start together should not warn about each other.
+  Clock::time_point report_at = Clock::now() + std::chrono::seconds(2);
+  while (!how.stopping()) {
+    auto step = bootstrap.decide(ask_peers(bootstrap.others(), how.token, kRoundTimeout));
+    handler.set_status(bootstrap.status());
+    if (step.kind == Kind::kCreate) {
+      how.logging.write(Severity::kInfo, "all peers are empty; creating a new cluster");
+      return std::nullopt;
+    }
+    if (step.kind == Kind::kJoin) {
+      auto joined = join_cluster(root, {.endpoint = step.address,
+                                        .address = self,
+                                        .token = how.token,
+                                        .fresh = NodeIncarnation(generate_number()),
+                                        .report = [](const std::string& /*text*/) {},
+                                        .patience = {}});
+      if (joined) {
+        how.logging.write(Severity::kInfo, "joined the cluster of " + step.address);
+        return *std::move(joined);
+      }
+      if (!joined.error().may_retry() && !joined.error().outcome_unknown()) {
+        return std::unexpected(joined.error());
+      }
+      step.reason =
+          fmt::format("cannot join through {}: {}", step.address, joined.error().message());
+      bootstrap.on_join_failed();
+      handler.set_status(bootstrap.status());
+    }
+    if (Clock::now() >= report_at) {
+      how.logging.write(Severity::kWarn, "waiting for peers: " + step.reason);
+      report_at = Clock::now() + kWaitReportInterval;
+    }
+    interruptible_sleep(kRoundPause);
+  }
+  return fail(Errc::kCancelled, "stopped while waiting for peers");
+}
+
+Result<void> check_cluster_of_peers(const Options& options, const storage::ClusterId& cluster) {
+  // The token in the data directory would be that of the wrong cluster.
+  const auto token = read_token(options.token_file);
+  if (!token) return {};
+  const std::string_view own(reinterpret_cast<const char*>(cluster.bytes.data()),
+                             cluster.bytes.size());
+  std::vector<std::string> others = peer_addresses(options);
+  const std::size_t peers = others.size();
+  std::erase(others, advertised_address(options));
+  std::map<std::string, std::size_t> members;
+  for (const PeerAnswer& answer : ask_peers(others, *token, kCheckTimeout)) {
+    if (!answer || answer->state() != wire::BootstrapStatus::MEMBER) continue;
+    const std::string& id = answer->cluster_id();
+    if (id == own || net::replaces(own, id) || 2 * ++members[id] <= peers) continue;
+    return fail(Errc::kInvalidArgument,
+                fmt::format("{} belongs to cluster {}, but the peers belong to cluster {}; nothing "
+                            "was changed. Use this node's own volume, or an empty one",
+                            options.data, cluster.text(), encode_hex(id)));
+  }
+  return {};
+}
+
+}  // namespace lignum::server

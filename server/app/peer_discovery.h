@@ -1,0 +1,43 @@
+#pragma once
+
+// Startup with --peers: runs the rules of ClusterBootstrap over the network.
+//
+// The token is the cluster's shared secret; peers authenticate each other with keys derived from
+// it. The functions block, and are called at startup from one thread.
+
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "net/rpc/rpc_server.h"
+#include "raft/base/error.h"
+#include "server/peer/join.h"
+#include "server/process/logging.h"
+#include "server/settings/options.h"
+#include "storage/io/file.h"
+#include "storage/node/identity_file.h"
+
+namespace lignum::server {
+
+struct PeerDiscovery {
+  const Options& options;
+  std::string token;
+  // The address, limits and TLS keys with which this node answers its peers meanwhile.
+  net::RpcServerOptions server;
+  // Returns true if the process has been told to stop.
+  std::function<bool()> stopping;
+  Logging& logging;
+};
+
+// Waits, without a time limit, until this node has joined the cluster of a peer, or until it must
+// create the cluster, in which case the result is nullopt. `root` is the empty data directory.
+// Fails with kCancelled if the process is stopping, or with an error that a retry would not fix.
+[[nodiscard]] Result<std::optional<Joined>> discover_cluster(storage::Directory& root,
+                                                             const PeerDiscovery& how);
+
+// Fails with kInvalidArgument if a majority of the peers report being in one cluster that is not
+// `cluster`, the one of the data directory. Peers that do not answer within a second are ignored.
+[[nodiscard]] Result<void> check_cluster_of_peers(const Options& options,
+                                                  const storage::ClusterId& cluster);
+
+}  // namespace lignum::server

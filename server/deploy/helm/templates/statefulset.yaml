@@ -1,0 +1,137 @@
+{{- $name := include "lignum.name" . }}
+{{- $short := printf "%s.%s" $name .Release.Namespace }}
+{{- $names := list $name $short (printf "%s.svc" $short) (include "lignum.clientHost" .) }}
+{{- with .Values.env.LOGD_TLS_NAMES }}
+  {{- $names = append $names . }}
+{{- end }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "lignum.labels" . | nindent 4 }}
+spec:
+  replicas: {{ int .Values.replicas }}
+  serviceName: {{ $name }}-nodes
+  # A new cluster needs all nodes, so an ordered start would wait forever for the first one.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels:
+      {{- include "lignum.nodeLabels" . | nindent 6 }}
+  # Nothing in the template may depend on the number of replicas.
+  template:
+    metadata:
+      labels:
+        {{- include "lignum.nodeLabels" . | nindent 8 }}
+      {{- with .Values.podAnnotations }}
+      annotations:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    spec:
+      {{- include "lignum.pod" . | nindent 6 }}
+      {{- include "lignum.scheduling" .Values | nindent 6 }}
+      securityContext:
+        {{- toYaml .Values.podSecurityContext | nindent 8 }}
+      {{- if .Values.onePodPerHost }}
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  {{- include "lignum.nodeLabels" . | nindent 18 }}
+      {{- end }}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              {{- include "lignum.nodeLabels" . | nindent 14 }}
+      containers:
+        - name: logd
+          {{- include "lignum.container" . | nindent 10 }}
+          command: [logd]
+          envFrom:
+            {{- with .Values.envFrom }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+            - configMapRef:
+                name: {{ $name }}-peers
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: LOGD_ADVERTISE
+              value: $(POD_NAME).{{ include "lignum.nodeDomain" . }}:7400
+            - name: LOGD_TOKEN_FILE
+              value: /run/lignum/token
+            - name: LOGD_TLS_NAMES
+              value: {{ join "," $names | quote }}
+            {{- if not (hasKey .Values.env "LOGD_ZONE") }}
+            # Kubernetes 1.35 and later copy this label from the host. Otherwise the zone is empty.
+            - name: LOGD_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            {{- end }}
+            {{- range $variable, $value := omit .Values.env "LOGD_TLS_NAMES" }}
+            - name: {{ $variable | quote }}
+              {{- /* toJson prints a large number without an exponent. */}}
+              value: {{ ternary $value (toJson $value) (kindIs "string" $value) | quote }}
+            {{- end }}
+          ports:
+            - {name: lignum, containerPort: 7400}
+            - {name: https, containerPort: 7402}
+          # Allows 30 minutes for recovery on a slow volume.
+          startupProbe:
+            httpGet: {path: /livez, port: https, scheme: HTTPS}
+            periodSeconds: 2
+            timeoutSeconds: 5
+            failureThreshold: 900
+          livenessProbe:
+            httpGet: {path: /livez, port: https, scheme: HTTPS}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          # Succeeds once the next node may be stopped. This paces upgrades and evictions.
+          readinessProbe:
+            httpGet: {path: /readyz, port: https, scheme: HTTPS}
+            periodSeconds: 2
+            timeoutSeconds: 5
+            failureThreshold: 3
+          resources:
+            {{- toYaml .Values.resources | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/lignum}
+            - {name: token, mountPath: /run/lignum, readOnly: true}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      volumes:
+        - name: token
+          secret:
+            secretName: {{ include "lignum.tokenSecret" . | quote }}
+            # 0440
+            defaultMode: 288
+            items:
+              - {key: token, path: token}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+  # Kubernetes keeps these volumes after a scale-down or an uninstallation.
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.persistence.storageClass }}
+        storageClassName: {{ . | quote }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.persistence.size }}

@@ -1,0 +1,277 @@
+#!/usr/bin/env -S python3 -B
+"""The Helm chart: what it renders, and how a Kubernetes control plane treats it.
+
+Needs helm and kubectl. The class ControlPlane also needs etcd, kube-apiserver,
+kube-controller-manager and openssl. There is no kubelet, so the test sets the status of the pods.
+"""
+
+import base64
+import json
+import os
+import pathlib
+import re
+import secrets
+import socket
+import subprocess
+import tempfile
+import unittest
+
+from support import CHART, TOP, attempt, main, missing, render, run, skip_script, stop, wait_until
+
+EVERYTHING = ("--set", "agent.enabled=true,serviceMonitor.enabled=true")
+NO_CONTROL_PLANE = missing("etcd", "kube-apiserver", "kube-controller-manager", "openssl")
+
+
+def pod_of(workload):
+    return workload["spec"]["template"]["spec"]
+
+
+def variables_of(workload):
+    return {each["name"]: each.get("value") for each in pod_of(workload)["containers"][0]["env"]}
+
+
+class Templates(unittest.TestCase):
+    maxDiff = None
+
+    def refusal(self, *flags):
+        done = attempt("helm", "template", "lignum", CHART, *flags)
+        self.assertNotEqual(done.returncode, 0, flags)
+        return done.stderr
+
+    def test_lint_passes(self):
+        run("helm", "lint", "--strict", CHART)
+        run("helm", "lint", "--strict", CHART, *EVERYTHING)
+
+    def test_versions_equal_that_of_the_project(self):
+        version = re.search(r"project\(\w+\s+VERSION (\S+)", (TOP / "CMakeLists.txt").read_text())[1]
+        chart = (CHART / "Chart.yaml").read_text()
+        self.assertIn(f'\nversion: {version}\nappVersion: "{version}"\n', chart)
+
+    def test_each_node_advertises_its_entry_in_the_peer_list(self):
+        objects = render("--set", "replicas=5,clusterDomain=example", release="eu")
+        nodes = objects["StatefulSet/eu-lignum"]
+        advertise = variables_of(nodes)["LOGD_ADVERTISE"]
+        self.assertEqual(advertise, f"$(POD_NAME).{nodes['spec']['serviceName']}.logs.svc.example:7400")
+        self.assertEqual(objects["ConfigMap/eu-lignum-peers"]["data"]["LOGD_PEERS"].split(","),
+                         [advertise.replace("$(POD_NAME)", f"eu-lignum-{ordinal}") for ordinal in range(5)])
+        self.assertTrue(objects[f"Service/{nodes['spec']['serviceName']}"]["spec"]["publishNotReadyAddresses"])
+        self.assertEqual(nodes["spec"]["podManagementPolicy"], "Parallel")
+
+    def test_pod_templates_do_not_depend_on_the_number_of_nodes(self):
+        three, five = (render(*EVERYTHING, "--set", f"replicas={count}") for count in (3, 5))
+        for name in "StatefulSet/lignum", "DaemonSet/lignum-agent":
+            self.assertEqual(three[name]["spec"]["template"], five[name]["spec"]["template"])
+
+    def test_token_is_random_unless_a_secret_exists(self):
+        first, second = (base64.b64decode(render()["Secret/lignum-token"]["data"]["token"]) for _ in range(2))
+        self.assertRegex(first, rb"\A[0-9a-f]{64}\Z")
+        self.assertNotEqual(first, second)
+        objects = render("--set", "existingSecret=mine")
+        self.assertNotIn("Secret/lignum-token", objects)
+        self.assertEqual(pod_of(objects["StatefulSet/lignum"])["volumes"][0]["secret"]["secretName"], "mine")
+
+    def test_settings_become_variables(self):
+        settings = {"LOGD_LIMITS_MEMORY": 2000000000, "LOGD_SEARCH_INDEX": False, "LOGD_ZONE": "a",
+                    "LOGD_TLS_NAMES": "logs.example"}
+        nodes = render("--set-json", f"env={json.dumps(settings)}")["StatefulSet/lignum"]
+        variables = variables_of(nodes)
+        self.assertEqual(len(variables), len(pod_of(nodes)["containers"][0]["env"]), "duplicates")
+        self.assertEqual([variables[name] for name in settings], [
+            "2000000000", "false", "a",
+            "lignum,lignum.logs,lignum.logs.svc,lignum.logs.svc.cluster.local,logs.example"])
+
+    def test_agent_gets_no_token_and_no_traffic(self):
+        objects = render(*EVERYTHING)
+        agent = objects["DaemonSet/lignum-agent"]
+        self.assertNotIn("lignum-token", json.dumps(agent))
+        labels = agent["spec"]["template"]["metadata"]["labels"].items()
+        self.assertFalse(objects["Service/lignum"]["spec"]["selector"].items() <= labels)
+        self.assertFalse(objects["PodDisruptionBudget/lignum"]["spec"]["selector"]["matchLabels"].items() <= labels)
+
+    def test_prometheus_scrapes_each_node_once_and_verifies_it(self):
+        objects = render(*EVERYTHING, "--set", "serviceMonitor.labels.release=prometheus")
+        monitor = objects["ServiceMonitor/lignum"]
+        self.assertEqual(monitor["metadata"]["labels"]["release"], "prometheus")
+        selector = monitor["spec"]["selector"]["matchLabels"].items()
+        self.assertEqual([name for name, each in objects.items()
+                          if each["kind"] == "Service" and selector <= each["metadata"]["labels"].items()],
+                         ["Service/lignum-nodes"])
+        self.assertIn(monitor["spec"]["endpoints"][0]["tlsConfig"]["serverName"],
+                      variables_of(objects["StatefulSet/lignum"])["LOGD_TLS_NAMES"].split(","))
+
+    def test_rejects_invalid_values(self):
+        for setting, message in (("replicas=0", "replicas"), ("replica=3", "replica"),
+                                 ("persistence.size=20GB", "size"), ("drainedTo=2", "drainedTo=0"),
+                                 ("env.LOGD_JOIN=a:1", "env.LOGD_JOIN cannot be set")):
+            self.assertIn(message, self.refusal("--set", setting))
+
+
+def free_ports(count):
+    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
+    ports = [each.getsockname()[1] for each in sockets]
+    for each in sockets:
+        each.close()
+    return ports
+
+
+@unittest.skipIf(NO_CONTROL_PLANE, NO_CONTROL_PLANE)
+class ControlPlane(unittest.TestCase):
+    """Each test installs the chart in a namespace of its own, which admits only restricted pods."""
+
+    @classmethod
+    def setUpClass(cls):
+        directory = cls.directory = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
+        etcd, peer, api = free_ports(3)
+        token, key = secrets.token_hex(), directory / "accounts.key"
+        run("openssl", "genrsa", "-out", key, "2048")
+        (directory / "tokens").write_text(f"{token},admin,admin,system:masters\n")
+        config = directory / "kubeconfig"
+        config.touch(0o600)
+        config.write_text(json.dumps({
+            "apiVersion": "v1", "kind": "Config", "current-context": "test",
+            "clusters": [{"name": "test", "cluster": {"server": f"https://127.0.0.1:{api}",
+                                                      "insecure-skip-tls-verify": True}}],
+            "users": [{"name": "test", "user": {"token": token}}],
+            "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}]}))
+        os.environ.update(KUBECONFIG=str(config), KUBECACHEDIR=str(directory / "cache"))
+        cls.start("etcd", f"--data-dir={directory}/etcd", f"--listen-peer-urls=http://127.0.0.1:{peer}",
+                  f"--listen-client-urls=http://127.0.0.1:{etcd}",
+                  f"--advertise-client-urls=http://127.0.0.1:{etcd}")
+        cls.start("kube-apiserver", f"--etcd-servers=http://127.0.0.1:{etcd}", f"--secure-port={api}",
+                  "--bind-address=127.0.0.1", "--advertise-address=192.0.2.1", f"--cert-dir={directory}",
+                  "--endpoint-reconciler-type=none", f"--token-auth-file={directory}/tokens",
+                  "--authorization-mode=RBAC", "--service-cluster-ip-range=10.96.0.0/24",
+                  "--service-account-issuer=https://test", f"--service-account-key-file={key}",
+                  f"--service-account-signing-key-file={key}")
+        try:
+            wait_until(lambda: attempt("kubectl", "get", "--raw=/readyz").returncode == 0, "the API is ready")
+        except AssertionError as error:
+            error.add_note((directory / "kube-apiserver.log").read_text()[-3000:])
+            raise
+        cls.start("kube-controller-manager", f"--kubeconfig={config}", "--leader-elect=false",
+                  "--secure-port=0", "--controllers=statefulset,daemonset,disruption,serviceaccount,"
+                  "garbagecollector,pvc-protection")
+
+    @classmethod
+    def start(cls, *command):
+        with open(cls.directory / f"{command[0]}.log", "w", encoding="utf-8") as log:
+            cls.addClassCleanup(stop, subprocess.Popen(command, stdout=log, stderr=log))
+
+    def setUp(self):
+        self.namespace = self.create_namespace("restricted")
+        self.helm("install")
+        self.make_ready(3)
+
+    def create_namespace(self, level):
+        name = f"{level}-{secrets.token_hex(4)}"
+        run("kubectl", "create", "-f", "-", stdin=json.dumps({
+            "apiVersion": "v1", "kind": "Namespace",
+            "metadata": {"name": name, "labels": {"pod-security.kubernetes.io/enforce": level}}}))
+        return name
+
+    def helm(self, command, *flags, runner=run):
+        return runner("helm", command, "lignum", CHART, "--namespace", self.namespace, *flags)
+
+    def refused_upgrade(self, *flags):
+        done = self.helm("upgrade", *flags, runner=attempt)
+        self.assertNotEqual(done.returncode, 0, flags)
+        return done.stderr
+
+    def kubectl(self, *words, runner=run, **options):
+        return runner("kubectl", "--namespace", self.namespace, *words, **options)
+
+    def get(self, name):
+        return json.loads(self.kubectl("get", name, "-o", "json"))
+
+    def pods(self):
+        """Returns the UID of each pod, which changes when the pod is replaced."""
+        return {pod["metadata"]["name"]: pod["metadata"]["uid"] for pod in self.get("pods")["items"]}
+
+    def set_ready(self, pod, ready):
+        status = {"phase": "Running", "conditions": [{"type": "Ready", "status": str(ready)}]}
+        self.kubectl("patch", "pod", pod, "--subresource=status", "-p", json.dumps({"status": status}))
+
+    def wait_for_status(self, name, **fields):
+        def matches():
+            found = self.get(name)
+            expected = {"observedGeneration": found["metadata"]["generation"], **fields}
+            return all(found["status"].get(field, 0) == value for field, value in expected.items())
+        wait_until(matches, f"{name} has the status {fields}", 60)
+
+    def make_ready(self, count):
+        try:
+            wait_until(lambda: len(self.pods()) == count, f"there are {count} pods", 60)
+        except AssertionError as error:
+            error.add_note(self.kubectl("get", "events"))
+            raise
+        for pod in self.pods():
+            self.set_ready(pod, True)
+        self.wait_for_status("statefulset/lignum", readyReplicas=count)
+
+    def test_token_survives_upgrade_and_reinstallation(self):
+        token = self.get("secret/lignum-token")["data"]
+        self.helm("upgrade")
+        self.assertEqual(self.get("secret/lignum-token")["data"], token)
+        run("helm", "uninstall", "lignum", "--namespace", self.namespace)
+        self.assertEqual(len(self.get("pvc")["items"]), 3)
+        self.helm("install")
+        self.assertEqual(self.get("secret/lignum-token")["data"], token)
+        self.kubectl("delete", "secret/lignum-token")
+        self.assertIn("Set existingSecret", self.refused_upgrade())
+
+    def test_scaling_restarts_no_node_and_requires_a_drain(self):
+        before = self.pods()
+        self.helm("upgrade", "--set", "replicas=5")
+        self.make_ready(5)
+        self.wait_for_status("statefulset/lignum", updatedReplicas=5)
+        self.assertLessEqual(before.items(), self.pods().items())
+
+        for flags in ("--reset-values",), ("--set", "replicas=3,drainedTo=4"):
+            self.assertIn("would stop lignum-3, lignum-4", self.refused_upgrade(*flags))
+        self.assertEqual(self.get("statefulset/lignum")["spec"]["replicas"], 5)
+        self.helm("upgrade", "--set", "replicas=3,drainedTo=3")
+        self.make_ready(3)
+        self.assertEqual(self.pods(), before)
+        self.assertEqual(len(self.get("pvc")["items"]), 5)
+        self.assertIn("drainedTo=0", self.refused_upgrade("--reuse-values", "--set", "replicas=5"))
+
+    def test_upgrade_waits_for_each_node(self):
+        before = self.pods()
+        self.helm("upgrade", "--set", "image.tag=next")
+        for done, pod in enumerate(sorted(before, reverse=True), 1):
+            wait_until(lambda: self.pods().get(pod) not in (None, before[pod]), f"{pod} is replaced", 60)
+            self.wait_for_status("statefulset/lignum", updatedReplicas=done, readyReplicas=2)
+            self.assertEqual(len(before.items() & self.pods().items()), 3 - done)
+            self.set_ready(pod, True)
+
+    def test_eviction_waits_for_an_unready_node(self):
+        def evict():
+            eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "lignum-0"}}
+            return self.kubectl("create", f"--raw=/api/v1/namespaces/{self.namespace}/pods/lignum-0/eviction",
+                                "-f", "-", stdin=json.dumps(eviction), runner=attempt)
+        self.set_ready("lignum-1", False)
+        self.wait_for_status("pdb/lignum", currentHealthy=2, disruptionsAllowed=0)
+        self.assertIn("disruption budget", evict().stderr)
+        self.set_ready("lignum-1", True)
+        self.wait_for_status("pdb/lignum", disruptionsAllowed=1)
+        self.assertEqual(evict().returncode, 0)
+
+    def test_agent_is_admitted_in_its_own_namespace_and_notes_create_its_login(self):
+        agents = self.create_namespace("privileged")
+        run("kubectl", "create", "-f", "-", stdin=json.dumps({
+            "apiVersion": "v1", "kind": "Node",
+            "metadata": {"name": "host-1", "labels": {"kubernetes.io/os": "linux"}}}))
+        notes = self.helm("upgrade", "--set", f"agent.enabled=true,agent.namespace={agents}")
+        commands = re.findall(r"^  (?:login|key)=.*(?:\n    .*)+", notes, re.MULTILINE)
+        login = "lignum://user:lgn_key@node:7400/cluster"
+        run("bash", "-e", "-c", "\n".join([f"lignum() {{ echo {login}; }}", *commands]))
+        monitoring = self.get("secret/lignum-monitoring")["data"]
+        self.assertEqual((base64.b64decode(monitoring["key"]), set(monitoring)), (b"lgn_key", {"key", "ca.pem"}))
+        self.namespace = agents
+        self.assertEqual(base64.b64decode(self.get("secret/lignum-agent")["data"]["login"]).decode(), login)
+        wait_until(self.pods, "the pod of the agent is admitted", 60)
+
+
+if __name__ == "__main__":
+    skip_script(missing("helm", "kubectl"))
+    main()
