@@ -47,6 +47,8 @@ namespace {
 // Clients have timed out by then, so no request is in flight.
 constexpr Duration kDrainMax = 60 * kSecond;
 constexpr Duration kSetupMax = 60 * kSecond;
+// The time to request, read, send and store one snapshot chunk, without faults.
+constexpr Duration kChunkRoundTripMax = 10 * kMillisecond;
 
 void add_violation(const World& world, RunReport& report) {
   const auto& violation = world.violation();
@@ -251,9 +253,24 @@ class Run final : public NodeObserver {
 
   // Waits until every replica has applied what every other has.
   bool together() {
-    if (steps(world_.now() + plan_.recovery_time_max, [this] { return !apart(); })) return true;
+    const MonotonicTime deadline = world_.now() + plan_.recovery_time_max + transfer_allowance();
+    if (steps(deadline, [this] { return !apart(); })) return true;
     if (const auto found = apart()) late(found->describe());
     return false;
+  }
+
+  // With the smallest chunk size, a snapshot transfer takes one round trip per log entry, so its
+  // duration depends on the length of the run.
+  [[nodiscard]] Duration transfer_allowance() const {
+    if (plan_.node.snapshot_chunk_bytes > 1) return Duration::zero();
+    Index longest{};
+    for (const auto& node : nodes_) {
+      if (node->state() != SimNode::State::kServing) continue;
+      for (const server::Replica* replica : node->host()->replicas()) {
+        longest = std::max(longest, replica->applied().index);
+      }
+    }
+    return static_cast<std::int64_t>(longest.value()) * kChunkRoundTripMax;
   }
 
   // Everything is healed, so a permission change must soon take effect on all nodes.
