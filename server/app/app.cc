@@ -18,7 +18,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <thread>
 #include <utility>
 #include <vector>
 
@@ -297,7 +296,7 @@ Result<void> App::Impl::open_groups(const Joined& joined) {
   const Options& options = settings_.options;
   flush_pool_ = std::make_unique<WorkPool>(
       WorkPoolOptions{.threads = options.flush_workers, .queue_max = SIZE_MAX});
-  const std::size_t cores = std::max(2U, std::thread::hardware_concurrency());
+  const std::size_t cores = std::max<std::size_t>(2, resources_->cores());
   read_pool_ =
       std::make_unique<WorkPool>(WorkPoolOptions{.threads = std::max(kReadThreadsMin, cores / 2)});
   // One thread each: the files of a group are renamed and removed in the order of the requests.

@@ -9,7 +9,6 @@
 #include <ctime>
 
 #include <algorithm>
-#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <filesystem>
@@ -23,6 +22,7 @@
 #include <system_error>
 #include <thread>
 #include <utility>
+#include <vector>
 
 #include "net/wire/resource_budget.h"
 #include "net/wire/unauthenticated_limits.h"
@@ -127,8 +127,8 @@ std::uint64_t read_limit(const fs::path& file) {
   return in >> bytes ? bytes : kNoLimit;
 }
 
-// The path of this process in the hierarchy that has the controller "memory", by version.
-std::map<int, std::string> own_groups(const fs::path& root) {
+// The path of this process in the hierarchy that has `controller`, by cgroup version.
+std::map<int, std::string> own_cgroups(const fs::path& root, std::string_view controller) {
   std::map<int, std::string> groups;
   std::ifstream in(root / "proc/self/cgroup");
   for (std::string line; std::getline(in, line);) {
@@ -138,22 +138,50 @@ std::map<int, std::string> own_groups(const fs::path& root) {
     if (second == std::string::npos) continue;
     const std::string controllers = "," + line.substr(first + 1, second - first - 1) + ",";
     if (controllers == ",,") groups[2] = line.substr(second + 1);
-    if (controllers.contains(",memory,")) groups[1] = line.substr(second + 1);
+    if (controllers.contains(fmt::format(",{},", controller))) groups[1] = line.substr(second + 1);
   }
   return groups;
 }
 
-// Returns the lowest limit from the cgroup at `path` up to the root of `mount_point`.
-std::uint64_t lowest_limit(const fs::path& mount_point, const fs::path& path) {
-  constexpr std::array<std::string_view, 3> kFiles = {"memory.max", "memory.high",
-                                                      "memory.limit_in_bytes"};
-  std::uint64_t lowest = kNoLimit;
-  for (fs::path at = path;; at = at.parent_path()) {
-    for (const std::string_view file : kFiles) {
-      lowest = std::min(lowest, read_limit(mount_point / at / file));
-    }
-    if (at.empty()) return lowest;
+// Returns the directories that may limit this process: its cgroups and their ancestors.
+std::vector<fs::path> cgroup_directories(const fs::path& root, std::string_view controller) {
+  const std::map<int, std::string> groups = own_cgroups(root, controller);
+  std::vector<fs::path> directories;
+  std::ifstream in(root / "proc/self/mountinfo");
+  for (std::string line; std::getline(in, line);) {
+    // id parent device root mount-point options ... - type source options
+    const auto dash = line.find(" - ");
+    if (dash == std::string::npos) continue;
+    std::istringstream front(line.substr(0, dash));
+    std::istringstream back(line.substr(dash + 3));
+    std::string skipped;
+    std::string top;
+    std::string mount_point;
+    std::string type;
+    if (!(front >> skipped >> skipped >> skipped >> top >> mount_point) || !(back >> type))
+      continue;
+    const auto own = groups.find(type == "cgroup2" ? 2 : type == "cgroup" ? 1 : 0);
+    if (own == groups.end()) continue;
+    fs::path directory = root / fs::path(mount_point).relative_path();
+    directories.push_back(directory);
+    // A container may see only its own part of the hierarchy, under its name outside.
+    const fs::path below = fs::path(own->second).lexically_relative(top);
+    if (below.empty() || *below.begin() == "..") continue;
+    for (const fs::path& name : below) directories.push_back(directory /= name);
   }
+  return directories;
+}
+
+// Returns the CPU bandwidth limit of one cgroup in cores, rounded up.
+std::uint64_t read_cpu_quota(const fs::path& directory) {
+  std::int64_t quota = 0;
+  std::int64_t period = 0;
+  if (!(std::ifstream(directory / "cpu.max") >> quota >> period)) {
+    std::ifstream(directory / "cpu.cfs_quota_us") >> quota;
+    std::ifstream(directory / "cpu.cfs_period_us") >> period;
+  }
+  if (quota <= 0 || period <= 0) return kNoLimit;
+  return static_cast<std::uint64_t>((quota + period - 1) / period);
 }
 
 std::uint64_t machine_bytes(const fs::path& root) {
@@ -163,15 +191,14 @@ std::uint64_t machine_bytes(const fs::path& root) {
   return in >> name >> kilobytes && name == "MemTotal:" ? kilobytes * 1024 : kNoLimit;
 }
 
-net::Budgets make_budgets(const MemoryPlan& plan, std::uint64_t files,
-                          std::size_t connections_max) {
+net::Budgets make_budgets(const MemoryPlan& plan, std::uint64_t files, std::size_t connections_max,
+                          std::size_t cores) {
   // Login slots and authenticated connections share the files that storage does not need.
   const std::size_t sockets = connections_within(files, SIZE_MAX / 2);
   const std::size_t slots =
       std::clamp<std::size_t>(sockets / 4, 1, net::LoginSlots::Options().slots);
   // One user gets half of the pool.
   const std::size_t connections = std::min(2 * connections_max, sockets - slots);
-  const std::size_t cores = std::thread::hardware_concurrency();
   return {.memory = net::Budget(
               {.name = "memory", .units = plan.callers, .bytes = true, .setting = "limits.memory"}),
           .internal_memory = net::Budget({.name = "internal memory",
@@ -228,36 +255,28 @@ void trim_malloc(const MemoryPlan& plan) {
 
 std::uint64_t memory_limit(const std::filesystem::path& root) {
   std::uint64_t lowest = machine_bytes(root);
-  const std::map<int, std::string> groups = own_groups(root);
-  std::ifstream in(root / "proc/self/mountinfo");
-  for (std::string line; std::getline(in, line);) {
-    // id parent device root mount-point options ... - type source options
-    const auto dash = line.find(" - ");
-    if (dash == std::string::npos) continue;
-    std::istringstream front(line.substr(0, dash));
-    std::istringstream back(line.substr(dash + 3));
-    std::string skipped;
-    std::string top;
-    std::string mount_point;
-    std::string type;
-    if (!(front >> skipped >> skipped >> skipped >> top >> mount_point) || !(back >> type))
-      continue;
-    const auto own = groups.find(type == "cgroup2" ? 2 : type == "cgroup" ? 1 : 0);
-    if (own == groups.end()) continue;
-    // A container may see only its own part of the hierarchy, under its name outside.
-    const fs::path below = fs::path(own->second).lexically_relative(top);
-    const bool inside = !below.empty() && *below.begin() != "..";
-    lowest = std::min(lowest, lowest_limit(root / fs::path(mount_point).relative_path(),
-                                           inside && below != "." ? below : fs::path()));
+  for (const fs::path& directory : cgroup_directories(root, "memory")) {
+    for (const char* const file : {"memory.max", "memory.high", "memory.limit_in_bytes"}) {
+      lowest = std::min(lowest, read_limit(directory / file));
+    }
   }
   return lowest == kNoLimit ? 0 : lowest;
+}
+
+std::size_t usable_cores(std::size_t machine_cores, const std::filesystem::path& root) {
+  std::uint64_t lowest = std::max<std::size_t>(machine_cores, 1);
+  for (const fs::path& directory : cgroup_directories(root, "cpu")) {
+    lowest = std::min(lowest, read_cpu_quota(directory));
+  }
+  return lowest;
 }
 
 Resources::Resources(const Options& options, Logging& logging)
     : files_(raise_file_limit().now),
       connections_(connections_within(files_, options.connections_max)),
+      cores_(usable_cores(std::thread::hardware_concurrency())),
       memory_(plan_memory(options.memory_max, memory_limit(), options.groups)),
-      budgets_(make_budgets(memory_, files_, options.connections_max)) {
+      budgets_(make_budgets(memory_, files_, options.connections_max, cores_)) {
   const std::size_t wanted = options.connections_max + kReservedFiles;
   if (files_ < wanted) {
     logging.write(Severity::kWarn,

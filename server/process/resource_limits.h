@@ -112,6 +112,10 @@ void trim_malloc(const MemoryPlan& plan);
 // also side by side. `root` contains /proc and the mounted control groups; tests pass another
 // directory. Returns 0 if the limit is unknown.
 [[nodiscard]] std::uint64_t memory_limit(const std::filesystem::path& root = "/");
+// Returns `machine_cores`, or the CPU limit of the control group, rounded up, if that is lower. The
+// result is at least 1. See memory_limit() for `root`.
+[[nodiscard]] std::size_t usable_cores(std::size_t machine_cores,
+                                       const std::filesystem::path& root = "/");
 
 // Raises the open file limit and divides the memory. Warns if the settings exceed what is
 // available. Must be created before any thread starts, and before opening files or allocating much
@@ -124,6 +128,8 @@ class Resources {
   [[nodiscard]] std::uint64_t files() const { return files_; }
   // The maximum number of client connections.
   [[nodiscard]] std::size_t connections() const { return connections_; }
+  // The number of cores for which thread pools are sized.
+  [[nodiscard]] std::size_t cores() const { return cores_; }
   [[nodiscard]] const MemoryPlan& memory() const { return memory_; }
   // The limits on memory and concurrent work that all connections share.
   [[nodiscard]] const net::Budgets& budgets() const { return budgets_; }
@@ -136,6 +142,7 @@ class Resources {
  private:
   std::uint64_t files_ = 0;
   std::size_t connections_ = 0;
+  std::size_t cores_ = 0;
   MemoryPlan memory_;
   net::Budgets budgets_;
   // `traffic` at the last call of release_memory().

@@ -1,4 +1,4 @@
-// Tests reading the memory limit from cgroups, and dividing it into budgets.
+// Tests reading memory and CPU limits from cgroups, and dividing the memory into budgets.
 
 #include "server/process/resource_limits.h"
 
@@ -68,6 +68,30 @@ TEST_F(MemoryLimitTest, ResolvesCgroupPathInsideContainer) {
         "36 32 0:33 /docker/abc /sys/fs/cgroup/memory ro - cgroup cgroup rw,memory\n");
   write("sys/fs/cgroup/memory/memory.limit_in_bytes", "134217728\n");
   EXPECT_EQ(limit(), 128U);
+}
+
+using CpuLimitTest = MemoryLimitTest;
+
+TEST_F(CpuLimitTest, CgroupV2QuotaIsRoundedUp) {
+  EXPECT_EQ(usable_cores(64, root_), 64U);
+  EXPECT_EQ(usable_cores(0, root_), 1U);
+  write("proc/self/cgroup", "0::/pod/container\n");
+  write("proc/self/mountinfo", "30 23 0:26 / /sys/fs/cgroup rw,nosuid - cgroup2 cgroup2 rw\n");
+  write("sys/fs/cgroup/pod/container/cpu.max", "max 100000\n");
+  EXPECT_EQ(usable_cores(64, root_), 64U);
+  write("sys/fs/cgroup/pod/cpu.max", "250000 100000\n");
+  EXPECT_EQ(usable_cores(64, root_), 3U);
+  EXPECT_EQ(usable_cores(2, root_), 2U);
+}
+
+TEST_F(CpuLimitTest, CgroupV1UsesCpuController) {
+  write("proc/self/cgroup", "9:cpu,cpuacct:/one\n4:memory:/other\n");
+  write("proc/self/mountinfo", "36 32 0:33 / /sys/fs/cgroup/cpu rw - cgroup cgroup rw,cpu\n");
+  write("sys/fs/cgroup/cpu/one/cpu.cfs_period_us", "100000\n");
+  write("sys/fs/cgroup/cpu/one/cpu.cfs_quota_us", "-1\n");
+  EXPECT_EQ(usable_cores(64, root_), 64U);
+  write("sys/fs/cgroup/cpu/one/cpu.cfs_quota_us", "50000\n");
+  EXPECT_EQ(usable_cores(64, root_), 1U);
 }
 
 TEST(MemoryPlanTest, FitsIntoTheContainerAndTakesTheLargestMessage) {

@@ -20,7 +20,7 @@ namespace {
 using NodeNumbers = std::vector<std::uint32_t>;
 
 // A cluster whose groups 0 and 1 are led by node 1. Node 4 has replaced node 3.
-class CatchUp : public testing::Test {
+class CatchUp : public ::testing::Test {
  protected:
   CatchUp() { configure({1, 2, 4}, {1, 2, 4}); }
 
@@ -97,7 +97,7 @@ TEST_F(CatchUp, AcceptsTheLearnerOfATwoNodeCluster) {
 
 TEST_F(CatchUp, RejectsAClusterThatLacksMostPeers) {
   EXPECT_THAT(CatchUpCheck(NodeId(4), {"n4:1", "x:1", "y:1"}).pending(table_, reports_),
-              testing::StartsWith("the peers x:1, y:1 are not members"));
+              ::testing::StartsWith("the peers x:1, y:1 are not members"));
   EXPECT_EQ(CatchUpCheck(NodeId(4), {"n1:1", "n4:1", "y:1"}).pending(table_, reports_), "");
 }
 
