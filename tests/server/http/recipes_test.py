@@ -19,6 +19,7 @@ import subprocess
 import sys
 import tempfile
 import unittest
+import urllib.error
 import urllib.request
 
 from http_case import DOCS, HttpCase, code_blocks, key_in, main, programs, wait_until
@@ -101,9 +102,19 @@ class Access(unittest.TestCase):
         opener.addheaders = [("Authorization", "Basic " + base64.b64encode(f"{user}:{key}".encode()).decode())]
         targets = re.findall(r"'([\d.:]+)'", recipe)
         self.assertEqual(len(targets), 3)
+
+        def metrics(target):
+            try:
+                with opener.open(f"{scheme}://{target}/metrics", timeout=60) as reply:
+                    return reply.read()
+            except urllib.error.HTTPError as error:
+                # A node that has just joined cannot check a login until it knows the metadata group's leader.
+                if error.code != 503:
+                    raise
+                return None
+
         for target in targets:
-            with opener.open(f"{scheme}://{target}/metrics", timeout=60) as reply:
-                self.assertIn(b"\nlignum_certificate_valid 1", reply.read())
+            self.assertIn(b"\nlignum_certificate_valid 1", wait_until(lambda: metrics(target), f"metrics of {target}"))
 
     def test_recipes_work_after_the_five_commands(self):
         if IN_NAMESPACE not in os.environ:
