@@ -163,7 +163,8 @@ void RpcSession::greet(const wire::HelloRequest& hello, std::uint64_t id) {
     context_.login = std::make_shared<const Login>(
         Login{.user = hello.login().user(), .key = hash_key(hello.login().key())});
   }
-  if (!context_.login && !context_.has_token && !context_.acts_for_others) {
+  const bool internal = context_.acts_for_others || context_.client == kInternalClientName;
+  if (!context_.login && !context_.has_token && !internal) {
     without_login_ = shared_.without_login;
     ++*without_login_;
   }

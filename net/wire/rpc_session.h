@@ -31,6 +31,9 @@
 
 namespace lignum::net {
 
+// The name of a node's internal client, which has no credentials while the cluster has no users.
+inline constexpr const char* kInternalClientName = "logd";
+
 // A queue of items that other threads post to one connection, until its reactor collects them.
 //
 // Shared by the connection and its outstanding requests, so the request limit bounds its size.
@@ -189,8 +192,8 @@ class RpcSession final : public Session {
     RequestHandler& handler;
     // The number of requests received by all sessions.
     std::atomic<std::uint64_t> requests{0};
-    // Number of open sessions whose clients presented neither credentials nor the cluster token.
-    // Shared with those sessions, because some are destroyed after this object.
+    // Number of open sessions whose clients presented neither credentials nor the cluster token,
+    // except internal clients. Shared with those sessions, because some outlive this object.
     const std::shared_ptr<std::atomic<std::uint32_t>> without_login =
         std::make_shared<std::atomic<std::uint32_t>>(0);
   };

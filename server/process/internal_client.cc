@@ -7,6 +7,7 @@
 
 #include "net/client/asio_client.h"
 #include "net/client/client.h"
+#include "net/wire/rpc_session.h"
 #include "raft/base/check.h"
 #include "raft/base/mutex.h"
 #include "server/access/caller.h"
@@ -21,7 +22,7 @@ ClientOptions InternalClients::options() const {
           .token = token,
           // Remotely reachable nodes refuse such a client unless they run with --insecure.
           .insecure = token.empty(),
-          .name = "logd",
+          .name = net::kInternalClientName,
           .connect_later = true};
 }
 
