@@ -227,8 +227,8 @@ struct Setting {
   std::string_view help;
 };
 
+// NOLINTBEGIN(modernize-use-designated-initializers): a table.
 const std::vector<Setting>& settings_table() {
-  // NOLINTBEGIN(modernize-use-designated-initializers): a table.
   static const std::vector<Setting> kSettings = {
       {"listen", text(&Options::listen, check_address),
        "address to listen on (HOST:PORT; port 0 picks a free port)"},
@@ -298,9 +298,9 @@ const std::vector<Setting>& settings_table() {
       {"limits.query_time", value(&Options::query_time, parse_query_time, exact_period),
        "timeout for non-streaming HTTP queries, such as counts and LogQL"},
   };
-  // NOLINTEND(modernize-use-designated-initializers)
   return kSettings;
 }
+// NOLINTEND(modernize-use-designated-initializers)
 
 const Setting* find_setting(std::string_view name) {
   const auto found = std::ranges::find(settings_table(), name, &Setting::name);

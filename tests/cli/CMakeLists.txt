@@ -1,7 +1,6 @@
 lignum_test(cli_tests
   SOURCES
     command_line_test.cc
-    commands/cluster_test.cc
     commands/shard_comparison_test.cc
     config/cluster_access_test.cc
     config/contexts_test.cc
@@ -22,6 +21,7 @@ lignum_test(cli_command_tests
     bench/bench_test.cc
     commands/append_test.cc
     commands/bench_test.cc
+    commands/cluster_test.cc
     commands/cluster_verify_test.cc
     commands/completion_test.cc
     commands/consumers_test.cc

@@ -36,10 +36,16 @@ const Names kClientAdapters = {"net/client/asio_client.",
                                "storage/io/sleep.",
                                "storage/object/directory_store.",
                                "storage/object/s3_store."};
-const Names kServerAdapters = {
-    "server/app/app.",   "server/app/startup.",    "server/backup/backup_schedule.",
-    "server/http/",      "server/main.",           "server/peer/peer_transport.",
-    "server/peer/join.", "server/peer/peer_link.", "server/process/"};
+const Names kServerAdapters = {"server/app/app.",
+                               "server/app/peer_discovery.",
+                               "server/app/startup.",
+                               "server/backup/backup_schedule.",
+                               "server/http/",
+                               "server/main.",
+                               "server/peer/peer_transport.",
+                               "server/peer/join.",
+                               "server/peer/peer_link.",
+                               "server/process/"};
 const Names kTools = {"cli/", "jepsen/live/", "jepsen/seed_runner.", "tests/"};
 
 Names operator+(Names left, const Names& right) {
