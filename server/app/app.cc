@@ -248,20 +248,20 @@ Result<void> App::Impl::start(const std::function<bool()>& stopping) {
 Result<Joined> App::Impl::find_own_cluster(const std::function<bool()>& stopping) {
   const Options& options = settings_.options;
   token_file_ = std::make_unique<TokenFile>(storage_->root(), options.data);
-  const auto discover = [&]() -> Result<std::optional<Joined>> {
+  const auto prepare = [&]() -> Result<PeerDiscovery> {
     TRY(load_keys());
     open_startup_http();
     net::RpcServerOptions server = rpc_options(options, *resources_, logging_);
     server.tls = keys_.server();
     server.session.hello = hello_of({}, server.session.limits);
     server.requires_login = [] { return true; };
-    return discover_cluster(storage_->root(), {.options = options,
-                                               .token = token_file_->token(),
-                                               .server = std::move(server),
-                                               .stopping = stopping,
-                                               .logging = logging_});
+    return PeerDiscovery{.options = options,
+                         .token = token_file_->token(),
+                         .server = std::move(server),
+                         .stopping = stopping,
+                         .logging = logging_};
   };
-  TRY_ASSIGN(joined, find_cluster(storage_->root(), options, *token_file_, logging_, discover));
+  TRY_ASSIGN(joined, find_cluster(storage_->root(), options, *token_file_, logging_, prepare));
   TRY(load_keys());
   return joined;
 }

@@ -9,7 +9,6 @@
 #include <map>
 #include <optional>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -28,8 +27,10 @@
 #include "server/app/startup.h"
 #include "server/base/env.h"
 #include "server/group/host/cluster_bootstrap.h"
+#include "server/peer/address_book.h"
 #include "server/peer/join.h"
 #include "server/process/credentials.h"
+#include "server/process/logging.h"
 #include "server/service/call.h"
 #include "server/settings/options.h"
 #include "storage/io/file.h"
@@ -49,7 +50,7 @@ constexpr std::chrono::seconds kWaitReportInterval{10};
 
 using PeerAnswer = Result<wire::BootstrapStatus>;
 
-// Serves the status of a node without a cluster to its peers.
+// Serves the status of a node that has not started to its peers.
 class BootstrapHandler final : public net::RequestHandler {
  public:
   void set_status(wire::BootstrapStatus status) EXCLUDES(mutex_) {
@@ -76,8 +77,7 @@ class BootstrapHandler final : public net::RequestHandler {
 
  private:
   static wire::Response refusal() {
-    return failure(Error(Errc::kUnavailable,
-                         "this node has no data yet and is waiting for its peers; see its log"))
+    return failure(Error(Errc::kUnavailable, "this node is waiting for its peers; see its log"))
         .response;
   }
 
@@ -142,10 +142,53 @@ std::vector<PeerAnswer> ask_peers(const std::vector<std::string>& peers, const s
   return answers;
 }
 
+std::vector<std::string> other_peers(const Options& options) {
+  std::vector<std::string> others = peer_addresses(options);
+  std::erase(others, advertised_address(options));
+  return others;
+}
+
+std::string bytes_of(const storage::ClusterId& cluster) {
+  return {reinterpret_cast<const char*>(cluster.bytes.data()), cluster.bytes.size()};
+}
+
+Result<void> check_majority(const Options& options, const storage::ClusterId& cluster,
+                            const std::vector<PeerAnswer>& answers) {
+  const std::string own = bytes_of(cluster);
+  std::map<std::string, std::size_t> members;
+  for (const PeerAnswer& answer : answers) {
+    if (!answer || answer->state() != wire::BootstrapStatus::MEMBER) continue;
+    const std::string& id = answer->cluster_id();
+    if (id == own || net::replaces(own, id) || 2 * ++members[id] <= answers.size() + 1) continue;
+    return fail(Errc::kInvalidArgument,
+                fmt::format("{} belongs to cluster {}, but the peers belong to cluster {}; nothing "
+                            "was changed. Use this node's own volume, or an empty one",
+                            options.data, cluster.text(), encode_hex(id)));
+  }
+  return {};
+}
+
+// Logs why the node is waiting, at intervals.
+class WaitReporter {
+ public:
+  explicit WaitReporter(Logging& logging) : logging_(logging) {}
+
+  void report(const std::string& reason) {
+    if (std::chrono::steady_clock::now() < report_at_) return;
+    logging_.write(Severity::kWarn, "waiting for peers: " + reason);
+    report_at_ = std::chrono::steady_clock::now() + kWaitReportInterval;
+  }
+
+ private:
+  Logging& logging_;
+  // Peers that start together should not warn about each other.
+  std::chrono::steady_clock::time_point report_at_ =
+      std::chrono::steady_clock::now() + std::chrono::seconds(2);
+};
+
 }  // namespace
 
 Result<std::optional<Joined>> discover_cluster(storage::Directory& root, const PeerDiscovery& how) {
-  using Clock = std::chrono::steady_clock;
   using Kind = ClusterBootstrap::Step::Kind;
   const std::string self = advertised_address(how.options);
   ClusterBootstrap bootstrap(peer_addresses(how.options), self);
@@ -156,8 +199,7 @@ Result<std::optional<Joined>> discover_cluster(storage::Directory& root, const P
   how.logging.write(Severity::kInfo,
                     fmt::format("the data directory is empty; looking for a cluster among {}",
                                 how.options.peers));
-  // Peers that start together should not warn about each other.
-  Clock::time_point report_at = Clock::now() + std::chrono::seconds(2);
+  WaitReporter reporter(how.logging);
   while (!how.stopping()) {
     auto step = bootstrap.decide(ask_peers(bootstrap.others(), how.token, kRoundTimeout));
     handler.set_status(bootstrap.status());
@@ -179,15 +221,14 @@ Result<std::optional<Joined>> discover_cluster(storage::Directory& root, const P
       if (!joined.error().may_retry() && !joined.error().outcome_unknown()) {
         return std::unexpected(joined.error());
       }
-      step.reason =
-          fmt::format("cannot join through {}: {}", step.address, joined.error().message());
+      step.reason = fmt::format(
+          "cannot join through {} ({}). If this persists, its cluster has no quorum; "
+          "see docs/operating/cluster.md",
+          step.address, joined.error().message());
       bootstrap.on_join_failed();
       handler.set_status(bootstrap.status());
     }
-    if (Clock::now() >= report_at) {
-      how.logging.write(Severity::kWarn, "waiting for peers: " + step.reason);
-      report_at = Clock::now() + kWaitReportInterval;
-    }
+    reporter.report(step.reason);
     interruptible_sleep(kRoundPause);
   }
   return fail(Errc::kCancelled, "stopped while waiting for peers");
@@ -197,22 +238,40 @@ Result<void> check_cluster_of_peers(const Options& options, const storage::Clust
   // The token in the data directory would be that of the wrong cluster.
   const auto token = read_token(options.token_file);
   if (!token) return {};
-  const std::string_view own(reinterpret_cast<const char*>(cluster.bytes.data()),
-                             cluster.bytes.size());
-  std::vector<std::string> others = peer_addresses(options);
-  const std::size_t peers = others.size();
-  std::erase(others, advertised_address(options));
-  std::map<std::string, std::size_t> members;
-  for (const PeerAnswer& answer : ask_peers(others, *token, kCheckTimeout)) {
-    if (!answer || answer->state() != wire::BootstrapStatus::MEMBER) continue;
-    const std::string& id = answer->cluster_id();
-    if (id == own || net::replaces(own, id) || 2 * ++members[id] <= peers) continue;
-    return fail(Errc::kInvalidArgument,
-                fmt::format("{} belongs to cluster {}, but the peers belong to cluster {}; nothing "
-                            "was changed. Use this node's own volume, or an empty one",
-                            options.data, cluster.text(), encode_hex(id)));
+  return check_majority(options, cluster, ask_peers(other_peers(options), *token, kCheckTimeout));
+}
+
+bool knows_most_peers(storage::Directory& root, const Options& options) {
+  const std::size_t peers = peer_addresses(options).size();
+  std::vector<std::string> unknown = other_peers(options);
+  for (const auto& [node, address] : AddressFile(root).load().value_or(NodeAddresses())) {
+    std::erase(unknown, address);
   }
-  return {};
+  return 2 * unknown.size() < peers;
+}
+
+Result<void> wait_for_confirmation(const storage::ClusterId& cluster, const PeerDiscovery& how) {
+  // Empty peers do not join a node that is STARTING.
+  wire::BootstrapStatus status;
+  status.set_cluster_id(bytes_of(cluster));
+  BootstrapHandler handler;
+  handler.set_status(status);
+  BootstrapServer server(how.server, handler);
+  TRY(server.start());
+  const std::vector<std::string> others = other_peers(how.options);
+  WaitReporter reporter(how.logging);
+  while (!how.stopping()) {
+    const std::vector<PeerAnswer> answers = ask_peers(others, how.token, kRoundTimeout);
+    TRY(check_majority(how.options, cluster, answers));
+    const std::string reason = unconfirmed_peers(status.cluster_id(), others, answers);
+    if (reason.empty()) return {};
+    reporter.report(
+        fmt::format("most of them are not members of the cluster in {} ({}). Start them, correct "
+                    "--peers, or check that this is the right data directory",
+                    how.options.data, reason));
+    interruptible_sleep(kRoundPause);
+  }
+  return fail(Errc::kCancelled, "stopped while waiting for peers");
 }
 
 }  // namespace lignum::server

@@ -40,4 +40,12 @@ struct PeerDiscovery {
 [[nodiscard]] Result<void> check_cluster_of_peers(const Options& options,
                                                   const storage::ClusterId& cluster);
 
+// True if the data directory `root` has recorded most of the peers as members of its cluster.
+[[nodiscard]] bool knows_most_peers(storage::Directory& root, const Options& options);
+
+// Waits, without a time limit, until the peers have confirmed that `cluster` may be theirs (see
+// unconfirmed_peers()). Fails like check_cluster_of_peers(), or with kCancelled.
+[[nodiscard]] Result<void> wait_for_confirmation(const storage::ClusterId& cluster,
+                                                 const PeerDiscovery& how);
+
 }  // namespace lignum::server

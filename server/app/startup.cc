@@ -192,6 +192,10 @@ Error explain_permission(const Error& why, const std::string& path) {
   if (why.code() != Errc::kPermissionDenied || !names(why.message(), path)) return why;
   std::error_code ignored;
   std::string next = "choose another one with --data";
+  if (why.message().contains("Read-only file system")) {
+    return {why.code(),
+            fmt::format("{}. Mount the data directory read-write, or {}", why.message(), next)};
+  }
   if (why.message().contains("Permission denied")) {
     const std::string command =
         std::filesystem::exists(path, ignored) ? "chown -R" : "install -d -o";
@@ -248,6 +252,27 @@ Result<std::string> read_member_token(const Joined& joined, const Options& optio
                           options.join, joined.token_file));
 }
 
+// Keeps a node from serving a data directory of a cluster that is not the one of its peers.
+Result<void> check_peers_of_member(storage::Directory& root, const Options& options,
+                                   const TokenFile& token, const PrepareDiscovery& prepare) {
+  // GroupHost::open() reports a damaged identity, and the caller a missing token.
+  const auto read = storage::read_identity(root).value_or(std::nullopt);
+  if (!read || token.token().empty()) return {};
+  const storage::ClusterId& cluster = read->identity.cluster;
+  TRY(check_cluster_of_peers(options, cluster));
+  if (knows_most_peers(root, options)) return {};
+  if (token.given_differs()) {
+    return fail(
+        Errc::kInvalidArgument,
+        fmt::format("{} belongs to cluster {}, which does not include most of the peers and "
+                    "whose token differs from {}; nothing was changed. Use this node's own "
+                    "volume, or an empty one. To grow that cluster, give all nodes its token",
+                    options.data, cluster.text(), options.token_file));
+  }
+  TRY_ASSIGN(how, prepare());
+  return wait_for_confirmation(cluster, how);
+}
+
 }  // namespace
 
 std::uint64_t generate_number() {
@@ -269,23 +294,19 @@ std::string generate_user_key() {
 }
 
 Result<Joined> find_cluster(storage::Directory& root, const Options& options, TokenFile& token,
-                            Logging& logging, const DiscoverCluster& discover) {
+                            Logging& logging, const PrepareDiscovery& prepare) {
   TRY(check_not_restoring(root));
   TRY(token.load(options.token_file));
-  if (token.given_differs()) {
-    logging.write(Severity::kWarn,
-                  fmt::format("ignoring {}: it differs from the file 'token' in the data "
-                              "directory; to rotate the token, replace both",
-                              options.token_file));
-  }
   TRY_ASSIGN(exists, root.exists(storage::kIdentityFileName));
   Joined joined{.bootstrap = generate_identity(options.groups), .addresses = {}};
   joined.bootstrap.founders = peer_addresses(options);
   if (exists) {
-    if (!options.peers.empty()) {
-      // GroupHost::open() reports a damaged identity.
-      const auto read = storage::read_identity(root).value_or(std::nullopt);
-      if (read) TRY(check_cluster_of_peers(options, read->identity.cluster));
+    if (!options.peers.empty()) TRY(check_peers_of_member(root, options, token, prepare));
+    if (token.given_differs()) {
+      logging.write(Severity::kWarn,
+                    fmt::format("ignoring {}: it differs from the file 'token' in the data "
+                                "directory; to rotate the token, replace both",
+                                options.token_file));
     }
     if (!options.join.empty()) {
       logging.write(Severity::kInfo, fmt::format("the data directory already belongs to a cluster; "
@@ -298,10 +319,13 @@ Result<Joined> find_cluster(storage::Directory& root, const Options& options, To
                             "If there is no copy, rotate the token (docs/operating/access.md)",
                             options.data, storage::kTokenFileName));
   }
+  // Joining would remove this directory's node from the cluster.
+  TRY(check_identity_not_lost(root));
   if (!options.peers.empty()) {
     // A directory that cannot be written must fail before the peers rely on this node.
     TRY(token.store(token.token()));
-    TRY_ASSIGN(found, discover());
+    TRY_ASSIGN(how, prepare());
+    TRY_ASSIGN(found, discover_cluster(root, how));
     return std::move(found).value_or(joined);
   }
   if (options.join.empty()) {

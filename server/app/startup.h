@@ -22,6 +22,7 @@
 #include "raft/base/time.h"
 #include "raft/options.h"
 #include "server/access/access_table.h"
+#include "server/app/peer_discovery.h"
 #include "server/group/host/group_files.h"
 #include "server/group/meta/meta_group.h"
 #include "server/peer/join.h"
@@ -88,13 +89,13 @@ class NodeStorage {
 [[nodiscard]] std::string generate_user_key();
 
 // Determines the cluster of a new data directory: a new one, the one named by --join (join.h), or
-// with --peers the result of `discover` (peer_discovery.h). The call blocks until the node has
-// joined. `token` then holds that cluster's token, if it has one yet. An existing data directory
-// keeps its cluster.
-using DiscoverCluster = std::function<Result<std::optional<Joined>>()>;
+// with --peers the one found with the arguments that `prepare` returns (peer_discovery.h). The call
+// blocks until the node has joined. `token` then holds that cluster's token, if it has one yet. An
+// existing data directory keeps its cluster, but may have to wait for its peers.
+using PrepareDiscovery = std::function<Result<PeerDiscovery>()>;
 [[nodiscard]] Result<Joined> find_cluster(storage::Directory& root, const Options& options,
                                           TokenFile& token, Logging& logging,
-                                          const DiscoverCluster& discover);
+                                          const PrepareDiscovery& prepare);
 
 // Raises the format version in `identity` once all nodes support the newest commands, because an
 // older build must not open logs that may contain them. `table` may be null. Returns false if the

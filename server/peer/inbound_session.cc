@@ -61,10 +61,11 @@ Result<net::NodeRoute> check_peer_hello(const wire::Request& request,
   const std::string_view cluster(reinterpret_cast<const char*>(self.cluster.bytes.data()),
                                  self.cluster.bytes.size());
   if (net::replaces(cluster, node.cluster_id())) {
-    return fail(Errc::kCorrupt,
-                fmt::format("node {} belongs to a cluster that was replaced by a restore. Move its "
-                            "data directory away, and start it with an empty one and --join",
-                            node.node()));
+    return fail(
+        Errc::kCorrupt,
+        fmt::format("node {} belongs to a cluster that was replaced by a restore. Move its "
+                    "data directory away, and start it with an empty one and --peers or --join",
+                    node.node()));
   }
   if (node.cluster_id() != cluster) {
     return fail(Errc::kPermissionDenied,
@@ -86,7 +87,8 @@ Result<net::NodeRoute> check_peer_hello(const wire::Request& request,
           Errc::kCorrupt,
           fmt::format(
               "the data directory of node {} is an old copy that lacks its latest votes and "
-              "records. Move it away, and start the node with an empty directory and --join",
+              "records. Move it away, and start the node with an empty directory and --peers or "
+              "--join",
               node.node()));
     }
     if (known->address.empty()) TRY(check_joining_node(members, greeted.command_version));

@@ -65,7 +65,7 @@ Result<wire::Response> request_once(const JoinOptions& how, wire::Request reques
   net::AsioClient client({.endpoints = {how.endpoint},
                           .token = how.token,
                           .insecure = how.insecure,
-                          .name = "logd that joins",
+                          .name = "logd join",
                           .connect_timeout = kConnectWithin,
                           .request_timeout = kReplyTimeout});
   TRY(client.start());

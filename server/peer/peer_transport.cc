@@ -116,7 +116,8 @@ PeerTransport::PeerTransport(const Deps& deps)
         Errc::kCorrupt,
         fmt::format("another cluster expects its node {} at this address, but this node has just "
                     "created a new cluster. If it has lost its data, empty the data directory and "
-                    "start it with --join HOST:PORT; otherwise use another port",
+                    "start it with --join HOST:PORT, or with all nodes in --peers; otherwise use "
+                    "another port",
                     expected.value())));
   };
   inbound_->report = [this](const std::string& refusal) {
@@ -258,10 +259,11 @@ void PeerTransport::report_silence() {
     candidates += fmt::format("{}node {} at {}", candidates.empty() ? "" : ", ", node.value(),
                               address_table_.find(node).value_or("an unknown address"));
   }
-  report_(
-      fmt::format("no other node of the cluster is reachable ({}). Start them; if their addresses "
-                  "have changed, restart this node with --join and one of the new addresses",
-                  candidates));
+  report_(fmt::format(
+      "no other node of the cluster is reachable ({}). Start them, or check their logs; if their "
+      "addresses "
+      "have changed, restart this node with --join and one of the new addresses, or update --peers",
+      candidates));
 }
 
 void PeerTransport::store_addresses() {

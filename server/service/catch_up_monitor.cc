@@ -151,7 +151,10 @@ std::string CatchUpCheck::pending_group(const net::RoutingTable& table, GroupId 
     const std::uint64_t applied = own->second->applied();
     if (applied < target) return fmt::format("has applied {} of {} entries", applied, target);
   }
-  if (!fully_placed) return {};
+  if (!fully_placed) {
+    // Without --peers, or with a shorter list, the cluster is not meant to tolerate a failure.
+    return peers_.size() < kReplicasPerGroup ? "" : "has fewer than three voters";
+  }
   // Every voter must know the new configuration, because any of them may have to elect a leader.
   for (const auto& [node, status] : replicas) {
     if (!lists_voter(*leader, node)) continue;

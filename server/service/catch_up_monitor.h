@@ -31,7 +31,8 @@ namespace lignum::server {
 //   - it is a member of a cluster that has formed, and that contains most of its peers (--peers);
 //   - it hosts every replica assigned to it, and votes wherever it is meant to;
 //   - each of these has applied the commit index that its leader first reported after the start;
-//   - no group lacks a replica that this node could hold, or has a voter that has left the cluster.
+//   - no group lacks a replica that this node could hold, or has a voter that has left the cluster;
+//   - with three or more peers, every group has three voters.
 //
 // Performs no I/O; not thread-safe.
 class CatchUpCheck {

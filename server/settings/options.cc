@@ -452,7 +452,14 @@ Result<void> validate(const Settings& settings) {
     return reject(options.tls_key.empty() ? "tls.certificate" : "tls.key",
                   "a certificate needs its key; set tls.certificate and tls.key");
   }
-  if (options.peers.empty()) return {};
+  if (options.peers.empty()) {
+    // An unset variable in a template would create a cluster on every node.
+    const auto source = settings.sources.find("peers");
+    const bool given = source != settings.sources.end() &&
+                       (source->second == "--peers" || source->second == "LOGD_PEERS");
+    if (!given) return {};
+    return reject("peers", "the list is empty; list all nodes, or omit it for a single node");
+  }
   if (!options.join.empty()) return reject("peers", "cannot be combined with --join; remove one");
   if (options.token_file.empty()) {
     return reject("peers",

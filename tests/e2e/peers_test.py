@@ -152,6 +152,41 @@ class Peers(NodeCase):
         self.assertEqual(self.processes[2].wait(timeout=60), 2)
         self.assertIn("but the peers belong to cluster", self.log(2))
 
+    def start_alone(self, number, token=None):
+        """Leaves a single-node cluster with a record in the data directory."""
+        self.start(number, peers=[self.peers[number]], token=token)
+        self.wait_ready(number)
+        self.assertEqual(self.client("append", "app", "--create", numbers=[number], stdin="alone\n").returncode, 0)
+        self.stop(number)
+
+    def test_single_node_serves_no_client_until_all_new_peers_are_empty(self):
+        self.start_alone(0)
+        self.start(0)
+        self.start(1)
+        self.wait_for_log(0, "most of them are not members of the cluster")
+        refused = self.client("append", "app", numbers=[0], stdin="new\n", timeout="1s")
+        self.assertIn("waiting for its peers", refused.stderr)
+        self.assertFalse((self.directory / "data1/identity").exists())
+        self.start(2)
+        self.wait_ready(0, 1, 2)
+        self.assertEqual(self.client("read", "app", "-o", "raw").stdout, "alone\n")
+
+    def test_single_node_with_another_token_is_refused_while_the_peers_are_down(self):
+        self.start_alone(0)
+        self.start(0, token=self.new_token("other"))
+        self.assertEqual(self.processes[0].wait(timeout=60), 2)
+        self.assertIn("does not include most of the peers", self.log(0))
+
+    def test_directory_that_lost_its_identity_does_not_replace_its_node(self):
+        self.start_cluster()
+        self.stop(0)
+        (self.directory / "data0/identity").rename(self.directory / "identity")
+        self.start(0)
+        self.assertNotEqual(self.processes[0].wait(timeout=60), 0)
+        (self.directory / "identity").rename(self.directory / "data0/identity")
+        self.start(0)
+        self.wait_ready(0)
+
     def test_invalid_settings_are_rejected(self):
         for flags, message in [
             (["--peers", "a:1,b:1", "--token-file", "t"], "does not contain this node's address"),
@@ -159,6 +194,7 @@ class Peers(NodeCase):
             (["--peers", "a:1", "--join", "b:1"], "cannot be combined with --join"),
             (["--peers", "a:1,b:1,a:1"], "'a:1' is repeated"),
             (["--peers", "a:1,,b:1"], "'' is not an address"),
+            (["--peers", ""], "the list is empty"),
             (["--peers", "a:0"], "needs a fixed port"),
         ]:
             done = subprocess.run([self.programs / "logd", "--data", self.directory / "data", *flags],

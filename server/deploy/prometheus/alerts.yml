@@ -19,7 +19,7 @@ groups:
         annotations:
           summary: >-
             {{ $labels.instance }} is down. Restart it; if its disk is gone, start it with an
-            empty directory and --join.
+            empty directory and --peers or --join.
           page: docs/operating/cluster.md#a-node-is-lost
 
       # While any node is up, LignumGroupWithoutLeader is more precise. Otherwise this fires if the

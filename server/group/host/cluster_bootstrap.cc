@@ -8,15 +8,26 @@
 #include <map>
 #include <span>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
 #include "net/proto/cluster.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/wire/cluster_lineage.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 
 namespace lignum::server {
+
+namespace {
+
+std::string failure_of_peer(const std::string& peer, const Error& error) {
+  const std::string& why = error.message();
+  return why.contains(peer) ? why : fmt::format("{}: {}", peer, why);
+}
+
+}  // namespace
 
 ClusterBootstrap::ClusterBootstrap(std::vector<std::string> peers, std::string self)
     : peers_(std::move(peers)), self_(std::move(self)), others_(peers_) {
@@ -78,10 +89,7 @@ std::vector<std::string> ClusterBootstrap::join_candidates(
 
 std::string ClusterBootstrap::obstacle(const std::string& peer,
                                        const Result<wire::BootstrapStatus>& answer) const {
-  if (!answer) {
-    const std::string& why = answer.error().message();
-    return why.contains(peer) ? why : fmt::format("{}: {}", peer, why);
-  }
+  if (!answer) return failure_of_peer(peer, answer.error());
   if (answer->state() == wire::BootstrapStatus::MEMBER) {
     return fmt::format("{} is not in the same cluster as other peers (check its data directory)",
                        peer);
@@ -98,6 +106,27 @@ std::string ClusterBootstrap::obstacle(const std::string& peer,
                        answer->address());
   }
   return {};
+}
+
+std::string unconfirmed_peers(std::string_view cluster_id, std::span<const std::string> others,
+                              std::span<const Result<wire::BootstrapStatus>> answers) {
+  CHECK(answers.size() == others.size());
+  std::size_t members = 1;
+  std::vector<std::string> obstacles;
+  for (std::size_t i = 0; i < others.size(); ++i) {
+    if (!answers[i]) {
+      obstacles.push_back(failure_of_peer(others[i], answers[i].error()));
+      continue;
+    }
+    const std::string& id = answers[i]->cluster_id();
+    if (id == cluster_id) {
+      ++members;
+    } else if (!id.empty() && !net::replaces(cluster_id, id)) {
+      obstacles.push_back(fmt::format("{} belongs to another cluster", others[i]));
+    }
+  }
+  if (2 * members > others.size() + 1) return {};
+  return fmt::format("{}", fmt::join(obstacles, "; "));
 }
 
 wire::BootstrapStatus bootstrap_status(const net::RoutingTable& table,

@@ -16,6 +16,7 @@
 #include <cstdint>
 #include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "net/proto/cluster.pb.h"
@@ -62,6 +63,13 @@ class ClusterBootstrap {
   bool joining_ = false;
   std::size_t join_attempts_ = 0;
 };
+
+// A node with data that does not know most of its peers may have another cluster's volume. Returns
+// why it must not start yet, or an empty string once most peers are in its cluster, or all of them
+// have answered and none is in another. `answers` has one element for each of `others`.
+[[nodiscard]] std::string unconfirmed_peers(std::string_view cluster_id,
+                                            std::span<const std::string> others,
+                                            std::span<const Result<wire::BootstrapStatus>> answers);
 
 // Returns the answer of a node that has a data directory. `cluster_id` has 16 bytes.
 [[nodiscard]] wire::BootstrapStatus bootstrap_status(const net::RoutingTable& table,

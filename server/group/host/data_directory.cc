@@ -72,17 +72,7 @@ Result<void> make_directory(storage::Directory& root, const BootstrapOptions& op
                             const MakeLog& make_log) {
   TRY_ASSIGN(started, root.exists(kBootstrapFileName));
   if (!started) {
-    for (const std::string_view name :
-         {std::string_view(storage::kHardStateFileName), std::string_view(kGroupsDirectoryName),
-          std::string_view(kSnapshotFilesDirectoryName)}) {
-      TRY_ASSIGN(exists, root.exists(name));
-      if (!exists) continue;
-      return fail(Errc::kCorrupt,
-                  fmt::format("{}: '{}' exists but the file '{}' is missing, so this data "
-                              "directory has lost its identity. Nothing was changed; restore the "
-                              "file from a copy, or choose another directory",
-                              root.path(), name, storage::kIdentityFileName));
-    }
+    TRY(check_identity_not_lost(root));
     TRY_ASSIGN(marker, root.open(kBootstrapFileName, storage::OpenMode::kCreate));
     TRY(marker->sync());
     TRY(root.sync());
@@ -132,6 +122,23 @@ Result<std::vector<storage::LocalReplica>> list_replicas(storage::Directory& roo
 }
 
 }  // namespace
+
+Result<void> check_identity_not_lost(const storage::Directory& root) {
+  TRY_ASSIGN(started, root.exists(kBootstrapFileName));
+  if (started) return {};
+  for (const std::string_view name :
+       {std::string_view(storage::kHardStateFileName), std::string_view(kGroupsDirectoryName),
+        std::string_view(kSnapshotFilesDirectoryName)}) {
+    TRY_ASSIGN(exists, root.exists(name));
+    if (!exists) continue;
+    return fail(Errc::kCorrupt,
+                fmt::format("{}: '{}' exists but the file '{}' is missing, so this data "
+                            "directory has lost its identity. Nothing was changed; restore the "
+                            "file from a copy, or choose another directory",
+                            root.path(), name, storage::kIdentityFileName));
+  }
+  return {};
+}
 
 Result<void> check_not_restoring(const storage::Directory& root) {
   TRY_ASSIGN(restoring, root.exists(storage::kRestoringFileName));

@@ -91,6 +91,10 @@ using MakeLog =
 // kCorrupt if a restore was interrupted in this directory. The message says what to do.
 [[nodiscard]] Result<void> check_not_restoring(const storage::Directory& root);
 
+// For a directory without the file `identity`: kCorrupt if it has other files of a node, unless its
+// creation was interrupted.
+[[nodiscard]] Result<void> check_identity_not_lost(const storage::Directory& root);
+
 // Opens the directory, or creates it if it is new. kCorrupt if the identity, the hard state or
 // groups are missing; the message says what is missing and that nothing was changed.
 Result<OpenDirectory> open_data_directory(storage::Directory& root, const BootstrapOptions& options,

@@ -634,7 +634,7 @@ void MetaGroup::report_unavailable(const Now& now) {
   if (removed && !std::exchange(reported_removed_, true)) {
     env_.report(Severity::kWarn,
                 "this node was removed from the cluster; stop it, or start it with an empty data "
-                "directory and --join");
+                "directory and --peers or --join");
   }
   if (replica_.core().leader() || replica_.halted()) {
     leaderless_since_.reset();
@@ -710,7 +710,7 @@ void MetaGroup::drain_node(const DrainNodeRequest& request, Reply<std::vector<Re
     return reply(refuse(Errc::kInvalidArgument,
                         fmt::format("node {0} cannot be drained: its replicas need three other "
                                     "nodes that are not drained. Start another node first, with "
-                                    "'logd --join HOST:PORT'; to shrink a cluster of three, stop "
+                                    "--peers or --join; to shrink a cluster of three, stop "
                                     "the node and run 'logctl node remove {0}'",
                                     request.node.value())));
   }

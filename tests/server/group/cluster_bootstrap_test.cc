@@ -63,6 +63,19 @@ TEST(ClusterBootstrap, WaitsForAPeerThatIsNotKnownToBeEmpty) {
               HasSubstr("--peers c:1,a:1,b:1"));
 }
 
+TEST(ClusterBootstrap, NodeWithDataNeedsMostPeersInItsClusterOrAnswersFromAll) {
+  const std::string own(16, 'x');
+  const std::string other(16, 'y');
+  const auto waits_for = [&own](const PeerAnswers& answers) {
+    return unconfirmed_peers(own, std::vector<std::string>{"b:1", "c:1"}, answers);
+  };
+  const auto down = fail(Errc::kUnavailable, "connection refused");
+  EXPECT_EQ(waits_for({empty_peer("b:1"), empty_peer("c:1")}), "");
+  EXPECT_EQ(waits_for({member_of(own), down}), "");
+  EXPECT_EQ(waits_for({empty_peer("b:1"), down}), "c:1: connection refused");
+  EXPECT_EQ(waits_for({empty_peer("b:1"), member_of(other)}), "c:1 belongs to another cluster");
+}
+
 TEST(ClusterBootstrap, PrefersAFormedClusterToAFormingOne) {
   EXPECT_EQ(first_peer_decides({forming_with(kPeers), member_of("x")}).address, "c:1");
   EXPECT_EQ(first_peer_decides({forming_with(kPeers), empty_peer("c:1")}).address, "b:1");

@@ -64,6 +64,13 @@ TEST_F(CatchUp, WaitsOnlyForTheFirstReportedCommitIndex) {
   EXPECT_EQ(pending(), "");
 }
 
+TEST_F(CatchUp, TwoVotersSufficeOnlyWithFewerThanThreePeers) {
+  configure({1, 4}, {1, 4});
+  EXPECT_EQ(pending(), "");
+  EXPECT_EQ(CatchUpCheck(NodeId(4), {"n1:1", "n2:1", "n4:1"}).pending(table_, reports_),
+            "group 0 has fewer than three voters");
+}
+
 TEST_F(CatchUp, WaitsUntilEveryVoterKnowsThatThisNodeVotes) {
   data_group_of(1).set_voters(2, 3);
   EXPECT_EQ(pending(), "group 1 has not made this node a voter yet");
