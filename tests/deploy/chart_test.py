@@ -102,6 +102,8 @@ class Templates(unittest.TestCase):
     def test_rejects_invalid_values(self):
         for setting, message in (("replicas=0", "replicas"), ("replica=3", "replica"),
                                  ("persistence.size=20GB", "size"), ("drainedTo=2", "drainedTo=0"),
+                                 ("persistence.size=1Mi", "size"), ("env=null", "env"), ("image.repository=null", "repository"),
+                                 ("agent.stream=k8s-{pod}", "stream"), ("env.LOGD_HTTP=off", "env.LOGD_HTTP cannot be set"),
                                  ("env.LOGD_JOIN=a:1", "env.LOGD_JOIN cannot be set")):
             self.assertIn(message, self.refusal("--set", setting))
 

@@ -2,10 +2,14 @@
 {{- $name := include "lignum.name" . }}
 {{- $replicas := int .Values.replicas }}
 
-{{- range list "LOGD_ADVERTISE" "LOGD_DATA" "LOGD_JOIN" "LOGD_PEERS" "LOGD_TOKEN_FILE" }}
+{{- range list "LOGD_ADVERTISE" "LOGD_DATA" "LOGD_HTTP" "LOGD_JOIN" "LOGD_LISTEN" "LOGD_PEERS" "LOGD_TOKEN_FILE" "POD_NAME" }}
   {{- if hasKey $.Values.env . }}
-    {{- fail (printf "env.%s cannot be set, because the chart configures the cluster's members and volumes; remove it" .) }}
+    {{- fail (printf "env.%s cannot be set, because the chart configures the cluster's members, ports and volumes; remove it" .) }}
   {{- end }}
+{{- end }}
+
+{{- if not (regexMatch "^[a-z][-a-z0-9]*$" $name) }}
+  {{- fail (printf "%q cannot name a Service; choose a release name that starts with a letter and has no dots" $name) }}
 {{- end }}
 
 {{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
