@@ -573,10 +573,10 @@ Result<void> Agent::check_anchors() {
     TRY_ASSIGN(fate, check_anchor(*client, stream, cluster_, anchor));
     if (fate == AnchorStatus::kLost) return resend_lost(*client, stream, anchor);
     if (fate == AnchorStatus::kPresent) continue;
-    session_.terminal.status(
-        fmt::format("stream '{}' was created again, and gets only new lines; to send all lines, "
-                    "stop the agent and remove the file with its positions",
-                    options_.stream));
+    session_.terminal.status(fmt::format(
+        "stream '{}' was created again or renamed, and gets only new lines; to send all lines, "
+        "stop the agent and remove the file with its positions",
+        options_.stream));
     anchors_.clear();
     return {};
   }

@@ -58,6 +58,10 @@ Examples:
   logctl cluster status -o json | jq .can_lose
   sudo logctl --token-file /var/lib/lignum/token cluster certificate > ca.pem)";
 
+constexpr const char* kCreateTokenHelp = R"(
+Writes 32 random bytes as hexadecimal text to a file that only its owner can read. Give every node
+a copy, with 'logd --peers ... --token-file FILE'.)";
+
 struct ClusterStatusOptions {
   ListFormat format = ListFormat::kTable;
   // Refreshes the status until interrupted.
@@ -219,6 +223,9 @@ std::string verdict(const std::vector<NodeView>& nodes, const std::vector<GroupV
   const auto staying =
       std::ranges::count_if(nodes, [](const auto& node) { return !node.member.draining; });
   if (staying > 2) {
+    if (std::ranges::any_of(groups, [](const GroupView& group) { return group.full > 0; })) {
+      return count + ": can lose none while a disk is full";
+    }
     return count + ": can lose none yet; wait until all have copied the records";
   }
   if (staying == 1 && nodes.size() > 1) {
@@ -407,6 +414,11 @@ Action print_cluster_key(ClusterKey what) {
 
 // Keeps an existing token, so that a setup job can run the command before every start.
 Outcome run_create_token(Terminal& terminal, const std::string& path) {
+  if (path == "-") {
+    return fail(Errc::kInvalidArgument, "the token is not printed; specify a file");
+  }
+  // Reading a pipe would block.
+  TRY(require_regular_file(path));
   TRY_ASSIGN(existing, read_text_file(path));
   if (existing.has_value()) {
     if (!net::ClusterKeys::derive(existing.value_or(""))) {
@@ -443,6 +455,7 @@ class ClusterCommand final : public Command {
     cluster->add_subcommand("certificate", "Print the CA certificate, for curl --cacert ca.pem");
     cluster->add_subcommand("key", "Print the public key used in connection strings");
     cluster->add_subcommand("create-token", "Write the token for a new cluster to a file")
+        ->footer(kCreateTokenHelp)
         ->add_option("FILE", token_path_, "The file; an existing token is kept")
         ->required();
   }

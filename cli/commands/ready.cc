@@ -38,7 +38,8 @@ Requests /readyz, or /livez, from the HTTP port of one node and prints the reply
 0 if the status is 200. It is 1 for any other status, and if the node does not reply.
 
 Without http:// or https://, ready tries HTTPS, and then plain HTTP if the node does not speak TLS.
-It does not verify the node's certificate, sends no credentials, and uses no proxy or context.
+It does not verify the node's certificate, sends no credentials, and uses no proxy, context or
+LOGCTL_ENDPOINTS.
 
 Examples:
   logctl ready                          # the health check of a container
@@ -154,6 +155,11 @@ ProbeReply probe_node(const std::vector<std::string>& urls, std::chrono::millise
 }
 
 std::string probe_failure(const ProbeReply& reply) {
+  // libcurl reports a reply that is not HTTP as HTTP/0.9.
+  if (reply.code == CURLE_UNSUPPORTED_PROTOCOL) {
+    return fmt::format("{} does not speak HTTP; use the node's HTTP port, by default {}", reply.url,
+                       kProbePort);
+  }
   if (reply.code != CURLE_OK) return fmt::format("no reply from {}: {}", reply.url, reply.text);
   return fmt::format("{} returned status {}{}{}", reply.url, reply.status,
                      reply.text.empty() ? "" : ": ", reply.text);
@@ -176,7 +182,8 @@ Outcome run_ready(Runtime& runtime, const ReadyOptions& options) {
       runtime.terminal.data(reply.text + "\n");
       return ExitCode::kOk;
     }
-    if (runtime.interrupted || steady_clock::now() >= deadline) {
+    if (runtime.interrupted || reply.code == CURLE_URL_MALFORMAT ||
+        steady_clock::now() >= deadline) {
       runtime.terminal.error(
           fmt::format("not {}: {}", options.live ? "live" : "ready", probe_failure(reply)));
       return ExitCode::kFailed;

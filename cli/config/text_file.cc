@@ -72,14 +72,14 @@ Result<void> write_fresh(const std::string& path, std::string_view text, FileRea
 }
 
 // Rejects devices and pipes, which a rename would replace.
-Result<void> require_ordinary(const std::string& path) {
+}  // namespace
+
+Result<void> require_regular_file(const std::string& path) {
   std::error_code error;
   const auto status = std::filesystem::status(path, error);
   if (!std::filesystem::exists(status) || std::filesystem::is_regular_file(status)) return {};
   return fail(Errc::kIo, fmt::format("'{}' is not a regular file", path));
 }
-
-}  // namespace
 
 Result<std::optional<std::string>> read_text_file(const std::string& path, std::size_t bytes_max) {
   const OpenFile file(path, O_RDONLY);
@@ -104,7 +104,7 @@ Result<std::optional<std::string>> read_text_file(const std::string& path, std::
 
 Result<void> replace_text_file(const std::string& path, std::string_view text,
                                FileReaders readers) {
-  TRY(require_ordinary(path));
+  TRY(require_regular_file(path));
   TRY(write_fresh(path, text, readers));
   if (std::rename(fresh_name(path).c_str(), path.c_str()) != 0) return failure("replace", path);
   const std::string parent = std::filesystem::path(path).parent_path();
@@ -119,7 +119,7 @@ bool is_readable_by_others(const std::string& path) {
 }
 
 Result<void> check_replaceable(const std::string& path) {
-  TRY(require_ordinary(path));
+  TRY(require_regular_file(path));
   TRY(write_fresh(path, "\n", FileReaders::kAll));
   if (std::remove(fresh_name(path).c_str()) != 0) return failure("remove", fresh_name(path));
   return {};

@@ -19,6 +19,9 @@ namespace lignum::cli {
 [[nodiscard]] Result<std::optional<std::string>> read_text_file(
     const std::string& path, std::size_t bytes_max = std::size_t{1} << 20);
 
+// kIo if the path exists and is not a regular file.
+[[nodiscard]] Result<void> require_regular_file(const std::string& path);
+
 // Checks whether replace_text_file() would succeed now, by creating and removing a temporary file
 // next to `path`. Returns kIo, with the reason, if it would not.
 [[nodiscard]] Result<void> check_replaceable(const std::string& path);

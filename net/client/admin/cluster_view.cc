@@ -89,7 +89,12 @@ std::vector<GroupView> groups_of(const std::vector<NodeView>& nodes) {
     }
     for (const NodeId voter : report->voters) {
       ++group.voters;
-      if (can_vote(nodes, voter, id) && !is_cut_off(nodes, voter, group)) ++group.responding;
+      if (!can_vote(nodes, voter, id) || is_cut_off(nodes, voter, group)) continue;
+      ++group.responding;
+      const auto is_full = [voter](const NodeView& node) {
+        return node.member.node == voter && node.stat && node.stat->disk_full;
+      };
+      if (std::ranges::any_of(nodes, is_full)) ++group.full;
     }
     groups.push_back(group);
   }
@@ -101,7 +106,9 @@ int spare_nodes(const std::vector<GroupView>& groups) {
   for (const GroupView& group : groups) {
     if (group.starting) continue;
     const std::uint32_t majority = group.voters / 2 + 1;
-    spare = std::min(spare, static_cast<int>(group.responding) - static_cast<int>(majority));
+    const int beyond = static_cast<int>(group.responding) - static_cast<int>(majority);
+    // A negative result is reserved for a lost quorum.
+    spare = std::min({spare, beyond, std::max(0, beyond - static_cast<int>(group.full))});
   }
   return spare == std::numeric_limits<int>::max() ? -1 : spare;
 }
@@ -416,7 +423,13 @@ Result<MemberClient> query_member(const ClusterMember& member, std::string_view 
 
 Result<MemberClient> connect_to(const ClusterMember& member, std::string_view cluster_id,
                                 const ClientOptions& access) {
-  if (member.address.empty()) return fail(Errc::kUnavailable, "it has not reported an address yet");
+  if (member.address.empty()) {
+    return fail(
+        Errc::kUnavailable,
+        fmt::format(
+            "it has joined but not started yet; if it never will, run 'logctl node remove {}'",
+            member.node.value()));
+  }
   auto direct = query_member(member, cluster_id, options_for({member.address}, access));
   if (direct) return direct;
   ClientOptions relayed = options_for(access.endpoints, access);

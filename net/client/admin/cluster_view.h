@@ -39,6 +39,8 @@ struct GroupView {
   // The nodes that host its voters and learners.
   std::vector<NodeId> voter_nodes{};
   std::vector<NodeId> learner_nodes{};
+  // The responding voters that cannot acknowledge appends because their disks are full.
+  std::uint32_t full = 0;
 
   [[nodiscard]] bool has_quorum() const { return responding > voters / 2; }
 };

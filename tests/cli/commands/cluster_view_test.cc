@@ -56,6 +56,16 @@ TEST(ClusterView, ThreeVotersTolerateOneFailure) {
   EXPECT_EQ(spare_nodes(groups_of({leader, silent(2), silent(3)})), -1);
 }
 
+TEST(ClusterView, FullDiskUsesUpTheToleranceButLeavesTheQuorum) {
+  std::vector<NodeView> nodes = {node(1, {group(0, "leader", {1, 2, 3})}),
+                                 node(2, {group(0, "follower", {1, 2, 3})}),
+                                 node(3, {group(0, "follower", {1, 2, 3})})};
+  for (NodeView& each : nodes) {
+    each.stat->disk_full = true;
+    EXPECT_EQ(spare_nodes(groups_of(nodes)), 0);
+  }
+}
+
 TEST(ClusterView, ReachableNodeWithoutUsableReplicaCountsAsFailed) {
   const NodeView leader = node(1, {group(0, "leader", {1, 2, 3})});
   const NodeView follower = node(2, {group(0, "follower", {1, 2, 3})});
