@@ -114,6 +114,8 @@ class App::Impl {
   Result<void> open_http();
   // A probe without a login is not told why the node is not ready, so the log has to say it.
   void watch_catch_up();
+  // Logs how to create the first user, at most once. The node's list of users must be current.
+  void warn_if_no_users();
   // Returns the previous level.
   Result<std::string> change_log_level(std::string_view level);
   // Returns the host:port on which clients are served.
@@ -158,6 +160,7 @@ class App::Impl {
   bool ready_ = false;
   bool stopped_ = false;
   bool format_raised_ = false;
+  bool checked_users_ = false;
   // The ticks for which the node has been catching up.
   int catch_up_ticks_ = 0;
 };
@@ -184,6 +187,7 @@ void App::Impl::watch_directory() {
     format_raised_ = format_raised_ || raise_format(*storage_, host_->router().table().get());
     if (const auto valid = check_token(); !valid) end(valid.error());
     refresh_users(host_->router());
+    if (host_->router().knows_users()) warn_if_no_users();
     services_->balancer->on_tick(*services_);
     front_ends_->clients().on_tick();
     watch_catch_up();
@@ -195,6 +199,14 @@ void App::Impl::watch_directory() {
   end(Error(there.error().code(), there.error().message() +
                                       ". Stopping the node because new records would be lost; see "
                                       "docs/operating/disk-failure.md"));
+}
+
+void App::Impl::warn_if_no_users() {
+  if (std::exchange(checked_users_, true)) return;
+  const AccessPolicy& access = services_->access;
+  if (access.reachable && !access.insecure && host_->router().users()->empty()) {
+    logging_.write(Severity::kWarn, first_user_line(settings_.options, server_->port()));
+  }
 }
 
 void App::Impl::watch_catch_up() {
@@ -507,12 +519,8 @@ Result<void> App::Impl::announce() {
                   .start_time = std::chrono::duration_cast<std::chrono::milliseconds>(
                       std::chrono::steady_clock::now() - started_),
                   .files_max = resources_->files()}));
-  // A node that has just joined does not know the users yet.
-  const bool knows_users = (options.join.empty() && options.peers.empty()) || !report_.made;
-  const AccessPolicy& access = services_->access;
-  if (knows_users && access.reachable && !access.insecure && host_->router().users()->empty()) {
-    logging_.write(Severity::kWarn, first_user_line(options, server_->port()));
-  }
+  // Any other node learns the users from the metadata group first.
+  if (report_.made && options.join.empty() && options.peers.empty()) warn_if_no_users();
   if (!report_.made && report_.groups != options.groups + 1 &&
       settings_.sources.contains("groups")) {
     logging_.write(Severity::kWarn,

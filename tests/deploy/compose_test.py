@@ -113,6 +113,7 @@ class Compose(PodmanCase):
         self.up("up while running")
         self.compose("down")
         self.up("up after down")
+        self.assertNotIn("has no users yet", self.compose("logs"))
         self.compose("down")
         run("podman", "volume", "rm", "lignum_data1")
         self.up("up without the volume of node1")
