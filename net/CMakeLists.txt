@@ -130,13 +130,11 @@ lignum_library(lignum_ingest
 lignum_library(lignum_tail
   SOURCES
     client/tail/event_time_tail.cc
-    client/tail/owned_record.cc
     client/tail/pattern_tail.cc
     client/tail/count_table.cc
     client/tail/reverse_tail.cc
     client/tail/missing_field_hints.cc
     client/tail/stream_selector.cc
-    client/tail/time_buckets.cc
   PUBLIC lignum_client lignum_text lignum_wire Boost::json
   PRIVATE lignum_formats lignum_query lignum_parse fmt::fmt)
 

@@ -8,6 +8,7 @@ lignum_library(lignum_formats
     io/disk_reserve.cc
     io/file.cc
     format/level.cc
+    format/owned_record.cc
     format/record_batch.cc
     format/record_batch_builder.cc
     format/record_batch_reader.cc
@@ -82,6 +83,8 @@ lignum_library(lignum_verify
 lignum_library(lignum_text
   SOURCES
     text/spelling.cc
+    text/table_layout.cc
+    text/time_buckets.cc
     text/units.cc
     text/time_zone.cc
     text/time_parser.cc
@@ -112,6 +115,7 @@ lignum_library(lignum_query
     query/phrase.cc
     query/prefilter.cc
     query/query.cc
+    query/statistic_format.cc
     query/lexer.cc
     query/unicode.cc
     query/tokenizer.cc

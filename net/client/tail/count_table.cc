@@ -7,7 +7,6 @@
 #include <array>
 #include <boost/json/serialize.hpp>
 #include <boost/json/string.hpp>
-#include <cmath>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -25,7 +24,9 @@
 #include "raft/base/time.h"
 #include "storage/format/level.h"
 #include "storage/query/count_aggregation.h"
+#include "storage/query/statistic_format.h"
 #include "storage/text/encoding.h"
+#include "storage/text/table_layout.h"
 #include "storage/text/time_zone.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
@@ -37,11 +38,8 @@ namespace {
 // The shortest time after which a local date can recur.
 constexpr Duration kYear = 364 * kDay;
 constexpr std::size_t kBarMax = 40;
-constexpr std::size_t kNameMax = 60;
 // The overhead of a std::map node, including the allocator's header.
 constexpr std::size_t kMapNodeBytes = 48;
-// 2^53: a double holds all integers below it.
-constexpr double kWholeMax = 9'007'199'254'740'992.0;
 constexpr std::string_view kHowToCount =
     "expected level, a duration such as 1m, a field name, or a comma-separated list of these";
 
@@ -50,14 +48,6 @@ std::string time_text(WallTime time, Duration interval, std::optional<Zone> zone
   if (!zone) return rfc3339(time, Zone::kUtc);
   const std::string text = short_time(time, *zone);
   return interval % kSecond == Duration::zero() ? text.substr(0, text.find('.')) : text;
-}
-
-// Truncates at a character boundary.
-std::string shortened(std::string text) {
-  if (text.size() <= kNameMax) return text;
-  std::size_t end = kNameMax;
-  while (end > 0 && (static_cast<unsigned char>(text[end]) & 0xC0U) == 0x80U) --end;
-  return text.substr(0, end) + "...";
 }
 
 constexpr std::array<std::string_view, 7> kStatistics = {"sum", "avg", "min", "p50",
@@ -74,36 +64,6 @@ std::array<double, kStatistics.size()> statistics_of(const Numbers& numbers) {
           numbers.most};
 }
 
-// Human-readable form: all integer digits, and at least three significant digits.
-std::string statistic_text(double statistic) {
-  constexpr double kExactMax = 1e15;
-  const double size = std::abs(statistic);
-  if (size < 100 || !(size < kExactMax)) return fmt::format("{:.3g}", statistic);
-  return (statistic < 0 ? "-" : "") + grouped(static_cast<std::uint64_t>(std::llround(size)));
-}
-
-// Machine-readable form. The last digits of a sum or an average depend on the summation order and
-// are omitted.
-std::string statistic_json(std::string_view name, double statistic) {
-  constexpr double kTwelveDigits = 1e11;
-  if (!std::isfinite(statistic)) return "null";
-  const double size = std::abs(statistic);
-  const bool is_sum = name == "sum" || name == "avg";
-  if (size < kWholeMax &&
-      (statistic == std::floor(statistic) || (is_sum && size >= kTwelveDigits))) {
-    return fmt::format("{:.0f}", statistic);
-  }
-  return is_sum ? fmt::format("{:.12g}", statistic) : fmt::format("{}", statistic);
-}
-
-// True if digits before the decimal point may have been lost, in a number or in a partial sum.
-bool is_rounded(const Numbers& numbers) {
-  const double size = std::max(std::abs(numbers.least), std::abs(numbers.most));
-  const bool may_cancel = numbers.least < 0 && numbers.most > 0;
-  const double sum = may_cancel ? size * static_cast<double>(numbers.count) : std::abs(numbers.sum);
-  return !(sum < kWholeMax);
-}
-
 // Returns the JSON members for a row's statistics, each preceded by a comma.
 std::string numbers_json(const Numbers& numbers) {
   std::string text = fmt::format(R"(,"numbers":{})", numbers.count);
@@ -111,40 +71,13 @@ std::string numbers_json(const Numbers& numbers) {
   const auto statistics = statistics_of(numbers);
   for (std::size_t i = 0; i < kStatistics.size(); ++i) {
     text += fmt::format(R"(,"{}":{})", kStatistics.at(i),
-                        statistic_json(kStatistics.at(i), statistics.at(i)));
+                        query::statistic_json(kStatistics.at(i), statistics.at(i)));
   }
-  return is_rounded(numbers) ? text + R"(,"rounded":true)" : text;
+  return query::is_rounded(numbers) ? text + R"(,"rounded":true)" : text;
 }
 
 std::string text_json(const std::optional<std::string>& text) {
   return text ? boost::json::serialize(boost::json::string(value_for_json(*text))) : "null";
-}
-
-std::size_t characters_in(std::string_view text) {
-  return static_cast<std::size_t>(std::ranges::count_if(
-      text, [](char c) { return (static_cast<unsigned char>(c) & 0xC0U) != 0x80U; }));
-}
-
-// Left-aligns the first `names` columns, right-aligns the next `numbers`, and leaves the rest
-// unpadded.
-std::string aligned(const std::vector<std::vector<std::string>>& lines, std::size_t names,
-                    std::size_t numbers) {
-  std::vector<std::size_t> widths(names + numbers);
-  for (const auto& cells : lines) {
-    for (std::size_t i = 0; i < std::min(widths.size(), cells.size()); ++i) {
-      widths[i] = std::max(widths[i], characters_in(cells[i]));
-    }
-  }
-  std::string text;
-  for (const auto& cells : lines) {
-    std::string line;
-    for (std::size_t i = 0; i < cells.size(); ++i) {
-      const std::string space(i < widths.size() ? widths[i] - characters_in(cells[i]) : 0, ' ');
-      line += (i < names ? cells[i] + space : space + cells[i]) + "  ";
-    }
-    text += line.substr(0, line.find_last_not_of(' ') + 1) + "\n";
-  }
-  return text;
 }
 
 }  // namespace
@@ -365,7 +298,7 @@ std::vector<std::optional<std::string>> CountTable::keys_of(const Row& row,
 namespace {
 
 std::string key_cell(const std::optional<std::string>& key) {
-  return key ? shortened(visible(*key)) : "(none)";
+  return key ? shortened_cell(visible(*key)) : "(none)";
 }
 
 // "2026 "
@@ -383,7 +316,7 @@ std::string caveats(const std::vector<CountTable::Row>& rows, std::uint64_t erro
         "counted in (others)\n",
         grouped(error_max));
   }
-  if (std::ranges::any_of(rows, is_rounded, &CountTable::Row::numbers)) {
+  if (std::ranges::any_of(rows, query::is_rounded, &CountTable::Row::numbers)) {
     text += "approximate: numbers and sums with more than 15 digits are rounded\n";
   }
   return text;
@@ -398,7 +331,7 @@ std::string CountTable::chart(Zone zone) const {
   std::vector<std::vector<std::string>> lines;
   if (names.size() > 1 || has_statistics) {
     std::vector<std::string>& header = lines.emplace_back();
-    for (const std::string& name : names) header.push_back(shortened(visible(name)));
+    for (const std::string& name : names) header.push_back(shortened_cell(visible(name)));
     if (by_.interval > Duration::zero()) header.front() = "time";
     header.emplace_back("records");
     if (has_statistics) header.insert(header.end(), kStatistics.begin(), kStatistics.end());
@@ -414,14 +347,16 @@ std::string CountTable::chart(Zone zone) const {
     cells.resize(names.size(), "(others)");
     cells.push_back(grouped(row.records));
     if (row.numbers.count > 0) {
-      std::ranges::transform(statistics_of(row.numbers), std::back_inserter(cells), statistic_text);
+      std::ranges::transform(statistics_of(row.numbers), std::back_inserter(cells),
+                             query::statistic_text);
     } else if (!has_statistics && row.records > 0) {
       // Show at least one bar segment, even for one record among millions.
       cells.emplace_back(std::max<std::uint64_t>(1, row.records * kBarMax / most), '#');
     }
   }
-  return aligned(lines, names.size(), 1 + (has_statistics ? kStatistics.size() : 0)) +
-         caveats(all, error_max_);
+  std::vector<Alignment> columns(names.size(), Alignment::kLeft);
+  columns.insert(columns.end(), 1 + (has_statistics ? kStatistics.size() : 0), Alignment::kRight);
+  return TableLayout(std::move(columns)).format(lines) + caveats(all, error_max_);
 }
 
 std::string CountTable::json() const {

@@ -18,9 +18,9 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "net/client/tail/time_buckets.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "storage/text/time_buckets.h"
 #include "storage/text/time_zone.h"
 #include "storage/text/units.h"
 

@@ -14,11 +14,11 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "net/client/tail/owned_record.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/format/owned_record.h"
 
 namespace lignum {
 

@@ -17,11 +17,11 @@
 
 #include "net/client/client.h"
 #include "net/client/tail/count_table.h"
-#include "net/client/tail/time_buckets.h"
 #include "raft/base/error.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "storage/query/count_aggregation.h"
+#include "storage/text/time_buckets.h"
 #include "storage/text/time_zone.h"
 #include "storage/text/units.h"
 

@@ -1,4 +1,4 @@
-#include "net/client/tail/time_buckets.h"
+#include "storage/text/time_buckets.h"
 
 #include <algorithm>
 #include <numeric>

@@ -1,7 +1,7 @@
 #pragma once
 
 // Divides time into the buckets of a histogram of record counts, such as hours or days, aligned to
-// a local time zone. Used by CountTable (docs/query.md, "Intervals of counts").
+// a local time zone. See docs/query.md, "Intervals of counts".
 //
 // Nodes are unaware of time zones. They count by a fixed interval, the resolution, chosen so that
 // each interval lies within one bucket. The client then sums the intervals of each bucket.

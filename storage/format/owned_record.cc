@@ -1,9 +1,9 @@
-#include "net/client/tail/owned_record.h"
+#include "storage/format/owned_record.h"
 
 #include <string>
 #include <vector>
 
-#include "net/client/client.h"
+#include "storage/format/decoded_record.h"
 
 namespace lignum {
 

@@ -1,13 +1,13 @@
 #pragma once
 
-// An owning copy of a record that a Tail has returned. The original only points into the tail's
-// buffer, so readers that reorder records (ReverseTail, EventTimeTail) keep these copies.
+// An owning copy of a decoded record. A ReadRecord only points into its reader's buffer, so code
+// that reorders records keeps these copies.
 
 #include <cstddef>
 #include <string>
 #include <vector>
 
-#include "net/client/client.h"
+#include "storage/format/decoded_record.h"
 
 namespace lignum {
 
@@ -23,6 +23,12 @@ class OwnedRecord {
   [[nodiscard]] std::size_t bytes() const { return bytes_; }
 
  private:
+  struct Field {
+    std::string name;
+    std::string value;
+    bool null_value = false;
+  };
+
   std::string stream_;
   std::vector<std::byte> key_;
   std::vector<std::byte> value_;
