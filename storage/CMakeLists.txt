@@ -106,6 +106,7 @@ lignum_library(lignum_parse
 # The query language of the command line and the nodes.
 lignum_library(lignum_query
   SOURCES
+    query/capture_pattern.cc
     query/condition.cc
     query/count_aggregation.cc
     query/json_normalization.cc

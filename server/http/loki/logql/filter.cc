@@ -26,6 +26,7 @@
 #include "server/http/loki/logql/parser_stages.h"
 #include "storage/format/level.h"
 #include "storage/parse/level_parser.h"
+#include "storage/query/capture_pattern.h"
 #include "storage/query/condition.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/match_cancellation.h"
@@ -104,11 +105,11 @@ bool is_like(std::string_view line, std::span<const std::string> literals) {
 }
 
 Result<std::vector<std::string>> read_literals(LogqlLexer& in, std::string_view pattern) {
-  auto parts = split_pattern(pattern);
+  auto parts = query::split_pattern(pattern);
   if (!parts) return in.refuse(parts.error().message());
   std::vector<std::string> literals;
-  for (PatternPart& part : *parts) {
-    if (part.finds_label()) return in.refuse("a pattern filter has only <_>, no named captures");
+  for (query::PatternPart& part : *parts) {
+    if (part.is_named()) return in.refuse("a pattern filter has only <_>, no named captures");
     literals.push_back(std::move(part.text));
   }
   return literals;

@@ -11,8 +11,6 @@
 #include <functional>
 #include <optional>
 #include <ranges>
-#include <set>
-#include <span>
 #include <string>
 #include <string_view>
 #include <system_error>
@@ -25,6 +23,8 @@
 #include "server/http/loki/logql/labels.h"
 #include "server/http/loki/logql/lexer.h"
 #include "server/http/loki/logql/stages.h"
+#include "storage/format/decoded_record.h"
+#include "storage/query/capture_pattern.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/unicode.h"
 #include "storage/text/encoding.h"
@@ -319,38 +319,6 @@ void add_pairs(const Wanted& wanted, LogfmtRules rules, LokiRow& row) {
   }
 }
 
-// ---------------------------------------------------------------- patterns
-
-PatternPart take_part(std::string_view& pattern) {
-  PatternPart part;
-  while (!pattern.empty()) {
-    const std::size_t end = pattern.starts_with('<') ? pattern.find('>') : kNone;
-    const std::string_view name = end == kNone ? std::string_view() : pattern.substr(1, end - 1);
-    if (!name.empty() && label_name(name) == name) {
-      part.name = name;
-      pattern.remove_prefix(end + 1);
-      return part;
-    }
-    part.text += take_front(pattern, 1);
-  }
-  return part;
-}
-
-void find_parts(std::span<const PatternPart> parts, LokiRow& row) {
-  std::string_view rest(row.line);
-  if (rest.empty() || !rest.starts_with(parts.front().text)) return;
-  rest.remove_prefix(parts.front().text.size());
-  for (std::size_t i = 0; i + 1 < parts.size(); ++i) {
-    const std::string_view next = parts[i + 1].text;
-    const std::size_t end = next.empty() ? kNone : rest.find(next);
-    if (parts[i].finds_label())
-      row.labels.set_extracted(parts[i].name, std::string(rest.substr(0, end)));
-    // A line that ends early has fewer labels.
-    if (end == kNone) return;
-    rest.remove_prefix(end + next.size());
-  }
-}
-
 }  // namespace
 
 Result<LokiStage> json_stage(const Wanted& wanted) {
@@ -381,45 +349,21 @@ LokiStage logfmt_stage(Wanted wanted, LogfmtRules rules) {
   }};
 }
 
-Result<std::vector<PatternPart>> split_pattern(std::string_view pattern) {
-  std::vector<PatternPart> parts = {take_part(pattern)};
-  while (!parts.back().name.empty()) {
-    parts.push_back(take_part(pattern));
-    if (parts.back().text.empty() && !parts.back().name.empty()) {
-      return fail(Errc::kInvalidArgument, "there must be text between two captures of a pattern");
-    }
-  }
-  return parts;
-}
-
 Result<LokiStage> pattern_stage(std::string_view pattern) {
-  TRY_ASSIGN(parts, split_pattern(pattern));
-  std::set<std::string> names;
-  for (const PatternPart& part : parts) {
-    if (part.finds_label() && !names.insert(part.name).second) {
-      return fail(Errc::kInvalidArgument, fmt::format("the pattern has <{}> twice", part.name));
+  TRY_ASSIGN(parsed, query::CapturePattern::parse(pattern));
+  return LokiStage{.run = [parsed = std::move(parsed)](LokiRow& row) {
+    if (row.line.empty()) return true;
+    // A line that ends early has fewer labels.
+    for (const FieldView& capture : parsed.match_prefix(row.line).captures) {
+      row.labels.set_extracted(std::string(capture.name), std::string(capture.value));
     }
-  }
-  if (names.empty()) {
-    return fail(Errc::kInvalidArgument, "a pattern needs a name, as in \"<ip> <_>\"");
-  }
-  return LokiStage{.run = [parts = std::move(parts)](LokiRow& row) {
-    find_parts(parts, row);
     return true;
   }};
 }
 
 Result<LokiStage> regexp_stage(std::string_view expression, net::MemoryMeter& memory) {
-  // Go also reads (?<name>...), which RE2 does only since 2023.
-  std::string portable(expression);
-  static const re2::RE2 kShortGroup(R"(((?:^|[^\\])(?:\\\\)*\(\?)(<\w))");
-  re2::RE2::GlobalReplace(&portable, kShortGroup, "\\1P\\2");
-  TRY_ASSIGN(pattern, compile_regex(portable, memory));
-  const std::size_t names = pattern->NamedCapturingGroups().size();
-  if (names == 0 || names != pattern->CapturingGroupNames().size()) {
-    return fail(Errc::kInvalidArgument,
-                "the expression needs groups with distinct names, as in (?P<status>\\d+)");
-  }
+  TRY_ASSIGN(pattern, compile_regex(query::with_portable_groups(expression), memory));
+  TRY(query::check_group_names(*pattern));
   return LokiStage{.run = [pattern](LokiRow& row) {
     std::vector<re2::StringPiece> groups(
         static_cast<std::size_t>(pattern->NumberOfCapturingGroups()) + 1);

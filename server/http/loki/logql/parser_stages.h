@@ -37,19 +37,8 @@ struct LogfmtRules {
 // Extracts all key=value pairs of a line, or only the wanted ones.
 [[nodiscard]] LokiStage logfmt_stage(Wanted wanted, LogfmtRules rules);
 
-// Literal text, and the name of the capture that follows it.
-struct PatternPart {
-  std::string text;
-  std::string name;
-  // True if the capture sets a label; <_> only skips text.
-  [[nodiscard]] bool finds_label() const { return !name.empty() && name != "_"; }
-};
-// Splits "<ip> - <_>" into its parts. The last part, and only that, has no name. kInvalidArgument
-// if two captures have no text between them.
-[[nodiscard]] Result<std::vector<PatternPart>> split_pattern(std::string_view pattern);
-
 // Builds `| pattern`, which sets a label for each named capture. Fails with kInvalidArgument if
-// split_pattern() fails, or if the pattern has no named capture or repeats a name.
+// query::CapturePattern::parse() does.
 [[nodiscard]] Result<LokiStage> pattern_stage(std::string_view pattern);
 // Builds `| regexp`, which sets a label for each named group. Fails with kInvalidArgument if the
 // expression is invalid, has no named group or repeats a name.
