@@ -86,8 +86,11 @@ void add_numbers(Numbers& numbers, const Numbers& more) {
   for (const auto& [number, times] : more.rounded) numbers.rounded[number] += times;
 }
 
-double percentile(const Numbers& numbers, unsigned percent) {
-  const std::uint64_t rank = (numbers.count * percent + 99) / 100;
+double percentile(const Numbers& numbers, double percent) {
+  // In floating point, 99.9% of 1,000 would be above 999.
+  constexpr std::uint64_t kWhole = 100'000;
+  const auto share = static_cast<std::uint64_t>(std::llround(percent * 1000));
+  const std::uint64_t rank = (numbers.count * share + kWhole - 1) / kWhole;
   std::uint64_t below = 0;
   for (const auto& [number, times] : numbers.rounded) {
     below += times;

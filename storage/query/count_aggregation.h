@@ -36,8 +36,8 @@ void add_number(Numbers& numbers, double number, std::uint64_t times);
 // Merges `more` into `numbers`.
 void add_numbers(Numbers& numbers, const Numbers& more);
 // Returns the nearest-rank percentile, rounded to three significant digits. `numbers` must not be
-// empty.
-[[nodiscard]] double percentile(const Numbers& numbers, unsigned percent);
+// empty. `percent` is from 0 to 100, and has at most three decimals.
+[[nodiscard]] double percentile(const Numbers& numbers, double percent);
 
 // Adds `name` to Counts::other_fields, unless that set is full. Called for the fields of a record
 // that lacks the grouping field.

@@ -83,9 +83,15 @@ bool QueryLexer::take(char c) {
   return there;
 }
 
+bool QueryLexer::is_pipe_at(std::size_t at) const {
+  return begins_stage_ != nullptr && text_[at] == '|' && (at == 0 || text_[at - 1] != '|') &&
+         begins_stage_(text_.substr(at + 1));
+}
+
 bool QueryLexer::ends_word(std::size_t at) const {
   return at == text_.size() || is_space_at(text_, at) || text_[at] == '(' || text_[at] == ')' ||
-         text_[at] == '"' || (in_braces_ && (text_[at] == ',' || text_[at] == '}'));
+         text_[at] == '"' || is_pipe_at(at) ||
+         (in_braces_ && (text_[at] == ',' || text_[at] == '}'));
 }
 
 std::size_t QueryLexer::length_of(Words words, std::size_t at) const {
@@ -113,7 +119,7 @@ std::optional<QueryLexer::Found> QueryLexer::comparator_at(std::size_t at) const
   if (found == nullptr) return std::nullopt;
   const std::size_t end = begin + found->text.size();
   const std::size_t value = after_space(text_, end);
-  const bool has_value = value < text_.size() && text_[value] != ')' &&
+  const bool has_value = value < text_.size() && text_[value] != ')' && !is_pipe_at(value) &&
                          !(in_braces_ && ends_word(value) && text_[value] != '"') &&
                          (value == end || length_of(kConjunctions, value) == 0);
   // Not "listens on :8080".
@@ -143,7 +149,7 @@ Result<Text> QueryLexer::left_side() {
 }
 
 Result<Text> QueryLexer::right_side(std::size_t begin) {
-  if (next_is_space() || next_is(')')) {
+  if (next_is_space() || next_is(')') || is_pipe_at(at_)) {
     return refuse(begin, "a pattern is missing after this, as in ~\"time.?out\"");
   }
   if (next_is('(')) {
@@ -155,6 +161,18 @@ Result<Text> QueryLexer::right_side(std::size_t begin) {
   std::size_t end = at_;
   while (!ends_word(end)) ++end;
   return bare(end);
+}
+
+Result<Text> QueryLexer::stage_argument() {
+  skip_space();
+  if (!at_end() && is_quote(text_[at_])) return in_quotes();
+  const std::size_t begin = at_;
+  while (!next_is_space() && !is_quote(text_[at_]) &&
+         !std::string_view(",()|").contains(text_[at_])) {
+    ++at_;
+  }
+  return Text{
+      .begin = begin, .characters = std::string(text_.substr(begin, at_ - begin)), .bare = true};
 }
 
 Result<Text> QueryLexer::bare(std::size_t end) {

@@ -48,7 +48,12 @@ struct Text {
 // Splits a query into words, strings and operators, from left to right. Positions are in bytes.
 class QueryLexer {
  public:
-  explicit QueryLexer(std::string_view text) : text_(text) {}
+  // Returns true if `text`, which follows a '|' inside a word, begins a stage of a pipeline.
+  using StageTest = bool (*)(std::string_view text);
+
+  // With `begins_stage`, a word also ends at such a '|', as in `timeout|top 5 host`.
+  explicit QueryLexer(std::string_view text, StageTest begins_stage = nullptr)
+      : text_(text), begins_stage_(begins_stage) {}
 
   [[nodiscard]] std::size_t position() const { return at_; }
   [[nodiscard]] bool at_end() const { return at_ == text_.size(); }
@@ -74,6 +79,9 @@ class QueryLexer {
   [[nodiscard]] Result<Text> left_side();
   // Consumes the value after an operator. `begin` is the start of the comparison, for errors.
   [[nodiscard]] Result<Text> right_side(std::size_t begin);
+  // Skips space, and consumes a quoted string or the text up to a space, a quote or one of ,()|.
+  // That text may be empty.
+  [[nodiscard]] Result<Text> stage_argument();
 
   // Returns a kInvalidArgument error for the text at `position`, such as: character 7 ('wran'):
   // <why>
@@ -86,12 +94,14 @@ class QueryLexer {
     std::size_t value = 0;
   };
   [[nodiscard]] std::optional<Found> comparator_at(std::size_t at) const;
+  [[nodiscard]] bool is_pipe_at(std::size_t at) const;
   [[nodiscard]] bool ends_word(std::size_t at) const;
   [[nodiscard]] std::size_t length_of(Words words, std::size_t at) const;
   [[nodiscard]] Result<Text> bare(std::size_t end);
   [[nodiscard]] Result<Text> in_quotes();
 
   const std::string_view text_;
+  const StageTest begins_stage_;
   std::size_t at_ = 0;
   bool in_braces_ = false;
 };

@@ -14,9 +14,11 @@
 #include <forward_list>
 #include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "raft/base/payload.h"
 #include "storage/format/decoded_record.h"
@@ -119,6 +121,22 @@ void visit_members(const json::object& members, std::string& path, const ValueVi
   }
 }
 
+// `path` is empty, or ends with a dot.
+void visit_scalars(const json::value& value, std::string& path, const ValueVisitor& visit) {
+  if (const json::array* elements = value.if_array()) {
+    for (const json::value& element : *elements) visit_scalars(element, path, visit);
+  } else if (const json::object* members = value.if_object()) {
+    const std::size_t outer = path.size();
+    for (const json::key_value_pair& member : *members) {
+      path.append(member.key().data(), member.key().size()) += '.';
+      visit_scalars(member.value(), path, visit);
+      path.resize(outer);
+    }
+  } else {
+    visit(std::string_view(path).substr(0, path.size() - 1), text_of(value));
+  }
+}
+
 // Evaluates one record. Parses each JSON text in it lazily, and at most once.
 class Evaluation {
  public:
@@ -173,6 +191,21 @@ class Evaluation {
     if (message.starts_with('{')) return any_in_json(message, name, matcher);
     return any_pair(
         [&](const LogfmtPair& pair) { return pair.name == name && matcher(pair.value); });
+  }
+
+  std::optional<std::string> first_value(std::string_view name) {
+    std::optional<std::string> first;
+    any_value(name, [&](std::string_view value) {
+      first = value;
+      return true;
+    });
+    return first;
+  }
+
+  void each_json_scalar(std::string_view text, const ValueVisitor& visit) {
+    std::string path;
+    if (const json::value& value = parsed(text); value.is_object())
+      visit_scalars(value, path, visit);
   }
 
   // The counterpart of any_value(), for all names.
@@ -305,12 +338,21 @@ std::size_t matching_bytes(const ReadRecord& record) {
 }
 
 std::optional<std::string> value_of(std::string_view name, const ReadRecord& record) {
-  std::optional<std::string> first;
-  Evaluation(record).any_value(name, [&](std::string_view value) {
-    first = value;
-    return true;
-  });
-  return first;
+  return Evaluation(record).first_value(name);
+}
+
+std::vector<std::optional<std::string>> values_of(std::span<const std::string> names,
+                                                  const ReadRecord& record) {
+  Evaluation evaluation(record);
+  std::vector<std::optional<std::string>> values;
+  values.reserve(names.size());
+  for (const std::string& name : names) values.push_back(evaluation.first_value(name));
+  return values;
+}
+
+void each_json_scalar(std::string_view text, const ValueVisitor& visit) {
+  const ReadRecord none;
+  Evaluation(none).each_json_scalar(text, visit);
 }
 
 void each_value(const ReadRecord& record, const ValueVisitor& visit) {

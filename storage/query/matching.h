@@ -7,8 +7,10 @@
 #include <cstddef>
 #include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "storage/format/decoded_record.h"
 #include "storage/query/condition.h"
@@ -32,11 +34,17 @@ namespace lignum::query {
 
 // Returns the first value that the name stands for.
 [[nodiscard]] std::optional<std::string> value_of(std::string_view name, const ReadRecord& record);
+// Returns value_of() for each name, but parses the record's JSON only once.
+[[nodiscard]] std::vector<std::optional<std::string>> values_of(std::span<const std::string> names,
+                                                                const ReadRecord& record);
 
 // Calls `visit` for every text of the record that a query can see, with the name that stands for
 // it. The message has the name "msg". The views are valid during the call.
 using ValueVisitor = std::function<void(std::string_view name, std::string_view value)>;
 void each_value(const ReadRecord& record, const ValueVisitor& visit);
+// Calls `visit` for every string, number, boolean and null in the JSON object `text`, with the name
+// and the value that a query sees. Does nothing if `text` is not a JSON object.
+void each_json_scalar(std::string_view text, const ValueVisitor& visit);
 // True if a search index may store a column for `name`: each_value() reports exactly the values
 // that the name refers to in a query, and these values alone decide whether a record that has one
 // matches. False for the message, for the empty name, for names that end with a dot, and for the

@@ -57,22 +57,23 @@ void merge_equalities(std::vector<Node>& parts) {
 // Recursive descent over the text: any_of > all_of > one_of_all > term > comparison.
 class Parser {
  public:
-  explicit Parser(std::string_view text) : in_(text), size_(text.size()) {}
+  enum class Pipe : std::uint8_t { kRefused, kEndsQuery };
+
+  Parser(QueryLexer& in, Pipe pipe) : in_(in), pipe_(pipe) {}
 
   Result<Node> run() {
-    if (size_ > Query::kBytesMax) {
-      return fail(Errc::kInvalidArgument,
-                  fmt::format("a query may have at most {} bytes, but this one has {}",
-                              Query::kBytesMax, size_));
-    }
     in_.skip_space();
-    if (in_.at_end()) return Node();
+    if (at_query_end()) return Node();
     TRY_ASSIGN(root, any_of());
-    if (in_.at_end()) return root;
+    if (at_query_end()) return root;
     return in_.refuse(in_.position(), "unmatched ')'; to search for it write \")\"");
   }
 
  private:
+  [[nodiscard]] bool at_query_end() const {
+    return in_.at_end() || (pipe_ == Pipe::kEndsQuery && depth_ == 0 && in_.next_is('|'));
+  }
+
   Result<Node> any_of() {
     std::vector<Node> parts;
     do {
@@ -98,7 +99,7 @@ class Parser {
         close();
         continue;
       }
-      if (in_.at_end() || in_.next_is(')') || in_.next_is_word({"OR", "or", "||"})) break;
+      if (at_query_end() || in_.next_is(')') || in_.next_is_word({"OR", "or", "||"})) break;
     }
     close();
     return joined(Node::Kind::kAll, std::move(parts));
@@ -132,7 +133,7 @@ class Parser {
 
   Result<Node> term() {
     in_.skip_space();
-    if (in_.at_end() || in_.next_is(')') ||
+    if (at_query_end() || in_.next_is(')') ||
         in_.next_is_word({"AND", "and", "&&", "OR", "or", "||", "NOT"})) {
       return in_.refuse(in_.position(), "a word is missing here, as in 'timeout OR refused'");
     }
@@ -220,12 +221,16 @@ class Parser {
   [[nodiscard]] std::unexpected<Error> refuse_pipe() {
     const std::size_t begin = in_.position();
     in_.take('|');
-    const bool is_filter = in_.next_is('=') || in_.next_is('~');
-    return in_.refuse(begin,
-                      is_filter ? "pipes are not supported; write only the text, as in "
-                                  "\"connection refused\", or ~\"time.?out\" for a pattern"
-                                : "pipes are not supported; use 'logctl count' to count, user.id:7 "
-                                  "to match JSON members, and \"|\" to search for a '|'");
+    if (in_.next_is('=') || in_.next_is('~')) {
+      return in_.refuse(begin,
+                        "LogQL's line filters are not supported; write only the text, as in "
+                        "\"connection refused\", or ~\"time.?out\" for a pattern");
+    }
+    return in_.refuse(begin, pipe_ == Pipe::kEndsQuery
+                                 ? "a pipe cannot be inside parentheses or braces; write "
+                                   "alternatives as (timeout OR refused)"
+                                 : "pipes are not supported here; use 'logctl read' to run them, "
+                                   "or \"|\" to search for a '|'");
   }
 
   // ---------------------------------------------------------------- semantics
@@ -435,8 +440,8 @@ class Parser {
     return condition;
   }
 
-  QueryLexer in_;
-  std::size_t size_ = 0;
+  QueryLexer& in_;
+  const Pipe pipe_;
   std::size_t depth_ = 0;
   std::size_t patterns_ = 0;
   bool in_braces_ = false;
@@ -446,6 +451,19 @@ class Parser {
 
 }  // namespace
 
-Result<Node> parse(std::string_view text) { return Parser(text).run(); }
+Result<void> check_query_size(std::string_view text) {
+  if (text.size() <= Query::kBytesMax) return {};
+  return fail(Errc::kInvalidArgument,
+              fmt::format("a query may have at most {} bytes, but this one has {}",
+                          Query::kBytesMax, text.size()));
+}
+
+Result<Node> parse(std::string_view text) {
+  TRY(check_query_size(text));
+  QueryLexer in(text);
+  return Parser(in, Parser::Pipe::kRefused).run();
+}
+
+Result<Node> parse_until_pipe(QueryLexer& in) { return Parser(in, Parser::Pipe::kEndsQuery).run(); }
 
 }  // namespace lignum::query

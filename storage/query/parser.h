@@ -7,11 +7,19 @@
 
 #include "raft/base/error.h"
 #include "storage/query/condition.h"
+#include "storage/query/lexer.h"
 
 namespace lignum::query {
 
 // Parses a query within the limits of Query. An empty query matches everything. kInvalidArgument
 // gives the position of the error and suggests a correction.
 [[nodiscard]] Result<Node> parse(std::string_view text);
+
+// Like parse(), but begins at the position of `in`, and stops before a '|' that is outside of
+// quotes and parentheses. The caller limits the size of the text.
+[[nodiscard]] Result<Node> parse_until_pipe(QueryLexer& in);
+
+// Returns kInvalidArgument if `text` exceeds Query::kBytesMax.
+[[nodiscard]] Result<void> check_query_size(std::string_view text);
 
 }  // namespace lignum::query
