@@ -122,7 +122,25 @@ lignum_library(lignum_query
     query/tokenizer.cc
     query/matching.cc
   PUBLIC lignum_base
-  PRIVATE lignum_formats lignum_parse Boost::json fmt::fmt PkgConfig::RE2 PkgConfig::UTF8PROC)
+  PRIVATE lignum_formats lignum_parse lignum_text Boost::json fmt::fmt PkgConfig::RE2
+          PkgConfig::UTF8PROC)
+
+# The stages that follow the pipes of a query.
+lignum_library(lignum_pipeline
+  SOURCES
+    query/pipeline/distinct_counter.cc
+    query/pipeline/executor.cc
+    query/pipeline/field_reader.cc
+    query/pipeline/message_pattern.cc
+    query/pipeline/patterns_stage.cc
+    query/pipeline/pipeline.cc
+    query/pipeline/row_json.cc
+    query/pipeline/row_stages.cc
+    query/pipeline/sort_stage.cc
+    query/pipeline/stage_parser.cc
+    query/pipeline/stats_stage.cc
+  PUBLIC lignum_query lignum_text
+  PRIVATE lignum_formats lignum_parse fmt::fmt PkgConfig::RE2)
 
 # Object stores for backups: a directory, or S3.
 lignum_library(lignum_object

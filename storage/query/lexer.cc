@@ -14,6 +14,7 @@
 #include "raft/base/error.h"
 #include "storage/query/condition.h"
 #include "storage/query/unicode.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::query {
 
@@ -62,6 +63,27 @@ const Spelling* operator_at(std::string_view text) {
   return found == kOperators.end() ? nullptr : found;
 }
 
+// True if `text`, which follows a '|' inside a word, begins a stage. False for the end of
+// `xml|json`, which is one word, but true in `error|json|top 5 host`.
+bool begins_stage(std::string_view text) {
+  constexpr int kLookaheadMax = 8;
+  for (int stage = 0; stage < kLookaheadMax; ++stage) {
+    const std::string_view rest = strip_left(text);
+    const std::string_view name(rest.begin(), std::ranges::find_if(rest, [](char c) {
+                                  return c == '|' || std::string_view(kWhiteSpace).contains(c);
+                                }));
+    const auto is_name = [name](std::string_view known) {
+      return equal_ignoring_case(known, name);
+    };
+    if (std::ranges::none_of(kStageNames, is_name)) return false;
+    if (rest.size() < text.size() || name == "patterns") return true;
+    text = rest.substr(name.size());
+    if (!text.starts_with('|')) return !strip_left(text).empty();
+    text.remove_prefix(1);
+  }
+  return true;
+}
+
 }  // namespace
 
 bool is_bare_name(std::string_view text) {
@@ -84,8 +106,8 @@ bool QueryLexer::take(char c) {
 }
 
 bool QueryLexer::is_pipe_at(std::size_t at) const {
-  return begins_stage_ != nullptr && text_[at] == '|' && (at == 0 || text_[at - 1] != '|') &&
-         begins_stage_(text_.substr(at + 1));
+  return text_[at] == '|' && (at == 0 || text_[at - 1] != '|') &&
+         begins_stage(text_.substr(at + 1));
 }
 
 bool QueryLexer::ends_word(std::size_t at) const {

@@ -3,6 +3,7 @@
 // The lexer of the query language (docs/query.md). parser.cc uses it to split a query such as
 // `level:>=warn host:web1 "timed out"` into terms.
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
@@ -45,17 +46,22 @@ struct Text {
   bool bare = false;
 };
 
+// The stages of a pipeline (pipeline/pipeline.h). A word ends at a '|' that begins one, as in
+// `timeout|top 5 host`, so that a pipeline is never mistaken for a plain query.
+inline constexpr auto kStageNames =
+    std::to_array<std::string_view>({"extract", "regexp", "json", "logfmt", "where", "fields",
+                                     "stats", "top", "uniq", "sort", "limit", "patterns"});
+
 // Splits a query into words, strings and operators, from left to right. Positions are in bytes.
 class QueryLexer {
  public:
-  // Returns true if `text`, which follows a '|' inside a word, begins a stage of a pipeline.
-  using StageTest = bool (*)(std::string_view text);
-
-  // With `begins_stage`, a word also ends at such a '|', as in `timeout|top 5 host`.
-  explicit QueryLexer(std::string_view text, StageTest begins_stage = nullptr)
-      : text_(text), begins_stage_(begins_stage) {}
+  explicit QueryLexer(std::string_view text) : text_(text) {}
 
   [[nodiscard]] std::size_t position() const { return at_; }
+  // Returns the text from `begin` to position().
+  [[nodiscard]] std::string_view text_since(std::size_t begin) const {
+    return text_.substr(begin, at_ - begin);
+  }
   [[nodiscard]] bool at_end() const { return at_ == text_.size(); }
   // True if `c` is the next character.
   [[nodiscard]] bool next_is(char c) const { return !at_end() && text_[at_] == c; }
@@ -101,7 +107,6 @@ class QueryLexer {
   [[nodiscard]] Result<Text> in_quotes();
 
   const std::string_view text_;
-  const StageTest begins_stage_;
   std::size_t at_ = 0;
   bool in_braces_ = false;
 };

@@ -221,11 +221,7 @@ class Parser {
   [[nodiscard]] std::unexpected<Error> refuse_pipe() {
     const std::size_t begin = in_.position();
     in_.take('|');
-    if (in_.next_is('=') || in_.next_is('~')) {
-      return in_.refuse(begin,
-                        "LogQL's line filters are not supported; write only the text, as in "
-                        "\"connection refused\", or ~\"time.?out\" for a pattern");
-    }
+    if (in_.next_is('=') || in_.next_is('~')) return refuse_line_filter(in_, begin);
     return in_.refuse(begin, pipe_ == Pipe::kEndsQuery
                                  ? "a pipe cannot be inside parentheses or braces; write "
                                    "alternatives as (timeout OR refused)"
@@ -450,6 +446,12 @@ class Parser {
 };
 
 }  // namespace
+
+std::unexpected<Error> refuse_line_filter(const QueryLexer& in, std::size_t position) {
+  return in.refuse(position,
+                   "LogQL's line filters are not supported; write only the text, as in "
+                   "\"connection refused\", or ~\"time.?out\" for a pattern");
+}
 
 Result<void> check_query_size(std::string_view text) {
   if (text.size() <= Query::kBytesMax) return {};

@@ -3,6 +3,8 @@
 // The parser of the query language (docs/query.md). It turns text such as `level:>=warn host:web1`
 // into a tree of conditions. Other code calls it through Query::parse() (query.h).
 
+#include <cstddef>
+#include <expected>
 #include <string_view>
 
 #include "raft/base/error.h"
@@ -18,6 +20,9 @@ namespace lignum::query {
 // Like parse(), but begins at the position of `in`, and stops before a '|' that is outside of
 // quotes and parentheses. The caller limits the size of the text.
 [[nodiscard]] Result<Node> parse_until_pipe(QueryLexer& in);
+
+// Returns the error for a `|=` or `|~` at `position`.
+[[nodiscard]] std::unexpected<Error> refuse_line_filter(const QueryLexer& in, std::size_t position);
 
 // Returns kInvalidArgument if `text` exceeds Query::kBytesMax.
 [[nodiscard]] Result<void> check_query_size(std::string_view text);

@@ -325,7 +325,7 @@ TEST(Query, RejectsInvalidSyntax) {
   EXPECT_THAT(refusal("status:[500 TO 599]"), HasSubstr("status:500..599"));
   EXPECT_THAT(refusal("- a"), HasSubstr("directly before"));
   EXPECT_THAT(refusal("_time:5m"), HasSubstr("--since"));
-  EXPECT_THAT(refusal("error | count"), HasSubstr("logctl count"));
+  EXPECT_THAT(refusal("error | count"), HasSubstr("pipes are not supported here"));
   EXPECT_THAT(refusal("{a=\"b\"} |= \"x\""), HasSubstr("write only the text"));
   EXPECT_THAT(refusal("{a=\"b\"} != \"x\""), HasSubstr("write -\"text\""));
   EXPECT_THAT(refusal("{}"), HasSubstr("'{id}'"));

@@ -1,0 +1,153 @@
+#include "storage/query/pipeline/executor.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <memory>
+#include <optional>
+#include <utility>
+#include <variant>
+
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "storage/format/decoded_record.h"
+#include "storage/query/match_cancellation.h"
+#include "storage/query/matching.h"
+#include "storage/query/pipeline/pipeline.h"
+#include "storage/query/pipeline/stage.h"
+#include "storage/query/pipeline/stage_spec.h"
+
+namespace lignum::query {
+
+namespace {
+
+std::unique_ptr<Collector> make_collector(const StageSpec& spec, const PipelineOptions& options) {
+  if (std::holds_alternative<StatsSpec>(spec.operation)) return make_stats_stage(spec, options);
+  if (std::holds_alternative<SortSpec>(spec.operation)) return make_sort_stage(spec, options);
+  return make_patterns_stage(spec, options);
+}
+
+}  // namespace
+
+bool PipelineExecutor::Phase::is_done() const {
+  return std::ranges::any_of(stages, &RowStage::is_done);
+}
+
+PipelineExecutor::PipelineExecutor(Pipeline pipeline, const PipelineOptions& options)
+    : pipeline_(std::move(pipeline)), on_memory_(options.on_memory), phases_(1) {
+  for (const StageSpec& spec : pipeline_.stages()) {
+    if (spec.collects()) {
+      phases_.back().collector = make_collector(spec, options);
+      phases_.emplace_back();
+    } else {
+      phases_.back().stages.push_back(make_row_stage(spec));
+    }
+  }
+}
+
+Result<std::optional<ReadRecord>> PipelineExecutor::add(const ReadRecord& record) {
+  CHECK(!finished_);
+  Phase& first = phases_.front();
+  ReadRecord row = record;
+  TRY_ASSIGN(passes, apply(first, row));
+  if (!passes) return std::nullopt;
+  if (!first.collector) return row;
+  TRY(collect(*first.collector, row));
+  return std::nullopt;
+}
+
+Result<bool> PipelineExecutor::apply(Phase& phase, ReadRecord& row) {
+  for (const auto& stage : phase.stages) {
+    TRY(admit(*stage, row));
+    if (!stage->apply(row)) return false;
+  }
+  return true;
+}
+
+Result<void> PipelineExecutor::collect(Collector& collector, const ReadRecord& row) {
+  TRY(admit(collector, row));
+  return collector.add(row);
+}
+
+Result<void> PipelineExecutor::admit(const Stage& stage, const ReadRecord& row) {
+  std::size_t row_bytes = sizeof row + row.value.size() + (row.key ? row.key->size() : 0);
+  for (const FieldView& field : row.fields) {
+    row_bytes += sizeof field + field.name.size() + field.value.size();
+  }
+  // A stage copies the values that it reads, and may copy the row.
+  const std::size_t copied_bytes = row_bytes * (stage.values_read() + 1);
+  if (!may_continue(copied_bytes)) return fail(Errc::kCancelled, "the pipeline was canceled");
+  if (!on_memory_) return {};
+  constexpr std::size_t kSmallRowBytes = 1024;
+  return report_memory(row_bytes <= kSmallRowBytes ? 0 : copied_bytes + matching_bytes(row));
+}
+
+Result<void> PipelineExecutor::report_memory(std::size_t scratch) {
+  constexpr std::size_t kStepBytes = std::size_t{64} << 10;
+  const std::size_t needed = (bytes() + scratch) / kStepBytes * kStepBytes;
+  if (needed == reported_bytes_) return {};
+  reported_bytes_ = needed;
+  return on_memory_(needed);
+}
+
+Result<void> PipelineExecutor::merge(PipelineExecutor& other) {
+  Phase& first = phases_.front();
+  Phase& more = other.phases_.front();
+  CHECK(!finished_ && !other.finished_);
+  CHECK(pipeline_.is_mergeable() && more.collector && first.stages.size() == more.stages.size());
+  for (std::size_t i = 0; i < first.stages.size(); ++i) first.stages[i]->merge(*more.stages[i]);
+  return first.collector->merge(*more.collector);
+}
+
+Result<void> PipelineExecutor::finish() {
+  CHECK(!finished_);
+  finished_ = true;
+  for (std::size_t index = 0; phases_[index].collector; ++index) {
+    Collector& collector = *phases_[index].collector;
+    while (true) {
+      TRY_ASSIGN(row, pull(index));
+      if (!row) break;
+      TRY(collect(collector, *row));
+    }
+    collector.finish();
+  }
+  return {};
+}
+
+Result<std::optional<ReadRecord>> PipelineExecutor::next() {
+  CHECK(finished_);
+  return pull(phases_.size() - 1);
+}
+
+Result<std::optional<ReadRecord>> PipelineExecutor::pull(std::size_t index) {
+  if (index == 0) return std::nullopt;
+  Phase& phase = phases_[index];
+  Collector& source = *phases_[index - 1].collector;
+  while (!phase.is_done()) {
+    std::optional<ReadRecord> row = source.next();
+    if (!row) break;
+    TRY_ASSIGN(passes, apply(phase, *row));
+    if (passes) return row;
+  }
+  source.release();
+  return std::nullopt;
+}
+
+PipelineReport PipelineExecutor::report() const {
+  PipelineReport report;
+  for (const Phase& phase : phases_) {
+    for (const auto& stage : phase.stages) stage->add_to_report(report);
+    if (phase.collector) phase.collector->add_to_report(report);
+  }
+  return report;
+}
+
+std::size_t PipelineExecutor::bytes() const {
+  std::size_t bytes = 0;
+  for (const Phase& phase : phases_) {
+    for (const auto& stage : phase.stages) bytes += stage->bytes();
+    if (phase.collector) bytes += phase.collector->bytes();
+  }
+  return bytes;
+}
+
+}  // namespace lignum::query

@@ -1,0 +1,97 @@
+#pragma once
+
+// Runs the stages of a pipeline (pipeline.h) on the records that match its filter.
+//
+//     PipelineExecutor executor(pipeline, {});
+//     while (executor.needs_input() && ...) {
+//       TRY_ASSIGN(row, executor.add(record));
+//       if (row) print(*row);
+//     }
+//     TRY(executor.finish());
+//     while (true) {
+//       TRY_ASSIGN(row, executor.next());
+//       if (!row) break;
+//       print(*row);
+//     }
+//     show(executor.report());
+//
+// The rows are records, or table rows (field_reader.h) if Pipeline::columns() is not empty.
+
+#include <cstddef>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "storage/format/decoded_record.h"
+#include "storage/query/pipeline/pipeline.h"
+#include "storage/query/pipeline/stage.h"
+
+namespace lignum::query {
+
+// Used by one thread at a time. After an error, it can only be destroyed. At most two collecting
+// stages hold their state at the same time.
+//
+// The stages report their work to the thread's MatchGuard (match_cancellation.h). Once that has
+// failed, calls return kCancelled or an arbitrary result.
+class PipelineExecutor {
+ public:
+  PipelineExecutor(Pipeline pipeline, const PipelineOptions& options);
+  PipelineExecutor(const PipelineExecutor&) = delete;
+  PipelineExecutor& operator=(const PipelineExecutor&) = delete;
+
+  [[nodiscard]] const Pipeline& pipeline() const { return pipeline_; }
+
+  // False once a `limit` is reached, so that further records cannot change the result.
+  [[nodiscard]] bool needs_input() const { return !phases_.front().is_done(); }
+  // Processes a record; the caller has applied the filter. Returns its row, unless a stage drops or
+  // collects it. The row is valid as long as `record`, and until the next call. Fails with
+  // kTooLarge if a single group exceeds PipelineOptions::bytes_max, and with the errors of
+  // PipelineOptions::on_memory.
+  [[nodiscard]] Result<std::optional<ReadRecord>> add(const ReadRecord& record);
+  // Takes the state of `other`, as if its records had been added here. Both must be unfinished, and
+  // have the same mergeable pipeline and the same zone. `other` must not be used again. Fails like
+  // add().
+  [[nodiscard]] Result<void> merge(PipelineExecutor& other);
+
+  // Ends the input. Fails like add().
+  [[nodiscard]] Result<void> finish();
+  // After finish(), returns the next row of a pipeline that collects. The row is valid until the
+  // next call. Fails like add().
+  [[nodiscard]] Result<std::optional<ReadRecord>> next();
+
+  // Complete once next() has returned nothing.
+  [[nodiscard]] PipelineReport report() const;
+  // An estimate of the memory that the stages hold.
+  [[nodiscard]] std::size_t bytes() const;
+
+ private:
+  // Consecutive row stages, and the collecting stage after them.
+  struct Phase {
+    std::vector<std::unique_ptr<RowStage>> stages;
+    // Null in the last phase, and only there.
+    std::unique_ptr<Collector> collector;
+
+    [[nodiscard]] bool is_done() const;
+  };
+
+  // Runs the row stages of `phase`. Returns false if one of them drops the row.
+  [[nodiscard]] Result<bool> apply(Phase& phase, ReadRecord& row);
+  [[nodiscard]] Result<void> collect(Collector& collector, const ReadRecord& row);
+  // Accounts for the time and the memory that `stage` will need for `row`.
+  [[nodiscard]] Result<void> admit(const Stage& stage, const ReadRecord& row);
+  // Passes bytes() plus `scratch` to on_memory_, unless that has hardly changed.
+  [[nodiscard]] Result<void> report_memory(std::size_t scratch);
+  // Returns the next row of the previous phase that passes the row stages of phase `index`.
+  [[nodiscard]] Result<std::optional<ReadRecord>> pull(std::size_t index);
+
+  // The stages refer to its specs.
+  const Pipeline pipeline_;
+  const std::function<Result<void>(std::size_t)> on_memory_;
+  std::size_t reported_bytes_ = 0;
+  std::vector<Phase> phases_;
+  bool finished_ = false;
+};
+
+}  // namespace lignum::query

@@ -1,0 +1,238 @@
+#include "storage/query/pipeline/message_pattern.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "storage/query/condition.h"
+#include "storage/query/unicode.h"
+#include "storage/text/encoding.h"
+#include "storage/text/utf8.h"
+
+namespace lignum::query {
+
+namespace {
+
+// In the encoding, each token is followed by kSpaced if white space separates it from the next one,
+// and otherwise by kAdjacent. The other three bytes never occur in UTF-8.
+constexpr char kSpaced = ' ';
+constexpr char kAdjacent = '\n';
+// A word with a digit.
+constexpr char kVariable = '\xff';
+// A name in a date, or the part of a token in which the templates of a pattern differ.
+constexpr char kWildcard = '\xfe';
+// A last token that stands for the rest of the message.
+constexpr char kRest = '\xfd';
+
+// RE2's \s.
+constexpr std::string_view kRegexSpace = " \t\n\f\r";
+
+bool continues_word(char c) {
+  return is_word_character(c) || std::string_view("-.+%@").contains(c);
+}
+
+bool is_punctuation(char c) { return c > ' ' && c < '\x7f' && !is_word_character(c); }
+
+// Removes one of `names` and the spaces after it from the start of `text`, if they are there.
+bool take_name(std::string_view& text, std::span<const std::string_view> names) {
+  constexpr std::size_t kNameBytes = 3;
+  if (std::ranges::find(names, text.substr(0, kNameBytes)) == names.end()) return false;
+  const std::size_t next = text.find_first_not_of(' ', kNameBytes);
+  if (next == kNameBytes || next == std::string_view::npos) return false;
+  text.remove_prefix(next);
+  return true;
+}
+
+// True if `text` begins like "Sun Dec 4" or "Dec 4". Otherwise each day would have its own
+// patterns.
+bool begins_with_date(std::string_view text) {
+  static constexpr auto kDays =
+      std::to_array<std::string_view>({"Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"});
+  static constexpr auto kMonths = std::to_array<std::string_view>(
+      {"Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"});
+  take_name(text, kDays);
+  return take_name(text, kMonths) && text.front() >= '0' && text.front() <= '9';
+}
+
+// Moves a word, or else one character, from `text` to `out`.
+void move_word(std::string_view& text, std::string& out) {
+  const std::string_view word(text.begin(), std::ranges::find_if_not(text, continues_word));
+  if (word.find_first_of("0123456789") != std::string_view::npos) {
+    // 10:15:00 and 10.0.0.1:80 are one variable.
+    if (out.ends_with("\xff:") || out.ends_with("\xff/")) out.resize(out.size() - 2);
+    out += kVariable;
+    text.remove_prefix(word.size());
+    return;
+  }
+  if (word.size() == 3 && begins_with_date(text)) {
+    out += kWildcard;
+    text.remove_prefix(word.size());
+    return;
+  }
+  const std::size_t bytes = word.empty() ? std::max<std::size_t>(character_bytes(text), 1)
+                                         : std::min(word.size(), kTemplateBytesMax);
+  out += text.substr(0, bytes);
+  text.remove_prefix(bytes);
+}
+
+void move_token(std::string_view& text, std::string& out) {
+  do {
+    move_word(text, out);
+  } while (!text.empty() && !kRegexSpace.contains(text.front()) && out.size() < kTemplateBytesMax &&
+           !out.ends_with('=') && !out.ends_with(',') && !out.ends_with("\":"));
+}
+
+// Removes the next token of an encoded template, and returns it with its terminator.
+std::string_view take_encoded_token(std::string_view& encoded) {
+  const auto end =
+      std::ranges::find_if(encoded, [](char c) { return c == kSpaced || c == kAdjacent; });
+  const std::string_view token(encoded.begin(), end + 1);
+  encoded.remove_prefix(token.size());
+  return token;
+}
+
+struct Shape {
+  // Equal for the templates that may share a pattern.
+  std::string key;
+  std::size_t tokens = 0;
+};
+
+Shape shape_of(std::string_view encoded) {
+  Shape shape;
+  while (!encoded.empty()) {
+    const std::string_view token = take_encoded_token(encoded);
+    if (shape.tokens++ == 0 || token.front() == kRest) {
+      shape.key += token;
+    } else {
+      shape.key += token.back();
+    }
+  }
+  return shape;
+}
+
+// Counts the tokens that differ, and stops above `differences_max`.
+std::size_t count_differences(std::string_view left, std::string_view right,
+                              std::size_t differences_max) {
+  std::size_t differences = 0;
+  while (!left.empty() && differences <= differences_max) {
+    if (take_encoded_token(left) != take_encoded_token(right)) ++differences;
+  }
+  return differences;
+}
+
+// Keeps the punctuation around two different tokens: "bob", and "eve", become "<*>",.
+std::string common_token(std::string_view left, std::string_view right) {
+  std::string prefix;
+  std::string suffix(1, left.back());
+  left.remove_suffix(1);
+  right.remove_suffix(1);
+  while (!left.empty() && is_punctuation(left.front()) && right.starts_with(left.front())) {
+    prefix += left.front();
+    left.remove_prefix(1);
+    right.remove_prefix(1);
+  }
+  while (!left.empty() && is_punctuation(left.back()) && right.ends_with(left.back())) {
+    suffix.insert(suffix.begin(), left.back());
+    left.remove_suffix(1);
+    right.remove_suffix(1);
+  }
+  return prefix + kWildcard + suffix;
+}
+
+std::string generalized(std::string_view pattern, std::string_view encoded) {
+  std::string result;
+  while (!pattern.empty()) {
+    const std::string_view left = take_encoded_token(pattern);
+    const std::string_view right = take_encoded_token(encoded);
+    result += left == right ? std::string(left) : common_token(left, right);
+  }
+  return result;
+}
+
+}  // namespace
+
+std::string message_template(std::string_view message) {
+  std::string buffer;
+  std::string_view text = strip(with_valid_utf8(message, buffer), kRegexSpace);
+  std::string out;
+  for (std::size_t tokens = 1; !text.empty(); ++tokens) {
+    move_token(text, out);
+    const std::string_view space = text.substr(0, text.find_first_not_of(kRegexSpace));
+    text.remove_prefix(space.size());
+    const bool is_full = tokens == kTemplateTokensMax || out.size() >= kTemplateBytesMax;
+    if (!text.empty() && (is_full || space.contains('\n'))) {
+      return out + kAdjacent + kRest + kAdjacent;
+    }
+    out += space.empty() ? kAdjacent : kSpaced;
+  }
+  return out;
+}
+
+std::size_t PatternClusterer::add(std::string_view encoded) {
+  Shape shape = shape_of(encoded);
+  std::vector<std::size_t>& candidates = candidates_[std::move(shape.key)];
+  std::size_t differences_max = shape.tokens * (100 - kSimilarityPercent) / 100;
+  std::optional<std::size_t> best;
+  for (const std::size_t candidate : candidates) {
+    // A wildcard differs from every word, so a pattern cannot decay into wildcards.
+    const std::size_t differences =
+        count_differences(patterns_[candidate], encoded, differences_max);
+    if (differences > differences_max || (best && differences == differences_max)) continue;
+    best = candidate;
+    differences_max = differences;
+  }
+  if (best) {
+    patterns_[*best] = generalized(patterns_[*best], encoded);
+    return *best;
+  }
+  if (candidates.size() < kCandidatesMax) candidates.push_back(patterns_.size());
+  patterns_.emplace_back(encoded);
+  return patterns_.size() - 1;
+}
+
+std::string PatternClusterer::text(std::size_t pattern) const {
+  std::string text;
+  for (const char c : patterns_.at(pattern)) {
+    if (c == kVariable || c == kWildcard) {
+      text += "<*>";
+    } else if (c == kRest) {
+      text += " ...";
+    } else if (c != kAdjacent) {
+      text += c;
+    }
+  }
+  return text;
+}
+
+std::string PatternClusterer::regex(std::size_t pattern) const {
+  // Without the flag, a query would ignore case if the pattern has no capital letter.
+  std::string regex = R"((?-i)^\s*)";
+  for (const char c : patterns_.at(pattern)) {
+    const auto byte = static_cast<unsigned char>(c);
+    if (c == kRest) return regex;
+    if (c == kAdjacent) continue;
+    if (c == kVariable) {
+      regex += R"(\S*\d\S*)";
+    } else if (c == kWildcard) {
+      regex += R"(\S*)";
+    } else if (c == kSpaced) {
+      regex += R"(\s+)";
+    } else if (byte < ' ' || byte == 0x7F || c == '"' || c == '\'' || c == '\\') {
+      regex += fmt::format(R"(\x{:02x})", byte);
+    } else {
+      if (std::string_view(".+*?()|[]{}^$").contains(c)) regex += '\\';
+      regex += c;
+    }
+  }
+  return regex + R"(\s*$)";
+}
+
+}  // namespace lignum::query

@@ -1,0 +1,94 @@
+#include "storage/query/pipeline/pipeline.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <ranges>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "storage/query/condition.h"
+#include "storage/query/lexer.h"
+#include "storage/query/parser.h"
+#include "storage/query/pipeline/stage_parser.h"
+#include "storage/query/pipeline/stage_spec.h"
+#include "storage/query/query.h"
+
+namespace lignum::query {
+
+Result<std::size_t> Pipeline::find_stages(std::string_view text) {
+  TRY(check_query_size(text));
+  QueryLexer in(text);
+  TRY(parse_until_pipe(in));
+  return in.position();
+}
+
+Result<Pipeline> Pipeline::parse(std::string_view text) {
+  TRY(check_query_size(text));
+  QueryLexer in(text);
+  TRY_ASSIGN(filter, parse_filter(in));
+  TRY_ASSIGN(stages, parse_stages(in));
+  return Pipeline(std::move(filter), std::move(stages));
+}
+
+std::size_t Pipeline::memory_bound(std::string_view text) {
+  text = text.substr(0, Query::kBytesMax);
+  const auto count = [text](char c) {
+    return static_cast<std::size_t>(std::ranges::count(text, c));
+  };
+  const std::size_t stages = std::min(count('|'), kStagesMax);
+  // Each operator for a regular expression has a tilde, and each `regexp` a named group.
+  const std::size_t patterns =
+      std::min(count('~'), (stages + 1) * Query::kPatternsMax + 1) + std::min(count('?'), stages);
+  return regex_parser_bytes(text) + patterns * kPatternBytesMax;
+}
+
+Pipeline::Pipeline(Query filter, std::vector<StageSpec> stages)
+    : filter_(std::move(filter)), stages_(std::move(stages)) {
+  push_down_limits();
+}
+
+bool Pipeline::has_filter() const {
+  const Node& root = filter_.root();
+  return root.kind != Node::Kind::kAll || !root.children.empty();
+}
+
+bool Pipeline::filters_rows() const {
+  return std::ranges::any_of(stages_, [](const StageSpec& stage) {
+    return std::holds_alternative<WhereSpec>(stage.operation);
+  });
+}
+
+bool Pipeline::collects() const { return std::ranges::any_of(stages_, &StageSpec::collects); }
+
+bool Pipeline::is_mergeable() const {
+  const auto first = std::ranges::find_if_not(stages_, &StageSpec::is_streaming);
+  return first != stages_.end() && first->collects();
+}
+
+void Pipeline::add_limit(std::uint64_t rows) {
+  stages_.push_back({.name = "limit",
+                     .operation = LimitSpec{.rows = rows},
+                     .input = columns(),
+                     .output = columns()});
+  push_down_limits();
+}
+
+void Pipeline::push_down_limits() {
+  std::optional<std::uint64_t> needed;
+  for (StageSpec& stage : std::views::reverse(stages_)) {
+    if (const auto* limit = std::get_if<LimitSpec>(&stage.operation)) {
+      needed = std::min(needed.value_or(limit->rows), limit->rows);
+    } else if (auto* sort = std::get_if<SortSpec>(&stage.operation)) {
+      sort->limit = std::exchange(needed, std::nullopt);
+    } else if (stage.collects() || std::holds_alternative<WhereSpec>(stage.operation)) {
+      needed.reset();
+    }
+  }
+}
+
+}  // namespace lignum::query

@@ -1,0 +1,65 @@
+#pragma once
+
+// A query with pipes: a filter that selects records, and the stages that process them. See
+// docs/pipelines.md. executor.h runs the stages.
+//
+//     const auto pipeline = query::Pipeline::parse("status>=500 | top 10 client_ip");
+
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <string_view>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "storage/query/pipeline/stage_spec.h"
+#include "storage/query/query.h"
+
+namespace lignum::query {
+
+// A parsed pipeline. Its const methods may be called by several threads.
+class Pipeline {
+ public:
+  static constexpr std::size_t kStagesMax = 32;
+  // Limit for the columns of a table, the names in a list, and the groups of a regular expression.
+  static constexpr std::size_t kColumnsMax = 64;
+
+  // Accepts every query of Query::parse(), followed by any number of stages. kInvalidArgument gives
+  // the position of a syntax error and an example.
+  [[nodiscard]] static Result<Pipeline> parse(std::string_view text);
+  // Returns the byte position of the '|' before the first stage, or text.size() if there is none.
+  // Validates only the filter, with the errors of parse().
+  [[nodiscard]] static Result<std::size_t> find_stages(std::string_view text);
+  // An upper bound for the memory of parse() and of its result, like Query::memory_bound().
+  [[nodiscard]] static std::size_t memory_bound(std::string_view text);
+
+  // The part before the first pipe. An empty filter matches every record.
+  [[nodiscard]] const Query& filter() const { return filter_; }
+  // False if the filter is empty.
+  [[nodiscard]] bool has_filter() const;
+  [[nodiscard]] std::span<const StageSpec> stages() const { return stages_; }
+  // The columns of the result. Empty if it consists of records.
+  [[nodiscard]] Columns columns() const {
+    return stages_.empty() ? Columns() : stages_.back().output;
+  }
+  // True if there is a `where` stage.
+  [[nodiscard]] bool filters_rows() const;
+  // True if no row is returned until all records have been read.
+  [[nodiscard]] bool collects() const;
+  // True if the records can be divided among executors whose states are then merged: the first
+  // stage that is not streaming collects.
+  [[nodiscard]] bool is_mergeable() const;
+
+  // Appends `| limit ROWS`.
+  void add_limit(std::uint64_t rows);
+
+ private:
+  Pipeline(Query filter, std::vector<StageSpec> stages);
+  // Tells each `sort` how many rows are needed.
+  void push_down_limits();
+
+  Query filter_;
+  std::vector<StageSpec> stages_;
+};
+
+}  // namespace lignum::query

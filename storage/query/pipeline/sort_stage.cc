@@ -1,0 +1,203 @@
+// The `sort` stage: keeps the first rows of an order, in bounded memory.
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <compare>
+#include <cstddef>
+#include <cstdint>
+#include <iterator>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <tuple>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "storage/format/decoded_record.h"
+#include "storage/format/level.h"
+#include "storage/format/owned_record.h"
+#include "storage/query/count_aggregation.h"
+#include "storage/query/pipeline/field_reader.h"
+#include "storage/query/pipeline/frequent_items.h"
+#include "storage/query/pipeline/stage.h"
+#include "storage/query/pipeline/stage_spec.h"
+#include "storage/text/units.h"
+
+namespace lignum::query {
+
+namespace {
+
+// The value of one sort field in one row.
+struct SortValue {
+  // In this order, whatever the direction.
+  enum class Kind : std::uint8_t { kNumber, kText, kMissing };
+  Kind kind = Kind::kMissing;
+  bool descending = false;
+  double number = 0;
+  std::string text = {};
+
+  friend std::weak_ordering operator<=>(const SortValue& left, const SortValue& right) {
+    if (left.kind != right.kind) return left.kind <=> right.kind;
+    return left.descending ? ascending(right, left) : ascending(left, right);
+  }
+  friend bool operator==(const SortValue& left, const SortValue& right) {
+    return std::is_eq(left <=> right);
+  }
+
+  static std::weak_ordering ascending(const SortValue& left, const SortValue& right) {
+    if (left.number < right.number) return std::weak_ordering::less;
+    if (left.number > right.number) return std::weak_ordering::greater;
+    // The digits decide between long integers, such as nanosecond times, that round to one double.
+    return left.number < 0 ? right.text <=> left.text : left.text <=> right.text;
+  }
+};
+
+SortValue sort_value(const SortSpec::Key& key, std::optional<std::string> text) {
+  SortValue value{.descending = key.descending};
+  if (!text) return value;
+  std::optional<double> number = number_in(*text);
+  if (key.field == kLevelName) {
+    if (const auto level = level_from_name(*text)) number = static_cast<int>(*level);
+  }
+  value.kind = number ? SortValue::Kind::kNumber : SortValue::Kind::kText;
+  value.number = number.value_or(0);
+  value.text = *std::move(text);
+  return value;
+}
+
+struct SortKey {
+  std::vector<SortValue> values;
+  // Ties are in the order of a tail, so that the result does not depend on the order of arrival.
+  std::tuple<WallTime, StreamId, ShardNumber, Offset> position;
+
+  friend auto operator<=>(const SortKey&, const SortKey&) = default;
+};
+
+class SortStage final : public Collector {
+ public:
+  SortStage(const StageSpec& stage, const PipelineOptions& options)
+      : spec_(std::get<SortSpec>(stage.operation)),
+        rows_max_(spec_.limit.value_or(SortSpec::kDefaultRows)),
+        bytes_max_(options.bytes_max),
+        reader_(key_names(), stage.input) {}
+
+  Result<void> add(const ReadRecord& row) override {
+    ++input_rows_;
+    Cells cells = reader_.read(row);
+    SortKey key{.values = {}, .position = {row.append_time, row.stream_id, row.shard, row.offset}};
+    key.values.reserve(cells.size());
+    for (std::size_t i = 0; i < cells.size(); ++i) {
+      key.values.push_back(sort_value(spec_.keys[i], std::move(cells[i])));
+    }
+    if (is_cut_off(key)) return {};
+    bytes_ += bytes_of(*rows_.emplace(std::move(key), OwnedRecord(row)));
+    drop_excess();
+    return {};
+  }
+
+  Result<void> merge(Collector& other) override {
+    auto& same = dynamic_cast<SortStage&>(other);
+    reader_.merge(same.reader_);
+    input_rows_ += same.input_rows_;
+    bytes_ += std::exchange(same.bytes_, 0);
+    rows_.merge(same.rows_);
+    if (same.cutoff_ && !is_cut_off(*same.cutoff_)) cutoff_ = std::move(same.cutoff_);
+    drop_excess();
+    return {};
+  }
+
+  void finish() override {
+    output_rows_ = rows_.size();
+    if (cutoff_) cutoff_ = SortKey();
+  }
+
+  std::optional<ReadRecord> next() override {
+    if (rows_.empty()) return std::nullopt;
+    bytes_ -= bytes_of(*rows_.begin());
+    returned_ = rows_.extract(rows_.begin());
+    return returned_.mapped().view(fields_);
+  }
+
+  void release() override {
+    rows_.clear();
+    bytes_ = 0;
+  }
+
+  [[nodiscard]] std::size_t bytes() const override {
+    return bytes_ + (cutoff_ ? bytes_of(*cutoff_) : 0);
+  }
+  [[nodiscard]] std::size_t values_read() const override { return reader_.size(); }
+
+  void add_to_report(PipelineReport& report) const override {
+    std::ranges::move(reader_.missing(), std::back_inserter(report.missing_fields));
+    if (!output_rows_ || !cutoff_ || output_rows_ == spec_.limit) return;
+    report.warnings.push_back(fmt::format(
+        "truncated: 'sort' returned the first {} of {} rows; {}", grouped(*output_rows_),
+        grouped(input_rows_),
+        output_rows_ == rows_max_
+            ? "for more, put '| limit N' directly after it"
+            : fmt::format("more exceed {}, so select fewer fields with '| fields' before it",
+                          human_bytes(bytes_max_))));
+  }
+
+ private:
+  using Rows = std::multimap<SortKey, OwnedRecord>;
+
+  [[nodiscard]] std::vector<std::string> key_names() const {
+    std::vector<std::string> names;
+    std::ranges::transform(spec_.keys, std::back_inserter(names), &SortSpec::Key::field);
+    return names;
+  }
+
+  static std::size_t bytes_of(const SortKey& key) {
+    std::size_t bytes = sizeof key;
+    for (const SortValue& value : key.values) bytes += sizeof value + value.text.size();
+    return bytes;
+  }
+
+  static std::size_t bytes_of(const Rows::value_type& row) {
+    return kTreeNodeBytes + bytes_of(row.first) + row.second.bytes();
+  }
+
+  [[nodiscard]] bool is_cut_off(const SortKey& key) const { return cutoff_ && key > *cutoff_; }
+
+  void drop_excess() {
+    while (!rows_.empty()) {
+      const auto last = std::prev(rows_.end());
+      const bool is_beyond = is_cut_off(last->first);
+      if (!is_beyond && rows_.size() <= rows_max_ && bytes() <= bytes_max_) return;
+      bytes_ -= bytes_of(*last);
+      const Rows::node_type dropped = rows_.extract(last);
+      if (!is_beyond) cutoff_ = std::move(dropped.key());
+    }
+  }
+
+  const SortSpec& spec_;
+  const std::uint64_t rows_max_;
+  const std::size_t bytes_max_;
+  FieldReader reader_;
+  Rows rows_;
+  std::size_t bytes_ = 0;
+  // The first row that was dropped. Later rows are rejected even if they would fit, so that the
+  // result is a prefix of the full order.
+  std::optional<SortKey> cutoff_;
+  std::uint64_t input_rows_ = 0;
+  // Set by finish().
+  std::optional<std::uint64_t> output_rows_;
+  Rows::node_type returned_;
+  std::vector<FieldView> fields_;
+};
+
+}  // namespace
+
+std::unique_ptr<Collector> make_sort_stage(const StageSpec& spec, const PipelineOptions& options) {
+  return std::make_unique<SortStage>(spec, options);
+}
+
+}  // namespace lignum::query

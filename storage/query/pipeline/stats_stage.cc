@@ -1,0 +1,320 @@
+// The stage behind `stats`, `top` and `uniq`: groups rows, and aggregates their fields.
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cmath>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <iterator>
+#include <memory>
+#include <optional>
+#include <string>
+#include <tuple>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "storage/format/decoded_record.h"
+#include "storage/query/count_aggregation.h"
+#include "storage/query/count_types.h"
+#include "storage/query/pipeline/distinct_counter.h"
+#include "storage/query/pipeline/field_reader.h"
+#include "storage/query/pipeline/frequent_items.h"
+#include "storage/query/pipeline/stage.h"
+#include "storage/query/pipeline/stage_spec.h"
+#include "storage/query/statistic_format.h"
+#include "storage/text/time_buckets.h"
+#include "storage/text/units.h"
+#include "storage/text/utf8.h"
+
+namespace lignum::query {
+
+namespace {
+
+// A field that is aggregated, and what its functions need.
+struct AggregatedField {
+  std::string name;
+  bool needs_numbers = false;
+  bool needs_histogram = false;
+  bool needs_distinct = false;
+  // The values that were ignored because they are not numbers.
+  std::uint64_t non_numbers = 0;
+};
+
+std::vector<AggregatedField> aggregated_fields(const StatsSpec& spec) {
+  using enum Aggregate::Function;
+  std::vector<AggregatedField> fields;
+  for (const Aggregate& aggregate : spec.aggregates) {
+    if (!aggregate.field) continue;
+    auto field = std::ranges::find(fields, *aggregate.field, &AggregatedField::name);
+    if (field == fields.end()) field = fields.insert(field, {.name = *aggregate.field});
+    if (aggregate.function == kCountUniq) {
+      field->needs_distinct = true;
+    } else if (aggregate.function != kCount) {
+      field->needs_numbers = true;
+    }
+    if (aggregate.function == kPercentile) field->needs_histogram = true;
+  }
+  return fields;
+}
+
+// The values of one aggregated field in one group.
+struct FieldSummary {
+  std::uint64_t values = 0;
+  Numbers numbers;
+  DistinctCounter distinct;
+};
+
+struct GroupKey {
+  TimeMs time = 0;
+  Cells cells;
+
+  friend auto operator<=>(const GroupKey&, const GroupKey&) = default;
+  [[nodiscard]] std::size_t bytes() const { return heap_bytes(cells); }
+};
+
+struct GroupSummary {
+  // One for each aggregated field.
+  std::vector<FieldSummary> fields;
+
+  [[nodiscard]] std::size_t bytes() const {
+    std::size_t bytes = 0;
+    for (const FieldSummary& field : fields) {
+      bytes += sizeof field + field.distinct.bytes() +
+               field.numbers.rounded.size() * (kTreeNodeBytes + 2 * sizeof(double));
+    }
+    return bytes;
+  }
+
+  void merge(GroupSummary& other) {
+    for (std::size_t i = 0; i < fields.size(); ++i) {
+      fields[i].values += other.fields[i].values;
+      add_numbers(fields[i].numbers, other.fields[i].numbers);
+      fields[i].distinct.merge(other.fields[i].distinct);
+    }
+  }
+};
+
+class StatsStage final : public Collector {
+ public:
+  StatsStage(const StageSpec& stage, const PipelineOptions& options)
+      : stage_(stage),
+        spec_(std::get<StatsSpec>(stage.operation)),
+        bytes_max_(options.bytes_max),
+        buckets_(spec_.interval.value_or(Duration::zero()), options.zone),
+        fields_(aggregated_fields(spec_)),
+        reader_(names_to_read(), stage.input),
+        builder_(stage.output) {}
+
+  Result<void> add(const ReadRecord& row) override {
+    Cells cells = reader_.read(row);
+    const auto values = cells.begin() + std::ssize(spec_.by);
+    const bool has_key = spec_.interval || std::any_of(cells.begin(), values, [](const auto& cell) {
+                           return cell.has_value();
+                         });
+    if (spec_.skips_missing && !has_key) return {};
+    GroupKey key{.time = interval_of(row.event_time),
+                 .cells = Cells(std::move_iterator(cells.begin()), std::move_iterator(values))};
+    groups_.add(std::move(key), [&](GroupSummary& group) {
+      group.fields.resize(fields_.size());
+      for (std::size_t i = 0; i < fields_.size(); ++i) {
+        const std::optional<std::string>& value = cells[spec_.by.size() + i];
+        if (value) add_value(*value, row, fields_[i], group.fields[i]);
+      }
+    });
+    return enforce_budget();
+  }
+
+  Result<void> merge(Collector& other) override {
+    auto& same = dynamic_cast<StatsStage&>(other);
+    groups_.merge(same.groups_);
+    reader_.merge(same.reader_);
+    for (std::size_t i = 0; i < fields_.size(); ++i) {
+      fields_[i].non_numbers += same.fields_[i].non_numbers;
+    }
+    return enforce_budget();
+  }
+
+  void finish() override {
+    result_bytes_ = groups_.bytes();
+    result_ = groups_.take_all();
+    // As in SQL, an aggregation without groups always has a row.
+    needs_empty_row_ = result_.empty() && spec_.by.empty() && !spec_.interval;
+    // The rows are taken from the back.
+    std::ranges::sort(result_, {}, [](const Groups::Entry& entry) {
+      return std::make_tuple(entry.key().time, ~entry.mapped().count, std::cref(entry.key().cells));
+    });
+    std::ranges::reverse(result_);
+  }
+
+  std::optional<ReadRecord> next() override {
+    if (std::exchange(needs_empty_row_, false)) {
+      return build_row({}, {.value = {.fields = std::vector<FieldSummary>(fields_.size())}});
+    }
+    if (result_.empty()) return std::nullopt;
+    const Groups::Entry entry = std::move(result_.back());
+    result_.pop_back();
+    return build_row(std::move(entry.key()), entry.mapped());
+  }
+
+  void release() override {
+    result_ = std::vector<Groups::Entry>();
+    result_bytes_ = 0;
+  }
+
+  [[nodiscard]] std::size_t bytes() const override { return groups_.bytes() + result_bytes_; }
+  [[nodiscard]] std::size_t values_read() const override { return reader_.size(); }
+
+  void add_to_report(PipelineReport& report) const override {
+    std::ranges::move(reader_.missing(), std::back_inserter(report.missing_fields));
+    if (groups_.error_max() > 0) {
+      report.warnings.push_back(fmt::format(
+          "approximate: the groups of '{0}' exceed {1}; each may lack up to {2} rows, and groups "
+          "with at most {2} rows may be missing",
+          stage_.name, human_bytes(bytes_max_), grouped(groups_.error_max())));
+    }
+    if (has_estimate_) {
+      report.warnings.push_back(fmt::format(
+          "approximate: the distinct values exceed {}; count_uniq is an estimate with a standard "
+          "error of {}%",
+          human_bytes(bytes_max_), DistinctCounter::kStandardErrorPercent));
+    }
+    if (has_rounded_) {
+      report.warnings.emplace_back(
+          "approximate: numbers and sums with more than 15 digits are rounded");
+    }
+    for (const AggregatedField& field : fields_) {
+      if (field.non_numbers == 0) continue;
+      report.hints.push_back(fmt::format("{} values of '{}' are not numbers, and were ignored",
+                                         grouped(field.non_numbers), visible(field.name)));
+    }
+  }
+
+ private:
+  using Groups = FrequentItems<GroupKey, GroupSummary>;
+
+  [[nodiscard]] std::vector<std::string> names_to_read() const {
+    std::vector<std::string> names = spec_.by;
+    std::ranges::transform(fields_, std::back_inserter(names), &AggregatedField::name);
+    return names;
+  }
+
+  // Clamps the time to the range that time zones support.
+  static WallTime clamped(TimeMs time) {
+    CountBy by;
+    by.interval = kMillisecond;
+    return interval_start(time, by);
+  }
+
+  [[nodiscard]] TimeMs interval_of(TimeMs time) const {
+    return spec_.interval ? to_millis(buckets_.start_of(clamped(time))) : 0;
+  }
+
+  static void add_value(const std::string& value, const ReadRecord& row, AggregatedField& field,
+                        FieldSummary& summary) {
+    ++summary.values;
+    if (field.needs_distinct) summary.distinct.add(value);
+    if (!field.needs_numbers) return;
+    const std::optional<double> number =
+        field.name == kTimeName ? static_cast<double>(to_millis(clamped(row.event_time)))
+                                : number_in(value);
+    if (!number) {
+      ++field.non_numbers;
+    } else if (field.needs_histogram) {
+      add_number(summary.numbers, *number, 1);
+    } else {
+      add_numbers(summary.numbers,
+                  {.count = 1, .sum = *number, .least = *number, .most = *number, .rounded = {}});
+    }
+  }
+
+  // Frees a quarter of the budget, so that the cost is amortized. An estimated count_uniq() is a
+  // smaller loss than a missing group, so the largest sets are given up first.
+  Result<void> enforce_budget() {
+    if (groups_.bytes() <= bytes_max_) return {};
+    const std::size_t target = bytes_max_ / 4 * 3;
+    const bool has_sets = std::ranges::any_of(fields_, &AggregatedField::needs_distinct);
+    for (std::size_t size = DistinctCounter::kSketchBytes << 10;
+         has_sets && size >= DistinctCounter::kSketchBytes && groups_.bytes() > target; size /= 4) {
+      groups_.update_all([size](GroupSummary& group) {
+        for (FieldSummary& field : group.fields) {
+          if (field.distinct.bytes() > size) field.distinct.convert_to_sketch();
+        }
+      });
+    }
+    groups_.shrink_to(target);
+    if (groups_.bytes() <= bytes_max_) return {};
+    return fail(Errc::kTooLarge,
+                fmt::format("one group of '{}' exceeds {}; use fewer functions or shorter fields",
+                            stage_.name, human_bytes(bytes_max_)));
+  }
+
+  ReadRecord build_row(GroupKey key, const Groups::Item& group) {
+    Cells cells = std::move(key.cells);
+    if (spec_.interval) cells.insert(cells.begin(), time_cell(key.time));
+    for (const Aggregate& aggregate : spec_.aggregates) {
+      if (!aggregate.field) {
+        cells.emplace_back(std::to_string(group.count));
+        continue;
+      }
+      const auto field = std::ranges::find(fields_, *aggregate.field, &AggregatedField::name);
+      const auto index = static_cast<std::size_t>(field - fields_.begin());
+      cells.push_back(result_of(aggregate, group.value.fields.at(index)));
+    }
+    return builder_.build(std::move(cells), key.time);
+  }
+
+  std::optional<std::string> result_of(const Aggregate& aggregate, const FieldSummary& summary) {
+    using enum Aggregate::Function;
+    const Aggregate::Function function = aggregate.function;
+    if (function == kCount) return std::to_string(summary.values);
+    if (function == kCountUniq) {
+      has_estimate_ = has_estimate_ || !summary.distinct.is_exact();
+      return std::to_string(summary.distinct.count());
+    }
+    const Numbers& numbers = summary.numbers;
+    if (numbers.count == 0) return std::nullopt;
+    if (function == kPercentile) return statistic_json("", percentile(numbers, aggregate.percent));
+    if (function == kMin || function == kMax) {
+      const double extreme = function == kMin ? numbers.least : numbers.most;
+      if (aggregate.field == kTimeName) return time_cell(static_cast<TimeMs>(extreme));
+      has_rounded_ = has_rounded_ || std::abs(extreme) >= kWholeMax;
+      return statistic_json("", extreme);
+    }
+    has_rounded_ = has_rounded_ || is_rounded(numbers);
+    if (!std::isfinite(numbers.sum)) return std::nullopt;
+    return function == kSum
+               ? statistic_json("sum", numbers.sum)
+               : statistic_json("avg", numbers.sum / static_cast<double>(numbers.count));
+  }
+
+  const StageSpec& stage_;
+  const StatsSpec& spec_;
+  const std::size_t bytes_max_;
+  const TimeBuckets buckets_;
+  std::vector<AggregatedField> fields_;
+  // Reads the fields of `by`, then those of fields_.
+  FieldReader reader_;
+  Groups groups_;
+
+  TableRowBuilder builder_;
+  std::vector<Groups::Entry> result_;
+  std::size_t result_bytes_ = 0;
+  bool needs_empty_row_ = false;
+  // These describe the rows that were returned.
+  bool has_estimate_ = false;
+  bool has_rounded_ = false;
+};
+
+}  // namespace
+
+std::unique_ptr<Collector> make_stats_stage(const StageSpec& spec, const PipelineOptions& options) {
+  return std::make_unique<StatsStage>(spec, options);
+}
+
+}  // namespace lignum::query
