@@ -135,7 +135,8 @@ lignum_library(lignum_tail
     client/tail/reverse_tail.cc
     client/tail/missing_field_hints.cc
     client/tail/stream_selector.cc
-  PUBLIC lignum_client lignum_text lignum_wire Boost::json
+    client/tail/pipeline_tail.cc
+  PUBLIC lignum_client lignum_pipeline lignum_text lignum_wire Boost::json
   PRIVATE lignum_formats lignum_query lignum_parse fmt::fmt)
 
 # The combined state of all nodes.

@@ -121,6 +121,7 @@ class CountCommand final : public Command {
  public:
   void declare(CLI::App& app) override {
     CLI::App& command = *app.add_subcommand("count", "Count records, by level, time or field");
+    records_.accepts_pipes = false;
     command
         .add_option("STREAM", records_.positionals,
                     "Streams, patterns ('app-*') or one STREAM/SHARD, then filters: host=web1")

@@ -14,6 +14,7 @@
 #include <cstdint>
 #include <deque>
 #include <expected>
+#include <iterator>
 #include <memory>
 #include <optional>
 #include <string>
@@ -24,6 +25,7 @@
 
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"
+#include "cli/commands/read_pipeline.h"
 #include "cli/config/flag_value.h"
 #include "cli/config/session.h"
 #include "cli/config/text_file.h"
@@ -33,6 +35,7 @@
 #include "net/client/tail/event_time_tail.h"
 #include "net/client/tail/missing_field_hints.h"
 #include "net/client/tail/pattern_tail.h"
+#include "net/client/tail/pipeline_tail.h"
 #include "net/client/tail/reverse_tail.h"
 #include "net/client/tail/stream_selector.h"
 #include "net/client/tail/tail_cursor.h"
@@ -44,6 +47,7 @@
 #include "storage/query/condition.h"
 #include "storage/query/lexer.h"
 #include "storage/query/matching.h"
+#include "storage/query/pipeline/pipeline.h"
 #include "storage/query/query.h"
 #include "storage/query/unicode.h"
 #include "storage/text/time_zone.h"
@@ -53,7 +57,7 @@ namespace lignum::cli {
 
 namespace {
 
-constexpr const char* kReadHelp = R"(
+constexpr const char* kReadHelp = R"help(
 Reads up to the current end of the streams and exits. Records from multiple shards are merged by
 append time; --order event-time sorts them by their own timestamps instead.
 
@@ -65,10 +69,23 @@ Examples:
   logctl read '*' -S 1h --order event-time  # late records appear at the time of their event
   logctl read app -g panic -C 3         # with 3 records before and after each match
   logctl read app 'status>=500' -o json > app.ndjson
+  logctl read web 'status>=500 | top 10 client_ip'
+  logctl read app '| extract "took <ms> ms" | stats count(), p99(ms) by 5m, host'
+  logctl read app -S 1h 'level:>=warn | patterns'
+  logctl read web '| sort -duration_ms | limit 20'
+
+Stages after a '|' process the matching records (docs/pipelines.md):
+  extract "took <ms> ms", regexp "(?P<ms>\d+)", json, logfmt   set fields; also: from FIELD
+  where QUERY                  filter again
+  fields a, b   fields -a      keep only these fields, or remove them
+  stats F, ... by 5m, a, b     count(), or count_uniq, sum, avg, min, max or p99 of a field
+  top 10 a   uniq a            the most frequent values, or all distinct ones
+  sort -a, b   limit 20        sort returns 1,000 rows unless a limit follows
+  patterns                     group similar messages; -o verbose shows a query for each
 
 --from and --to take times, or offsets with STREAM/SHARD. --from is inclusive and --to is
 exclusive. --since and --until always take times.
-The exit code is 5 if no data arrives within --timeout.)";
+The exit code is 5 if no data arrives within --timeout.)help";
 
 constexpr const char* kTailHelp = R"(
 Examples:
@@ -79,10 +96,12 @@ Examples:
   logctl tail app --query 'level:>=warn (timeout OR refused) -user.id:7'
   logctl tail -f --fields '-service.*' app  # without these fields
   logctl tail -f --cursor-file c app   # continues where it stopped
+  logctl tail -f app '| extract "took <ms> ms" | where ms>100 | fields _time, host, ms'
 
 Filters: FIELD=value, !=, >=, <=, > and <; or a query, as an argument or with --query: words,
 "phrases", -word, AND, OR, ( ), field:word, field:~"pattern", level:>=warn, status:500..599
 (docs/query.md).
+Pipes: extract, regexp, json, logfmt, where and fields; see 'logctl read --help'.
 A word matches in the message or in any field; msg:word matches only in the message.
 Levels: a name or syslog number and everything above it, or a range such as info..error.
 Times: 5m, '2 hours ago', 10:00, 'yesterday 18:00', 2026-11-23T10:00:00Z, '2026-11-23 10:00'.
@@ -169,7 +188,7 @@ void FilterFlags::declare(CLI::App& command) {
 }
 
 bool is_filter(std::string_view argument) {
-  return has_space(argument) || argument.find_first_of("=<>:\"'`()") != std::string_view::npos;
+  return has_space(argument) || argument.find_first_of("=<>:\"'`()|") != std::string_view::npos;
 }
 
 Result<std::string> query_of(const FilterFlags& arguments) {
@@ -461,6 +480,11 @@ Result<ReadOptions> resolve(ReadArguments arguments, WallTime now) {
     return fail(Errc::kInvalidArgument,
                 fmt::format("--by takes event or append, not '{}'", arguments.by));
   }
+  TRY_ASSIGN(pipeline, take_pipeline(arguments.filters));
+  if (pipeline && !arguments.accepts_pipes) {
+    return fail(Errc::kInvalidArgument,
+                "pipes are not supported here; use 'logctl read' to run them");
+  }
   TRY_ASSIGN(query, query_of(arguments.filters));
   options.query = std::move(query);
   TRY(resolve_start(arguments, now, options));
@@ -477,6 +501,7 @@ Result<ReadOptions> resolve(ReadArguments arguments, WallTime now) {
     TRY_ASSIGN(fields, flag_value("--fields", FieldChoice::parse(*arguments.fields)));
     options.print.fields = std::move(fields);
   }
+  if (pipeline) TRY(resolve_pipeline(std::move(pipeline), arguments, options));
   return options;
 }
 
@@ -531,6 +556,10 @@ class Reader {
     const bool counted = options.start.kind == TailStart::Kind::kLast && options.context.any();
     keep_last_ = counted || options.last_max.has_value();
     keep_max_ = options.last_max.value_or(options.start.count);
+    if (options.pipeline) pipeline_.emplace(session, options);
+    // The rows of a pipeline that collects have no offsets, or are not ordered by them.
+    const bool collects = options.pipeline && options.pipeline->collects();
+    if (!options.reverse && !collects) end_ = options.to_offset;
   }
 
   Outcome run() {
@@ -543,11 +572,14 @@ class Reader {
     where_ = {.streams = wanted.streams, .shard = wanted.shard};
     auto opened = open(std::move(wanted));
     if (!opened) return std::unexpected(explain(opened.error()));
-    const std::unique_ptr<Tail> tail = std::move(*opened);
+    const std::unique_ptr<Tail> tail =
+        pipeline_ ? pipeline_->attach(std::move(*opened)) : std::move(*opened);
     Outcome outcome = follow(*tail);
     if (keep_last_) release_kept();
+    if (pipeline_) pipeline_->flush();
     TRY(save_cursor(*tail));
     session_.terminal.flush();
+    if (pipeline_) pipeline_->print_report();
     if (outcome == ExitCode::kOk) give_hint();
     if (options_.show_cursor) session_.terminal.status("cursor: " + cursor(*tail));
     return outcome;
@@ -593,6 +625,8 @@ class Reader {
     }
     // Context records do not match the query, so the server must not filter them out.
     if (!options_.context.any()) apply_query(query_, wanted);
+    const bool counts_back = wanted.start.kind == TailStart::Kind::kLast || options_.last_max;
+    if (options_.pipeline && counts_back) filter_by_stages(*options_.pipeline, wanted);
     return wanted;
   }
 
@@ -694,11 +728,14 @@ class Reader {
   // Prints or buffers a record. Returns true when the read is complete.
   bool show(const ReadRecord& record) {
     const std::uint64_t next = record.offset.value() + 1;
-    const auto end = options_.reverse ? std::nullopt : options_.to_offset;
-    if (end && next > *end) return true;
+    if (end_ && next > *end_) return true;
     // The cursor must end where the output ends.
-    const bool last = end && next == *end;
+    const bool last = end_ && next == *end_;
     if (last) end_after_ = record.append_time;
+    if (pipeline_ && pipeline_->is_table()) {
+      keep_last_ ? pipeline_->keep(record, keep_max_) : pipeline_->print(record);
+      return last;
+    }
     // After the last requested match, further matches count only as context.
     const bool matches = !enough() && (!options_.context.any() || query_.matches(record));
     if (!matches && !options_.context.any()) return last;
@@ -722,8 +759,11 @@ class Reader {
   // Prints a hint, once, if nothing matched or if the query excludes a field that does not exist.
   void give_hint() {
     std::vector<query::QueriedField> asked = std::exchange(asked_, {});
-    if (shown_ > 0) {
+    if (pipeline_ ? pipeline_->has_input() : shown_ > 0) {
       std::erase_if(asked, [](const query::QueriedField& field) { return !field.excluded; });
+    }
+    if (pipeline_ && !options_.follow) {
+      std::ranges::move(pipeline_->missing_fields(), std::back_inserter(asked));
     }
     const auto hint = search_hint(session_.client, where_, std::move(asked));
     if (hint) session_.terminal.status(*hint);
@@ -758,6 +798,7 @@ class Reader {
     if (options_.by_event_time) std::ranges::reverse(kept_);
     for (const ContextLines::Chunk& match : kept_) print(match);
     kept_.clear();
+    if (pipeline_) pipeline_->release_kept();
     keep_last_ = false;
   }
 
@@ -770,11 +811,15 @@ class Reader {
       session_.terminal.status(fmt::format("-- waiting: {} --", idle.stalled->describe()));
     }
     stall_told_ = idle.stalled.has_value();
-    if (!shortly && !stall_told_) give_hint();
+    // A pipeline also idles while its stages drop or collect records.
+    const bool at_end = !shortly && !stall_told_ && (options_.follow || !pipeline_);
+    if (at_end) give_hint();
+    if (at_end && pipeline_) pipeline_->print_report();
     return shortly ? Result<void>() : save_cursor(tail);
   }
 
   Result<void> keep_up(Tail& tail) {
+    if (pipeline_) pipeline_->poll();
     const auto now = std::chrono::steady_clock::now();
     if (now - flushed_at_ >= kFlushEvery) {
       flushed_at_ = now;
@@ -811,6 +856,7 @@ class Reader {
     saved_at_ = std::chrono::steady_clock::now();
     std::string position = cursor(tail);
     if (position.empty() || position == saved_) return {};
+    if (pipeline_) pipeline_->flush();
     session_.terminal.sync();
     TRY(store_cursor(*options_.cursor_file, position));
     saved_ = std::move(position);
@@ -824,6 +870,9 @@ class Reader {
   std::vector<query::QueriedField> asked_;
   // Only the streams and the shard.
   TailOptions where_;
+  std::optional<PipelineOutput> pipeline_;
+  // The offset before which show() ends the read.
+  std::optional<std::uint64_t> end_;
   bool keep_last_ = false;
   std::uint64_t keep_max_ = 0;
   // The end of each shard at the start, if the tail both buffers and follows.

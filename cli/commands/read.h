@@ -8,6 +8,7 @@
 // resume. A gap is a range of requested records that no longer exist.
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -21,6 +22,10 @@
 
 namespace CLI {  // NOLINT(readability-identifier-naming): third-party name
 class App;
+}
+
+namespace lignum::query {
+class Pipeline;
 }
 
 namespace lignum::cli {
@@ -42,6 +47,8 @@ struct ReadOptions {
   std::optional<std::uint64_t> last_max;
   // Print only records that match this valid query. Empty: all.
   std::string query;
+  // The stages that process these records. Its filter is part of `query`. Null: no stages.
+  std::shared_ptr<const query::Pipeline> pipeline;
   // Print only records with an event time at or after this. Ignored when resuming from a cursor.
   std::optional<WallTime> event_since;
   // A regular expression whose matches are highlighted instead of those of the query.
@@ -92,6 +99,8 @@ struct ReadArguments {
   std::vector<std::string> positionals;
   bool follow = false;
   bool is_tail = false;
+  // False for a command that takes only the filter of a query.
+  bool accepts_pipes = true;
   std::optional<std::string> lines;  // a number or "all"
   std::optional<std::string> since;
   std::optional<std::string> until;

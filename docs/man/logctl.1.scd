@@ -242,9 +242,40 @@ fields; *msg:word* matches only the message. Multiple values for one field are c
 *--skip-gaps*
 	Continue after records that are missing or unreadable, instead of stopping.
 
+# PIPELINES
+
+In *read* and *tail*, one query may end with stages, each after a |, that process the matching records:
+'status>=500 | top 10 client_ip'. *tail* runs only *extract*, *regexp*, *json*, *logfmt*, *where* and
+*fields*.
+
+*extract* "took <ms> ms", *regexp* "took (?P<ms>[0-9]+)", *json*, *logfmt*
+	Set fields from the message, or from another field with *from* _FIELD_.
+*where* _QUERY_
+	Keep the rows that match.
+*fields* _NAME_, ...
+	Return a table of these fields or, if each name starts with a dash, remove them.
+*stats* _FUNCTION_ [*as* _NAME_], ... [*by* _KEY_, ...]
+	Aggregate groups of rows. A function is count(), or count, count_uniq, sum, avg, min, max or a
+	percentile of a field, as in p99(ms). A key is a field, or one duration such as 5m.
+*top* [_N_] _NAME_, ...
+	The N most frequent values, with their counts. Default: 10.
+*uniq* _NAME_, ...
+	The distinct values.
+*sort* [-]_NAME_, ...
+	Sort in ascending or, with a dash, descending order. Returns 1,000 rows unless *limit* follows.
+*limit* _N_
+	Keep the first N rows.
+*patterns* [*from* _FIELD_]
+	Group similar messages. *-o verbose* and *-o json* also show a query that selects each group.
+
+A table is printed in aligned columns, or with *-o cat* as tab-separated values. A stage may use
+64 MiB. If the result is approximate or truncated, a warning is printed to standard error, even with
+*--quiet*.
+
 # COUNT
 
-*count* prints the number of matching records. It accepts the same streams and filters as *read*.
+*count* prints the number of matching records. It accepts the same streams and filters as *read*,
+but no pipes.
 
 *--by* _level|DURATION|FIELD_[,...]
 	Group by level, by an interval such as 1m, or by the value of a field. Separate multiple keys with
