@@ -173,6 +173,7 @@ lignum_library(lignum_http FRONT_END
     http/api/json_record_input.cc
     http/api/request_appender.cc
     http/api/count_records.cc
+    http/api/pipeline_reader.cc
     http/exchange.cc
     http/authenticator.cc
     http/http_service.cc

@@ -50,7 +50,7 @@ class AuthorizedClient final : public net::AdminClient {
         watchdog_(watchdog) {}
 
   [[nodiscard]] const Caller& caller() const { return caller_; }
-  [[nodiscard]] const QueryWatchdog& watchdog() const { return watchdog_; }
+  [[nodiscard]] QueryWatchdog& watchdog() { return watchdog_; }
   // kPermissionDenied if the caller may not append to the stream, whether that exists or not.
   [[nodiscard]] Result<void> check_append(std::string_view stream);
 

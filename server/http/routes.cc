@@ -196,6 +196,8 @@ void serve(const HandlerContext& backend, Exchange& exchange) {
   }
   if (!replied) {
     backend.log.note_refusal(exchange.caller(), action_of(exchange.request()), replied.error());
+    // The client may retry as soon as it has the error.
+    backend.memory.trim();
     return exchange.reply(reply_to(replied.error()));
   }
   const std::optional<Reply>& reply = *replied;

@@ -8,6 +8,7 @@
 #include <boost/json/serialize.hpp>
 #include <chrono>
 #include <cstddef>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -22,12 +23,15 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "server/http/api/pipeline_reader.h"
 #include "server/http/api/read_records.h"
 #include "server/http/exchange.h"
 #include "server/http/handler_context.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
 #include "storage/format/level.h"
+#include "storage/query/pipeline/stage.h"
+#include "storage/query/pipeline/stage_spec.h"
 #include "storage/text/time_zone.h"
 #include "storage/text/units.h"
 
@@ -121,26 +125,54 @@ Result<bool> count_chart(Exchange& exchange, Tail& tail, CountTable& stats,
   return false;
 }
 
+// Without stages the nodes count. Otherwise the tail returns the records that pass the stages.
+Result<std::unique_ptr<Tail>> open_for_count(const HandlerContext& backend,
+                                             RecordSelection selection, const CountTable& stats) {
+  auto pipeline = std::exchange(selection.pipeline, std::nullopt);
+  if (!pipeline) {
+    selection.options.count = stats.request();
+    return open_tail(backend.client, std::move(selection), backend.memory);
+  }
+  for (const query::StageSpec& stage : pipeline->stages()) {
+    if (stage.is_streaming() && stage.output.empty()) continue;
+    return fail(Errc::kInvalidArgument,
+                fmt::format("query: a count cannot run the stage '{}'; send this pipeline to "
+                            "/v1/streams/NAMES/records",
+                            stage.name));
+  }
+  TRY_ASSIGN(records, open_tail(backend.client, std::move(selection), backend.memory));
+  return std::make_unique<PipelineReader>(std::move(records), *std::move(pipeline), TimeZone::utc(),
+                                          backend.memory, backend.client.watchdog());
+}
+
+// A count has no place for the warning that a stage has truncated a record.
+Result<void> check_warnings(const Tail& tail) {
+  const auto* const reader = dynamic_cast<const PipelineReader*>(&tail);
+  if (reader == nullptr) return {};
+  const query::PipelineReport report = reader->report();
+  if (report.warnings.empty()) return {};
+  return fail(Errc::kTooLarge, report.warnings.front());
+}
+
 }  // namespace
 
 HandlerResult count_records(const HandlerContext& backend, Exchange& exchange) {
   const Request& request = exchange.request();
   TRY(request.check_parameters(
       {"query", "since", "until", "by", "of", "step", "limit", "shard", "tz"}));
-  auto zone = TimeZone::named(request.parameter("tz").value_or("UTC"));
-  if (!zone) return fail(Errc::kInvalidArgument, "tz: " + zone.error().message());
+  TRY_ASSIGN(zone, parse_zone(request));
   const WallTime now = std::chrono::floor<Duration>(std::chrono::system_clock::now());
   TRY_ASSIGN(selection, parse_record_selection(request, now, TimeOf::kEvent, backend.memory));
   TRY_ASSIGN(by, count_by(request));
   TRY_ASSIGN(limit, request.number("limit"));
   // The reply takes several times the memory of the table.
-  CountTable stats(by, *std::move(zone),
+  CountTable stats(by, std::move(zone),
                    std::min(CountTable::kBytesMax, backend.memory.limit() / 4));
   net::MemoryCharge charge(backend.memory);
-  selection.options.count = stats.request();
-  TRY_ASSIGN(tail, open_tail(backend.client, std::move(selection), backend.memory));
+  TRY_ASSIGN(tail, open_for_count(backend, std::move(selection), stats));
   if (request.parameter("step")) {
     TRY_ASSIGN(complete, count_chart(exchange, *tail, stats, charge));
+    TRY(check_warnings(*tail));
     stats.keep_most_frequent(limit.value_or(kChartValues));
     TRY(charge.set(stats.bytes() + stats.output_bytes()));
     return Reply{.body = boost::json::serialize(chart_json(stats, by, complete)) + "\n"};
@@ -156,6 +188,7 @@ HandlerResult count_records(const HandlerContext& backend, Exchange& exchange) {
     TRY(stats.add(counts_in(stats.request(), item)));
     TRY(charge.set(stats.bytes()));
   }
+  TRY(check_warnings(*tail));
   if (limit) stats.keep_most_frequent(*limit);
   TRY(charge.set(stats.bytes() + stats.output_bytes()));
   return Reply{.type = "application/x-ndjson", .body = stats.json()};

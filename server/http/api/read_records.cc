@@ -4,6 +4,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
 #include <boost/json/string.hpp>
@@ -34,11 +35,16 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
+#include "server/http/api/pipeline_reader.h"
 #include "server/http/authenticator.h"
 #include "server/http/exchange.h"
 #include "server/http/handler_context.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
+#include "storage/query/pipeline/pipeline.h"
+#include "storage/query/pipeline/row_json.h"
+#include "storage/query/pipeline/stage.h"
+#include "storage/query/pipeline/stage_spec.h"
 #include "storage/query/query.h"
 #include "storage/text/time_zone.h"
 #include "storage/text/utf8.h"
@@ -61,9 +67,8 @@ Result<std::optional<WallTime>> time_of(const Request& request, std::string_view
                                         WallTime now) {
   const auto text = request.parameter(name);
   if (!text) return std::nullopt;
-  const auto zone = TimeZone::named(request.parameter("tz").value_or("UTC"));
-  if (!zone) return fail(Errc::kInvalidArgument, "tz: " + zone.error().message());
-  const auto time = parse_time(*text, now, *zone);
+  TRY_ASSIGN(zone, parse_zone(request));
+  const auto time = parse_time(*text, now, zone);
   if (time) return *time;
   return fail(Errc::kInvalidArgument, fmt::format("{}: {}", name, time.error().message()));
 }
@@ -125,6 +130,12 @@ Result<std::unique_ptr<Tail>> open_backwards(Client& client, RecordSelection sel
 
 }  // namespace
 
+Result<TimeZone> parse_zone(const Request& request) {
+  auto zone = TimeZone::named(request.parameter("tz").value_or("UTC"));
+  if (!zone) return fail(Errc::kInvalidArgument, "tz: " + zone.error().message());
+  return zone;
+}
+
 Result<RecordSelection> parse_record_selection(const Request& request, WallTime now, TimeOf by,
                                                net::MemoryMeter& memory) {
   RecordSelection selection{.names = split(request.path.at(2)), .options = {}};
@@ -147,11 +158,12 @@ Result<RecordSelection> parse_record_selection(const Request& request, WallTime 
                 "reverse cannot be combined with follow, cursor, after or last");
   }
   std::string text = request.parameter("query").value_or("");
-  TRY(memory.add(query::Query::memory_bound(text)));
+  TRY(memory.add(query::Pipeline::memory_bound(text)));
   // Validate the caller's own text first, so that errors refer to it.
-  if (const auto valid = query::Query::parse(text); !valid) {
-    return fail(Errc::kInvalidArgument, "query: " + valid.error().message());
-  }
+  auto pipeline = query::Pipeline::parse(text);
+  if (!pipeline) return fail(Errc::kInvalidArgument, "query: " + pipeline.error().message());
+  text = pipeline->has_filter() ? pipeline->filter().text() : "";
+  if (!pipeline->stages().empty()) selection.pipeline = *std::move(pipeline);
   if (by == TimeOf::kAppend) {
     options.until = until;
   } else {
@@ -266,6 +278,8 @@ void RecordSender::run() {
     }
   }
   flush(tail_.short_cursor());
+  send_warnings();
+  if (options_.summary) exchange_.write(options_.summary());
   if (options_.cursor) {
     json::object line;
     line["cursor"] = tail_.short_cursor();
@@ -299,7 +313,12 @@ std::string RecordSender::cursor_before(const Gap& gap) const {
 Result<void> RecordSender::take(const ReadRecord& record) {
   TRY(options_.memory->scratch(json_memory(record)));
   if (options_.events) chunk_ += "data: ";
-  chunk_ += json::serialize(ingest::json_record(record));
+  if (options_.pipeline != nullptr && !options_.pipeline->columns().empty()) {
+    const auto members = query::json_members(options_.pipeline->columns(), record);
+    chunk_ += fmt::format("{{{}}}", fmt::join(members, ","));
+  } else {
+    chunk_ += json::serialize(ingest::json_record(record));
+  }
   chunk_ += '\n';
   ++sent_;
   if (chunk_.size() >= kChunkBytes) flush(tail_.short_cursor());
@@ -322,8 +341,21 @@ void RecordSender::send_event(std::string_view event, std::string_view data) {
       fmt::format("event: {}\ndata: {}\nid: {}\n\n", event, data, tail_.short_cursor()));
 }
 
+void RecordSender::send_warnings() {
+  if (options_.pipeline == nullptr || has_warned_) return;
+  const query::PipelineReport report = options_.pipeline->report();
+  has_warned_ = !report.warnings.empty();
+  for (const std::string& warning : report.warnings) {
+    // A cell of a table is never an object, so this line cannot be mistaken for a row.
+    const std::string body = json::serialize(json::object{{"message", warning}});
+    send_event("warning", body);
+    if (!options_.events) exchange_.write(fmt::format("{{\"warning\":{}}}\n", body));
+  }
+}
+
 void RecordSender::rest(const Tail::Idle& idle) {
   flush(tail_.short_cursor());
+  send_warnings();
   if (idle.stalled.has_value() != stalled_) {
     stalled_ = idle.stalled.has_value();
     json::object reason;
@@ -360,22 +392,32 @@ void RecordSender::fail_with(const Error& error) {
   exchange_.end();
 }
 
+namespace {
+
+// Explains which of `fields` the streams lack. The caller has checked the permissions on `names`.
+Result<std::optional<std::string>> field_hint(Client& client, const std::vector<std::string>& names,
+                                              std::vector<query::QueriedField> fields) {
+  TRY_ASSIGN(streams, selected_streams(client, names));
+  // With a filter, the tail charges the memory needed to inspect each record.
+  TailOptions where{.streams = {}, .filter = [](const ReadRecord&) { return true; }};
+  for (const auto& [name, id] : streams) where.streams.push_back(name);
+  return search_hint(client, where, std::move(fields));
+}
+
+}  // namespace
+
 HandlerResult serve_search_hint(const HandlerContext& backend, Exchange& exchange) {
   const Request& request = exchange.request();
   TRY(request.check_parameters({"query"}));
   TRY_ASSIGN(selection,
              parse_record_selection(request, WallTime(), TimeOf::kAppend, backend.memory));
-  TRY_ASSIGN(query, query::Query::parse(request.parameter("query").value_or("")));
+  TRY_ASSIGN(pipeline, query::Pipeline::parse(request.parameter("query").value_or("")));
   for (const std::string& name : selection.names) {
     if (has_pattern({name})) continue;
     TRY(backend.authenticator.check(
         exchange.caller(), {.permission = Permission::kRead, .name = name}, Freshness::kNewest));
   }
-  TRY_ASSIGN(streams, selected_streams(backend.client, selection.names));
-  // With a filter, the tail charges the memory needed to inspect each record.
-  TailOptions where{.streams = {}, .filter = [](const ReadRecord&) { return true; }};
-  for (const auto& [name, id] : streams) where.streams.push_back(name);
-  const auto hint = search_hint(backend.client, where, query.queried_fields());
+  TRY_ASSIGN(hint, field_hint(backend.client, selection.names, pipeline.filter().queried_fields()));
   boost::json::object body;
   body["hint"] = nullptr;
   if (hint) body["hint"] = *hint;
@@ -403,8 +445,85 @@ Result<void> set_order(const Request& request, RecordSelection& selection) {
                 "of follow, cursor, after and last");
   }
   TRY_ASSIGN(limit, request.number("limit"));
+  // With stages, the limit applies to their rows, which may need any number of records.
+  if (selection.pipeline) limit.reset();
   selection.event_order = {.newest_first = selection.reverse, .limit = limit};
   return {};
+}
+
+Result<void> check_stages(const query::Pipeline& pipeline, const TailOptions& tail,
+                          const RecordSender::Options& sender) {
+  if (pipeline.collects() && (tail.follow || sender.events || sender.cursor)) {
+    return fail(Errc::kInvalidArgument,
+                "a pipeline that aggregates or sorts cannot be combined with follow, cursor or "
+                "server-sent events; use since and until");
+  }
+  if (pipeline.filters_rows() && tail.start.kind == TailStart::Kind::kLast) {
+    return fail(Errc::kInvalidArgument,
+                "last counts records, not the rows that pass 'where'; use reverse=true and limit");
+  }
+  return {};
+}
+
+const char* type_name(query::Column::Type type) {
+  if (type == query::Column::Type::kText) return "text";
+  return type == query::Column::Type::kNumber ? "number" : "time";
+}
+
+// Returns the probable mistakes in a pipeline that has ended.
+json::array hints_for(const PipelineReader& reader, Client& client,
+                      const std::vector<std::string>& names) {
+  const query::PipelineReport report = reader.report();
+  json::array hints;
+  for (const std::string& hint : report.hints) hints.emplace_back(hint);
+  // A pattern that found nothing explains why its fields are missing.
+  if (!hints.empty() || report.missing_fields.empty()) return hints;
+  std::vector<query::QueriedField> fields;
+  fields.reserve(report.missing_fields.size());
+  for (const std::string& name : report.missing_fields) {
+    fields.push_back({.name = name, .value = {}});
+  }
+  const auto hint = field_hint(client, names, std::move(fields)).value_or(std::nullopt);
+  if (hint) hints.emplace_back(*hint);
+  return hints;
+}
+
+std::string summary_line(const PipelineReader& reader, json::array hints) {
+  json::array columns;
+  for (const query::Column& column : reader.columns()) {
+    columns.push_back(json::object{{"name", column.name}, {"type", type_name(column.type)}});
+  }
+  json::object summary;
+  summary["records"] = reader.records_read();
+  summary["columns"] = std::move(columns);
+  for (const query::StageSpec& stage : reader.pipeline().stages()) {
+    const auto* const stats = std::get_if<query::StatsSpec>(&stage.operation);
+    if (stats != nullptr && stats->interval) summary["step_ms"] = to_millis(*stats->interval);
+  }
+  summary["hints"] = std::move(hints);
+  return fmt::format("{{\"summary\":{}}}\n", json::serialize(summary));
+}
+
+HandlerResult send_rows(const HandlerContext& backend, Exchange& exchange,
+                        RecordSelection selection, query::Pipeline pipeline,
+                        RecordSender::Options options) {
+  TRY(check_stages(pipeline, selection.options, options));
+  TRY_ASSIGN(zone, parse_zone(exchange.request()));
+  TRY_ASSIGN(summary, exchange.request().flag("summary"));
+  if (const auto limit = std::exchange(options.limit, std::nullopt)) pipeline.add_limit(*limit);
+  const std::vector<std::string> names = selection.names;
+  TRY_ASSIGN(records, open_tail(backend.client, std::move(selection), backend.memory));
+  PipelineReader reader(std::move(records), std::move(pipeline), std::move(zone), backend.memory,
+                        backend.client.watchdog());
+  TRY(reader.collect());
+  options.pipeline = &reader;
+  if (summary && !options.events) {
+    options.summary = [&] {
+      return summary_line(reader, hints_for(reader, backend.client, names));
+    };
+  }
+  RecordSender(exchange, reader, options).run();
+  return std::nullopt;
 }
 
 }  // namespace
@@ -412,7 +531,8 @@ Result<void> set_order(const Request& request, RecordSelection& selection) {
 HandlerResult read_records(const HandlerContext& backend, Exchange& exchange) {
   Request& request = exchange.request();
   TRY(request.check_parameters({"query", "since", "until", "by", "last", "limit", "reverse",
-                                "order", "follow", "shard", "from", "cursor", "after", "tz"}));
+                                "order", "follow", "shard", "from", "cursor", "after", "tz",
+                                "summary"}));
   const bool events = request.header("accept").contains("text/event-stream");
   if (events && !request.parameter("follow")) request.parameters.emplace_back("follow", "true");
   const std::string by = request.parameter("by").value_or("event");
@@ -425,11 +545,17 @@ HandlerResult read_records(const HandlerContext& backend, Exchange& exchange) {
   TRY(set_order(request, selection));
   TRY_ASSIGN(limit, request.number("limit"));
   TRY_ASSIGN(cursor, request.flag("cursor"));
+  const RecordSender::Options options{
+      .events = events, .cursor = cursor && !events, .limit = limit, .memory = &backend.memory};
+  if (auto pipeline = std::exchange(selection.pipeline, std::nullopt)) {
+    return send_rows(backend, exchange, std::move(selection), *std::move(pipeline), options);
+  }
+  if (request.parameter("summary")) {
+    return fail(Errc::kInvalidArgument,
+                "summary requires a query with stages, as in '| top 10 host'");
+  }
   TRY_ASSIGN(tail, open_tail(backend.client, std::move(selection), backend.memory));
-  RecordSender(
-      exchange, *tail,
-      {.events = events, .cursor = cursor && !events, .limit = limit, .memory = &backend.memory})
-      .run();
+  RecordSender(exchange, *tail, options).run();
   return std::nullopt;
 }
 

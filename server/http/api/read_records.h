@@ -9,6 +9,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -21,8 +22,11 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "server/http/api/pipeline_reader.h"
 #include "server/http/exchange.h"
 #include "server/http/request.h"
+#include "storage/query/pipeline/pipeline.h"
+#include "storage/text/time_zone.h"
 
 namespace lignum::server::http {
 
@@ -36,7 +40,12 @@ struct RecordSelection {
   bool reverse = false;
   // Set if the records are ordered by event time, not by append time.
   std::optional<EventTimeTail::Order> event_order = std::nullopt;
+  // Set if the query has stages. open_tail() applies only the filter before them.
+  std::optional<query::Pipeline> pipeline = std::nullopt;
 };
+
+// Reads the parameter tz. The default is UTC.
+[[nodiscard]] Result<TimeZone> parse_zone(const Request& request);
 
 // The timestamp to which `since` and `until` refer.
 enum class TimeOf : std::uint8_t { kEvent, kAppend };
@@ -64,6 +73,10 @@ class RecordSender {
     std::optional<std::uint64_t> limit;
     // Charged for the JSON of each record.
     net::MemoryMeter* memory = &net::MemoryMeter::unlimited();
+    // The tail, if it runs a pipeline. Its columns and warnings are then used.
+    const PipelineReader* pipeline = nullptr;
+    // Optional, and for the line format only. Returns a line to send after the records.
+    std::function<std::string()> summary = nullptr;
   };
 
   // `exchange` and `tail` must outlive this object.
@@ -81,6 +94,8 @@ class RecordSender {
   // Sends the buffered records. A client that loses the connection resumes after `cursor`.
   void flush(std::string_view cursor);
   void send_event(std::string_view event, std::string_view data);
+  // Sends the warnings of the pipeline, unless that has been done.
+  void send_warnings();
   void rest(const Tail::Idle& idle);
   void fail_with(const Error& error);
   // Ends the reply with an error, and without a new cursor.
@@ -94,6 +109,7 @@ class RecordSender {
   std::string chunk_;
   std::uint64_t sent_ = 0;
   bool stalled_ = false;
+  bool has_warned_ = false;
   std::chrono::steady_clock::time_point last_sent_at_ = std::chrono::steady_clock::now();
 };
 

@@ -20,7 +20,8 @@ endif()
 find_program(PYTHON3 python3)
 if(PYTHON3 AND TARGET logd)
   foreach(test certificate_expiry corruption counts isolation logql_model memory metrics
-      mixed_requests native_port outage page proxy push quota recipes search_limits security snippets)
+      mixed_requests native_port outage page pipelines proxy push quota recipes search_limits
+      security snippets)
     add_test(NAME http_${test}
       COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
     set_tests_properties(http_${test} PROPERTIES LABELS "http;e2e" TIMEOUT 180)

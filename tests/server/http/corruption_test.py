@@ -57,6 +57,9 @@ def check(node, stream, lost):
         text = node.request(f"/v1/streams/{stream}/records?query=~nowhere&{start}")
         expect(f"gaps of {stream}, {start}", gaps_in(map(json.loads, text.splitlines())), [(lost, lost + 1)])
     sentence = f"offsets {lost} to {lost} of {stream}/0 cannot be read"
+    text = node.request(f"/v1/streams/{stream}/records?query=" + urllib.parse.quote("| stats count()"))
+    expect("pipeline", list(map(json.loads, text.splitlines())),
+           [{"count": RECORDS - 1}, {"warning": {"message": "incomplete: " + sentence}}])
     # The nodes count the lines of the last query themselves.
     for query in (f'{{stream="{stream}"}}', f'bytes_over_time({{stream="{stream}"}}[1m])',
                   f'vector(0) unless sum(count_over_time({{stream="{stream}"}} |= "xx" [1m]))'):

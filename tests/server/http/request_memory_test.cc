@@ -213,6 +213,29 @@ std::vector<Attack> native_reads() {
   };
 }
 
+std::vector<Attack> pipelines() {
+  const auto attack = [](std::string name, std::string_view stream, std::string_view query,
+                         int status = 200) {
+    return Attack{.name = std::move(name),
+                  .target = fmt::format("/v1/streams/{}/records?query={}", stream, escaped(query)),
+                  .status = status};
+  };
+  const std::string copies = numbered(R"(| extract "m=<a{0}>" )", 30);
+  return {
+      attack("many groups", "distinct", "| stats p99(id), count_uniq(id) by id | sort id"),
+      attack("long groups", "large", "| top blob, msg"),
+      attack("sorted records", "large", "| sort blob"),
+      attack("a message in many keys", "large", "| sort " + repeated("msg, ", 20) + "msg"),
+      attack("a message in many fields", "large", copies + "| stats count()", 413),
+      attack("a long JSON path", "nested", repeated("| json ", 4) + "| stats count()"),
+      attack("escaped cells", "binary", "| fields msg, message"),
+      attack("patterns", "*", "| patterns"),
+      attack("many expressions", "small", repeated(R"x(| regexp "(?P<a>\pL{10})" )x", 32)),
+      attack("many large fields", "nested", repeated("| json ", 30) + "| stats count()", 413),
+      attack("many filters", "small", repeated("| where " + repeated("~a ", 60), 30), 413),
+  };
+}
+
 std::vector<Attack> loki_reads() {
   const std::string small = R"({stream="small"})";
   const std::string large = R"({stream="large"})";
@@ -339,6 +362,11 @@ TEST_F(RequestMemory, ReadsAreCharged) {
   add_records();
   EXPECT_GT(run(native_reads()), kCountedMin);
   EXPECT_GT(run(loki_reads()), kCountedMin);
+}
+
+TEST_F(RequestMemory, PipelinesAreCharged) {
+  add_records();
+  EXPECT_GT(run(pipelines()), kCountedMin);
 }
 
 TEST(RequestMemoryTable, CoversEveryPathThatNeedsALogin) {

@@ -138,6 +138,14 @@ class WithUsers(SearchCase):
         self.assert_searches(self.admin)
         self.assert_stops_after(connection.close, "workers")
 
+    def test_pipeline_stops_when_its_client_leaves(self):
+        for stages in f"| where {SLOW} | stats count()", f"| where {SLOW}", f"| sort msg | where {SLOW}":
+            connection = self.begin(path_of("/v1/streams/slow/records", query=stages), self.ben)
+            started = self.cpu()
+            wait_until(lambda: self.cpu() > started + 0.5, "the stages to run")
+            self.assert_searches(self.admin)
+            self.assert_stops_after(connection.close, "workers")
+
     def test_quadratic_template_functions_stop_when_their_client_leaves(self):
         template = '{{trimAll (printf "%sx" (repeat 700000 "y")) (repeat 1000000 "x")}}'
         query = '{stream="slow"} | line_format `' + template + "`"
@@ -274,6 +282,7 @@ class ShortQueryTime(SearchCase):
 
     def test_non_streaming_query_times_out_and_names_the_limit(self):
         for path in (path_of("/v1/streams/slow/counts", query=SLOW),
+                     path_of("/v1/streams/slow/records", query=f"| where {SLOW} | stats count()"),
                      path_of("/loki/api/v1/query_range", query=SLOW_STAGES, limit=1000),
                      path_of("/loki/api/v1/query", query=f"count_over_time({SLOW_STAGES}[1h])")):
             reply = self.call(path)
