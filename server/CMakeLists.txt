@@ -211,6 +211,7 @@ set(page ${CMAKE_CURRENT_BINARY_DIR}/page.html)
 add_custom_command(OUTPUT ${page}
   COMMAND ${CMAKE_COMMAND} -DOUTPUT=${page} -P ${CMAKE_CURRENT_SOURCE_DIR}/http/ui/build_page.cmake
   DEPENDS http/ui/app.css http/ui/app.js http/ui/build_page.cmake http/ui/index.html
+    http/ui/pipelines.js http/ui/start.js
   VERBATIM)
 set_source_files_properties(http/ui/page.cc PROPERTIES
   COMPILE_DEFINITIONS "LIGNUM_PAGE=\"${page}\"" OBJECT_DEPENDS ${page})

@@ -187,6 +187,7 @@ async function copy(text) {
 // Without `since`, `until` and `at` the page is live; `span` is then the chart's time range.
 // `at` is STREAM/SHARD/OFFSET: a record that is shown with its context.
 // `by` is the field that the chart is grouped by. `order` applies only between `since` and `until`.
+// `tab` is 'records' or 'patterns', or empty for the default of the query.
 const state = {};
 const kSpan = 15 * minute;
 
@@ -198,14 +199,15 @@ function readAddress() {
   state.since = Date.parse(given.get('since')) || null;
   state.until = state.since && (Date.parse(given.get('until')) || now());
   state.at = given.get('at');
+  state.tab = ['records', 'patterns'].find(tab => tab === given.get('tab')) || '';
   state.order = given.get('order') === 'event-time' ? 'event-time' : 'append-time';
   state.by = canCountBy(given.get('by') || '') ? given.get('by') : 'level';
 }
 
 const isoTime = ms => new Date(ms).toISOString();
 
-function addressOf({streams, query, span, since, until, at, by, order}) {
-  const parts = {q: query, at};
+function addressOf({streams, query, span, since, until, at, by, order, tab}) {
+  const parts = {q: query, at, tab};
   if (by !== 'level') parts.by = by;
   if (order === 'event-time') parts.order = order;
   if (streams !== '*') parts.streams = streams;
@@ -222,7 +224,9 @@ const isByEventTime = () => state.order === 'event-time' && Boolean(state.since)
 
 function go(change) {
   denied = '';
+  const {rest} = splitPipeline(state.query);
   Object.assign(state, change);
+  if (change.at || splitPipeline(state.query).rest !== rest) state.tab = '';
   history.pushState(null, '', addressOf(state));
   show();
 }
@@ -370,6 +374,10 @@ function parse(line) {
 const rowsOf = lines =>
   lines.filter(Boolean).map(line => ({record: parse(line), size: line.length}));
 
+const gapText = ({stream, shard, from, to, reason}) =>
+  `Offsets ${from} to ${to - 1} of ${stream}/${shard} ` +
+      (reason === 'trimmed' ? 'were deleted' : 'cannot be read');
+
 // Reads records and passes their rows to `take` as they arrive. Returns the cursor to resume from.
 async function readRecords(names, parameters, signal, take) {
   const response = await get(pathOf(names, 'records', parameters), signal);
@@ -380,12 +388,11 @@ async function readRecords(names, parameters, signal, take) {
     const {value, done} = await reader.read();
     const lines = (rest + (value || '')).split('\n');
     rest = done ? '' : lines.pop();
-    const isGap = line => line.startsWith('{"gap":');
-    for (const {gap} of lines.filter(isGap).map(parse)) {
-      showToast(`Offsets ${gap.from} to ${gap.to - 1} of ${gap.stream}/${gap.shard} ` +
-          (gap.reason === 'trimmed' ? 'were deleted' : 'cannot be read'));
+    const isNotice = line => /^\{"(gap|warning)":/.test(line);
+    for (const {gap, warning} of lines.filter(isNotice).map(parse)) {
+      showToast(gap ? gapText(gap) : warning.message);
     }
-    const found = rowsOf(lines.filter(line => !isGap(line)));
+    const found = rowsOf(lines.filter(line => !isNotice(line)));
     if (found.at(-1)?.record.cursor) cursor = found.pop().record.cursor;
     if (found.length) take(found);
     if (done) return cursor;
@@ -883,7 +890,7 @@ async function askForHint() {
   if (hintedFor === signal) return;
   hintedFor = signal;
   try {
-    const response = await get(pathOf(state.streams, 'hint', {query: state.query}), signal);
+    const response = await get(pathOf(state.streams, 'hint', {query: recordQuery()}), signal);
     const {hint} = await response.json();
     if (!signal.aborted) $('nothing-hint').textContent = hint ? `Hint: ${hint}` : '';
   } catch {
@@ -914,10 +921,11 @@ function show() {
   following = isLive();
   showError('');
   $('nothing-hint').textContent = '';
-  findWords(state.query);
+  findWords(filterTerms());
   invalidateRows();
   invalidateCounts();
   invalidateValues();
+  invalidateResults();
   if (state.at) {
     showAround();
   } else if (state.since) {
@@ -956,7 +964,7 @@ async function follow(after = '') {
   const tail = new AbortController();
   source = tail;
   try {
-    const path = pathOf(state.streams, 'records', {query: state.query, after});
+    const path = pathOf(state.streams, 'records', {query: recordQuery(), after});
     const response = await get(path, tail.signal, {Accept: 'text/event-stream'});
     tail.isOpen = true;
     retryMs = second;
@@ -990,6 +998,7 @@ function deny(why) {
   $('chart-note').textContent = '';
   drawChart();
   showLive();
+  showResult();
 }
 
 function handleEvent({event, data}) {
@@ -1006,6 +1015,8 @@ function handleEvent({event, data}) {
   } else if (event === 'waiting') {
     if (payload.reason) note(`Waiting: ${payload.reason}`, 'bad');
     else note('Live tail resumed');
+  } else if (event === 'warning') {
+    note(payload.message, 'bad');
   } else if (event === 'error') {
     note(payload.error || data[0], 'bad');
   }
@@ -1033,7 +1044,7 @@ async function reading(side, read) {
   try {
     result = await read(signal);
     denied = '';
-    if (!signal.aborted) recordRecentQuery();
+    if (!signal.aborted && !hasResult()) recordRecentQuery();
   } catch (error) {
     if (signal.aborted) return;
     if (error.status === 400) showError(error.message);
@@ -1058,7 +1069,7 @@ async function readOlder() {
   if (reach.top || state.since || isFull(following ? kRowsMax : kRowsReadMax)) return;
   const present = () => isStale ? [] : rows.filter(row => row.record);
   const oldest = present()[0]?.record;
-  const parameters = {query: state.query, reverse: 'true', limit: kPage};
+  const parameters = {query: recordQuery(), reverse: 'true', limit: kPage};
   if (oldest) {
     Object.assign(parameters, {until: oldest.time, by: 'append'});
     // Records in one batch share an append time. The last page may have ended inside a batch, so
@@ -1089,7 +1100,7 @@ async function readNewer() {
     return draw();
   }
   if (isByEventTime()) return readLater();
-  const parameters = {query: state.query, limit: kPage, cursor: 'true'};
+  const parameters = {query: recordQuery(), limit: kPage, cursor: 'true'};
   if (state.until) parameters.until = isoTime(state.until);
   if (reach.cursor) parameters.after = reach.cursor;
   else if (state.at) Object.assign(parameters, {since: reach.since, by: 'append'});
@@ -1114,7 +1125,7 @@ async function readLater() {
   const present = isStale ? [] : rows.filter(row => row.record).map(row => row.record);
   const since = present.length ? timeOf(present.at(-1)) : state.since;
   const known = new Set(present.filter(record => timeOf(record) === since).map(positionOf));
-  const parameters = {query: state.query, order: state.order, since: isoTime(since),
+  const parameters = {query: recordQuery(), order: state.order, since: isoTime(since),
                       until: isoTime(state.until), limit: kPage + known.size};
   await reading('bottom', async signal => {
     let found = 0;
@@ -1311,10 +1322,11 @@ async function readCounts() {
                         hasRange: true});
   setChartRange();
   drawChart();
-  const parameters = {query: state.query, step: chart.step / second + 's', tz: zoneName(),
+  const parameters = {query: recordQuery(), step: chart.step / second + 's', tz: zoneName(),
                       since: isoTime(chart.from), until: isoTime(Math.min(chart.to, liveSince))};
   if (state.by !== 'level') Object.assign(parameters, {by: state.by, limit: kSeriesMax});
   const pendingResponse = get(pathOf(state.streams, 'counts', parameters), request.signal);
+  refreshResult();
   showFields();
   const progressTimer = setTimeout(() => $('chart-note').textContent = 'Counting …', second);
   let counts = {rows: [], complete: false};
@@ -1420,11 +1432,11 @@ function drawChart() {
   $('bars').setAttribute('aria-label', `Records over time: ${chart.isComplete ? '' : 'at least '}${all}`);
   $('chart-mark').hidden = !center;
   $('chart-mark').style.left = (center - from) * scale + 'px';
-  drawAxis(scale, width);
+  $('axis').replaceChildren(...axisLabels(from, to, width));
 }
 
-function drawAxis(scale, width) {
-  const {from, to} = chart;
+function axisLabels(from, to, width) {
+  const scale = width / (to - from);
   const every = kSteps.find(step => step * scale > (to - from > day ? 110 : 84)) || kSteps.at(-1);
   const labels = [];
   for (let time = barStart(from, every); time < to; time = barEnd(time, every)) {
@@ -1436,7 +1448,7 @@ function drawAxis(scale, width) {
     label.style.left = x + 'px';
     labels.push(label);
   }
-  $('axis').replaceChildren(...labels);
+  return labels;
 }
 
 // Dragging selects a time range. A click selects one bar.
@@ -1860,7 +1872,7 @@ async function readFacet(name) {
   Object.assign(facet, {request, error: ''});
   let outcome;
   try {
-    outcome = {result: await countValues(name, {query: state.query, limit: kValuesMax}, request.signal)};
+    outcome = {result: await countValues(name, {query: recordQuery(), limit: kValuesMax}, request.signal)};
   } catch (error) {
     outcome = {result: null, error: errorMessageOf(error)};
   }
@@ -1893,7 +1905,7 @@ const isPanelHovered = () => canHover.matches && $('fields').matches(':hover');
 function valueLine(name, [value, count], total, isStrict) {
   const terms = termsOf(name, value, {isStrict});
   const activeTerm = terms && [terms.only, termsOf(name, value, {isStrict: !isStrict}).only]
-    .find(term => hasTerm(state.query, term));
+    .find(term => hasTerm(filterTerms(), term));
   const use = action => () => {
     if (narrow.matches) showSide(false);
     action();
@@ -1908,8 +1920,7 @@ function valueLine(name, [value, count], total, isStrict) {
   only.disabled = !terms;
   if (!terms) return line;
   only.title = activeTerm ? `Remove ${activeTerm} from the filter` : `Filter for: ${terms.only}`;
-  only.onclick = use(() =>
-    activeTerm ? go({query: withoutTerm(state.query, activeTerm), at: null}) : addTerm(terms.only));
+  only.onclick = use(() => activeTerm ? removeTerm(activeTerm) : addTerm(terms.only));
   line.append(iconButton('not', `Filter out: ${terms.not}`, use(() => addTerm(terms.not, activeTerm))));
   return line;
 }
@@ -2115,7 +2126,7 @@ const formats = {
 
 // Reads the records in the chart's time range, up to the download limits: {records, isTruncated}.
 async function recordsInTime(signal) {
-  const parameters = {query: state.query, since: isoTime(chart.from), until: isoTime(chart.to),
+  const parameters = {query: recordQuery(), since: isoTime(chart.from), until: isoTime(chart.to),
                       limit: kDownloadMax + 1, order: isByEventTime() && state.order};
   const full = new AbortController();
   const records = [];
@@ -2141,11 +2152,15 @@ async function download(format) {
   isDownloading = true;
   showDownload();
   try {
-    const {records, isTruncated} = extent === 'list' ? {records: loadedRecords()} : await recordsInTime(signal);
-    const all = plural(records.length, 'record');
+    const table = shownTable();
+    const {records, isTruncated} = table || extent === 'list' ?
+        {records: table?.rows ?? loadedRecords()} : await recordsInTime(signal);
+    const all = plural(records.length, table ? 'row' : 'record');
     const notes = [isTruncated ? `The file has only the first ${all}. Narrow the time range.` : `Downloaded ${all}.`];
+    notes.push(...table?.warnings || []);
     const [type, linesOf] = formats[format];
-    const href = URL.createObjectURL(new Blob(linesOf(records, notes), {type}));
+    const lines = table?.columns.length ? tableLines(format, table) : linesOf(records, notes);
+    const href = URL.createObjectURL(new Blob(lines, {type}));
     showToast(notes.join(' '));
     const name = state.streams.replace(/[^\w.-]+/g, '-').replace(/^[-.]+|-+$/g, '') || 'lignum';
     const time = displayDate(now()).toISOString().slice(0, 19).replaceAll(':', '');
@@ -2160,6 +2175,13 @@ async function download(format) {
 }
 
 function showDownload() {
+  $('extent').hidden = activeTab() !== 'records';
+  if ($('extent').hidden) {
+    const count = shownTable()?.rows.length ?? 0;
+    $('download-text').textContent = `${plural(count, 'row')} in the table.`;
+    for (const button of $('formats').children) button.disabled = isDownloading || !count;
+    return;
+  }
   const loaded = loadedRecords().length;
   const hasMore = !(state.since || reach.top === 'end') || !(isLive() || reach.bottom === 'end');
   $('download-text').textContent = extent === 'list' ?
@@ -2241,9 +2263,11 @@ function showDetail(record) {
   draw();
 }
 
+const focusRecords = () => (activeTab() === 'records' ? list : $('result')).focus({preventScroll: true});
+
 function closeDetail() {
   $('detail').hidden = true;
-  list.focus({preventScroll: true});
+  focusRecords();
 }
 
 const around = record => ({...live, query: '', at: positionOf(record)});
@@ -2346,14 +2370,16 @@ function withoutTerm(query, term) {
 
 // Adds a term to the filter and removes its negation.
 function addTerm(term, opposite) {
-  if (hasTerm(state.query, term)) return;
-  let query = withoutTerm(state.query, opposite);
+  if (hasTerm(filterTerms(), term)) return;
+  let query = withoutTerm(filterTerms(), opposite);
   if (hasOr(query)) query = `(${query})`;
   // Without AND, two values of one field would mean either, and "error:" would take the term as value.
   const name = term.slice(0, masked(term).search(/(?<!!)=(?!~)|$/)).replace(/^"|"$/g, '');
   const needsAnd = query.includes(name) || /[:=~<>]$/.test(query);
-  go({query: [query, term].filter(Boolean).join(needsAnd ? ' AND ' : ' '), at: null});
+  go({query: withTerms([query, term].filter(Boolean).join(needsAnd ? ' AND ' : ' ')), at: null});
 }
+
+const removeTerm = term => go({query: withTerms(withoutTerm(filterTerms(), term)), at: null});
 
 // Shows a query error. The old records remain, dimmed.
 function showError(text) {
@@ -2364,7 +2390,9 @@ function showError(text) {
   $('filter').setAttribute('aria-invalid', text !== '');
   showLive();
   draw();
-  if (text) showFields();
+  if (!text) return;
+  showFields();
+  showResult();
 }
 
 function applyFilter() {
@@ -2374,7 +2402,7 @@ function applyFilter() {
 $('filter-form').addEventListener('submit', event => {
   event.preventDefault();
   applyFilter();
-  list.focus();
+  focusRecords();
 });
 $('filter-clear').onclick = $('nothing-button').onclick = () => go({query: '', at: null});
 
@@ -2388,6 +2416,8 @@ const examples = {
   'timeout OR refused': 'either',
   '-healthcheck': 'exclude a word',
   '~"time.?out \\d+ ms"': 'a regular expression',
+  '| top 10 level': 'the most frequent values',
+  '| stats count() by 1m, level': 'a chart and a table',
 };
 const kLevels = ['error', 'warn', 'info', 'debug', 'trace', 'notice', 'critical', 'alert', 'fatal'];
 const suggestedValues = new Map();  // name -> values returned by the server
@@ -2422,6 +2452,8 @@ function suggestionsFor(query, caret) {
   if (!query) {
     return Object.entries(examples).map(([text, hint]) => ({label: text, hint, text, begin: 0, end: 0}));
   }
+  const ofStage = stageSuggestions(query, caret);
+  if (ofStage) return ofStage;
   const mask = masked(query);
   const [term, sign] = mask.slice(0, caret).match(/(?<=^|[\s(])([-!]?)[^\s(]*$/);
   const begin = caret - term.length + sign.length;
@@ -2478,11 +2510,12 @@ function activate(index) {
 }
 
 // Accepting a field name suggests its values. Any other suggestion completes a term, and the filter
-// is applied if its parentheses are balanced.
-function accept({text, begin, end}) {
+// is applied if its parentheses are balanced. A stage may need more arguments, so it is not applied.
+function accept({text, begin, end, isIncomplete}) {
   $('filter').setRangeText(text, begin, end, 'end');
   if (/[:=]$/.test(text)) return suggest();
   stopSuggesting();
+  if (isIncomplete) return;
   const mask = masked($('filter').value);
   if (mask.split('(').length === mask.split(')').length) applyFilter();
 }
@@ -2613,6 +2646,7 @@ makeSwitch($('zone'), isUtc ? 'utc' : 'local', value => {
   isUtc = value === 'utc';
   localSetting('utc', isUtc);
   layOut();
+  invalidateResults();
   if (chart.hasRange) readCounts();
   showRange();
   showControls();
@@ -2675,6 +2709,7 @@ function showControls() {
   showColumns();
   showGroupings();
   showFields();
+  showResult();
   showStreams();
   showGettingStarted();
 }
@@ -2774,6 +2809,7 @@ const keys = {
   }],
   'l': ['back to live', () => isLive() ? resume() : go(live)],
   'w': ['wrap long lines', () => $('wrap').click()],
+  'p': ['patterns, and back', () => chooseTab(activeTab() === 'patterns' ? '' : 'patterns')],
   'v': ['choose columns', () => $('view-button').click()],
   'q': ['saved and recent queries', () => $('queries-button').click()],
   'd': ['download', () => $('download-button').click()],
@@ -2795,8 +2831,10 @@ document.addEventListener('keydown', event => {
   }
   if (target.matches('button, pre') && (key === ' ' || key === 'Enter')) return;
   const names = {' ': 'Space', Escape: 'Esc', ArrowDown: 'j', ArrowUp: 'k'};
-  const found = keys[names[key] || key];
-  if (!found) return;
+  const name = names[key] || key;
+  const found = keys[name];
+  const needsList = ['j', 'k', 'g', 'G', 'Enter'].includes(name);
+  if (!found || needsList && activeTab() !== 'records') return;
   event.preventDefault();
   found[1]();
 });
@@ -2808,28 +2846,3 @@ $('theme').onclick = () => {
   colors.theme = (colors.theme || system) === 'dark' ? 'light' : 'dark';
   localSetting('theme', colors.theme);
 };
-
-// ---------------------------------------------------------------- start
-setInterval(() => {
-  if (document.hidden) return;
-  if (isLive()) drawChart();
-  const hasNewRows = fieldSample.size !== rows.length || fieldSample.newest !== rows.at(-1);
-  if (hasNewRows && !isPanelHovered()) sampleFields();
-  else showFields();
-  const rate = arrived - arrivedBefore;
-  arrivedBefore = arrived;
-  if ($('live').dataset.state === 'live') {
-    $('live-text').textContent = rate ? `Live ${formatCompact(rate)}/s` : 'Live';
-  }
-}, second);
-function showAddress() {
-  denied = '';
-  readAddress();
-  show();
-}
-addEventListener('popstate', showAddress);
-if (narrow.matches) showSide(false);
-showUser();
-showAddress();
-pollCluster();
-pollStreams();

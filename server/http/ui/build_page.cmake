@@ -1,7 +1,7 @@
-# Writes the web page to OUTPUT: index.html, with app.css and app.js in place of the lines that name
-# them. The server sends the page as one response.
+# Writes the web page to OUTPUT: index.html, with the styles and scripts in place of the lines that
+# name them. The server sends the page as one response.
 file(READ ${CMAKE_CURRENT_LIST_DIR}/index.html page)
-foreach(name app.css app.js)
+foreach(name app.css app.js pipelines.js start.js)
   set(placeholder "/* ${name} */\n")
   string(FIND "${page}" "${placeholder}" position)
   if(position EQUAL -1)

@@ -547,6 +547,116 @@ def check_phone(page):
     page.expect("$('login').getBoundingClientRect().right < 360")
 
 
+def cells(column):
+    return f"#result-table tbody td:nth-child({column})"
+
+
+def with_query(streams, query):
+    return f"#streams={streams}&q={urllib.parse.quote(query)}{PAST}"
+
+
+def check_result_table(page):
+    page.show(f"#streams=web{PAST}")
+    page.expect_texts("#tabs button", ["Records", "Patterns"])
+    page.click("#filter")
+    page.type("status>=500 | to")
+    page.press("Tab")
+    page.type("2 ho")
+    page.press("Tab")
+    page.press("Enter")
+    page.expect_filter("status>=500 | top 2 host")
+    page.expect_texts("#result-table tr", ["host count", "web1 76", "web2 38"])
+    page.expect("texts('#result-status')[0].startsWith('2 rows from 120 records')")
+    expect_equal(page.download("csv"), "host,count\r\nweb1,76\r\nweb2,38\r\n")
+    page.click("#result-table [data-action=not]")
+    page.expect_filter('status>=500 "host"!=web1 | top 2 host')
+    page.expect_texts(cells(1), ["web2", "old"])
+    page.click("#tabs [value=records]")
+    page.expect_records(44)
+    page.show(with_query("web", "| top 2 hots"))
+    page.expect("""texts('#result-notes')[0].includes("did you mean 'host'?")""")
+    page.show(with_query("web", "request | limit many"))
+    page.expect("""texts('#filter-error')[0]?.includes("character 17 ('many'): expected a number of rows")""")
+    page.show(with_query("odd", "| uniq v"))
+    page.expect("texts('#result-table td').includes('<img src=x>')")
+
+
+def check_result_records(page):
+    page.show(with_query("web", '| extract "request <n>" | sort -n'))
+    page.expect(f"texts('{cells(4)}').slice(0, 2)", ["1199", "1198"])
+    page.expect_texts("#result-notes li", ["Truncated: only the first 1,000 rows were loaded"])
+    page.click("#result-more")
+    page.expect("$('result-table').tBodies[0].rows.length", 400)
+    page.click(cells(4))
+    page.expect_texts("#detail-message", ["request 1199"])
+
+
+def check_result_chart(page):
+    page.show(with_query("web", "| stats count(), max(status) by 5m, host"))
+    page.expect_texts("#plot-legend > span", ["web1", "web2", "old"])
+    page.expect("plot.series.map(({points}) => [...points.values()])", [[200, 200, 200, 160], [100, 100, 100, 80], [60]])
+    page.expect(f"texts('{cells(1)}')[0]", "Dec 01 15:30:00")
+    page.click("#measures :last-child")
+    page.expect_texts("#plot-scale span", ["500", "250", "0"])
+    # Two rows of one interval and series cannot be plotted.
+    page.show(with_query("web", "| stats count() by 5m, host | fields _time, count"))
+    page.expect("[$('result-table').hidden, $('plot-box').hidden]", [False, True])
+
+
+def check_extracted_fields(page):
+    """The list, the chart and the fields all show the records that pass the stages."""
+    query = '| extract "request 11<n>" | where n>=90'
+    page.show(with_query("web", query))
+    page.expect_records(10)
+    page.expect_texts("#legend button", ["errors 1", "info 9"])
+    page.click("#legend button")
+    page.expect_filter(query + " level:>=error")
+    page.expect_records(1)
+
+
+def check_patterns(page):
+    append(page.node, "kinds", [{"time": "2026-12-01T10:00:00Z", "msg": message} for n in range(10)
+                                for message in 2 * [f"took {n} ms"] + [f'user "u{n}" (it\'s \\) left']])
+    took, left = "took <*> ms", 'user "<*>" (it\'s \\) left'
+    page.show(f"#streams=kinds{PAST}")
+    page.click("#tabs [value=patterns]")
+    page.expect_texts(cells(5), [took, left])
+    page.expect_texts(cells(2), ["20", "10"])
+    page.click("#result-table [data-action=hide]")
+    page.expect_texts(cells(5), [left])
+    page.expect_texts("#pattern-terms button", [f"Hidden {took}"])
+    page.show(page.run("location.hash"))
+    page.expect_texts(cells(5), [left])
+    page.click("#pattern-terms button")
+    page.expect_filter("")
+    page.click("#result-table tr:last-child [data-action=show]")
+    page.expect_texts("#tabs [aria-selected=true]", ["Records"])
+    page.expect_texts("#pattern-terms button", [f"Only {left}"])
+    page.expect_records(10)
+    page.run("history.back()")
+    page.expect_texts(cells(5), [took, left])
+
+
+def check_live_result(page):
+    append(page.node, "refreshed", [{"msg": "one"}])
+    page.show("#streams=refreshed&q=|+stats+count()")
+    page.call("Input.dispatchMouseEvent", type="mouseMoved", x=0, y=0)
+    page.expect_texts(cells(1), ["1"])
+    append(page.node, "refreshed", [{"msg": "two"}])
+    page.run("results.get('result').at -= hour")
+    page.expect_texts(cells(1), ["2"])
+
+
+def check_pipes_as_on_server(page):
+    """The page finds a stage exactly if the server does, which then accepts `summary`."""
+    page.show(f"#streams=shop{PAST}")
+    for query in ("a|b", "~xml|json", "a || b", '"a | json"', "'a | json'", "sep = |", "error: | json", "a| json",
+                  "a|json|uniq b", "a|patterns", "a|TOP b", '"a"|json', "(a)|json", "a ||  json x", "it's | json"):
+        parameters = json.dumps({"query": query, "summary": "true"})
+        on_server = page.run(f"fetch(pathOf('shop', 'records', {parameters})).then(reply => reply.ok)")
+        page.expect(f"stagesOf({json.dumps(query)}).length > 0", on_server)
+
+
 def run_checks(page, names):
     findings = []
     for name in names:
