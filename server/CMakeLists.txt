@@ -81,7 +81,7 @@ lignum_library(lignum_search
     search/field_columns.cc
     search/filter_and_count.cc
     search/index_filter.cc
-  PUBLIC lignum_log lignum_query Boost::headers)
+  PUBLIC lignum_log lignum_pipeline lignum_query Boost::headers)
 
 # Decode, route, encode.
 lignum_library(lignum_service

@@ -134,13 +134,14 @@ lignum_library(lignum_pipeline
     query/pipeline/message_pattern.cc
     query/pipeline/patterns_stage.cc
     query/pipeline/pipeline.cc
+    query/pipeline/pushdown.cc
     query/pipeline/row_json.cc
     query/pipeline/row_stages.cc
     query/pipeline/sort_stage.cc
     query/pipeline/stage_parser.cc
     query/pipeline/stats_stage.cc
-  PUBLIC lignum_query lignum_text
-  PRIVATE lignum_formats lignum_parse fmt::fmt PkgConfig::RE2)
+  PUBLIC lignum_formats lignum_query lignum_text
+  PRIVATE lignum_parse fmt::fmt PkgConfig::RE2)
 
 # Object stores for backups: a directory, or S3.
 lignum_library(lignum_object

@@ -570,6 +570,7 @@ class Reader {
       TRY(find_ends(wanted));
     }
     where_ = {.streams = wanted.streams, .shard = wanted.shard};
+    if (pipeline_) pipeline_->push_down(wanted);
     auto opened = open(std::move(wanted));
     if (!opened) return std::unexpected(explain(opened.error()));
     const std::unique_ptr<Tail> tail =

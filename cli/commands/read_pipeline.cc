@@ -100,15 +100,23 @@ Result<void> resolve_pipeline(std::shared_ptr<query::Pipeline> pipeline,
 }
 
 PipelineOutput::PipelineOutput(Session& session, const ReadOptions& options)
-    : session_(session), options_(options), collects_(options.pipeline->collects()) {
+    : session_(session),
+      options_(options),
+      collects_(options.pipeline->collects()),
+      zone_(options.print.zone == Zone::kLocal ? TimeZone::local() : TimeZone::utc()) {
   if (query::Columns columns = options.pipeline->columns(); !columns.empty()) {
     table_.emplace(std::move(columns), options.print);
   }
 }
 
+void PipelineOutput::push_down(TailOptions& wanted) const {
+  if (options_.reverse || options_.by_event_time || options_.to_offset) return;
+  push_down_stages(*options_.pipeline, zone_, wanted);
+}
+
 std::unique_ptr<Tail> PipelineOutput::attach(std::unique_ptr<Tail> records) {
   PipelineTail::Options wanted;
-  if (options_.print.zone == Zone::kLocal) wanted.stages.zone = TimeZone::local();
+  wanted.stages.zone = zone_;
   // The rows of other pipelines keep their offsets and their order, so the caller finds the end.
   if (collects_ && options_.to_offset && !options_.reverse) {
     wanted.end = Offset(*options_.to_offset);

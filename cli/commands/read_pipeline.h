@@ -19,6 +19,7 @@
 #include "storage/format/owned_record.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/query.h"
+#include "storage/text/time_zone.h"
 
 namespace lignum::cli {
 
@@ -38,6 +39,8 @@ class PipelineOutput {
   // `options.pipeline` must be set. Both arguments must outlive this object.
   PipelineOutput(Session& session, const ReadOptions& options);
 
+  // Lets the nodes run the first stages, if the read allows it. Call it before opening the tail.
+  void push_down(TailOptions& wanted) const;
   // Returns a tail with the pipeline's rows. It must exist during all further calls.
   [[nodiscard]] std::unique_ptr<Tail> attach(std::unique_ptr<Tail> records);
 
@@ -69,6 +72,7 @@ class PipelineOutput {
   Session& session_;
   const ReadOptions& options_;
   const bool collects_;
+  const TimeZone zone_;
   const PipelineTail* tail_ = nullptr;
   std::optional<TablePrinter> table_;
   std::deque<OwnedRecord> kept_;

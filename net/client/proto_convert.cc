@@ -189,6 +189,7 @@ Result<Counts> counts_of(Bytes message) {
     counts.records[std::move(key)] += group.records();
   }
   counts.other_fields.insert(decoded.other_fields().begin(), decoded.other_fields().end());
+  counts.state = std::move(*decoded.mutable_state());
   return counts;
 }
 

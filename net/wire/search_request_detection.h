@@ -13,10 +13,15 @@ namespace lignum::net {
   return request.has_bulk() ? request.bulk().read() : request.read();
 }
 
+// True if the node is asked to send counts, or the state of a pipeline, instead of records.
+[[nodiscard]] inline bool is_count(const wire::ReadRequest& read) {
+  return read.has_count() || read.has_count_more() || read.has_aggregate();
+}
+
 // True for a read or bulk read with a query or a count.
 [[nodiscard]] inline bool is_search(const wire::Request& request) {
   const wire::ReadRequest& read = read_in(request);
-  return !read.query().empty() || read.has_count() || read.has_count_more();
+  return !read.query().empty() || is_count(read);
 }
 
 }  // namespace lignum::net

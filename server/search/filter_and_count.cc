@@ -4,6 +4,7 @@
 #include <bit>
 #include <cstddef>
 #include <cstdint>
+#include <limits>
 #include <optional>
 #include <span>
 #include <utility>
@@ -21,11 +22,15 @@
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/format/record_batch_reader.h"
+#include "storage/format/record_fields.h"
 #include "storage/log/log_search.h"
 #include "storage/log/segment_index.h"
 #include "storage/query/count_aggregation.h"
 #include "storage/query/count_types.h"
 #include "storage/query/matching.h"
+#include "storage/query/pipeline/executor.h"
+#include "storage/query/pipeline/pipeline.h"
+#include "storage/query/pipeline/stage.h"
 #include "storage/query/prefilter.h"
 #include "storage/query/query.h"
 #include "storage/search/search_index.h"
@@ -164,7 +169,7 @@ bool RecordCounter::begin(storage::SearchIndex& search_index) {
 RecordCounter::Need RecordCounter::need(const storage::ShardEntry& batch,
                                         const storage::SearchIndexBatch& described) {
   CHECK(index_filter_.has_value() && columns_.has_value());
-  if (batch.append_time < scope_.since || batch.append_time >= scope_.until ||
+  if (!scope_.includes(batch.append_time) ||
       index_filter_->match_extent_of(described, batch.level_mask) == MatchExtent::kNone) {
     return Need::kNothing;
   }
@@ -226,8 +231,7 @@ std::size_t RecordCounter::note_found(const ReadRecord& record) {
 RecordCounter::Verdict RecordCounter::collect(const Entry& batch) {
   const EntryHeader& header = batch.header;
   const MatchExtent share = query_.match_extent_of(traits_of(header));
-  if (share == MatchExtent::kNone || header.append_time < scope_.since ||
-      header.append_time >= scope_.until) {
+  if (share == MatchExtent::kNone || !scope_.includes(header.append_time)) {
     return {.wanted = false};
   }
   const bool entire = header.base_offset >= scope_.from &&
@@ -253,14 +257,84 @@ RecordCounter::Verdict RecordCounter::collect(const Entry& batch) {
     if (!memory.has_memory_for(query::matching_bytes(record) + kCountsMemoryFactor * reply_after)) {
       return {.wanted = true, .bytes = bytes};
     }
-    const bool counts = record.offset >= scope_.from && record.offset < scope_.below &&
-                        (level_bit(record.level) & scope_.level_mask) != 0 &&
-                        (share == MatchExtent::kAll || query_.matches(record));
+    const bool counts =
+        scope_.includes(record) && (share == MatchExtent::kAll || query_.matches(record));
     if (counts) reply_after += note_found(record);
     if (reply_after > kReplyBytesMax) return {.wanted = true, .bytes = bytes};
   }
   for (Found& found : found_) add(std::move(found.group), found.number, 1);
   return {.wanted = false, .bytes = bytes};
+}
+
+// ---------------------------------------------------------------- running a pipeline
+
+RecordAggregator::RecordAggregator(const query::Query& query, query::Pipeline pipeline,
+                                   RecordCounter::Scope scope, MemoryCheck memory)
+    : query_(query),
+      scope_(std::move(scope)),
+      memory_(std::move(memory)),
+      filter_(query),
+      total_(std::move(pipeline), options()) {}
+
+query::PipelineOptions RecordAggregator::options() const {
+  // The stages never drop groups. Instead, aggregate() limits their state.
+  return {.resolution = scope_.by.interval, .bytes_max = std::numeric_limits<std::size_t>::max()};
+}
+
+// The encoding of a state is smaller than its memory.
+bool RecordAggregator::full() const { return total_.bytes() >= kReplyBytesEnough; }
+
+Counts RecordAggregator::counts() const {
+  Counts counts;
+  if (total_.records() > 0) counts.state = total_.encode_state();
+  return counts;
+}
+
+RecordAggregator::Verdict RecordAggregator::collect(const Entry& batch) {
+  const MatchExtent extent = query_.match_extent_of(traits_of(batch.header));
+  if (extent == MatchExtent::kNone || !scope_.includes(batch.header.append_time)) {
+    return {.wanted = false};
+  }
+  const Result<std::size_t> bytes = aggregate(batch, extent);
+  return {.wanted = !bytes, .bytes = bytes.value_or(batch.payload.size())};
+}
+
+Result<std::size_t> RecordAggregator::aggregate(const Entry& batch, MatchExtent extent) {
+  BatchMemory memory(memory_);
+  TRY_ASSIGN(reader, memory.open(batch));
+  const std::size_t bytes = reader.remaining().size();
+  query::Prefilter prefilter(query_.root(), reader.remaining());
+  if (!prefilter.may_match(reader.remaining())) return bytes;
+  const std::size_t earlier_bytes = total_.bytes();
+  std::size_t state_bytes = earlier_bytes;
+  const auto reserve = [&](std::size_t more) -> Result<void> {
+    const std::size_t needed = kCountsMemoryFactor * state_bytes + more;
+    if (state_bytes <= kReplyBytesMax && memory.has_memory_for(needed)) return {};
+    return fail(Errc::kTooLarge, "the state of the pipeline is too large");
+  };
+  query::PipelineOptions limited = options();
+  limited.on_memory = reserve;
+  query::PipelineExecutor part(total_.pipeline(), limited);
+  std::vector<FieldView> fields;
+  while (true) {
+    reader.skip_until([&](Bytes record) { return prefilter.may_match(record); });
+    TRY_ASSIGN(next, reader.next());
+    if (next == nullptr) break;
+    ReadRecord record = view_of(*next, fields);
+    record.append_time = batch.header.append_time;
+    record.event_nanos = event_nanos_of(*next);
+    record.null_value = !next->value;
+    TRY(reserve(query::matching_bytes(record)));
+    const bool matches =
+        scope_.includes(record) && (extent == MatchExtent::kAll || query_.matches(record));
+    if (!matches) continue;
+    TRY(part.add(record));
+    state_bytes = earlier_bytes + part.bytes();
+  }
+  TRY(reserve(0));
+  // Without a budget, merging cannot fail.
+  CHECK(total_.merge(part).has_value());
+  return bytes;
 }
 
 }  // namespace lignum::server

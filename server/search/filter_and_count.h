@@ -1,8 +1,8 @@
 #pragma once
 
-// The two ways in which a node applies a query to a shard: filtering out batches without a match,
-// and counting matches. A collector is the callback object that a log search
-// (storage/log/log_search.h) consults for each batch of one read.
+// The ways in which a node applies a query to a shard: filtering out batches without a match,
+// counting matches, and running the stages of a pipeline on them. A collector is the callback
+// object that a log search (storage/log/log_search.h) consults for each batch of one read.
 //
 // A search index summarizes the tokens and field values of a range of the log. The search brackets
 // the batches that one search index covers with begin() and end(); begin() returns false to skip
@@ -19,6 +19,7 @@
 #include <utility>
 #include <vector>
 
+#include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -26,9 +27,13 @@
 #include "server/search/index_filter.h"
 #include "storage/format/compression.h"
 #include "storage/format/decoded_record.h"
+#include "storage/format/level.h"
 #include "storage/log/log_search.h"
 #include "storage/log/segment_index.h"
 #include "storage/query/count_types.h"
+#include "storage/query/pipeline/executor.h"
+#include "storage/query/pipeline/pipeline.h"
+#include "storage/query/pipeline/stage.h"
 #include "storage/query/query.h"
 #include "storage/search/search_index.h"
 
@@ -67,6 +72,15 @@ class RecordCounter final : public storage::BatchCollector {
     Offset below{std::numeric_limits<std::uint64_t>::max()};
     WallTime since = WallTime::min();
     WallTime until = WallTime::max();
+
+    [[nodiscard]] bool includes(WallTime append_time) const {
+      return append_time >= since && append_time < until;
+    }
+    // Does not consider the append time.
+    [[nodiscard]] bool includes(const ReadRecord& record) const {
+      return record.offset >= from && record.offset < below &&
+             (level_bit(record.level) & level_mask) != 0;
+    }
   };
   RecordCounter(query::Query query, Scope scope, MemoryCheck memory = {})
       : query_(std::move(query)), scope_(std::move(scope)), memory_(std::move(memory)) {}
@@ -110,6 +124,39 @@ class RecordCounter final : public storage::BatchCollector {
   // From begin() to end().
   std::optional<IndexFilter> index_filter_;
   std::optional<ColumnCounter> columns_;
+};
+
+// Runs a pipeline (docs/pipelines.md) on the matching records, up to its first stage that
+// aggregates or sorts. The state is always exact. Selects the batches that cannot be decoded, and
+// those whose state does not fit into a reply; the client then runs the stages on them.
+class RecordAggregator final : public storage::BatchCollector {
+ public:
+  // `pipeline` must be mergeable. Of `scope.by`, only the interval is used.
+  RecordAggregator(const query::Query& query, query::Pipeline pipeline, RecordCounter::Scope scope,
+                   MemoryCheck memory = {});
+
+  bool begin(storage::SearchIndex& search_index) override { return filter_.begin(search_index); }
+  void end() override { filter_.end(); }
+  [[nodiscard]] Need need(const storage::ShardEntry& batch,
+                          const storage::SearchIndexBatch& described) override {
+    return filter_.need(batch, described);
+  }
+  [[nodiscard]] Verdict collect(const Entry& batch) override;
+  [[nodiscard]] bool full() const override;
+
+  // Returns the state. The result is empty if no record has matched.
+  [[nodiscard]] Counts counts() const;
+
+ private:
+  [[nodiscard]] query::PipelineOptions options() const;
+  // Adds all matches of the batch to total_, or fails and adds none. Returns the bytes examined.
+  [[nodiscard]] Result<std::size_t> aggregate(const Entry& batch, query::MatchExtent extent);
+
+  const query::Query query_;
+  const RecordCounter::Scope scope_;
+  const MemoryCheck memory_;
+  RecordFilter filter_;
+  query::PipelineExecutor total_;
 };
 
 }  // namespace lignum::server

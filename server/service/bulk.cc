@@ -21,6 +21,7 @@
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
 #include "net/wire/message_framing.h"
+#include "net/wire/search_request_detection.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -170,7 +171,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
       if (--open_reads_ > 0) return;
       if (!collect_wave()) return;
     }
-    if (!request_.read().has_count() && !request_.read().has_count_more()) add_next_times(group);
+    if (!net::is_count(request_.read())) add_next_times(group);
     finish();
   }
 
@@ -185,6 +186,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
     if (shard.has_after_us()) read.set_after_us(shard.after_us());
     if (read.has_count()) read.mutable_count()->set_below_offset(shard.below_offset());
     if (read.has_count_more()) read.mutable_count_more()->set_below_offset(shard.below_offset());
+    if (read.has_aggregate()) read.mutable_aggregate()->set_below_offset(shard.below_offset());
     read_now(group, read, call_.search, call_.memory,
              [self = shared_from_this(), &group, slot](ServiceReply response) {
                self->wave_[slot] = std::move(response);

@@ -15,6 +15,7 @@
 #include "net/proto/counts.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/wire/resource_budget.h"
+#include "net/wire/search_request_detection.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -39,15 +40,20 @@ namespace {
 
 // Returns nothing if the read does not ask for counts.
 std::optional<RecordCounter::Scope> count_in(const wire::ReadRequest& request) {
-  if (!request.has_count() && !request.has_count_more()) return std::nullopt;
-  const wire::CountSpec& requested =
-      request.has_count_more() ? request.count_more() : request.count();
+  if (!net::is_count(request)) return std::nullopt;
+  const wire::CountSpec& requested = request.has_aggregate()    ? request.aggregate()
+                                     : request.has_count_more() ? request.count_more()
+                                                                : request.count();
+  const bool knows_stages =
+      requested.stages_version() == kPipelineStateVersion && !requested.stages().empty();
+  if (request.has_aggregate() && !knows_stages) return std::nullopt;
   RecordCounter::Scope params{.by = {.interval = Duration(requested.interval_us()),
                                      .level = requested.level(),
                                      .field = requested.field(),
                                      .second_field = requested.second_field(),
                                      .of = requested.of(),
-                                     .origin = wall_time(requested.origin_us())},
+                                     .origin = wall_time(requested.origin_us()),
+                                     .stages = request.aggregate().stages()},
                               .from = Offset(request.from_offset())};
   if (request.level_mask() != 0) params.level_mask = request.level_mask();
   if (requested.has_below_offset()) params.below = Offset(requested.below_offset());
@@ -79,6 +85,7 @@ Payload encode(const Counts& counts) {
     if (numbers != counts.numbers.end()) encode(numbers->second, *group.mutable_numbers());
   }
   for (const std::string& name : counts.other_fields) message.add_other_fields(name);
+  message.set_state(counts.state);
   const std::string text = message.SerializeAsString();
   return Payload::copy_of(std::as_bytes(std::span(text)));
 }

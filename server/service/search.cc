@@ -4,6 +4,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <string_view>
 #include <utility>
 
 #include "net/wire/memory_meter.h"
@@ -19,6 +20,8 @@
 #include "server/service/quota.h"
 #include "storage/log/log.h"
 #include "storage/query/match_cancellation.h"
+#include "storage/query/pipeline/pipeline.h"
+#include "storage/query/pipeline/pushdown.h"
 #include "storage/query/query.h"
 
 namespace lignum::server {
@@ -46,6 +49,12 @@ std::optional<query::Query> Search::query() {
     if (auto parsed = query::Query::parse(text_)) query_ = *std::move(parsed);
   }
   return query_;
+}
+
+std::optional<query::Pipeline> Search::pipeline(std::string_view stages) {
+  const MutexLock lock(mutex_);
+  if (!std::exchange(parsed_stages_, true)) pipeline_ = query::parse_pushed_stages(stages);
+  return pipeline_;
 }
 
 PooledSearchStep::PooledSearchStep(std::shared_ptr<Search> search,
@@ -86,12 +95,18 @@ Result<storage::SearchResult> PooledSearchStep::run_guarded(storage::SearchPlan&
   const auto memory = [&meter](std::size_t bytes) { return meter.scratch(bytes); };
   RecordFilter filter(*query, memory);
   std::optional<RecordCounter> counter;
+  std::optional<RecordAggregator> aggregator;
   collector_ = &filter;
-  if (count_) collector_ = &counter.emplace(*query, *count_, memory);
+  if (count_ && count_->by.stages.empty()) {
+    collector_ = &counter.emplace(*query, *count_, memory);
+  } else if (auto pipeline = count_ ? search_->pipeline(count_->by.stages) : std::nullopt) {
+    collector_ = &aggregator.emplace(*query, *std::move(pipeline), *count_, memory);
+  }
   storage::SearchResult result = plan();
   collector_ = nullptr;
   TRY(guard.status());
   if (counter) counts_ = counter->take_counts();
+  if (aggregator) counts_ = aggregator->counts();
   return result;
 }
 

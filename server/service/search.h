@@ -14,6 +14,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "net/client/client.h"
 #include "net/wire/resource_budget.h"
@@ -27,6 +28,7 @@
 #include "server/service/dispatch.h"
 #include "storage/log/log.h"
 #include "storage/log/segment_index.h"
+#include "storage/query/pipeline/pipeline.h"
 #include "storage/query/query.h"
 #include "storage/search/search_index.h"
 
@@ -51,6 +53,8 @@ class Search {
   [[nodiscard]] Result<void> check() const;
   // Parses the query at the first call. Returns nothing if this version does not understand it.
   [[nodiscard]] std::optional<query::Query> query() EXCLUDES(mutex_);
+  // The same for the stages of a pipeline, which all steps of the request have in common.
+  [[nodiscard]] std::optional<query::Pipeline> pipeline(std::string_view stages) EXCLUDES(mutex_);
 
  private:
   const ServiceContext& context_;
@@ -61,10 +65,12 @@ class Search {
   Mutex mutex_;
   bool parsed_ GUARDED_BY(mutex_) = false;
   std::optional<query::Query> query_ GUARDED_BY(mutex_);
+  bool parsed_stages_ GUARDED_BY(mutex_) = false;
+  std::optional<query::Pipeline> pipeline_ GUARDED_BY(mutex_);
 };
 
-// One step of a Search. It wraps a RecordFilter or a RecordCounter (filter_and_count.h) and adds
-// the slot, the time limit and the CPU accounting.
+// One step of a Search. It wraps a collector of filter_and_count.h and adds the slot, the time
+// limit and the CPU accounting.
 class PooledSearchStep final : public SearchStep {
  public:
   // A step ends with the first batch after this time slice, so that other steps can run and the

@@ -11,6 +11,7 @@
 #include <string>
 
 #include "raft/base/time.h"
+#include "raft/base/types.h"
 #include "storage/format/level.h"
 
 namespace lignum {
@@ -29,7 +30,15 @@ struct CountBy {
   std::string of = {};
   // One of the intervals begins at this time.
   WallTime origin{};
+  // If not empty, the nodes run these stages of a pipeline (docs/pipelines.md), up to the first one
+  // that aggregates or sorts, and return Counts::state. Of the other members only `interval`
+  // applies; it replaces the interval of `stats`.
+  std::string stages = {};
 };
+
+// Identifies the encoding of Counts::state, and what the stages compute. A node with another
+// version returns records instead.
+inline constexpr std::uint32_t kPipelineStateVersion = 1;
 
 // The key of a group of records. Only the members that CountBy selects are set.
 struct RecordGroup {
@@ -61,6 +70,11 @@ struct Counts {
   // The names of the fields of records that lack CountBy::field, which help to spot a misspelled
   // name. Limited to the first 100.
   std::set<std::string, std::less<>> other_fields;
+  // With CountBy::stages: the state of the stages, for query::PipelineExecutor::add_counts().
+  std::string state = {};
+  // The shard that these records belong to. Set by Tail::next.
+  StreamId stream_id = {};
+  ShardNumber shard = {};
 };
 
 }  // namespace lignum

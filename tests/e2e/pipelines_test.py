@@ -6,7 +6,9 @@
 
 import collections
 import json
+import os
 import subprocess
+import unittest.mock
 
 from node_case import NodeCase, main
 
@@ -132,6 +134,48 @@ class Pipelines(NodeCase):
         self.assert_refused("-A, -B and -C", "read", "app", "-C", "1", "| json")
         self.assert_refused("has no cursor", "read", "app", "--show-cursor", "| top host")
         self.assert_refused("returns a table", "read", "app", "--format", "%s", "| top host")
+
+
+class Pushdown(NodeCase):
+    """The nodes' partial results give the rows that logctl computes from the records, as it does with -r."""
+
+    QUERIES = ("| stats count()", "level:warn | top 3 host", "took | stats count() by 7m, host, x", "| uniq host, n",
+               "| stats count() by 1d, level", "| top 3 _stream, host", "| top hots", "| patterns",
+               SLOW + " | stats sum(ms), p90(n), count_uniq(n), min(_time), avg(host) by 1h, host",
+               SLOW + " | sort -ms | limit 7", "| sort host", "| fields host, n | sort -host | limit 1100")
+
+    def assert_same_as_client(self, streams, *flags):
+        for query in self.QUERIES:
+            nodes, client = (self.run_logctl("read", streams, query, "-o", "json", *flags, *more)
+                             for more in ([], ["-r"]))
+            self.assertEqual(nodes.returncode, 0, nodes.stderr)
+            self.assertTrue(nodes.stdout or nodes.stderr, query)
+            self.assertEqual((nodes.stdout, nodes.stderr), (client.stdout, client.stderr), query)
+
+    def fill(self, stream, shards):
+        self.logctl("streams", "create", stream, "--shards", str(shards))
+        self.add(stream)
+
+    def add(self, stream):
+        records = [request(i) | {"key": f"k{i % 200}"} for i in range(RECORDS)]
+        self.logctl("append", stream, "--records", stdin="".join(json.dumps(r) + "\n" for r in records))
+
+    def test_several_streams_in_local_time(self):
+        self.fill("few-a", 3)
+        self.fill("few-b", 1)
+        with unittest.mock.patch.dict(os.environ, TZ="NPT-5:45"):
+            self.assert_same_as_client("few-*")
+
+    def test_bulk_reads_of_many_shards(self):
+        self.fill("many", 100)
+        self.assert_same_as_client("many", "-S", "2026-01-01T10:03:00Z")
+
+    def test_moved_shard_from_offset(self):
+        self.fill("moved", 1)
+        for group in "121":
+            self.logctl("shards", "move", "moved/0", "--to", group)
+            self.add("moved")
+        self.assert_same_as_client("moved/0", "--from", "700")
 
 
 if __name__ == "__main__":

@@ -32,8 +32,8 @@ lignum_test(query_tests SOURCES query/match_cancellation_test.cc query/query_tes
   LIBRARIES lignum_query lignum_formats LABELS unit)
 lignum_test(pipeline_tests
   SOURCES query/pipeline/approximation_test.cc query/pipeline/patterns_test.cc
-    query/pipeline/random_pipeline_test.cc query/pipeline/stage_parser_test.cc
-    query/pipeline/stages_test.cc
+    query/pipeline/pushdown_test.cc query/pipeline/random_pipeline_test.cc
+    query/pipeline/stage_parser_test.cc query/pipeline/stages_test.cc
   LIBRARIES lignum_pipeline lignum_formats LABELS unit)
 lignum_test(parse_tests
   SOURCES parse/container_log_parser_test.cc parse/json_record_test.cc

@@ -13,8 +13,10 @@
 #include "raft/base/error.h"
 #include "storage/query/pipeline/executor.h"
 #include "storage/query/pipeline/pipeline.h"
+#include "storage/query/pipeline/pushdown.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
+#include "storage/text/time_zone.h"
 
 namespace lignum {
 
@@ -75,8 +77,11 @@ Result<std::optional<Tail::Item>> PipelineTail::process(Item item) {
   source_ended_ =
       std::holds_alternative<End>(item) || (record != nullptr && end_ && record->offset >= *end_);
   if (source_ended_) return std::nullopt;
+  if (const auto* const counts = std::get_if<Counts>(&item)) {
+    TRY(executor_.add_counts(*counts));
+    return std::nullopt;
+  }
   if (record == nullptr) return item;
-  ++records_read_;
   TRY_ASSIGN(row, executor_.add(*record));
   return row ? std::optional<Item>(*row) : std::nullopt;
 }
@@ -84,6 +89,12 @@ Result<std::optional<Tail::Item>> PipelineTail::process(Item item) {
 void PipelineTail::stop() {
   stopped_.store(true);
   source_->stop();
+}
+
+bool push_down_stages(const query::Pipeline& pipeline, const TimeZone& zone, TailOptions& options) {
+  if (options.follow || options.start.kind == TailStart::Kind::kLast) return false;
+  options.count = query::pushdown_request(pipeline, zone);
+  return options.count.has_value();
 }
 
 void filter_by_stages(const query::Pipeline& pipeline, TailOptions& options) {

@@ -1,7 +1,8 @@
 #pragma once
 
-// Runs the stages of a pipeline (docs/pipelines.md) in the client, on the records that a tail
-// returns. A tail is the record reader of client.h; the nodes evaluate its filter.
+// Runs the stages of a pipeline (docs/pipelines.md) on what a tail returns: records, or the partial
+// results of nodes that have run the first stages. A tail is the record reader of client.h; the
+// nodes evaluate its filter.
 
 #include <atomic>
 #include <chrono>
@@ -16,6 +17,7 @@
 #include "storage/query/pipeline/executor.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/stage.h"
+#include "storage/text/time_zone.h"
 
 namespace lignum {
 
@@ -43,8 +45,8 @@ class PipelineTail final : public Tail {
   // Ends the tail without the rows that were collected, because they would be incomplete.
   void stop() override;
 
-  // The number of records that the source has returned.
-  [[nodiscard]] std::uint64_t records_read() const { return records_read_; }
+  // The number of records that the source has returned, or that the nodes have aggregated.
+  [[nodiscard]] std::uint64_t records_read() const { return executor_.records(); }
   // Its report is complete once next() has returned End.
   [[nodiscard]] const query::PipelineExecutor& executor() const { return executor_; }
 
@@ -55,11 +57,15 @@ class PipelineTail final : public Tail {
   const std::unique_ptr<Tail> source_;
   const std::optional<Offset> end_;
   query::PipelineExecutor executor_;
-  std::uint64_t records_read_ = 0;
   bool source_ended_ = false;
   bool finished_ = false;
   std::atomic<bool> stopped_ = false;
 };
+
+// Lets the nodes run the first stages, if the pipeline and the start in `options` allow it. The
+// tail must then be opened with Client::tail(), and read by a PipelineTail with the same pipeline
+// and zone, and without Options::end. Returns false if it has not changed `options`.
+bool push_down_stages(const query::Pipeline& pipeline, const TimeZone& zone, TailOptions& options);
 
 // Extends `options.filter` so that it also rejects the records that the stages would drop. A tail
 // that starts with the last N records then returns N rows. All stages must be streaming.

@@ -53,7 +53,7 @@ Result<void> TailReader::report_memory() {
   // Each read in flight has a copy of the query and of the names to count by.
   std::size_t read_bytes = options_.tail.query.size();
   if (const std::optional<CountBy>& by = options_.tail.count) {
-    read_bytes += by->field.size() + by->second_field.size() + by->of.size();
+    read_bytes += by->field.size() + by->second_field.size() + by->of.size() + by->stages.size();
   }
   auto allowed = options_.tail.on_memory(
       shards * kShardBytes + 2 * std::min(shards, options_.narrow_shards_max) * read_bytes +

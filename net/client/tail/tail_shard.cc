@@ -112,7 +112,11 @@ void TailShard::describe_read(wire::ReadRequest& request) const {
 
 void TailShard::set_count_options(const CountBy& by, wire::ReadRequest& request) const {
   const bool more = !by.second_field.empty() || !by.of.empty() || by.origin != WallTime();
-  wire::CountSpec& spec = more ? *request.mutable_count_more() : *request.mutable_count();
+  wire::CountSpec& spec = !by.stages.empty() ? *request.mutable_aggregate()
+                          : more             ? *request.mutable_count_more()
+                                             : *request.mutable_count();
+  spec.set_stages(by.stages);
+  if (!by.stages.empty()) spec.set_stages_version(kPipelineStateVersion);
   spec.set_second_field(by.second_field);
   spec.set_of(by.of);
   spec.set_origin_us(to_micros(by.origin));
@@ -371,6 +375,8 @@ Counts TailShard::take_counts() {
   Counts counts = std::move(*counts_);
   counts_.reset();
   counts.stream = stream_;
+  counts.stream_id = key_.stream;
+  counts.shard = key_.shard;
   return counts;
 }
 

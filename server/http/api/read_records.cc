@@ -25,6 +25,7 @@
 #include "net/client/tail/event_time_tail.h"
 #include "net/client/tail/missing_field_hints.h"
 #include "net/client/tail/pattern_tail.h"
+#include "net/client/tail/pipeline_tail.h"
 #include "net/client/tail/reverse_tail.h"
 #include "net/client/tail/stream_selector.h"
 #include "net/client/tail/tail_cursor.h"
@@ -511,6 +512,11 @@ HandlerResult send_rows(const HandlerContext& backend, Exchange& exchange,
   TRY_ASSIGN(zone, parse_zone(exchange.request()));
   TRY_ASSIGN(summary, exchange.request().flag("summary"));
   if (const auto limit = std::exchange(options.limit, std::nullopt)) pipeline.add_limit(*limit);
+  if (push_down_stages(pipeline, zone, selection.options)) {
+    // The result of such a pipeline does not depend on the order of the records.
+    selection.reverse = false;
+    selection.event_order.reset();
+  }
   const std::vector<std::string> names = selection.names;
   TRY_ASSIGN(records, open_tail(backend.client, std::move(selection), backend.memory));
   PipelineReader reader(std::move(records), std::move(pipeline), std::move(zone), backend.memory,

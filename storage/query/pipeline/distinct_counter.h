@@ -29,6 +29,8 @@ class DistinctCounter {
   void convert_to_sketch();
 
   [[nodiscard]] bool is_exact() const { return registers_.empty(); }
+  // The values, if is_exact().
+  [[nodiscard]] const std::set<std::string, std::less<>>& values() const { return values_; }
   [[nodiscard]] std::uint64_t count() const;
   // An estimate of the memory that the counter owns.
   [[nodiscard]] std::size_t bytes() const { return value_bytes_ + registers_.size(); }

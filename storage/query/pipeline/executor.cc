@@ -4,17 +4,20 @@
 #include <cstddef>
 #include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 #include <variant>
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "storage/format/decoded_record.h"
+#include "storage/query/count_types.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/matching.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
+#include "storage/query/pipeline/state_codec.h"
 
 namespace lignum::query {
 
@@ -47,6 +50,7 @@ PipelineExecutor::PipelineExecutor(Pipeline pipeline, const PipelineOptions& opt
 Result<std::optional<ReadRecord>> PipelineExecutor::add(const ReadRecord& record) {
   CHECK(!finished_);
   Phase& first = phases_.front();
+  ++records_;
   ReadRecord row = record;
   TRY_ASSIGN(passes, apply(first, row));
   if (!passes) return std::nullopt;
@@ -95,7 +99,41 @@ Result<void> PipelineExecutor::merge(PipelineExecutor& other) {
   CHECK(!finished_ && !other.finished_);
   CHECK(pipeline_.is_mergeable() && more.collector && first.stages.size() == more.stages.size());
   for (std::size_t i = 0; i < first.stages.size(); ++i) first.stages[i]->merge(*more.stages[i]);
+  records_ += other.records_;
   return first.collector->merge(*more.collector);
+}
+
+std::string PipelineExecutor::encode_state() const {
+  CHECK(!finished_ && pipeline_.is_mergeable());
+  StateWriter out;
+  out.count(records_);
+  for (const auto& stage : phases_.front().stages) stage->write_state(out);
+  phases_.front().collector->write_state(out);
+  return out.result();
+}
+
+Result<void> PipelineExecutor::add_counts(const Counts& counts) {
+  CHECK(!finished_);
+  const Phase& first = phases_.front();
+  StateReader in(counts.state);
+  in.require(pipeline_.is_mergeable() && (first.stages.empty() || !counts.state.empty()));
+  TRY(in.check());
+  if (counts.state.empty()) {
+    for (const auto& [group, records] : counts.records) records_ += records;
+    TRY(first.collector->add_counts(counts));
+  } else {
+    records_ += in.count();
+    for (const auto& stage : first.stages) stage->merge_state(in);
+    TRY(first.collector->merge_state(in, counts));
+    in.require(in.at_end());
+    TRY(in.check());
+  }
+  // Merging a group takes about as long as matching this many bytes.
+  constexpr std::size_t kGroupWork = 256;
+  if (!may_continue(kGroupWork * (counts.records.size() + counts.state.size() / 16))) {
+    return fail(Errc::kCancelled, "the pipeline was canceled");
+  }
+  return on_memory_ ? report_memory(0) : Result<void>();
 }
 
 Result<void> PipelineExecutor::finish() {

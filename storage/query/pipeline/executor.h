@@ -18,13 +18,16 @@
 // The rows are records, or table rows (field_reader.h) if Pipeline::columns() is not empty.
 
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "raft/base/error.h"
 #include "storage/format/decoded_record.h"
+#include "storage/query/count_types.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/stage.h"
 
@@ -54,6 +57,14 @@ class PipelineExecutor {
   // have the same mergeable pipeline and the same zone. `other` must not be used again. Fails like
   // add().
   [[nodiscard]] Result<void> merge(PipelineExecutor& other);
+  // Encodes what merge() would take, for an executor in another process. The pipeline must be
+  // mergeable, and PipelineOptions::bytes_max must not have been reached.
+  [[nodiscard]] std::string encode_state() const;
+  // Adds a node's answer to pushdown_request() (pushdown.h), as if its records had been added here.
+  // Fails like add(), and with kProtocol if the answer is malformed.
+  [[nodiscard]] Result<void> add_counts(const Counts& counts);
+  // The number of records that were added, in any of these ways.
+  [[nodiscard]] std::uint64_t records() const { return records_; }
 
   // Ends the input. Fails like add().
   [[nodiscard]] Result<void> finish();
@@ -91,6 +102,7 @@ class PipelineExecutor {
   const std::function<Result<void>(std::size_t)> on_memory_;
   std::size_t reported_bytes_ = 0;
   std::vector<Phase> phases_;
+  std::uint64_t records_ = 0;
   bool finished_ = false;
 };
 

@@ -15,6 +15,7 @@
 #include "storage/format/level.h"
 #include "storage/query/matching.h"
 #include "storage/query/pipeline/stage_spec.h"
+#include "storage/query/pipeline/state_codec.h"
 #include "storage/text/units.h"
 
 namespace lignum::query {
@@ -63,7 +64,6 @@ FieldReader::FieldReader(std::vector<std::string> names, const Columns& input)
 
 Cells FieldReader::read(const ReadRecord& row) {
   Cells cells = values_of(ordinary_names_, row);
-  has_read_ = true;
   for (std::size_t i = 0; i < names_.size(); ++i) {
     if (is_table_) {
       cells.emplace_back(cell_of(names_[i], row));
@@ -71,9 +71,29 @@ Cells FieldReader::read(const ReadRecord& row) {
       cells.insert(cells.begin() + static_cast<std::ptrdiff_t>(i),
                    record_attribute(names_[i], row));
     }
+  }
+  note(cells);
+  return cells;
+}
+
+void FieldReader::note(const Cells& cells) {
+  CHECK(cells.size() == seen_.size());
+  has_read_ = true;
+  for (std::size_t i = 0; i < cells.size(); ++i) {
     if (cells[i]) seen_[i] = true;
   }
-  return cells;
+}
+
+void FieldReader::write_state(StateWriter& out) const {
+  out.flag(has_read_);
+  for (const bool seen : seen_) out.flag(seen);
+}
+
+void FieldReader::merge_state(StateReader& in) {
+  if (in.flag()) has_read_ = true;
+  for (std::size_t i = 0; i < seen_.size(); ++i) {
+    if (in.flag()) seen_[i] = true;
+  }
 }
 
 std::vector<std::string> FieldReader::missing() const {

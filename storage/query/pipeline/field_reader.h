@@ -16,6 +16,7 @@
 #include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
 #include "storage/query/pipeline/stage_spec.h"
+#include "storage/query/pipeline/state_codec.h"
 
 namespace lignum::query {
 
@@ -52,6 +53,11 @@ class FieldReader {
   [[nodiscard]] std::vector<std::string> missing() const;
   // Adds what `other`, which reads the same fields, has seen.
   void merge(const FieldReader& other);
+  // The same for an encoded reader.
+  void write_state(StateWriter& out) const;
+  void merge_state(StateReader& in);
+  // Remembers which fields a row has, as read() does.
+  void note(const Cells& cells);
 
  private:
   std::vector<std::string> names_;

@@ -31,16 +31,16 @@ class FrequentItems {
   // Owns a key() and its mapped() Item.
   using Entry = Map::node_type;
 
-  // Counts one occurrence of `key`, and calls `update` with its value.
+  // Counts `count` occurrences of `key`, and calls `update` with its value.
   template <class Update>
-  void add(Key key, const Update& update) {
+  void add(Key key, std::uint64_t count, const Update& update) {
     const auto [entry, is_new] = items_.try_emplace(std::move(key));
     Item& item = entry->second;
     if (is_new) {
       item.error_max = error_max_;
       bytes_ += bytes_of(*entry);
     }
-    ++item.count;
+    item.count += count;
     update_value(item, update);
   }
 
@@ -100,6 +100,7 @@ class FrequentItems {
     return entries;
   }
 
+  [[nodiscard]] const Map& items() const { return items_; }
   // An upper bound for the occurrences of an absent key, and for the error of every item. 0 if
   // nothing was evicted.
   [[nodiscard]] std::uint64_t error_max() const { return error_max_; }

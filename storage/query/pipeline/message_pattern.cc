@@ -176,6 +176,10 @@ std::string message_template(std::string_view message) {
   return out;
 }
 
+bool is_template(std::string_view encoded) {
+  return encoded.empty() || encoded.ends_with(kSpaced) || encoded.ends_with(kAdjacent);
+}
+
 std::size_t PatternClusterer::add(std::string_view encoded) {
   Shape shape = shape_of(encoded);
   std::vector<std::size_t>& candidates = candidates_[std::move(shape.key)];

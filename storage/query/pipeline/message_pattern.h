@@ -24,6 +24,8 @@ inline constexpr std::size_t kTemplateBytesMax = 1024;
 
 // Returns the template of any bytes, in an encoding that only PatternClusterer reads. Pure.
 [[nodiscard]] std::string message_template(std::string_view message);
+// True if PatternClusterer can read `encoded`, which may be any bytes.
+[[nodiscard]] bool is_template(std::string_view encoded);
 
 // Assigns templates to patterns. The result depends on their order; add the most frequent first.
 // Used by one thread.

@@ -17,10 +17,12 @@
 #include <variant>
 #include <vector>
 
+#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
 #include "storage/parse/line_parser.h"
+#include "storage/query/count_types.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/pipeline/field_reader.h"
@@ -28,6 +30,7 @@
 #include "storage/query/pipeline/message_pattern.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
+#include "storage/query/pipeline/state_codec.h"
 #include "storage/query/query.h"
 #include "storage/text/units.h"
 
@@ -70,7 +73,7 @@ class PatternsStage final : public Collector {
     if (!text) return {};
     const bool has_colors = storage::may_have_colors(*text);
     if (has_colors) text = storage::without_colors(*text);
-    templates_.add({.encoded = message_template(*text)}, [&](Occurrences& occurrences) {
+    templates_.add({.encoded = message_template(*text)}, 1, [&](Occurrences& occurrences) {
       occurrences.merge(
           {.first = row.event_time, .last = row.event_time, .has_colors = has_colors});
     });
@@ -83,6 +86,33 @@ class PatternsStage final : public Collector {
     templates_.merge(same.templates_);
     reader_.merge(same.reader_);
     enforce_budget();
+    return {};
+  }
+
+  void write_state(StateWriter& out) const override {
+    CHECK(templates_.error_max() == 0);
+    reader_.write_state(out);
+    out.count(templates_.items().size());
+    for (const auto& [key, item] : templates_.items()) {
+      out.text(key.encoded);
+      out.count(item.count);
+      out.integer(item.value.first);
+      out.integer(item.value.last);
+      out.flag(item.value.has_colors);
+    }
+  }
+
+  Result<void> merge_state(StateReader& in, const Counts& /*origin*/) override {
+    reader_.merge_state(in);
+    for (std::size_t left = in.length(); left > 0; --left) {
+      TemplateKey key{.encoded = std::string(in.text().value_or(""))};
+      const std::uint64_t count = in.count();
+      const Occurrences more{.first = in.integer(), .last = in.integer(), .has_colors = in.flag()};
+      in.require(is_template(key.encoded));
+      TRY(in.check());
+      templates_.add(std::move(key), count, [&](Occurrences& known) { known.merge(more); });
+      enforce_budget();
+    }
     return {};
   }
 

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <optional>
 #include <ranges>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <variant>
@@ -31,8 +32,9 @@ Result<Pipeline> Pipeline::parse(std::string_view text) {
   TRY(check_query_size(text));
   QueryLexer in(text);
   TRY_ASSIGN(filter, parse_filter(in));
+  const std::string_view stage_text = text.substr(in.position());
   TRY_ASSIGN(stages, parse_stages(in));
-  return Pipeline(std::move(filter), std::move(stages));
+  return Pipeline(std::move(filter), std::move(stages), stage_text);
 }
 
 std::size_t Pipeline::memory_bound(std::string_view text) {
@@ -47,8 +49,8 @@ std::size_t Pipeline::memory_bound(std::string_view text) {
   return regex_parser_bytes(text) + patterns * kPatternBytesMax;
 }
 
-Pipeline::Pipeline(Query filter, std::vector<StageSpec> stages)
-    : filter_(std::move(filter)), stages_(std::move(stages)) {
+Pipeline::Pipeline(Query filter, std::vector<StageSpec> stages, std::string_view stage_text)
+    : filter_(std::move(filter)), stages_(std::move(stages)), stage_text_(stage_text) {
   push_down_limits();
 }
 
@@ -71,6 +73,7 @@ bool Pipeline::is_mergeable() const {
 }
 
 void Pipeline::add_limit(std::uint64_t rows) {
+  stage_text_ += " | limit " + std::to_string(rows);
   stages_.push_back({.name = "limit",
                      .operation = LimitSpec{.rows = rows},
                      .input = columns(),

@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <span>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -38,6 +39,8 @@ class Pipeline {
   // False if the filter is empty.
   [[nodiscard]] bool has_filter() const;
   [[nodiscard]] std::span<const StageSpec> stages() const { return stages_; }
+  // The stages as text, beginning with a '|'.
+  [[nodiscard]] const std::string& stage_text() const { return stage_text_; }
   // The columns of the result. Empty if it consists of records.
   [[nodiscard]] Columns columns() const {
     return stages_.empty() ? Columns() : stages_.back().output;
@@ -54,12 +57,13 @@ class Pipeline {
   void add_limit(std::uint64_t rows);
 
  private:
-  Pipeline(Query filter, std::vector<StageSpec> stages);
+  Pipeline(Query filter, std::vector<StageSpec> stages, std::string_view stage_text);
   // Tells each `sort` how many rows are needed.
   void push_down_limits();
 
   Query filter_;
   std::vector<StageSpec> stages_;
+  std::string stage_text_;
 };
 
 }  // namespace lignum::query

@@ -30,6 +30,7 @@
 #include "storage/query/pipeline/field_reader.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
+#include "storage/query/pipeline/state_codec.h"
 #include "storage/query/query.h"
 #include "storage/query/unicode.h"
 #include "storage/text/units.h"
@@ -77,6 +78,17 @@ class ParseStage final : public RowStage {
     rows_ += same.rows_;
     matched_rows_ += same.matched_rows_;
     truncated_rows_ += same.truncated_rows_;
+  }
+
+  void write_state(StateWriter& out) const override {
+    source_.write_state(out);
+    for (const std::uint64_t rows : {rows_, matched_rows_, truncated_rows_}) out.count(rows);
+  }
+
+  void merge_state(StateReader& in) override {
+    source_.merge_state(in);
+    for (std::uint64_t* const rows : {&rows_, &matched_rows_, &truncated_rows_})
+      *rows += in.count();
   }
 
   void add_to_report(PipelineReport& report) const override {
@@ -202,9 +214,21 @@ class WhereStage final : public RowStage {
   void merge(const RowStage& other) override {
     const auto& same = dynamic_cast<const WhereStage&>(other);
     has_rows_ = has_rows_ || same.has_rows_;
-    std::erase_if(unseen_, [&](const std::string& name) {
-      return std::ranges::find(same.unseen_, name) == same.unseen_.end();
-    });
+    keep_unseen(same.unseen_);
+  }
+
+  void write_state(StateWriter& out) const override {
+    out.flag(has_rows_);
+    out.count(unseen_.size());
+    for (const std::string& name : unseen_) out.text(name);
+  }
+
+  void merge_state(StateReader& in) override {
+    if (in.flag()) has_rows_ = true;
+    std::vector<std::string> unseen;
+    for (std::size_t left = in.length(); left > 0; --left)
+      unseen.emplace_back(in.text().value_or(""));
+    keep_unseen(unseen);
   }
 
   void add_to_report(PipelineReport& report) const override {
@@ -212,6 +236,12 @@ class WhereStage final : public RowStage {
   }
 
  private:
+  void keep_unseen(const std::vector<std::string>& names) {
+    std::erase_if(unseen_, [&](const std::string& name) {
+      return std::ranges::find(names, name) == names.end();
+    });
+  }
+
   const Query& query_;
   bool has_rows_ = false;
   // The fields of the query that no record has had.
@@ -236,6 +266,9 @@ class KeepFieldsStage final : public RowStage {
   void merge(const RowStage& other) override {
     reader_.merge(dynamic_cast<const KeepFieldsStage&>(other).reader_);
   }
+
+  void write_state(StateWriter& out) const override { reader_.write_state(out); }
+  void merge_state(StateReader& in) override { reader_.merge_state(in); }
 
   void add_to_report(PipelineReport& report) const override {
     std::ranges::move(reader_.missing(), std::back_inserter(report.missing_fields));

@@ -11,22 +11,26 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <tuple>
 #include <utility>
 #include <variant>
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/format/owned_record.h"
 #include "storage/query/count_aggregation.h"
+#include "storage/query/count_types.h"
 #include "storage/query/pipeline/field_reader.h"
 #include "storage/query/pipeline/frequent_items.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
+#include "storage/query/pipeline/state_codec.h"
 #include "storage/text/units.h"
 
 namespace lignum::query {
@@ -79,6 +83,51 @@ struct SortKey {
   friend auto operator<=>(const SortKey&, const SortKey&) = default;
 };
 
+// The receiver knows the stream and the shard.
+void write_row(const ReadRecord& row, StateWriter& out) {
+  out.count(row.offset.value());
+  out.integer(to_micros(row.append_time));
+  out.integer(row.event_time);
+  out.integer(row.event_nanos ? std::int64_t{*row.event_nanos} : -1);
+  out.integer(row.level ? static_cast<int>(*row.level) : 0);
+  out.bytes(row.key);
+  out.bytes(row.null_value ? std::nullopt : std::optional(row.value));
+  out.count(row.fields.size());
+  for (const FieldView& field : row.fields) {
+    out.text(field.name);
+    out.text(field.null_value ? std::nullopt : std::optional(field.value));
+  }
+}
+
+// The result points into the state, `origin` and `fields`.
+ReadRecord read_row(StateReader& in, const Counts& origin, std::vector<FieldView>& fields) {
+  constexpr std::int64_t kNanosPerMillisecond = 1'000'000;
+  ReadRecord row;
+  row.stream = origin.stream;
+  row.stream_id = origin.stream_id;
+  row.shard = origin.shard;
+  row.offset = Offset(in.count());
+  row.append_time = wall_time(in.integer());
+  row.event_time = in.integer();
+  const std::int64_t nanos = in.integer();
+  if (nanos >= 0) row.event_nanos = static_cast<std::uint32_t>(nanos);
+  const std::int64_t level = in.integer();
+  if (level > 0 && level <= static_cast<int>(Level::kFatal4)) row.level = static_cast<Level>(level);
+  in.require(nanos < kNanosPerMillisecond && (level == 0 || row.level));
+  row.key = in.bytes();
+  const std::optional<Bytes> value = in.bytes();
+  row.value = value.value_or(Bytes());
+  row.null_value = !value;
+  fields.clear();
+  for (std::size_t left = in.length(); left > 0; --left) {
+    const std::string_view name = in.text().value_or("");
+    const std::optional<std::string_view> text = in.text();
+    fields.push_back({.name = name, .value = text.value_or(""), .null_value = !text});
+  }
+  row.fields = fields;
+  return row;
+}
+
 class SortStage final : public Collector {
  public:
   SortStage(const StageSpec& stage, const PipelineOptions& options)
@@ -108,6 +157,42 @@ class SortStage final : public Collector {
     bytes_ += std::exchange(same.bytes_, 0);
     rows_.merge(same.rows_);
     if (same.cutoff_ && !is_cut_off(*same.cutoff_)) cutoff_ = std::move(same.cutoff_);
+    drop_excess();
+    return {};
+  }
+
+  void write_state(StateWriter& out) const override {
+    reader_.write_state(out);
+    out.count(input_rows_ - rows_.size());
+    out.count(rows_.size());
+    std::vector<FieldView> fields;
+    for (const auto& [key, row] : rows_) write_row(row.view(fields), out);
+    out.flag(cutoff_.has_value());
+    if (!cutoff_) return;
+    for (const SortValue& value : cutoff_->values) {
+      const bool is_missing = value.kind == SortValue::Kind::kMissing;
+      out.text(is_missing ? std::nullopt : std::optional<std::string_view>(value.text));
+    }
+    out.integer(to_micros(std::get<WallTime>(cutoff_->position)));
+    out.count(std::get<Offset>(cutoff_->position).value());
+  }
+
+  Result<void> merge_state(StateReader& in, const Counts& origin) override {
+    reader_.merge_state(in);
+    input_rows_ += in.count();
+    for (std::size_t left = in.length(); left > 0; --left) {
+      const ReadRecord row = read_row(in, origin, fields_);
+      TRY(in.check());
+      TRY(add(row));
+    }
+    if (!in.flag()) return {};
+    SortKey cutoff;
+    for (const SortSpec::Key& key : spec_.keys) {
+      cutoff.values.push_back(sort_value(key, std::optional<std::string>(in.text())));
+    }
+    const WallTime append_time = wall_time(in.integer());
+    cutoff.position = {append_time, origin.stream_id, origin.shard, Offset(in.count())};
+    if (!is_cut_off(cutoff)) cutoff_ = std::move(cutoff);
     drop_excess();
     return {};
   }

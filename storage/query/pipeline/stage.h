@@ -11,8 +11,11 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "storage/format/decoded_record.h"
+#include "storage/query/count_types.h"
 #include "storage/query/pipeline/stage_spec.h"
+#include "storage/query/pipeline/state_codec.h"
 #include "storage/text/time_zone.h"
 
 namespace lignum::query {
@@ -22,6 +25,9 @@ struct PipelineOptions {
 
   // Intervals are aligned to local time in this zone.
   TimeZone zone = TimeZone::utc();
+  // If positive, `stats` groups by this interval, counted from 1970, instead of its own. Nodes do
+  // that because they do not know the client's zone.
+  Duration resolution{};
   // The memory for the state of one collecting stage.
   std::size_t bytes_max = kBytesMax;
   // Optional. Receives an estimate of the executor's memory when that has changed by 64 KiB, and
@@ -48,6 +54,8 @@ class Stage {
   // The number of values that the stage copies from each row.
   [[nodiscard]] virtual std::size_t values_read() const { return 1; }
   virtual void add_to_report(PipelineReport& /*report*/) const {}
+  // Encodes what merge() would take from this stage. The state must not be approximate.
+  virtual void write_state(StateWriter& /*out*/) const {}
 };
 
 // A stage that changes or drops one row at a time.
@@ -60,6 +68,8 @@ class RowStage : public Stage {
   [[nodiscard]] virtual bool is_done() const { return false; }
   // Adds the counters behind the report of `other`, which was made from the same spec.
   virtual void merge(const RowStage& /*other*/) {}
+  // The same for the output of write_state().
+  virtual void merge_state(StateReader& /*in*/) {}
 };
 
 // A stage that returns its rows after its input has ended. As long as its state fits into
@@ -71,6 +81,13 @@ class Collector : public Stage {
   [[nodiscard]] virtual Result<void> add(const ReadRecord& row) = 0;
   // Takes the state of `other`, which was made from the same spec and must not be used again.
   [[nodiscard]] virtual Result<void> merge(Collector& other) = 0;
+  // The same for the output of write_state(), whose rows are from the shard that `origin` names.
+  // Also fails with the error of StateReader::check().
+  [[nodiscard]] virtual Result<void> merge_state(StateReader& in, const Counts& origin) = 0;
+  // Adds the groups of an ordinary count (pushdown.h). kProtocol if they do not fit this stage.
+  [[nodiscard]] virtual Result<void> add_counts(const Counts& /*counts*/) {
+    return fail(Errc::kProtocol, "the node sent counts that were not requested");
+  }
   // Ends the input. Called once, before next().
   virtual void finish() = 0;
   // Returns the next row of the result, which is valid until the next call.

@@ -16,6 +16,7 @@
 #include <variant>
 #include <vector>
 
+#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -27,6 +28,7 @@
 #include "storage/query/pipeline/frequent_items.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
+#include "storage/query/pipeline/state_codec.h"
 #include "storage/query/statistic_format.h"
 #include "storage/text/time_buckets.h"
 #include "storage/text/units.h"
@@ -68,6 +70,38 @@ struct FieldSummary {
   std::uint64_t values = 0;
   Numbers numbers;
   DistinctCounter distinct;
+
+  void write_state(StateWriter& out) const {
+    CHECK(distinct.is_exact());
+    out.count(values);
+    out.count(numbers.count);
+    for (const double number : {numbers.sum, numbers.least, numbers.most}) out.real(number);
+    out.count(numbers.rounded.size());
+    for (const auto& [number, times] : numbers.rounded) {
+      out.real(number);
+      out.count(times);
+    }
+    out.count(distinct.values().size());
+    for (const std::string& value : distinct.values()) out.text(value);
+  }
+
+  void merge_state(StateReader& in) {
+    values += in.count();
+    Numbers more{.count = in.count(),
+                 .sum = in.real(),
+                 .least = in.real(),
+                 .most = in.real(),
+                 .rounded = {}};
+    in.require(more.least <= more.most);
+    for (std::size_t left = in.length(); left > 0; --left) {
+      const double number = in.real();
+      const std::uint64_t times = in.count();
+      in.require(!std::isnan(number));
+      if (!std::isnan(number)) more.rounded[number] = times;
+    }
+    add_numbers(numbers, more);
+    for (std::size_t left = in.length(); left > 0; --left) distinct.add(in.text().value_or(""));
+  }
 };
 
 struct GroupKey {
@@ -106,6 +140,7 @@ class StatsStage final : public Collector {
       : stage_(stage),
         spec_(std::get<StatsSpec>(stage.operation)),
         bytes_max_(options.bytes_max),
+        resolution_(options.resolution),
         buckets_(spec_.interval.value_or(Duration::zero()), options.zone),
         fields_(aggregated_fields(spec_)),
         reader_(names_to_read(), stage.input),
@@ -114,13 +149,10 @@ class StatsStage final : public Collector {
   Result<void> add(const ReadRecord& row) override {
     Cells cells = reader_.read(row);
     const auto values = cells.begin() + std::ssize(spec_.by);
-    const bool has_key = spec_.interval || std::any_of(cells.begin(), values, [](const auto& cell) {
-                           return cell.has_value();
-                         });
-    if (spec_.skips_missing && !has_key) return {};
     GroupKey key{.time = interval_of(row.event_time),
                  .cells = Cells(std::move_iterator(cells.begin()), std::move_iterator(values))};
-    groups_.add(std::move(key), [&](GroupSummary& group) {
+    if (is_skipped(key)) return {};
+    groups_.add(std::move(key), 1, [&](GroupSummary& group) {
       group.fields.resize(fields_.size());
       for (std::size_t i = 0; i < fields_.size(); ++i) {
         const std::optional<std::string>& value = cells[spec_.by.size() + i];
@@ -138,6 +170,49 @@ class StatsStage final : public Collector {
       fields_[i].non_numbers += same.fields_[i].non_numbers;
     }
     return enforce_budget();
+  }
+
+  void write_state(StateWriter& out) const override {
+    CHECK(groups_.error_max() == 0);
+    reader_.write_state(out);
+    for (const AggregatedField& field : fields_) out.count(field.non_numbers);
+    out.count(groups_.items().size());
+    for (const auto& [key, group] : groups_.items()) {
+      out.integer(key.time);
+      for (const std::optional<std::string>& cell : key.cells) out.text(cell);
+      out.count(group.count);
+      for (const FieldSummary& field : group.value.fields) field.write_state(out);
+    }
+  }
+
+  Result<void> merge_state(StateReader& in, const Counts& /*origin*/) override {
+    reader_.merge_state(in);
+    for (AggregatedField& field : fields_) field.non_numbers += in.count();
+    for (std::size_t left = in.length(); left > 0; --left) {
+      GroupKey key{.time = interval_of(in.integer()), .cells = Cells(spec_.by.size())};
+      for (std::optional<std::string>& cell : key.cells) cell = in.text();
+      groups_.add(std::move(key), in.count(), [&](GroupSummary& group) {
+        group.fields.resize(fields_.size());
+        for (FieldSummary& field : group.fields) field.merge_state(in);
+      });
+      TRY(in.check());
+      TRY(enforce_budget());
+    }
+    return {};
+  }
+
+  Result<void> add_counts(const Counts& counts) override {
+    if (!fields_.empty() || spec_.by.size() > 2) return Collector::add_counts(counts);
+    for (const auto& [group, records] : counts.records) {
+      GroupKey key{.time = interval_of(to_millis(group.time)), .cells = Cells(spec_.by.size())};
+      if (!key.cells.empty()) key.cells.front() = group.value;
+      if (key.cells.size() == 2) key.cells.back() = group.second_value;
+      reader_.note(key.cells);
+      if (is_skipped(key)) continue;
+      groups_.add(std::move(key), records, [](GroupSummary& /*group*/) {});
+      TRY(enforce_budget());
+    }
+    return {};
   }
 
   void finish() override {
@@ -174,8 +249,8 @@ class StatsStage final : public Collector {
     std::ranges::move(reader_.missing(), std::back_inserter(report.missing_fields));
     if (groups_.error_max() > 0) {
       report.warnings.push_back(fmt::format(
-          "approximate: the groups of '{0}' exceed {1}; each may lack up to {2} rows, and groups "
-          "with at most {2} rows may be missing",
+          "approximate: the groups of '{0}' exceed {1}; counts may be too low by up to {2}, and "
+          "groups with a count of at most {2} may be missing",
           stage_.name, human_bytes(bytes_max_), grouped(groups_.error_max())));
     }
     if (has_estimate_) {
@@ -190,8 +265,8 @@ class StatsStage final : public Collector {
     }
     for (const AggregatedField& field : fields_) {
       if (field.non_numbers == 0) continue;
-      report.hints.push_back(fmt::format("{} values of '{}' are not numbers, and were ignored",
-                                         grouped(field.non_numbers), visible(field.name)));
+      report.hints.push_back(fmt::format("ignored the values of '{}' that are not numbers ({})",
+                                         visible(field.name), grouped(field.non_numbers)));
     }
   }
 
@@ -212,7 +287,16 @@ class StatsStage final : public Collector {
   }
 
   [[nodiscard]] TimeMs interval_of(TimeMs time) const {
-    return spec_.interval ? to_millis(buckets_.start_of(clamped(time))) : 0;
+    if (!spec_.interval) return 0;
+    if (resolution_ <= Duration::zero()) return to_millis(buckets_.start_of(clamped(time)));
+    CountBy by;
+    by.interval = resolution_;
+    return to_millis(interval_start(time, by));
+  }
+
+  [[nodiscard]] bool is_skipped(const GroupKey& key) const {
+    return spec_.skips_missing && !spec_.interval &&
+           std::ranges::none_of(key.cells, [](const auto& cell) { return cell.has_value(); });
   }
 
   static void add_value(const std::string& value, const ReadRecord& row, AggregatedField& field,
@@ -282,7 +366,8 @@ class StatsStage final : public Collector {
     if (function == kPercentile) return statistic_json("", percentile(numbers, aggregate.percent));
     if (function == kMin || function == kMax) {
       const double extreme = function == kMin ? numbers.least : numbers.most;
-      if (aggregate.field == kTimeName) return time_cell(static_cast<TimeMs>(extreme));
+      if (aggregate.field == kTimeName)
+        return time_cell(static_cast<TimeMs>(std::clamp(extreme, -kWholeMax, kWholeMax)));
       has_rounded_ = has_rounded_ || std::abs(extreme) >= kWholeMax;
       return statistic_json("", extreme);
     }
@@ -296,6 +381,7 @@ class StatsStage final : public Collector {
   const StageSpec& stage_;
   const StatsSpec& spec_;
   const std::size_t bytes_max_;
+  const Duration resolution_;
   const TimeBuckets buckets_;
   std::vector<AggregatedField> fields_;
   // Reads the fields of `by`, then those of fields_.

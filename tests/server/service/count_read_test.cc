@@ -26,6 +26,8 @@
 #include "storage/format/record.h"
 #include "storage/format/record_batch_builder.h"
 #include "storage/format/record_batch_reader.h"
+#include "storage/query/pipeline/executor.h"
+#include "storage/query/pipeline/pipeline.h"
 #include "storage/query/query.h"
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
@@ -254,6 +256,64 @@ TEST_F(CountReadTest, MatchesClientSideCounts) {
     ASSERT_EQ(counted.records, expected.records) << text << " from " << from << " to " << below;
     ASSERT_EQ(counted.other_fields, expected.other_fields);
   }
+}
+
+class AggregateReadTest : public CountReadTest {
+ protected:
+  [[nodiscard]] wire::Request aggregate(std::uint64_t from, const std::string& query,
+                                        const std::string& stages) const {
+    auto wanted = request(from, query);
+    wanted.mutable_read()->mutable_aggregate()->set_stages(stages);
+    wanted.mutable_read()->mutable_aggregate()->set_stages_version(kPipelineStateVersion);
+    return wanted;
+  }
+
+  // Returns the number of batches in one reply, and the cells of the rows of its state.
+  std::string summary_of(const wire::Request& wanted) {
+    const auto answer = node->call(wanted);
+    if (!answer || !answer->response.has_read()) return "failed";
+    std::string text = std::to_string(answer->response.read().batches_size()) + " batches";
+    if (answer->response.read().counts_bytes() == 0) return text;
+    query::PipelineExecutor executor(
+        query::Pipeline::parse(wanted.read().aggregate().stages()).value(), {});
+    EXPECT_TRUE(executor.add_counts(net::counts_of(answer->payload.back().bytes()).value()));
+    EXPECT_TRUE(executor.finish());
+    while (const auto row = executor.next().value()) {
+      for (const FieldView& cell : row->fields) text += " " + std::string(cell.value);
+    }
+    return text;
+  }
+};
+
+TEST_F(AggregateReadTest, SendsStateOfMatchingRecordsInRange) {
+  append_batch({{.host = "a", .text = "n=1"}, {.host = "a", .text = "n=2"}});
+  append_batch({{.host = "b", .text = "n=4"}, {.host = "a", .text = "n=8"}}, Codec::kZstd);
+  append_batch({{.level = Level::kError, .host = "a", .text = "n=16"}, {.text = "n=32"}});
+  const std::string stages = "| stats sum(n) by host";
+  EXPECT_EQ(summary_of(aggregate(0, "host:a", stages)), "0 batches a 27");
+  EXPECT_EQ(summary_of(aggregate(0, "nothing", stages)), "0 batches");
+  auto range = aggregate(1, "", stages);
+  range.mutable_read()->mutable_aggregate()->set_below_offset(5);
+  EXPECT_EQ(summary_of(range), "0 batches a 26 b 4");
+  range.mutable_read()->set_level_mask(level_bit(Level::kError));
+  EXPECT_EQ(summary_of(range), "0 batches a 16");
+}
+
+TEST_F(AggregateReadTest, SendsBatchesForUnknownStagesOrVersion) {
+  append_batch({{.host = "a"}});
+  append_batch({{.host = "b"}});
+  EXPECT_EQ(summary_of(aggregate(0, "host:a", "| future | top host")), "1 batches");
+  auto newer = aggregate(0, "", "| top host");
+  newer.mutable_read()->mutable_aggregate()->set_stages_version(kPipelineStateVersion + 1);
+  EXPECT_EQ(summary_of(newer), "2 batches");
+}
+
+TEST_F(AggregateReadTest, SendsBatchWhoseStateExceedsReplyAndNoPartOfItsState) {
+  append_batch({{.host = "small"}});
+  std::vector<Made> large(40'000);
+  for (std::size_t i = 0; i < large.size(); ++i) large[i].host = std::to_string(i);
+  append_batch(large, Codec::kZstd);
+  EXPECT_EQ(summary_of(aggregate(0, "", "| stats count(msg) by host")), "1 batches small 1");
 }
 
 }  // namespace

@@ -51,7 +51,7 @@ TEST(FrequentItems, ErrorBoundsHoldAfterEvictionsAndMerges) {
       for (int i = 0; i < 1'000; ++i) {
         const std::uint64_t key = shift + random.below(1 + random.below(1 + random.below(400)));
         ++truth[key];
-        part.add({.number = key}, [](NoValue&) {});
+        part.add({.number = key}, 1, [](NoValue&) {});
         if (part.bytes() > kBytes) part.shrink_to(kBytes / 4 * 3);
       }
       all.merge(part);

@@ -20,6 +20,7 @@
 #include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
+#include "storage/query/count_types.h"
 #include "storage/query/pipeline/executor.h"
 #include "storage/query/pipeline/field_reader.h"
 #include "storage/query/pipeline/pipeline.h"
@@ -67,11 +68,15 @@ struct PipelineResult {
   std::size_t bytes = 0;
 };
 
+// How the states of several executors are combined.
+enum class Transfer : std::uint8_t { kMerge, kEncode };
+
 // Deals the records out to `parts` executors in turn, and merges these.
 inline Result<PipelineResult> run_pipeline(std::string_view text,
                                            const std::vector<TestRecord>& records,
                                            const PipelineOptions& options = {},
-                                           std::size_t parts = 1) {
+                                           std::size_t parts = 1,
+                                           Transfer transfer = Transfer::kMerge) {
   TRY_ASSIGN(pipeline, Pipeline::parse(text));
   std::deque<PipelineExecutor> executors;
   for (std::size_t i = 0; i < parts; ++i) executors.emplace_back(pipeline, options);
@@ -85,7 +90,11 @@ inline Result<PipelineResult> run_pipeline(std::string_view text,
     if (row) result.rows.push_back(row_text(pipeline.columns(), *row));
     result.bytes = std::max(result.bytes, executors[i % parts].bytes());
   }
-  for (std::size_t i = 0; i + 1 < parts; ++i) TRY(last.merge(executors[i]));
+  for (std::size_t i = 0; i + 1 < parts; ++i) {
+    Counts encoded;
+    if (transfer == Transfer::kEncode) encoded.state = executors[i].encode_state();
+    TRY(transfer == Transfer::kEncode ? last.add_counts(encoded) : last.merge(executors[i]));
+  }
   result.bytes = std::max(result.bytes, last.bytes());
   TRY(last.finish());
   while (true) {

@@ -1,0 +1,25 @@
+#pragma once
+
+// Decides which part of a pipeline (pipeline.h) the nodes run, so that they send groups instead of
+// records. See docs/design/0038-pipelines.md.
+
+#include <optional>
+#include <string_view>
+
+#include "storage/query/count_types.h"
+#include "storage/query/pipeline/pipeline.h"
+#include "storage/text/time_zone.h"
+
+namespace lignum::query {
+
+// Returns the request whose results PipelineExecutor::add_counts() accepts: an ordinary count if
+// that suffices, because the search index can answer it, or else one with CountBy::stages. Returns
+// nothing if the stages need the records. `zone` is that of the executor.
+[[nodiscard]] std::optional<CountBy> pushdown_request(const Pipeline& pipeline,
+                                                      const TimeZone& zone);
+
+// Parses CountBy::stages on a node. Returns nothing if the node cannot or should not run them; the
+// client then does.
+[[nodiscard]] std::optional<Pipeline> parse_pushed_stages(std::string_view stages);
+
+}  // namespace lignum::query
