@@ -47,10 +47,8 @@
 #include "storage/query/condition.h"
 #include "storage/query/lexer.h"
 #include "storage/query/matching.h"
-#include "storage/query/pipeline/pipeline.h"
 #include "storage/query/query.h"
 #include "storage/query/unicode.h"
-#include "storage/text/time_zone.h"
 #include "storage/text/units.h"
 
 namespace lignum::cli {

@@ -97,7 +97,7 @@ void TablePrinter::add(const ReadRecord& row) {
     for (const Column& column : columns_) header.push_back(visible(single_line(column.name)));
   }
   for (const std::string& cell : rows_.emplace_back(aligned_cells(row))) {
-    bytes_ += sizeof cell + cell.size();
+    bytes_ += sizeof(std::string) + cell.size();
   }
 }
 

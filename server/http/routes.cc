@@ -112,7 +112,9 @@ Result<Reply> serve_ready(const Request& request, const Readiness& readiness, bo
 HandlerResult run_handler(const Route& route, const HandlerContext& backend, Exchange& exchange) {
   HandlerResult replied = route.handler(backend, exchange);
   // A reply that was computed after an interruption would be wrong.
-  if (replied && *replied && (*replied)->status == 200) TRY(backend.client.watchdog().status());
+  if (!replied) return replied;
+  const std::optional<Reply>& reply = *replied;
+  if (reply && reply->status == 200) TRY(backend.client.watchdog().status());
   return replied;
 }
 

@@ -62,6 +62,12 @@ std::size_t encoded_bytes(const RecordGroup& group) {
          (group.second_value ? group.second_value->size() : 0);
 }
 
+// `extent` is that of the record's batch.
+bool is_match(const query::Query& query, const RecordCounter::Scope& scope, MatchExtent extent,
+              const ReadRecord& record) {
+  return scope.includes(record) && (extent == MatchExtent::kAll || query.matches(record));
+}
+
 // Counts take this many times more memory than bytes in the reply.
 constexpr std::size_t kCountsMemoryFactor = 5;
 
@@ -257,9 +263,7 @@ RecordCounter::Verdict RecordCounter::collect(const Entry& batch) {
     if (!memory.has_memory_for(query::matching_bytes(record) + kCountsMemoryFactor * reply_after)) {
       return {.wanted = true, .bytes = bytes};
     }
-    const bool counts =
-        scope_.includes(record) && (share == MatchExtent::kAll || query_.matches(record));
-    if (counts) reply_after += note_found(record);
+    if (is_match(query_, scope_, share, record)) reply_after += note_found(record);
     if (reply_after > kReplyBytesMax) return {.wanted = true, .bytes = bytes};
   }
   for (Found& found : found_) add(std::move(found.group), found.number, 1);
@@ -325,9 +329,7 @@ Result<std::size_t> RecordAggregator::aggregate(const Entry& batch, MatchExtent 
     record.event_nanos = event_nanos_of(*next);
     record.null_value = !next->value;
     TRY(reserve(query::matching_bytes(record)));
-    const bool matches =
-        scope_.includes(record) && (extent == MatchExtent::kAll || query_.matches(record));
-    if (!matches) continue;
+    if (!is_match(query_, scope_, extent, record)) continue;
     TRY(part.add(record));
     state_bytes = earlier_bytes + part.bytes();
   }

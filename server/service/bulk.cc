@@ -30,7 +30,6 @@
 #include "server/access/caller.h"
 #include "server/group/data/data_group.h"
 #include "server/group/data/shard_change_notifier.h"
-#include "server/group/data/shard_reader.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/service/authorization.h"

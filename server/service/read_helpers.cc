@@ -32,7 +32,6 @@
 #include "server/service/node_handlers.h"
 #include "server/service/request_handlers.h"
 #include "server/service/search.h"
-#include "storage/log/log.h"
 
 namespace lignum::server {
 

@@ -6,6 +6,7 @@
 #include <array>
 #include <cstddef>
 #include <expected>
+#include <initializer_list>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -25,25 +26,25 @@ struct Spelling {
   Operator meaning;
 };
 // Longer ones first.
-constexpr std::array<Spelling, 19> kOperators = {{{":!=", Operator::kIsNot},
-                                                  {":!~", Operator::kMatchesNot},
-                                                  {":=~", Operator::kMatches},
-                                                  {":>=", Operator::kAtLeast},
-                                                  {":<=", Operator::kAtMost},
-                                                  {":=", Operator::kIs},
-                                                  {":~", Operator::kMatches},
-                                                  {":>", Operator::kAbove},
-                                                  {":<", Operator::kBelow},
-                                                  {":", Operator::kHas},
-                                                  {"==", Operator::kIs},
-                                                  {"!=", Operator::kIsNot},
-                                                  {"!~", Operator::kMatchesNot},
-                                                  {"=~", Operator::kMatches},
-                                                  {">=", Operator::kAtLeast},
-                                                  {"<=", Operator::kAtMost},
-                                                  {"=", Operator::kIs},
-                                                  {">", Operator::kAbove},
-                                                  {"<", Operator::kBelow}}};
+constexpr std::array<Spelling, 19> kOperators = {{{.text = ":!=", .meaning = Operator::kIsNot},
+                                                  {.text = ":!~", .meaning = Operator::kMatchesNot},
+                                                  {.text = ":=~", .meaning = Operator::kMatches},
+                                                  {.text = ":>=", .meaning = Operator::kAtLeast},
+                                                  {.text = ":<=", .meaning = Operator::kAtMost},
+                                                  {.text = ":=", .meaning = Operator::kIs},
+                                                  {.text = ":~", .meaning = Operator::kMatches},
+                                                  {.text = ":>", .meaning = Operator::kAbove},
+                                                  {.text = ":<", .meaning = Operator::kBelow},
+                                                  {.text = ":", .meaning = Operator::kHas},
+                                                  {.text = "==", .meaning = Operator::kIs},
+                                                  {.text = "!=", .meaning = Operator::kIsNot},
+                                                  {.text = "!~", .meaning = Operator::kMatchesNot},
+                                                  {.text = "=~", .meaning = Operator::kMatches},
+                                                  {.text = ">=", .meaning = Operator::kAtLeast},
+                                                  {.text = "<=", .meaning = Operator::kAtMost},
+                                                  {.text = "=", .meaning = Operator::kIs},
+                                                  {.text = ">", .meaning = Operator::kAbove},
+                                                  {.text = "<", .meaning = Operator::kBelow}}};
 
 bool is_space_at(std::string_view text, std::size_t at) { return space_bytes(text.substr(at)) > 0; }
 

@@ -22,7 +22,6 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
-#include "raft/base/types.h"
 #include "server/http/api/pipeline_reader.h"
 #include "server/http/api/read_records.h"
 #include "server/http/exchange.h"

@@ -14,7 +14,6 @@
 #include <string_view>
 #include <tuple>
 #include <utility>
-#include <variant>
 #include <vector>
 
 #include "raft/base/error.h"
@@ -50,7 +49,8 @@ struct SortValue {
     if (left.kind != right.kind) return left.kind <=> right.kind;
     return left.descending ? ascending(right, left) : ascending(left, right);
   }
-  friend bool operator==(const SortValue& left, const SortValue& right) {
+  // Only std::three_way_comparable needs it.
+  [[maybe_unused]] friend bool operator==(const SortValue& left, const SortValue& right) {
     return std::is_eq(left <=> right);
   }
 

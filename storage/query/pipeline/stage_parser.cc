@@ -77,7 +77,7 @@ std::optional<Aggregate> function_named(std::string_view name) {
 
 // The column of count() is count, and that of p99(ms) is p99_ms.
 std::string default_column_name(std::string_view function, const std::optional<Text>& field) {
-  const std::string name = ascii_lowercase(function);
+  std::string name = ascii_lowercase(function);
   if (!field) return name;
   return name + (field->characters.starts_with('_') ? "" : "_") + field->characters;
 }

@@ -92,7 +92,8 @@ class PipelineModel {
       if (random_.chance(1, 2)) {
         record.fields.emplace_back(name, value);
       } else {
-        pairs.push_back(is_json ? fmt::format(R"("{}":"{}")", name, value) : name + "=" + value);
+        pairs.push_back(is_json ? fmt::format(R"("{}":"{}")", name, value)
+                                : fmt::format("{}={}", name, value));
       }
     }
     record.message = is_json ? fmt::format("{{{}}}", fmt::join(pairs, ","))
