@@ -198,7 +198,6 @@ TEST_F(HttpAccessTest, RevokingPermissionOrKeyEndsTail) {
 // The count tells an operator when all clients have switched to authenticated connections.
 TEST_F(HttpAccessTest, CountsUnauthenticatedClients) {
   const auto counted = [this](std::uint32_t wanted) {
-    // A tick closes the node's previous internal client; its connections end shortly afterwards.
     for (int tries = 0; tries < 20'000; ++tries) {
       app->watch_directory();
       const auto stat = admin->stat();
@@ -207,10 +206,10 @@ TEST_F(HttpAccessTest, CountsUnauthenticatedClients) {
     return false;
   };
   EXPECT_EQ(call("GET", "/livez").status, 200);
-  // This is the node's internal client.
-  EXPECT_TRUE(counted(1));
+  // Neither a probe nor the node's internal client counts.
+  EXPECT_TRUE(counted(0));
   EXPECT_EQ(call("GET", "/v1/streams").status, 200);
-  EXPECT_TRUE(counted(2));
+  EXPECT_TRUE(counted(1));
   const std::string owner = add("ada", {{.permission = "admin"}});
   app->watch_directory();
   EXPECT_EQ(call("GET", "/v1/streams", "", owner).status, 200);
