@@ -4,6 +4,7 @@
 #include <bit>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <limits>
 #include <optional>
 #include <span>
@@ -273,10 +274,12 @@ RecordCounter::Verdict RecordCounter::collect(const Entry& batch) {
 // ---------------------------------------------------------------- running a pipeline
 
 RecordAggregator::RecordAggregator(const query::Query& query, query::Pipeline pipeline,
-                                   RecordCounter::Scope scope, MemoryCheck memory)
+                                   RecordCounter::Scope scope, MemoryCheck memory,
+                                   std::function<bool()> is_overdue)
     : query_(query),
       scope_(std::move(scope)),
       memory_(std::move(memory)),
+      is_overdue_(std::move(is_overdue)),
       filter_(query),
       total_(std::move(pipeline), options()) {}
 
@@ -330,6 +333,7 @@ Result<std::size_t> RecordAggregator::aggregate(const Entry& batch, MatchExtent 
     record.null_value = !next->value;
     TRY(reserve(query::matching_bytes(record)));
     if (!is_match(query_, scope_, extent, record)) continue;
+    if (is_overdue_ && is_overdue_()) return fail(Errc::kTimeout, "the stages take too long");
     TRY(part.add(record));
     state_bytes = earlier_bytes + part.bytes();
   }

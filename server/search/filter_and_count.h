@@ -14,6 +14,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <limits>
 #include <optional>
 #include <utility>
@@ -128,12 +129,14 @@ class RecordCounter final : public storage::BatchCollector {
 
 // Runs a pipeline (docs/pipelines.md) on the matching records, up to its first stage that
 // aggregates or sorts. The state is always exact. Selects the batches that cannot be decoded, and
-// those whose state does not fit into a reply; the client then runs the stages on them.
+// those that take too long or whose state does not fit into a reply; the client then runs the
+// stages on them.
 class RecordAggregator final : public storage::BatchCollector {
  public:
-  // `pipeline` must be mergeable. Of `scope.by`, only the interval is used.
+  // `pipeline` must be mergeable. Of `scope.by`, only the interval is used. `is_overdue` may be
+  // null; once it returns true, batches are left to the client.
   RecordAggregator(const query::Query& query, query::Pipeline pipeline, RecordCounter::Scope scope,
-                   MemoryCheck memory = {});
+                   MemoryCheck memory = {}, std::function<bool()> is_overdue = {});
 
   bool begin(storage::SearchIndex& search_index) override { return filter_.begin(search_index); }
   void end() override { filter_.end(); }
@@ -155,6 +158,7 @@ class RecordAggregator final : public storage::BatchCollector {
   const query::Query query_;
   const RecordCounter::Scope scope_;
   const MemoryCheck memory_;
+  const std::function<bool()> is_overdue_;
   RecordFilter filter_;
   query::PipelineExecutor total_;
 };

@@ -26,6 +26,13 @@
 
 namespace lignum::server {
 
+namespace {
+
+// After this time in one step, the client gets the current batch and runs the stages on it.
+constexpr Duration kStagesTimeMax = 2 * kSecond;
+
+}  // namespace
+
 std::shared_ptr<Search> Search::of(const ServiceContext& context, const Call& call) {
   return net::is_search(call.request) ? std::make_shared<Search>(context, call) : nullptr;
 }
@@ -100,7 +107,10 @@ Result<storage::SearchResult> PooledSearchStep::run_guarded(storage::SearchPlan&
   if (count_ && count_->by.stages.empty()) {
     collector_ = &counter.emplace(*query, *count_, memory);
   } else if (auto pipeline = count_ ? search_->pipeline(count_->by.stages) : std::nullopt) {
-    collector_ = &aggregator.emplace(*query, *std::move(pipeline), *count_, memory);
+    // A request that misses its deadline is retried from the same batch, and would never finish.
+    const auto now = [this] { return search_->context().router.now().monotonic; };
+    const auto is_overdue = [now, end = now() + kStagesTimeMax] { return now() >= end; };
+    collector_ = &aggregator.emplace(*query, *std::move(pipeline), *count_, memory, is_overdue);
   }
   storage::SearchResult result = plan();
   collector_ = nullptr;

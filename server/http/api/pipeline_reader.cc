@@ -48,8 +48,11 @@ Result<void> PipelineReader::collect() {
   if (!pipeline().collects()) return {};
   while (!first_) {
     TRY_ASSIGN(item, next(kCollectWait));
-    if (const auto text = unreadable_text(item)) {
-      if (unreadable_ranges_++ == 0) unreadable_ = *text;
+    if (const auto* const gap = std::get_if<Gap>(&item)) {
+      if (unreadable_ranges_++ > 0) continue;
+      unreadable_ = unreadable_text(item).value_or(
+          fmt::format("offsets {} to {} of {}/{} were trimmed", gap->from.value(),
+                      gap->to.value() - 1, gap->stream, gap->shard.value()));
     } else if (std::holds_alternative<ReadRecord>(item) || std::holds_alternative<End>(item)) {
       first_ = std::move(item);
     }

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cmath>
 #include <compare>
 #include <cstddef>
 #include <cstdint>
@@ -55,10 +56,20 @@ struct SortValue {
   }
 
   static std::weak_ordering ascending(const SortValue& left, const SortValue& right) {
+    if (left.kind != Kind::kNumber) return left.text <=> right.text;
     if (left.number < right.number) return std::weak_ordering::less;
     if (left.number > right.number) return std::weak_ordering::greater;
     // The digits decide between long integers, such as nanosecond times, that round to one double.
-    return left.number < 0 ? right.text <=> left.text : left.text <=> right.text;
+    return left.number < 0 ? right.digits() <=> left.digits() : left.digits() <=> right.digits();
+  }
+
+  // The length and the digits of an integer that a double may not represent; otherwise empty.
+  [[nodiscard]] std::pair<std::size_t, std::string_view> digits() const {
+    constexpr double kExactMax = 0x1p53;
+    if (std::abs(number) < kExactMax) return {};
+    const std::string_view rest = std::string_view(text).substr(text.find_first_not_of("+-0"));
+    if (rest.find_first_not_of("0123456789") != std::string_view::npos) return {};
+    return {rest.size(), rest};
   }
 };
 

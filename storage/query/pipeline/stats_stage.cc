@@ -260,7 +260,8 @@ class StatsStage final : public Collector {
     }
     if (has_rounded_) {
       report.warnings.emplace_back(
-          "approximate: numbers and sums with more than 15 digits are rounded");
+          "approximate: numbers with more than 15 digits are rounded, and such sums have 12 "
+          "digits");
     }
     for (const AggregatedField& field : fields_) {
       if (field.non_numbers == 0) continue;

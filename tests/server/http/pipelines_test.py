@@ -63,6 +63,15 @@ class Pipelines(PipelineCase):
             self.assertEqual(self.numbers(SLOW, limit=3, order=order, reverse="true"), [1499, 1498, 1399])
         self.assertEqual(len(self.numbers("| sort n", limit=1200)), 1200)
 
+    def test_result_warns_about_trimmed_records_in_its_range(self):
+        self.logctl("streams", "create", "trimmed", "--shards", "1")
+        self.append("trimmed", RECORDS[:100])
+        self.logctl("streams", "trim", "trimmed/0", "--before", "90", "--yes")
+        self.assertEqual(self.rows("| stats count()", "trimmed"), [{"count": 10}])
+        count, warning = self.rows("| stats count()", "trimmed", shard=0, **{"from": 5})
+        self.assertEqual(count, {"count": 10})
+        self.assertIn("offsets 5 to 89 of trimmed/0 were trimmed", str(warning["warning"]))
+
     def test_intervals_are_aligned_to_zone(self):
         self.assertEqual(self.rows("| stats count() by 1d", tz="+05:30"),
                          [{"_time": "2025-12-31T18:30:00.000000Z", "count": 1500}])

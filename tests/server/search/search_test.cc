@@ -45,6 +45,7 @@
 #include "storage/log/log_search.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment_index.h"
+#include "storage/query/pipeline/pipeline.h"
 #include "storage/query/prefilter.h"
 #include "storage/query/query.h"
 #include "storage/search/search_index.h"
@@ -348,6 +349,16 @@ TEST(CollectorsTest, ReturnBatchThatExceedsMemoryBudget) {
       EXPECT_EQ(counter.counts().records.empty(), is_short);
     }
   }
+}
+
+TEST(CollectorsTest, AggregatorReturnsWholeBatchOnceItIsOverdue) {
+  const Entry batch = batch_of({{.text = "a"}, {.text = "b"}}, Offset(0));
+  int checks = 0;
+  RecordAggregator aggregator(query::Query::parse("NOT c").value(),
+                              query::Pipeline::parse("| stats count()").value(), {}, {},
+                              [&checks] { return ++checks > 1; });
+  EXPECT_TRUE(aggregator.collect(batch).wanted);
+  EXPECT_EQ(aggregator.counts().state, "");
 }
 
 TEST(FieldColumns, LabelUsesFieldValuesButNotJsonMembers) {

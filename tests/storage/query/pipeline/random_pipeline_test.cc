@@ -166,7 +166,7 @@ class PipelineModel {
       for (const std::string& name : names) {
         const auto key = [&](const ModelRow& row) {
           return std::tuple(!row[name], !model_number(row[name]), model_number(row[name]),
-                            row[name]);
+                            model_number(row[name]) ? std::nullopt : row[name]);
         };
         const auto a = key(left);
         const auto b = key(right);

@@ -162,6 +162,9 @@ TEST(SortStage, OrdersLongIntegersAndLevels) {
   EXPECT_THAT(
       rows_of("| sort v | fields v", with_values({"1700000000000000002", "1700000000000000001"})),
       ElementsAre("1700000000000000001", "1700000000000000002"));
+  EXPECT_THAT(rows_of("| sort v | fields v",
+                      with_values({"100000000000000001", "99999999999999999", "1.0", "1"})),
+              ElementsAre("1.0", "1", "99999999999999999", "100000000000000001"));
   EXPECT_THAT(rows_of("| sort -level | fields level", requests()),
               ElementsAre("error", "warn", "info", "-"));
 }
