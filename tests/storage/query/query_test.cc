@@ -78,6 +78,12 @@ std::string refusal(std::string_view text) {
   return query ? "" : query.error().message();
 }
 
+TEST_F(QueryTest, DoesNotSearchSerializedFormOfNestedObject) {
+  set(R"({"a":{"b":1.5,"c":"x\\ny"}})");
+  EXPECT_TRUE(matches("1.5"));
+  EXPECT_FALSE(matches("5E0"));
+}
+
 TEST_F(QueryTest, FindsWholeWordsInAnyOrder) {
   set("Connection to 10.0.0.1:7400 refused: time_out (os error 111)");
   for (const std::string_view text :
