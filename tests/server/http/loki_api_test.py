@@ -409,7 +409,9 @@ def check_limits_of_memory(node, loki):
     expect("fewer of them", [line for _, line in loki.lines('{stream="large"}', direction="forward", limit=2, **HOUR)], ["0", "1"])
     done = logctl(node, "read", "large", "group=b", "--order", "event-time", "-r", "-o", "cat")
     expect("several passes", done.stdout.split(), [str(n) for n in range(149, 49, -1)])
-    expect("too many lines", loki.refusal(lambda: loki.lines('{group="b"}', **HOUR), "limits.memory"), 413)
+    # While reads in flight hold a part of the memory pool, the node tells the client to retry.
+    statuses = (loki.refusal(lambda: loki.lines('{group="b"}', **HOUR), "limits.memory") for _ in range(10))
+    expect("too many lines", next((status for status in statuses if status != 429), 429), 413)
     expect("the newest lines", sorted(int(line) for _, line in loki.lines('{group="b"}', limit=30, **HOUR)), list(range(120, 150)))
     later = {"query": '{stream="large"}', "start": T0 + MS, "end": HOUR["end"]}
     expect("large values", len(loki.get("label/blob/values", **later)["data"]), 50)
