@@ -197,6 +197,8 @@ class Agent {
   void look();
   // Sleeps until the next scan, or until unsent records are retried.
   void idle() const;
+  // Takes the next step of recovering from an outage, if any. Returns true if records can be sent.
+  Result<bool> recover(Clock::time_point now);
   // Reads one chunk from each file and from the journal. Returns false if there was nothing to do.
   [[nodiscard]] bool read(Clock::time_point now);
   [[nodiscard]] bool read_files(Clock::time_point now);
@@ -383,18 +385,8 @@ Outcome Agent::run() {
       files_.tell_lost();
       return ExitCode::kOk;
     }
-    if (!log_is_open_) {
-      TRY(try_to_open_log());
-      // Files may be truncated during the outage.
-      if (!log_is_open_) static_cast<void>(read_files(now));
-      continue;
-    }
-    if (suspects_loss(now)) {
-      TRY(reconnect());
-      continue;
-    }
-    if (failed_) TRY(retry_failed_append());
-    if (!log_is_open_) continue;
+    TRY_ASSIGN(can_send, recover(now));
+    if (!can_send) continue;
     const bool busy = read(now);
     const bool at_ends =
         !busy && records_.empty() && !files_.is_short_of_descriptors() && !files_.is_undecided();
@@ -404,6 +396,21 @@ Outcome Agent::run() {
     if (!busy) idle();
   }
   return finish();
+}
+
+Result<bool> Agent::recover(Clock::time_point now) {
+  if (!log_is_open_) {
+    TRY(try_to_open_log());
+    // Files may be truncated during the outage.
+    if (!log_is_open_) static_cast<void>(read_files(now));
+    return false;
+  }
+  if (suspects_loss(now)) {
+    TRY(reconnect());
+    return false;
+  }
+  if (failed_) TRY(retry_failed_append());
+  return log_is_open_;
 }
 
 void Agent::idle() const { interruptible_sleep(records_.empty() ? kScanEvery : kRetryEvery); }

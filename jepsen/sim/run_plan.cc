@@ -354,6 +354,21 @@ void draw_heartbeat(Random& random, raft::Options& options) {
   }
 }
 
+void draw_node_losses(std::uint64_t seed, RunPlan& plan) {
+  Random wipes(seed, "wipes");
+  if (plan.nodes >= 3 && plan.faults.corruption == Duration::zero() && wipes.chance(1, 3)) {
+    plan.faults.wipe = draw_between(wipes, 1 * kSecond, 10 * kSecond);
+    // Lost nodes and held-down nodes together would exceed a group's fault tolerance.
+    plan.held_down = 0;
+  }
+  Random quorum(seed, "quorum");
+  if (plan.nodes % 2 == 0 && plan.faults.corruption == Duration::zero() &&
+      !plan.faults.changes_members() && quorum.chance(1, 2)) {
+    plan.faults.quorum = draw_between(quorum, 4 * kSecond, 20 * kSecond);
+    plan.held_down = 0;
+  }
+}
+
 }  // namespace
 
 RunPlan draw_plan(std::uint64_t seed) {
@@ -406,18 +421,7 @@ RunPlan draw_plan(std::uint64_t seed) {
   // A group that is left with few members may need every one of them.
   if (random.chance(1, 3) && plan.faults.members == Duration::zero())
     plan.held_down = (plan.nodes - 1) / 2;
-  Random wipes(seed, "wipes");
-  if (plan.nodes >= 3 && plan.faults.corruption == Duration::zero() && wipes.chance(1, 3)) {
-    plan.faults.wipe = draw_between(wipes, 1 * kSecond, 10 * kSecond);
-    // Lost nodes and held-down nodes together would exceed a group's fault tolerance.
-    plan.held_down = 0;
-  }
-  Random quorum(seed, "quorum");
-  if (plan.nodes % 2 == 0 && plan.faults.corruption == Duration::zero() &&
-      !plan.faults.changes_members() && quorum.chance(1, 2)) {
-    plan.faults.quorum = draw_between(quorum, 4 * kSecond, 20 * kSecond);
-    plan.held_down = 0;
-  }
+  draw_node_losses(seed, plan);
   // A node that lost its state needs a peer with at least as much of the log, and there may be none
   // while nodes are held down.
   plan.faults.snapshot_files = plan.held_down == 0;

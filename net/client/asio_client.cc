@@ -29,6 +29,7 @@
 #include "net/client/producer/producer.h"
 #include "net/client/producer/producer_batch.h"
 #include "net/client/producer/producer_shard.h"
+#include "net/client/tail/blocking_tail.h"
 #include "net/client/tail/tail_shard.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/search_request_detection.h"

@@ -21,7 +21,6 @@
 #include "server/base/stream_validation.h"
 #include "server/http/authorized_client.h"
 #include "server/process/access_log.h"
-#include "server/state/shard/consumer_table.h"
 
 namespace lignum::server::http {
 

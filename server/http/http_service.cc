@@ -63,7 +63,7 @@ std::size_t rounded_limit(const net::Budget& pool) {
 
 std::size_t received_bytes(const Request& request) {
   std::size_t bytes = request.body.size();
-  for (const std::string& segment : request.path) bytes += sizeof segment + segment.size();
+  for (const std::string& segment : request.path) bytes += sizeof(std::string) + segment.size();
   for (const auto* const pairs : {&request.parameters, &request.headers}) {
     for (const auto& pair : *pairs) bytes += sizeof pair + pair.first.size() + pair.second.size();
   }

@@ -4,6 +4,7 @@
 // probe from restarting such a node.
 
 #include <optional>
+#include <utility>
 
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
@@ -29,7 +30,9 @@ class StartupServer final : private Application {
   void on_refusal(Exchange& /*exchange*/, const Error& /*refusal*/) override {}
   [[nodiscard]] std::optional<Reply> serve_inline(Exchange& exchange) override;
   [[nodiscard]] bool follows(const Request& /*request*/) const override { return false; }
-  void serve(Exchange& exchange) override { exchange.reply(*serve_inline(exchange)); }
+  void serve(Exchange& exchange) override {
+    if (auto reply = serve_inline(exchange)) exchange.reply(*std::move(reply));
+  }
 
   HttpServer server_;
 };

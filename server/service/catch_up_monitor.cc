@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <span>
 #include <string>
 #include <utility>
@@ -73,6 +74,22 @@ bool is_replicated(const ReportedReplicas& replicas) {
     return replica != replicas.end() && !replica->second->reconfiguring() &&
            std::ranges::equal(replica->second->voters(), leader->voters());
   });
+}
+
+// Returns what the voters of a group still lack. `new_voter` must be among them.
+std::string pending_voters(const net::RoutingTable& table, const wire::GroupStatus& leader,
+                           const ReportedReplicas& replicas, std::optional<NodeId> new_voter) {
+  // Every voter must know the new configuration, because any of them may have to elect a leader.
+  for (const auto& [node, status] : replicas) {
+    if (!lists_voter(leader, node)) continue;
+    if (new_voter && !lists_voter(*status, *new_voter)) return "has not made this node a voter yet";
+    if (status->reconfiguring()) return "is changing its voters";
+    for (const std::uint32_t voter : status->voters()) {
+      if (find_member(table, NodeId(voter)) != nullptr) continue;
+      return fmt::format("has not replaced the lost node {} yet", voter);
+    }
+  }
+  return {};
 }
 
 }  // namespace
@@ -155,17 +172,7 @@ std::string CatchUpCheck::pending_group(const net::RoutingTable& table, GroupId 
     // Without --peers, or with a shorter list, the cluster is not meant to tolerate a failure.
     return peers_.size() < kReplicasPerGroup ? "" : "has fewer than three voters";
   }
-  // Every voter must know the new configuration, because any of them may have to elect a leader.
-  for (const auto& [node, status] : replicas) {
-    if (!lists_voter(*leader, node)) continue;
-    if (assigned && !lists_voter(*status, self_)) return "has not made this node a voter yet";
-    if (status->reconfiguring()) return "is changing its voters";
-    for (const std::uint32_t voter : status->voters()) {
-      if (find_member(table, NodeId(voter)) != nullptr) continue;
-      return fmt::format("has not replaced the lost node {} yet", voter);
-    }
-  }
-  return {};
+  return pending_voters(table, *leader, replicas, assigned ? std::optional(self_) : std::nullopt);
 }
 
 std::string CatchUpMonitor::pending() const {

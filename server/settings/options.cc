@@ -227,7 +227,7 @@ struct Setting {
   std::string_view help;
 };
 
-// NOLINTBEGIN(modernize-use-designated-initializers): a table.
+// NOLINTBEGIN(modernize-use-designated-initializers,readability-function-size): a table.
 const std::vector<Setting>& settings_table() {
   static const std::vector<Setting> kSettings = {
       {"listen", text(&Options::listen, check_address),
@@ -300,7 +300,7 @@ const std::vector<Setting>& settings_table() {
   };
   return kSettings;
 }
-// NOLINTEND(modernize-use-designated-initializers)
+// NOLINTEND(modernize-use-designated-initializers,readability-function-size)
 
 const Setting* find_setting(std::string_view name) {
   const auto found = std::ranges::find(settings_table(), name, &Setting::name);

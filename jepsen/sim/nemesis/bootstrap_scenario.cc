@@ -20,6 +20,7 @@
 #include "jepsen/sim/workload/shard_move_workload.h"
 #include "net/proto/cluster.pb.h"
 #include "net/routing/routing_table.h"
+#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -150,6 +151,21 @@ bool BootstrapScenario::replace_volume() {
   return false;
 }
 
+namespace {
+
+// Removes a group from `unconfirmed` once a quorum has confirmed that this node leads it.
+void confirm_leadership(SimNode& node, const std::shared_ptr<std::set<GroupId>>& unconfirmed) {
+  for (server::Replica* replica : node.host()->replicas()) {
+    if (!replica->admitting() || !unconfirmed->contains(replica->group())) continue;
+    replica->confirm_read(node.clocks().monotonic + kSecond,
+                          [unconfirmed, group = replica->group()](const Result<void>& read) {
+                            if (read) unconfirmed->erase(group);
+                          });
+  }
+}
+
+}  // namespace
+
 bool BootstrapScenario::check_available(const Host& stopped) {
   // Shared with callbacks that may run after this function has returned.
   const auto unconfirmed = std::make_shared<std::set<GroupId>>();
@@ -159,13 +175,7 @@ bool BootstrapScenario::check_available(const Host& stopped) {
   const auto confirm_leaders = [&] {
     for (const Host& host : hosts_) {
       if (!is_responsive(*host.node)) continue;
-      for (server::Replica* replica : host.node->host()->replicas()) {
-        if (!replica->admitting() || !unconfirmed->contains(replica->group())) continue;
-        replica->confirm_read(host.node->clocks().monotonic + kSecond,
-                              [unconfirmed, group = replica->group()](const Result<void>& read) {
-                                if (read) unconfirmed->erase(group);
-                              });
-      }
+      confirm_leadership(*host.node, unconfirmed);
     }
     return unconfirmed->empty();
   };
@@ -191,6 +201,7 @@ void BootstrapScenario::on_joining(SimNode& node) {
 }
 
 void BootstrapScenario::ask_peers(Host& host) {
+  CHECK(host.bootstrap.has_value());
   const std::vector<std::string>& others = host.bootstrap->others();
   const auto answers = std::make_shared<Answers>(others.size());
   // Each peer answers at its own time, so the answers may be outdated when the round ends.
@@ -223,6 +234,7 @@ Result<wire::BootstrapStatus> BootstrapScenario::status_of(const std::string& ad
 
 void BootstrapScenario::take_step(Host& host, const Answers& answers) {
   using Kind = server::ClusterBootstrap::Step::Kind;
+  CHECK(host.bootstrap.has_value());
   const auto step = host.bootstrap->decide(answers);
   if (step.kind == Kind::kCreate) return create_cluster(host);
   if (step.kind == Kind::kJoin) return join_cluster(host, step.address);

@@ -62,6 +62,12 @@ bool can_vote(const std::vector<NodeView>& nodes, NodeId id, GroupId group) {
          std::ranges::count(own->voters, id) > 0 && std::ranges::count(own->learners, id) == 0;
 }
 
+bool has_full_disk(const std::vector<NodeView>& nodes, NodeId id) {
+  return std::ranges::any_of(nodes, [id](const NodeView& node) {
+    return node.member.node == id && node.stat && node.stat->disk_full;
+  });
+}
+
 // True if the node responds to this client but campaigns in a group that has a leader. It is cut
 // off from that leader, and would not take part in an election either.
 bool is_cut_off(const std::vector<NodeView>& nodes, NodeId id, const GroupView& group) {
@@ -91,10 +97,7 @@ std::vector<GroupView> groups_of(const std::vector<NodeView>& nodes) {
       ++group.voters;
       if (!can_vote(nodes, voter, id) || is_cut_off(nodes, voter, group)) continue;
       ++group.responding;
-      const auto is_full = [voter](const NodeView& node) {
-        return node.member.node == voter && node.stat && node.stat->disk_full;
-      };
-      if (std::ranges::any_of(nodes, is_full)) ++group.full;
+      if (has_full_disk(nodes, voter)) ++group.full;
     }
     groups.push_back(group);
   }
@@ -511,38 +514,42 @@ json::object json_backup(const NodeBackupStat& backup) {
           {"progress", backup.progress}};
 }
 
+json::object json_node(const NodeView& node, const std::vector<NodeView>& nodes,
+                       const std::vector<GroupView>& groups) {
+  json::object row;
+  row["node"] = node.member.node.value();
+  row["address"] = node.member.address;
+  row["zone"] = node.member.zone;
+  row["draining"] = node.member.draining;
+  row["answers"] = node.stat.has_value();
+  if (node.stat) {
+    row["groups"] = groups_held(node);
+    row["leads"] = groups_led(node, groups);
+    row["behind"] = entries_behind(node, nodes);
+    if (const auto percent = percent_rebuilt(node, nodes)) row["percent_rebuilt"] = *percent;
+    row["disk_free_bytes"] = node.stat->disk_free_bytes;
+    row["disk_full"] = node.stat->disk_full;
+    if (const auto ahead = node.stat->clock_ahead) row["clock_ahead_ms"] = to_millis(*ahead);
+    row["insecure"] = node.stat->insecure;
+    row["connections_without_login"] = node.stat->connections_without_login;
+    row["uptime_ms"] = node.stat->uptime.count();
+    row["version"] = node.stat->version;
+    if (const NodeBackupStat* const backup = backup_of(node)) row["backup"] = json_backup(*backup);
+    if (const NodeCertificateStat* const certificate = certificate_of(node))
+      row["certificate"] = json_certificate(*certificate);
+  } else {
+    row["error"] = node.stat.error().message();
+  }
+  return row;
+}
+
 }  // namespace
 
 json::object json_cluster(const std::vector<NodeView>& nodes,
                           const std::vector<GroupView>& groups) {
   json::array rows;
   for (const NodeView& node : nodes) {
-    json::object row;
-    row["node"] = node.member.node.value();
-    row["address"] = node.member.address;
-    row["zone"] = node.member.zone;
-    row["draining"] = node.member.draining;
-    row["answers"] = node.stat.has_value();
-    if (node.stat) {
-      row["groups"] = groups_held(node);
-      row["leads"] = groups_led(node, groups);
-      row["behind"] = entries_behind(node, nodes);
-      if (const auto percent = percent_rebuilt(node, nodes)) row["percent_rebuilt"] = *percent;
-      row["disk_free_bytes"] = node.stat->disk_free_bytes;
-      row["disk_full"] = node.stat->disk_full;
-      if (const auto ahead = node.stat->clock_ahead) row["clock_ahead_ms"] = to_millis(*ahead);
-      row["insecure"] = node.stat->insecure;
-      row["connections_without_login"] = node.stat->connections_without_login;
-      row["uptime_ms"] = node.stat->uptime.count();
-      row["version"] = node.stat->version;
-      if (const NodeBackupStat* const backup = backup_of(node))
-        row["backup"] = json_backup(*backup);
-      if (const NodeCertificateStat* const certificate = certificate_of(node))
-        row["certificate"] = json_certificate(*certificate);
-    } else {
-      row["error"] = node.stat.error().message();
-    }
-    rows.push_back(std::move(row));
+    rows.push_back(json_node(node, nodes, groups));
   }
   json::array group_rows;
   for (const GroupView& group : groups) {

@@ -139,27 +139,33 @@ Result<Tail::Item> ReverseTail::next(std::chrono::milliseconds wait) {
       TRY(open_window());
     }
     TRY_ASSIGN(item, window_->next(wait));
-    if (const auto* gap = std::get_if<Gap>(&item); gap != nullptr && !take(*gap)) continue;
-    const auto* record = std::get_if<ReadRecord>(&item);
-    if (record != nullptr && !end_) {
-      // Unreadable records may follow it, so this window is read to its end, too.
-      newest_ = record->append_time;
-    } else if (record != nullptr) {
-      if (!take(*record)) close_window(true);
-      TRY(charge_.set(bytes_ + records_.capacity() * sizeof(OwnedRecord)));
-    } else if (!std::holds_alternative<End>(item)) {
-      return item;
-    } else if (end_) {
-      close_window(false);
-    } else if (newest_ || range_.from) {
-      // Without records, the last window still finds out whether `from` was trimmed.
-      end_ = newest_.value_or(WallTime()) + Duration(1);
-      window_.reset();
-    } else {
-      break;
-    }
+    TRY_ASSIGN(result, consume(std::move(item)));
+    if (result) return *std::move(result);
   }
   return End{};
+}
+
+Result<std::optional<Tail::Item>> ReverseTail::consume(Item item) {
+  if (const auto* gap = std::get_if<Gap>(&item); gap != nullptr && !take(*gap)) return std::nullopt;
+  const auto* record = std::get_if<ReadRecord>(&item);
+  if (record != nullptr && !end_) {
+    // Unreadable records may follow it, so this window is read to its end, too.
+    newest_ = record->append_time;
+  } else if (record != nullptr) {
+    if (!take(*record)) close_window(true);
+    TRY(charge_.set(bytes_ + records_.capacity() * sizeof(OwnedRecord)));
+  } else if (!std::holds_alternative<End>(item)) {
+    return item;
+  } else if (end_) {
+    close_window(false);
+  } else if (newest_ || range_.from) {
+    // Without records, the last window still finds out whether `from` was trimmed.
+    end_ = newest_.value_or(WallTime()) + Duration(1);
+    window_.reset();
+  } else {
+    return End{};
+  }
+  return std::nullopt;
 }
 
 }  // namespace lignum

@@ -60,6 +60,8 @@ class ReverseTail final : public Tail {
   // After the last window of a start by event time: looks for a matching record that was appended
   // even earlier, and extends the range to it. Returns End when that is decided.
   [[nodiscard]] Result<Item> extend_range(std::chrono::milliseconds wait);
+  // Processes an item of the window. Returns the item for the caller, if there is one.
+  [[nodiscard]] Result<std::optional<Item>> consume(Item item);
   // True if no older records remain.
   [[nodiscard]] bool is_at_start() const;
   // Called when the window has been read completely or has too many records.

@@ -6,7 +6,7 @@
 #include <netdb.h>
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
-#include <sys/socket.h>
+#include <stdlib.h>
 
 #include <array>
 #include <cstdlib>

@@ -5,6 +5,8 @@
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>
+#include <linux/prctl.h>
+#include <stdlib.h>
 #include <sys/prctl.h>
 
 #include <algorithm>
@@ -131,6 +133,7 @@ Attack logql(std::string name, std::string_view query, int status = 200,
           .status = status};
 }
 
+// NOLINTBEGIN(modernize-use-designated-initializers): tables.
 std::vector<Attack> appends() {
   const std::string records = "/v1/streams/sink/records";
   const std::string json(kJsonType);
@@ -278,6 +281,7 @@ std::vector<Attack> loki_reads() {
       {"a large form", "/loki/api/v1/query", 413, repeated("a&", kMiB)},
   };
 }
+// NOLINTEND(modernize-use-designated-initializers)
 
 class RequestMemory : public ::testing::Test {
  protected:

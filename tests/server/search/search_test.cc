@@ -853,9 +853,10 @@ class SearchAtALimit : public SearchedLog,
     std::vector<SearchCase> questions;
     for (const std::string& filter : std::vector<std::string>{
              value, query::quoted(last_word), query::quoted(last.text.substr(0, 200)),
-             query::quoted(words_text(12) + " absent"), value + "*", "~7$", name + "=" + value,
-             query::quoted(name) + "=" + value, name + ":" + value, name + ":*", name + "=*7",
-             name + ":~7$", name + ">=7", name + ":7..7", "absent:*", "level:error v<50"}) {
+             query::quoted(words_text(12) + " absent"), value + "*", "~7$",
+             fmt::format("{}={}", name, value), query::quoted(name) + "=" + value,
+             fmt::format("{}:{}", name, value), name + ":*", name + "=*7", name + ":~7$",
+             name + ">=7", name + ":7..7", "absent:*", "level:error v<50"}) {
       for (const std::string& text : {filter, "NOT (" + filter + ")"}) {
         questions.push_back({.query = *query::Query::parse(text)});
       }
@@ -880,7 +881,7 @@ TEST_P(SearchAtALimit, ResultsAreSameWithAndWithoutSearchIndex) {
   seal();
   const auto& [limit, beyond] = GetParam();
   const auto records =
-      limit.records(static_cast<std::size_t>(static_cast<int>(limit.limit) + beyond));
+      limit.records(static_cast<std::size_t>(static_cast<std::int64_t>(limit.limit) + beyond));
   append_all(records);
   seal();
   std::vector<std::pair<SearchCase, ServiceReply>> all;
