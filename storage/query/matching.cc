@@ -11,6 +11,7 @@
 #include <boost/json/value.hpp>
 #include <boost/system/error_code.hpp>
 #include <cstddef>
+#include <cstdint>
 #include <forward_list>
 #include <functional>
 #include <optional>
@@ -93,30 +94,36 @@ bool holds_below(const json::value& value, std::string_view path, const ValueMat
   });
 }
 
-void visit_members(const json::object& members, std::string& path, const ValueVisitor& visit);
+// Whether a JSON object is visited as a value of its own, in addition to its members.
+enum class Objects : std::uint8_t { kVisit, kSkip };
+
+void visit_members(const json::object& members, std::string& path, Objects objects,
+                   const ValueVisitor& visit);
 
 // The counterpart of holds_below(): visits all that some path leads to.
-void visit_below(const json::value& value, std::string& path, const ValueVisitor& visit) {
+void visit_below(const json::value& value, std::string& path, Objects objects,
+                 const ValueVisitor& visit) {
   if (const json::array* elements = value.if_array()) {
-    for (const json::value& element : *elements) visit_below(element, path, visit);
+    for (const json::value& element : *elements) visit_below(element, path, objects, visit);
   } else if (const json::string* text = value.if_string()) {
     visit(path, {text->data(), text->size()});
-  } else {
+  } else if (objects == Objects::kVisit || !value.is_object()) {
     visit(path, text_of(value));
   }
   if (const json::object* members = value.if_object()) {
     path += '.';
-    visit_members(*members, path, visit);
+    visit_members(*members, path, objects, visit);
     path.pop_back();
   }
 }
 
 // `path` is empty, or ends with a dot.
-void visit_members(const json::object& members, std::string& path, const ValueVisitor& visit) {
+void visit_members(const json::object& members, std::string& path, Objects objects,
+                   const ValueVisitor& visit) {
   const std::size_t outer = path.size();
   for (const json::key_value_pair& member : members) {
     path.append(member.key().data(), member.key().size());
-    visit_below(member.value(), path, visit);
+    visit_below(member.value(), path, objects, visit);
     path.resize(outer);
   }
 }
@@ -212,12 +219,12 @@ class Evaluation {
   void each_value(const ValueVisitor& visit) {
     visit("msg", characters(record_.value));
     if (record_.key) visit("key", characters(*record_.key));
-    each_field_value(visit);
+    each_field_value(Objects::kVisit, visit);
   }
 
  private:
   // Visits the fields, and the members and pairs of the fields and of the message.
-  void each_field_value(const ValueVisitor& visit) {
+  void each_field_value(Objects objects, const ValueVisitor& visit) {
     const std::string_view message = characters(record_.value);
     std::string path;
     for (const FieldView& field : record_.fields) {
@@ -225,8 +232,8 @@ class Evaluation {
       if (!field.value.starts_with('[') && !field.value.starts_with('{')) continue;
       const json::value& value = parsed(field.value);
       path = field.name;
-      if (value.is_array()) visit_below(value, path, visit);
-      if (value.is_object()) visit_members(value.get_object(), path += '.', visit);
+      if (value.is_array()) visit_below(value, path, objects, visit);
+      if (value.is_object()) visit_members(value.get_object(), path += '.', objects, visit);
     }
     any_pair([&](const LogfmtPair& pair) {
       visit(pair.name, pair.value);
@@ -234,7 +241,7 @@ class Evaluation {
     });
     if (!message.starts_with('{') || !parsed(message).is_object()) return;
     path.clear();
-    visit_members(parsed(message).get_object(), path, visit);
+    visit_members(parsed(message).get_object(), path, objects, visit);
   }
 
   // A condition decodes one level of escapes. That is not enough for a member whose value has
@@ -246,7 +253,8 @@ class Evaluation {
     };
     if (!condition.matches_escaped_text() || !any_text(has_second_level)) return false;
     bool found = false;
-    each_field_value([&](std::string_view name, std::string_view value) {
+    // A serialized object has text that the record lacks, such as 1.5E0 for 1.5.
+    each_field_value(Objects::kSkip, [&](std::string_view name, std::string_view value) {
       found = found || (name != kPositionField && has_escape_or_color(value) &&
                         holds_text(condition, value));
     });
