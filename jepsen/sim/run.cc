@@ -395,14 +395,18 @@ class Run final : public NodeObserver {
     return plan_.faults.placement == Duration::zero() && replicas != plan_.node.data_groups + 1;
   }
 
+  static bool is_opening_group(SimNode& node) {
+    const auto hosted_groups = node.host()->router().hosted_groups();
+    return std::ranges::any_of(*hosted_groups,
+                               [](const auto& entry) { return entry.second->group() == nullptr; });
+  }
+
   std::optional<GroupId> leaking(SimNode& node) const {
     const std::set<StreamId> deleted = workload_->deleted_streams();
     if (deleted.empty()) return std::nullopt;
     const auto hosted_groups = node.host()->router().hosted_groups();
     for (const auto& [group, hosted_group] : *hosted_groups) {
-      const server::DataGroup* const data = hosted_group->data();
-      if (data == nullptr) continue;
-      for (const auto& [key, shard] : data->state().shards()) {
+      for (const auto& [key, shard] : hosted_group->data()->state().shards()) {
         if (deleted.contains(key.stream)) return group;
       }
     }
@@ -416,7 +420,9 @@ class Run final : public NodeObserver {
     for (const auto& node : nodes_) {
       if (node->state() != SimNode::State::kServing) return Apart{.node = node->number()};
       const auto replicas = node->host()->replicas();
-      if (lacks_groups(replicas.size())) return Apart{.node = node->number()};
+      if (lacks_groups(replicas.size()) || is_opening_group(*node)) {
+        return Apart{.node = node->number()};
+      }
       const auto halted = std::ranges::find_if(replicas, &server::Replica::halted);
       if (halted != replicas.end()) return Apart{.node = node->number(), .halted = *halted};
       for (const server::Replica* replica : replicas) {

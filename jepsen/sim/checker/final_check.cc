@@ -113,8 +113,6 @@ void Audit::compare_states() {
   for (SimNode* node : nodes_) {
     const auto hosted_groups = node->host()->router().hosted_groups();
     for (const auto& [group, hosted_group] : *hosted_groups) {
-      // Null until the group has been opened.
-      if (hosted_group->data() == nullptr) continue;
       const auto& shards = hosted_group->data()->state().shards();
       const auto [at, fresh] = first.try_emplace(group, node->number(), shards);
       if (fresh || at->second.second == shards) continue;
