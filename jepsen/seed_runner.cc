@@ -15,6 +15,8 @@
 #include <cstdint>
 #include <cstdio>
 #include <cstdlib>
+#include <functional>
+#include <iterator>
 #include <map>
 #include <optional>
 #include <string>
@@ -265,6 +267,13 @@ void print_row(const MutantDescription& line, const MutantResult& run_mutant) {
   std::fflush(stdout);
 }
 
+// A run with large bursts of single-record batches can take as long as a hundred others.
+bool is_quick(std::uint64_t seed) {
+  constexpr std::uint32_t kInFlightFew = 64;
+  const auto workload = draw_plan(seed).workload;
+  return workload.in_flight_max <= kInFlightFew || workload.producer.batch_bytes > 1;
+}
+
 int report_interruption(std::size_t shown) {
   fmt::print("interrupted: {} of {} mutants killed so far\n", shown, kMutantList.size());
   return kInterrupted;
@@ -280,7 +289,11 @@ std::string_view detected_by(const MutantDescription& line, const FailedSeed& fa
   return {};
 }
 
-int kill_mutants(const std::vector<std::uint64_t>& seeds, const SeedRunnerOptions& options) {
+int kill_mutants(std::vector<std::uint64_t> seeds, const SeedRunnerOptions& options) {
+  std::vector<std::uint64_t> slow;
+  std::ranges::remove_copy_if(seeds, std::back_inserter(slow), is_quick);
+  std::erase_if(seeds, std::not_fn(is_quick));
+  seeds.insert(seeds.end(), slow.begin(), slow.end());
   std::size_t shown = 0;
   std::size_t used = 0;
   fmt::print("{:<33} {:>7} {:>6} {:>8}  {:<{}}  {}\n", "bug", "seeds", "s", "at seed",

@@ -52,7 +52,6 @@ struct SeedRunnerOptions {
 // `options.seconds_max` has passed. Then runs the same seeds without a mutant, which must be clean.
 // Prints a table. Returns 0 if every mutant was killed (detected) and the control runs are clean;
 // otherwise kInterrupted or a Verdict exit code.
-[[nodiscard]] int kill_mutants(const std::vector<std::uint64_t>& seeds,
-                               const SeedRunnerOptions& options);
+[[nodiscard]] int kill_mutants(std::vector<std::uint64_t> seeds, const SeedRunnerOptions& options);
 
 }  // namespace lignum::jepsen
