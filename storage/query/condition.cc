@@ -184,6 +184,24 @@ bool Condition::is_pattern() const {
          std::holds_alternative<Glob>(what_);
 }
 
+std::vector<Fragment> Condition::fragments() const {
+  if (const auto* phrase = std::get_if<Phrase>(&what_)) return phrase->fragments();
+  if (const auto* pair = std::get_if<InlinePair>(&what_)) return pair->fragments();
+  if (const auto* text = std::get_if<std::string>(&what_)) return {{.text = *text}};
+  std::vector<Fragment> fragments;
+  const auto* const glob = std::get_if<Glob>(&what_);
+  for (std::size_t i = 0; glob != nullptr && i < glob->size(); ++i) {
+    fragments.push_back(
+        {.text = (*glob)[i], .open_start = i > 0, .open_end = i + 1 < glob->size()});
+  }
+  return fragments;
+}
+
+const re2::RE2* Condition::regex() const {
+  const auto* const pattern = std::get_if<Pattern>(&what_);
+  return pattern == nullptr ? nullptr : pattern->get();
+}
+
 bool Condition::holds(std::string_view value) const {
   if (!may_continue(value.size())) return false;
   if (const auto* phrase = std::get_if<Phrase>(&what_)) return phrase->is_in(value);

@@ -92,6 +92,16 @@ class Condition {
   // that Unicode normalization changes (may_hide_literals() in unicode.h). Used to reject records
   // without decoding them. Empty if none is known.
   [[nodiscard]] const std::string& literal() const { return literal_; }
+  // Returns pieces that every matching value contains, as it is or with its escapes decoded. There
+  // are none for ranges and regular expressions.
+  [[nodiscard]] std::vector<Fragment> fragments() const;
+  // Null unless the condition is a regular expression. Valid as long as the condition.
+  [[nodiscard]] const re2::RE2* regex() const;
+  // True if a text meets the condition whenever a part of it does that begins and ends at word
+  // boundaries.
+  [[nodiscard]] bool is_substring_search() const {
+    return around_ != nullptr || std::holds_alternative<Phrase>(what_);
+  }
   // True if every value matches.
   [[nodiscard]] bool is_anything() const { return std::holds_alternative<std::monostate>(what_); }
   // Null unless the condition is within().

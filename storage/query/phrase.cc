@@ -136,6 +136,17 @@ std::string Phrase::literal() const {
   return longest;
 }
 
+std::vector<Fragment> Phrase::fragments() const {
+  std::vector<Fragment> fragments;
+  for (std::size_t i = 0; i < parts_.size(); ++i) {
+    fragments.push_back({.text = parts_[i],
+                         .open_start = i > 0 || open_start_,
+                         .open_end = i + 1 < parts_.size() || open_end_,
+                         .form = letters_});
+  }
+  return fragments;
+}
+
 std::optional<Span> Phrase::find(std::string_view text, std::size_t from) const {
   const std::string& first = parts_.front();
   for (std::size_t at = position_of(first, text, from); at != kNowhere;

@@ -21,6 +21,17 @@ namespace lignum::query {
 // Returns the texts before, between and after the stars. There is at least one.
 [[nodiscard]] std::vector<std::string> split_at_stars(std::string_view text);
 
+// A piece of text that every match of a search term contains.
+struct Fragment {
+  std::string text;
+  // If false, no ASCII letter or digit precedes or follows the piece in a match, except for the T
+  // between a date and a time.
+  bool open_start = false;
+  bool open_end = false;
+  // The piece occurs in this normalized form of the text (unicode.h), or else in the text itself.
+  std::optional<Case> form = std::nullopt;
+};
+
 // A word, a phrase or a substring, with smart case. Immutable; may be used by several threads.
 class Phrase {
  public:
@@ -42,6 +53,8 @@ class Phrase {
   // The longest plain run of the phrase in lower case (longest_literal()), with which prefilter.h
   // rejects records cheaply. May be empty.
   [[nodiscard]] std::string literal() const;
+  // Returns the texts between the wildcards.
+  [[nodiscard]] std::vector<Fragment> fragments() const;
 
  private:
   // `text` is normalized in both.
@@ -80,6 +93,10 @@ class InlinePair {
   [[nodiscard]] const std::vector<TokenHash>& needles() const { return needles_; }
   // The longest_literal() of the value.
   [[nodiscard]] std::string literal() const { return longest_literal(value_); }
+  // Returns the value and the name.
+  [[nodiscard]] std::vector<Fragment> fragments() const {
+    return {{.text = value_, .form = letters_}, {.text = name_, .form = letters_}};
+  }
 
  private:
   // `text` is normalized in both.

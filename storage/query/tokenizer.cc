@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "raft/base/function_ref.h"
 #include "storage/parse/line_parser.h"
 #include "storage/query/json_normalization.h"
 #include "storage/query/unicode.h"
@@ -92,27 +93,33 @@ void tokenize_text(std::string_view text, std::vector<TokenHash>& tokens) {
   hasher.end_word();
 }
 
-void split_unicode_forms(std::string_view text, std::vector<TokenHash>& tokens) {
-  tokenize_text(text, tokens);
+using FormVisitor = FunctionRef<void(std::string_view)>;
+
+void visit_unicode_forms(std::string_view text, FormVisitor visit) {
+  visit(text);
   if (is_ascii(text)) return;
   std::string buffer;
   for (const Case letters : {Case::kExact, Case::kFolded}) {
     const std::string_view form = normalized(text, letters, buffer);
-    if (form != text) tokenize_text(form, tokens);
+    if (form != text) visit(form);
   }
 }
 
-void split_all_forms(std::string_view text, std::vector<TokenHash>& tokens) {
-  split_unicode_forms(text, tokens);
-  if (const auto decoded = with_strings_unescaped(text)) split_unicode_forms(*decoded, tokens);
+void visit_escaped_forms(std::string_view text, FormVisitor visit) {
+  visit_unicode_forms(text, visit);
+  if (const auto decoded = with_strings_unescaped(text)) visit_unicode_forms(*decoded, visit);
 }
 
 }  // namespace
 
-void add_tokens(std::string_view text, std::vector<TokenHash>& tokens) {
-  split_all_forms(text, tokens);
+void each_form(std::string_view text, FormVisitor visit) {
+  visit_escaped_forms(text, visit);
   // A color may begin in the middle of a word.
-  if (text.contains('\x1b')) split_all_forms(storage::without_colors(text), tokens);
+  if (text.contains('\x1b')) visit_escaped_forms(storage::without_colors(text), visit);
+}
+
+void add_tokens(std::string_view text, std::vector<TokenHash>& tokens) {
+  each_form(text, [&tokens](std::string_view form) { tokenize_text(form, tokens); });
 }
 
 std::vector<TokenHash> needles_of(std::span<const std::string> parts) {

@@ -15,13 +15,18 @@
 #include <string_view>
 #include <vector>
 
+#include "raft/base/function_ref.h"
+
 namespace lignum::query {
 
 // The hash of a token, as stored in search indexes.
 using TokenHash = std::uint64_t;
 
-// Adds the tokens of every form in which a condition compares the text: original, normalized and
-// case-folded, each with and without color sequences and JSON escapes. May add duplicates.
+// Calls `visit` for every form in which a condition compares the text: original, normalized and
+// case-folded, each with and without color sequences and JSON escapes. A form may be repeated.
+void each_form(std::string_view text, FunctionRef<void(std::string_view form)> visit);
+
+// Adds the tokens of each_form() of the text. May add duplicates.
 void add_tokens(std::string_view text, std::vector<TokenHash>& tokens);
 
 // Returns tokens that add_tokens() produces for every text that matches `parts` in one of these
