@@ -44,6 +44,39 @@ lignum_library(lignum_search_index
   PUBLIC lignum_formats
   PRIVATE PkgConfig::UTF8PROC)
 
+# The frames and the footer of a segment.
+lignum_library(lignum_segment_format
+  SOURCES
+    log/frame_codec.cc
+    log/segment_index.cc
+  PUBLIC lignum_formats
+  PRIVATE fmt::fmt)
+
+# Column files: sealed segments stored as templates and variables.
+lignum_library(lignum_columns
+  SOURCES
+    columns/block_header.cc
+    columns/block_reader.cc
+    columns/block_writer.cc
+    columns/bloom_filter.cc
+    columns/column_chunk.cc
+    columns/column_file.cc
+    columns/column_reader.cc
+    columns/column_writer.cc
+    columns/dictionary.cc
+    columns/dictionary_builder.cc
+    columns/file_head.cc
+    columns/frame_page.cc
+    columns/integer_codec.cc
+    columns/json_splitter.cc
+    columns/part_codec.cc
+    columns/plain_chunk.cc
+    columns/run_counts.cc
+    columns/value_splitter.cc
+    columns/variable_list.cc
+  PUBLIC lignum_segment_format lignum_formats Boost::headers
+  PRIVATE PkgConfig::XXHASH PkgConfig::ZSTD fmt::fmt)
+
 # The segmented, append-only log of a group.
 lignum_library(lignum_log
   SOURCES
@@ -63,10 +96,8 @@ lignum_library(lignum_log
     log/idle_jobs.cc
     log/log_search.cc
     log/compressed_segment_file.cc
-    log/segment_index.cc
     log/manifest.cc
-    log/frame_codec.cc
-  PUBLIC lignum_search_index lignum_formats
+  PUBLIC lignum_search_index lignum_segment_format lignum_formats
   PRIVATE fmt::fmt)
 
 # The offline verifier of a data directory.
@@ -142,6 +173,18 @@ lignum_library(lignum_pipeline
     query/pipeline/stats_stage.cc
   PUBLIC lignum_formats lignum_query lignum_text
   PRIVATE lignum_parse fmt::fmt PkgConfig::RE2)
+
+# Evaluates queries and counts on column files.
+lignum_library(lignum_column_search
+  SOURCES
+    columns/search/block_field.cc
+    columns/search/block_filter.cc
+    columns/search/column_search.cc
+    columns/search/filter_keys.cc
+    columns/search/record_counts.cc
+    columns/search/term_matcher.cc
+  PUBLIC lignum_columns lignum_query
+  PRIVATE PkgConfig::RE2 PkgConfig::UTF8PROC PkgConfig::XXHASH fmt::fmt)
 
 # Object stores for backups: a directory, or S3.
 lignum_library(lignum_object

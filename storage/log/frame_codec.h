@@ -105,6 +105,7 @@ struct Envelope {
   std::uint64_t truncation = 0;
   // When this frame was written, all bytes of the segment below this position were flushed.
   std::uint64_t flushed = 0;
+  friend bool operator==(const Envelope&, const Envelope&) = default;
 };
 
 // A frame which states that all earlier bytes are flushed. It names the last entry of the log at
@@ -113,6 +114,7 @@ struct SyncMarker {
   GroupIncarnation group;
   Index last;
   Hash128 chain;
+  friend bool operator==(const SyncMarker&, const SyncMarker&) = default;
 };
 
 // Replaces the entries [first, last], which the cleaner removed to free disk space. `chain_before`
@@ -125,6 +127,7 @@ struct Skip {
   Hash128 chain_before;
   Hash128 chain_after;
   WallTime append_time{};
+  friend bool operator==(const Skip&, const Skip&) = default;
 };
 
 // A decoded frame, without its payload.
@@ -136,6 +139,7 @@ struct Frame {
 
   // The byte position of the payload within an entry frame.
   [[nodiscard]] std::size_t payload_at() const { return kEnvelopeBytes + kEntryHeaderBytes; }
+  friend bool operator==(const Frame&, const Frame&) = default;
 };
 
 // Encodes the header as it is hashed into the group chain.

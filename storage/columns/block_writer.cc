@@ -1,0 +1,270 @@
+#include "storage/columns/block_writer.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <map>
+#include <optional>
+#include <span>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "storage/columns/block_header.h"
+#include "storage/columns/block_reader.h"
+#include "storage/columns/column_chunk.h"
+#include "storage/columns/dictionary.h"
+#include "storage/columns/file_head.h"
+#include "storage/columns/integer_codec.h"
+#include "storage/columns/part_codec.h"
+#include "storage/columns/run_counts.h"
+#include "storage/format/level.h"
+#include "storage/format/record.h"
+#include "storage/format/record_batch.h"
+#include "storage/format/record_batch_reader.h"
+
+namespace lignum::columns {
+
+namespace {
+
+bool same_bytes(Bytes left, Bytes right) { return text_of(left) == text_of(right); }
+
+bool same_value(const std::optional<Bytes>& left, const std::optional<Bytes>& right) {
+  return left && right ? same_bytes(*left, *right) : left.has_value() == right.has_value();
+}
+
+bool same_record(const RecordView& left, const RecordView& right) {
+  const auto same_header = [](const HeaderView& one, const HeaderView& other) {
+    return one.key == other.key && same_value(one.value, other.value);
+  };
+  return left.timestamp == right.timestamp && same_value(left.key, right.key) &&
+         same_value(left.value, right.value) &&
+         std::ranges::equal(left.headers, right.headers, same_header);
+}
+
+}  // namespace
+
+std::size_t InputBatch::bytes() const {
+  return std::max(payload.size(), reader ? reader->remaining().size() : 0);
+}
+
+// ---------------------------------------------------------------- collecting
+
+void BlockWriter::add(InputBatch batch) {
+  CHECK(batch.header.record_count != 0 && inputs_.size() < kBlockBatchesMax);
+  bytes_ += batch.bytes();
+  InputBatch& input = inputs_.emplace_back(std::move(batch));
+  BlockBatch described{.shard = input.header.shard,
+                       .base = input.header.base_offset,
+                       .append_time = input.header.append_time,
+                       .first_row = static_cast<std::uint32_t>(shapes_.size()),
+                       .plain_bytes = static_cast<std::uint32_t>(input.payload.size())};
+  if (input.reader && add_rows(input)) {
+    const BatchHeader& header = input.reader->header();
+    const std::uint64_t latest =
+        std::ranges::max(std::span(times_).subspan(described.first_row), {},
+                         [](std::uint64_t time) { return static_cast<TimeMs>(time); });
+    described.rows = input.header.record_count;
+    described.max_timestamp_excess = static_cast<std::uint64_t>(header.max_timestamp) - latest;
+    described.producer_id = header.producer_id;
+    described.producer_epoch = header.producer_epoch;
+    described.base_sequence = header.base_sequence;
+    // Compressors change their output between versions, so a compressed batch is never rebuilt.
+    if (header.attributes == 0) described.plain_bytes = 0;
+  }
+  header_.batches.push_back(described);
+  extend_runs(input, described);
+}
+
+bool BlockWriter::add_rows(InputBatch& batch) {
+  CHECK(batch.reader.has_value());
+  BatchReader& reader = *batch.reader;
+  const std::size_t count = batch.header.record_count;
+  if (std::cmp_not_equal(reader.header().record_count, count) ||
+      std::cmp_not_equal(reader.header().base_offset, batch.header.base_offset.value()) ||
+      count > kBlockRowsMax - shapes_.size()) {
+    return false;
+  }
+  const std::size_t first_row = shapes_.size();
+  std::vector<std::string_view> values;
+  for (std::size_t i = 0; i < count; ++i) {
+    const Result<const RecordView*> record = reader.next();
+    const auto shape = record ? dictionary_.split(**record, values) : std::nullopt;
+    if (!shape) {
+      shapes_.resize(first_row);
+      times_.resize(first_row);
+      return false;
+    }
+    shapes_.push_back(*shape);
+    times_.push_back(static_cast<std::uint64_t>((*record)->timestamp));
+    if (extractor_.extract) extractor_.extract(**record, written_.keys);
+  }
+  const Dictionary& dictionary = dictionary_.dictionary();
+  values_.resize(dictionary.columns.size());
+  auto value = values.begin();
+  for (const std::uint64_t shape : std::span(shapes_).subspan(first_row)) {
+    for (const Slot& slot : dictionary.shapes[shape].slots) {
+      if (slot.has_column()) values_[slot.column].push_back(*value++);
+    }
+  }
+  CHECK(value == values.end());
+  return true;
+}
+
+void BlockWriter::extend_runs(const InputBatch& input, const BlockBatch& batch) {
+  std::vector<Run>& runs = written_.runs;
+  const bool searchable = batch.rows != 0;
+  if (runs.empty() || runs.back().shard != batch.shard || runs.back().end != batch.base ||
+      runs.back().searchable != searchable || runs.back().last_append > batch.append_time) {
+    runs.push_back({.shard = batch.shard,
+                    .first = batch.base,
+                    .searchable = searchable,
+                    .first_append = batch.append_time,
+                    .earliest = searchable ? std::numeric_limits<TimeMs>::max() : 0,
+                    .latest = searchable ? std::numeric_limits<TimeMs>::min() : 0});
+  }
+  Run& run = runs.back();
+  run.end = batch.base + input.header.record_count;
+  run.last_append = batch.append_time;
+  for (const std::uint64_t time : std::span(times_).subspan(batch.first_row)) {
+    run.earliest = std::min(run.earliest, static_cast<TimeMs>(time));
+    run.latest = std::max(run.latest, static_cast<TimeMs>(time));
+  }
+}
+
+// ---------------------------------------------------------------- writing
+
+Result<WrittenBlock> BlockWriter::finish() {
+  TRY(write_rows());
+  TRY(write_chunks());
+  TRY_ASSIGN(header, write_verified_header());
+  written_.header = header;
+  count_runs();
+  return std::move(written_);
+}
+
+Result<void> BlockWriter::write_rows() {
+  constexpr std::uint32_t kUnused = std::numeric_limits<std::uint32_t>::max();
+  std::vector<std::uint32_t> number_of(dictionary_.dictionary().shapes.size(), kUnused);
+  std::vector<std::uint64_t> numbers;
+  numbers.reserve(shapes_.size());
+  for (const std::uint64_t shape : shapes_) {
+    if (number_of[shape] == kUnused) {
+      number_of[shape] = static_cast<std::uint32_t>(header_.shapes.size());
+      header_.shapes.push_back(static_cast<std::uint32_t>(shape));
+    }
+    numbers.push_back(number_of[shape]);
+  }
+  PartEncoder shapes;
+  encode_integers(numbers, shapes);
+  TRY_ASSIGN(shapes_part, region_.append(shapes));
+  header_.row_shapes = shapes_part;
+  PartEncoder times;
+  encode_integers(times_, times);
+  TRY_ASSIGN(times_part, region_.append(times));
+  header_.row_times = times_part;
+  return {};
+}
+
+Result<void> BlockWriter::write_chunks() {
+  listed_codes_.resize(values_.size());
+  for (std::size_t column = 0; column < values_.size(); ++column) {
+    if (values_[column].empty()) continue;
+    TRY_ASSIGN(chunk, write_chunk(static_cast<std::uint16_t>(column), values_[column], dictionary_,
+                                  region_));
+    header_.chunks.push_back(chunk.location);
+    listed_codes_[column] = std::move(chunk.listed_codes);
+  }
+  values_.clear();
+  return {};
+}
+
+Result<PartLocation> BlockWriter::write_plain_and_header() {
+  PartEncoder plain;
+  for (std::size_t i = 0; i < inputs_.size(); ++i) {
+    if (header_.batches[i].plain_bytes != 0) plain.raw(inputs_[i].payload.bytes());
+  }
+  TRY_ASSIGN(plain_part, region_.append(plain));
+  header_.plain = plain_part;
+  return region_.append(encode_block_header(header_));
+}
+
+Result<PartLocation> BlockWriter::write_verified_header() {
+  const std::uint64_t unverified = region_.size();
+  // The second round stores plain what the first could not rebuild.
+  for (int round = 0; round < 2; ++round) {
+    region_.truncate(unverified);
+    TRY_ASSIGN(header, write_plain_and_header());
+    const auto reader = BlockReader::open(region_, dictionary_.dictionary(), header);
+    if (!reader) break;
+    bool same_batches = true;
+    bool same_records = true;
+    for (std::size_t i = 0; i < inputs_.size(); ++i) {
+      const Bytes original = inputs_[i].payload.bytes();
+      BlockBatch& described = header_.batches[i];
+      if (described.plain_bytes != 0) same_records = same_records && has_same_records(i, **reader);
+      if (const auto rebuilt = (*reader)->batch(i); !rebuilt || !same_bytes(*rebuilt, original)) {
+        same_batches = false;
+        described.plain_bytes = static_cast<std::uint32_t>(original.size());
+      }
+    }
+    if (!same_records) break;
+    if (same_batches) return header;
+  }
+  return fail(Errc::kInternal,
+              fmt::format("column file: the block that starts with entry {} differs from its "
+                          "batches when it is read back",
+                          inputs_.front().header.index.value()));
+}
+
+// A plain batch is safe, but searches would miss its records if they differed in the columns.
+bool BlockWriter::has_same_records(std::size_t batch, BlockReader& reader) const {
+  const BlockBatch& described = header_.batches[batch];
+  if (described.rows == 0) return true;
+  Result<BatchReader> original = BatchReader::open(inputs_[batch].payload.bytes());
+  if (!original) return false;
+  for (std::size_t i = 0; i < described.rows; ++i) {
+    const Result<const RecordView*> expected = original->next();
+    const Result<const RecordView*> actual = reader.record(described.first_row + i);
+    if (!expected || !actual || !same_record(**expected, **actual)) return false;
+  }
+  return true;
+}
+
+void BlockWriter::count_runs() {
+  const Dictionary& dictionary = dictionary_.dictionary();
+  std::span<const std::uint64_t> remaining = shapes_;
+  std::vector<std::size_t> next_values(listed_codes_.size());
+  for (Run& run : written_.runs) {
+    RunCounts& counts = written_.counts.emplace_back();
+    if (!run.searchable) continue;
+    const auto shapes = remaining.first(run.end - run.first);
+    remaining = remaining.subspan(shapes.size());
+    counts.shapes = count_codes(shapes);
+    std::map<std::uint64_t, std::size_t> uses;
+    for (const std::uint64_t shape : shapes) ++uses[shape];
+    std::map<std::uint16_t, std::size_t> value_counts;
+    for (const auto& [shape, count] : uses) {
+      run.levels |= level_bit(dictionary.shapes[shape].level());
+      for (const Slot& slot : dictionary.shapes[shape].slots) {
+        if (slot.has_column()) value_counts[slot.column] += count;
+      }
+    }
+    for (const auto& [column, count] : value_counts) {
+      const std::size_t first = std::exchange(next_values[column], next_values[column] + count);
+      if (counts.shapes.empty() || listed_codes_[column].empty()) continue;
+      auto values = count_codes(std::span(listed_codes_[column]).subspan(first, count));
+      if (!values.empty())
+        counts.columns.push_back({.column = column, .values = std::move(values)});
+    }
+  }
+}
+
+}  // namespace lignum::columns

@@ -1,0 +1,194 @@
+#include "storage/columns/column_reader.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <memory>
+#include <optional>
+#include <span>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/entry.h"
+#include "storage/columns/block_reader.h"
+#include "storage/columns/dictionary.h"
+#include "storage/columns/file_head.h"
+#include "storage/columns/frame_page.h"
+#include "storage/columns/part_codec.h"
+#include "storage/columns/run_counts.h"
+#include "storage/format/checksums.h"
+#include "storage/io/file.h"
+#include "storage/log/segment_index.h"
+
+namespace lignum::columns {
+
+namespace {
+
+// Returns nothing if neither end of the file has a valid header.
+Result<std::optional<FileHeader>> read_file_header(const storage::File& file) {
+  TRY_ASSIGN(size, file.size());
+  if (size < kFileHeaderBytes) return std::nullopt;
+  std::optional<Error> read_error;
+  for (const std::uint64_t position : {std::uint64_t{0}, size - kFileHeaderBytes}) {
+    const auto bytes = read_range(file, {.position = position, .bytes = kFileHeaderBytes});
+    if (!bytes) {
+      read_error = bytes.error();
+      continue;
+    }
+    const std::optional<FileHeader> header = decode_file_header(bytes->bytes());
+    // A plain segment may end with a record that looks like a header.
+    if (header && (position == 0 || header->file_bytes() == size)) return header;
+  }
+  if (read_error) return std::unexpected(std::move(*read_error));
+  return std::nullopt;
+}
+
+// The range must lie within the file.
+Result<std::uint32_t> crc_of_range(const storage::File& file, FileRange range) {
+  constexpr std::uint64_t kStepBytes = std::uint64_t{1} << 20;
+  std::uint32_t crc = 0;
+  for (std::uint64_t at = range.position; at < range.end(); at += kStepBytes) {
+    TRY_ASSIGN(bytes,
+               read_range(file, {.position = at, .bytes = std::min(kStepBytes, range.end() - at)}));
+    crc = crc32c(bytes.bytes(), crc);
+  }
+  return crc;
+}
+
+}  // namespace
+
+Result<bool> is_column_file(const storage::File& file) {
+  TRY_ASSIGN(header, read_file_header(file));
+  return header.has_value();
+}
+
+ColumnReader::ColumnReader(std::unique_ptr<storage::File> file, const FileHeader& header)
+    : file_(std::move(file)),
+      header_(header),
+      first_metadata_(*file_, header.key, header.first_metadata()),
+      second_metadata_(*file_, header.key, header.second_metadata()),
+      body_(*file_, header.key, header.body()) {}
+
+Result<std::shared_ptr<const ColumnReader>> ColumnReader::open(
+    std::unique_ptr<storage::File> file) {
+  TRY_ASSIGN(header, read_file_header(*file));
+  if (!header) return corrupt("header");
+  if (header->version != kColumnFileVersion) {
+    return fail(Errc::kUnsupported,
+                fmt::format("column file: version {} is not supported; this build reads version {}",
+                            header->version, kColumnFileVersion));
+  }
+  const std::shared_ptr<ColumnReader> reader(new ColumnReader(std::move(file), *header));
+  TRY_ASSIGN(bytes, reader->read_metadata(header->head));
+  TRY_ASSIGN(head, decode_head(bytes));
+  reader->head_ = std::move(head);
+  return reader;
+}
+
+Result<std::vector<std::byte>> ColumnReader::read_metadata(const PartLocation& part) const {
+  Result<std::vector<std::byte>> first = first_metadata_.read(part);
+  if (first) return first;
+  Result<std::vector<std::byte>> second = second_metadata_.read(part);
+  // A copy that could not be read may be intact, so its error takes precedence.
+  if (second || second.error().code() != Errc::kCorrupt) return second;
+  return first;
+}
+
+std::size_t ColumnReader::memory_bytes() const {
+  // Decoded, a number of the head or of the counts takes about four times as much space.
+  constexpr std::size_t kExpansion = 4;
+  const MutexLock lock(mutex_);
+  return kExpansion * header_.head.bytes + (dictionary_ ? dictionary_->memory_bytes() : 0) +
+         (counts_ ? kExpansion * head_.counts.bytes + counts_->size() * sizeof(RunCounts) : 0);
+}
+
+Result<const Dictionary*> ColumnReader::dictionary() const {
+  const MutexLock lock(mutex_);
+  if (!dictionary_) {
+    TRY_ASSIGN(bytes, read_metadata(head_.dictionary));
+    TRY_ASSIGN(decoded, decode_dictionary(bytes));
+    dictionary_ = std::move(decoded);
+  }
+  return &*dictionary_;
+}
+
+Result<std::span<const RunCounts>> ColumnReader::counts() const {
+  TRY_ASSIGN(shared, dictionary());
+  const MutexLock lock(mutex_);
+  if (!counts_) {
+    TRY_ASSIGN(bytes, body_.read(head_.counts));
+    TRY_ASSIGN(decoded, decode_run_counts(bytes, head_.runs.size(), *shared));
+    counts_ = std::move(decoded);
+  }
+  return *counts_;
+}
+
+Result<std::unique_ptr<BlockReader>> ColumnReader::open_block(std::size_t block) const {
+  TRY_ASSIGN(shared, dictionary());
+  return BlockReader::open(body_, *shared, head_.blocks[block].header);
+}
+
+Result<std::vector<StoredFrame>> ColumnReader::read_frame_page(std::size_t page) const {
+  const SegmentPart& stored = head_.frame_pages[page];
+  TRY_ASSIGN(bytes, read_metadata(stored.part));
+  return decode_frame_page(bytes, head_.segment, stored.range);
+}
+
+Result<std::vector<std::byte>> ColumnReader::compute_footer() const {
+  storage::SegmentIndex index;
+  for (std::size_t page = 0; page < head_.frame_pages.size(); ++page) {
+    TRY_ASSIGN(frames, read_frame_page(page));
+    for (const StoredFrame& stored : frames) {
+      const auto* const entry = std::get_if<EntryHeader>(&stored.frame.body);
+      if (entry == nullptr) continue;
+      if (!index.entries().empty() && index.entries().back().index >= entry->index) {
+        return corrupt("order of entries");
+      }
+      index.add(*entry, static_cast<std::uint32_t>(stored.range().position),
+                static_cast<std::uint32_t>(stored.range().bytes));
+    }
+  }
+  if (index.encoded_bytes() != head_.footer.range.bytes) return corrupt("size of the footer");
+  return index.encode(head_.footer.group, head_.segment);
+}
+
+Result<std::vector<FileRange>> ColumnReader::check() const {
+  struct Expected {
+    FileRange range;
+    std::uint32_t crc = 0;
+  };
+  const std::uint32_t header_crc = crc32c(encode_file_header(header_));
+  const std::uint64_t padding_position = header_.first_metadata().end();
+  const std::vector<std::byte> padding(header_.body().position - padding_position);
+  const auto ranges = std::to_array<Expected>({
+      {.range = {.position = 0, .bytes = kFileHeaderBytes}, .crc = header_crc},
+      {.range = header_.first_metadata(), .crc = header_.metadata_crc},
+      {.range = {.position = padding_position, .bytes = padding.size()}, .crc = crc32c(padding)},
+      {.range = header_.body(), .crc = header_.body_crc},
+      {.range = header_.second_metadata(), .crc = header_.metadata_crc},
+      {.range = {.position = header_.second_metadata().end(), .bytes = kFileHeaderBytes},
+       .crc = header_crc},
+  });
+  TRY_ASSIGN(size, file_->size());
+  std::vector<FileRange> corrupt_ranges;
+  for (const Expected& expected : ranges) {
+    if (expected.range.end() <= size) {
+      TRY_ASSIGN(crc, crc_of_range(*file_, expected.range));
+      if (crc == expected.crc) continue;
+    }
+    corrupt_ranges.push_back(expected.range);
+  }
+  if (size > stored_bytes()) {
+    corrupt_ranges.push_back({.position = stored_bytes(), .bytes = size - stored_bytes()});
+  }
+  return corrupt_ranges;
+}
+
+}  // namespace lignum::columns

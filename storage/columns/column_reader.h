@@ -1,0 +1,85 @@
+#pragma once
+
+// Opens a column file (docs/column_format.md) and gives access to its parts. ColumnFile and
+// ColumnSearch are built on it.
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/base/types.h"
+#include "storage/columns/block_reader.h"
+#include "storage/columns/dictionary.h"
+#include "storage/columns/file_head.h"
+#include "storage/columns/frame_page.h"
+#include "storage/columns/part_codec.h"
+#include "storage/columns/run_counts.h"
+#include "storage/io/file.h"
+
+namespace lignum::columns {
+
+// True if `file` starts or ends with the header of a column file, of any version. Fails with kIo if
+// a read error leaves that unclear.
+[[nodiscard]] Result<bool> is_column_file(const storage::File& file);
+
+// An open column file. It keeps the head in memory, and the dictionary and the counts after their
+// first use, so all reads and searches of a segment should share one. Thread-safe.
+//
+// Methods fail with kCorrupt if a part is invalid, and with the errors of File::read_at(). A part
+// that is stored twice fails only if both copies do.
+class ColumnReader {
+ public:
+  // Reads the header and the head. Also fails with kUnsupported if the file has another version.
+  [[nodiscard]] static Result<std::shared_ptr<const ColumnReader>> open(
+      std::unique_ptr<storage::File> file);
+
+  // ColumnWriterOptions::key. A caller that uses the file beside the plain segment must compare it
+  // with the segment's key, because a repair may have replaced the segment.
+  [[nodiscard]] const Hash128& key() const { return header_.key; }
+  [[nodiscard]] const Head& head() const { return head_; }
+  // The size of the column file.
+  [[nodiscard]] std::uint64_t stored_bytes() const { return header_.file_bytes(); }
+  // An estimate of the memory that this object holds now, for a cache of readers.
+  [[nodiscard]] std::size_t memory_bytes() const EXCLUDES(mutex_);
+
+  // The results of these three must not outlive the reader.
+  [[nodiscard]] Result<const Dictionary*> dictionary() const EXCLUDES(mutex_);
+  // There is one element for each of Head::runs.
+  [[nodiscard]] Result<std::span<const RunCounts>> counts() const EXCLUDES(mutex_);
+  // `block` is an index into Head::blocks.
+  [[nodiscard]] Result<std::unique_ptr<BlockReader>> open_block(std::size_t block) const;
+
+  // `page` is an index into Head::frame_pages.
+  [[nodiscard]] Result<std::vector<StoredFrame>> read_frame_page(std::size_t page) const;
+  // Returns the footer of the segment if Head::footer is set. Reads all frame pages.
+  [[nodiscard]] Result<std::vector<std::byte>> compute_footer() const;
+  // The region with the plain chunks and the Bloom filter.
+  [[nodiscard]] const PartSource& body() const { return body_; }
+
+  // Reads the whole file, and returns those of its headers, regions and padding that are corrupt or
+  // missing, and any bytes after its end. Fails only if the file cannot be read.
+  [[nodiscard]] Result<std::vector<FileRange>> check() const;
+
+ private:
+  ColumnReader(std::unique_ptr<storage::File> file, const FileHeader& header);
+
+  [[nodiscard]] Result<std::vector<std::byte>> read_metadata(const PartLocation& part) const;
+
+  const std::unique_ptr<storage::File> file_;
+  const FileHeader header_;
+  const FileRegion first_metadata_;
+  const FileRegion second_metadata_;
+  const FileRegion body_;
+  Head head_;
+  // Held while one of these is loaded. Once set, they do not change.
+  mutable Mutex mutex_;
+  mutable std::optional<Dictionary> dictionary_ GUARDED_BY(mutex_);
+  mutable std::optional<std::vector<RunCounts>> counts_ GUARDED_BY(mutex_);
+};
+
+}  // namespace lignum::columns

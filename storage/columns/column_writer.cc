@@ -1,0 +1,351 @@
+#include "storage/columns/column_writer.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <map>
+#include <optional>
+#include <span>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "storage/columns/block_header.h"
+#include "storage/columns/block_writer.h"
+#include "storage/columns/bloom_filter.h"
+#include "storage/columns/dictionary.h"
+#include "storage/columns/dictionary_builder.h"
+#include "storage/columns/file_head.h"
+#include "storage/columns/frame_page.h"
+#include "storage/columns/part_codec.h"
+#include "storage/columns/plain_chunk.h"
+#include "storage/columns/run_counts.h"
+#include "storage/columns/value_splitter.h"
+#include "storage/format/checksums.h"
+#include "storage/format/record_batch.h"
+#include "storage/format/record_batch_reader.h"
+#include "storage/io/file.h"
+#include "storage/log/frame_codec.h"
+#include "storage/log/segment_index.h"
+
+namespace lignum::columns {
+
+namespace {
+
+constexpr std::size_t kScanBytes = std::size_t{1} << 20;
+constexpr std::size_t kEntryPrefixBytes = storage::kEnvelopeBytes + storage::kEntryHeaderBytes;
+
+bool is_all_zeros(Bytes bytes) {
+  static const std::vector<std::byte> kZeros(storage::kBlockBytes);
+  return text_of(kZeros).starts_with(text_of(bytes));
+}
+
+std::unexpected<Error> differs_when_read_back(std::string_view what) {
+  return fail(Errc::kInternal, fmt::format("column file: {} differs when it is read back", what));
+}
+
+// Reads the segment twice: in the order of the log for the frames, and by shard for the batches.
+class FileWriter {
+ public:
+  FileWriter(const storage::File& segment, const SegmentLayout& layout,
+             const ColumnWriterOptions& options)
+      : segment_(segment),
+        layout_(layout),
+        options_(options),
+        metadata_(options.key),
+        body_(options.key),
+        plain_(body_),
+        dictionary_(options.dictionary) {}
+
+  Result<std::vector<std::byte>> write();
+
+ private:
+  // The shard's batches that go into blocks, by the ranges of their frames.
+  struct ShardFrames {
+    std::vector<FileRange> frames;
+    Offset end;
+  };
+
+  [[nodiscard]] Result<void> check_cancelled() const {
+    return options_.check_cancelled ? options_.check_cancelled() : Result<void>();
+  }
+  [[nodiscard]] std::unexpected<Error> invalid_frame(std::uint64_t position) const {
+    return fail(Errc::kCorrupt, fmt::format("segment {:016x}: invalid frame at byte {}",
+                                            layout_.segment.value(), position));
+  }
+  // Returns a range of the segment. The result is valid until the next call.
+  Result<Bytes> scan(FileRange range);
+  Result<void> write_frames();
+  Result<void> add_frame(const storage::Frame& frame, Bytes bytes);
+  bool assign_to_block(const EntryHeader& header, FileRange frame);
+  Result<void> write_frame_page();
+  Result<void> write_remainder(std::uint64_t footer_position);
+  Result<void> add_unless_zeros(FileRange range);
+  Result<void> write_blocks();
+  Result<InputBatch> read_batch(FileRange range);
+  Result<void> finish_block(BlockWriter& block);
+  Result<PartLocation> write_metadata();
+  [[nodiscard]] std::vector<std::byte> assemble(const PartLocation& head) const;
+
+  const storage::File& segment_;
+  const SegmentLayout& layout_;
+  const ColumnWriterOptions& options_;
+  RegionWriter metadata_;
+  RegionWriter body_;
+  PlainChunkWriter plain_;
+  DictionaryBuilder dictionary_;
+  BloomFilterWriter filter_;
+  Head head_;
+  std::vector<RunCounts> counts_;
+
+  Payload scanned_;
+  std::uint64_t scanned_position_ = 0;
+  std::vector<StoredFrame> page_;
+  storage::SegmentIndex index_;
+  // False once an entry was out of order, so that index_ lacks it.
+  bool index_complete_ = true;
+  std::map<ShardKey, ShardFrames> shards_;
+  std::size_t decompressed_bytes_ = 0;
+};
+
+Result<std::vector<std::byte>> FileWriter::write() {
+  TRY_ASSIGN(size, segment_.size());
+  head_.splitter_version = kSplitterVersion;
+  head_.keys_version = options_.extractor.version;
+  head_.segment = layout_.segment;
+  head_.segment_bytes = layout_.footer_position ? size : layout_.frames.end();
+  if (head_.segment_bytes > kPlainSegmentBytesMax) {
+    return fail(Errc::kTooLarge,
+                fmt::format("segment {:016x} is too large for a column file (limit: {} bytes)",
+                            layout_.segment.value(), kPlainSegmentBytesMax));
+  }
+  if (layout_.frames.end() > size) return invalid_frame(size);
+  TRY(write_frames());
+  if (layout_.footer_position) TRY(write_remainder(*layout_.footer_position));
+  TRY_ASSIGN(plain_chunks, plain_.finish());
+  head_.plain_chunks = std::move(plain_chunks);
+  TRY(write_blocks());
+  TRY_ASSIGN(head, write_metadata());
+  return assemble(head);
+}
+
+Result<Bytes> FileWriter::scan(FileRange range) {
+  if (range.position < scanned_position_ || range.end() > scanned_position_ + scanned_.size()) {
+    TRY(check_cancelled());
+    const std::uint64_t ahead =
+        std::min<std::uint64_t>(kScanBytes, head_.segment_bytes - range.position);
+    TRY_ASSIGN(bytes, read_range(segment_, {.position = range.position,
+                                            .bytes = std::max(range.bytes, ahead)}));
+    scanned_ = std::move(bytes);
+    scanned_position_ = range.position;
+  }
+  return scanned_.bytes().subspan(range.position - scanned_position_, range.bytes);
+}
+
+// ---------------------------------------------------------------- frames
+
+Result<void> FileWriter::write_frames() {
+  const std::uint64_t end = layout_.frames.end();
+  for (std::uint64_t position = layout_.frames.position; position < end;) {
+    const std::uint64_t prefix_bytes = std::min<std::uint64_t>(kEntryPrefixBytes, end - position);
+    TRY_ASSIGN(prefix, scan({.position = position, .bytes = prefix_bytes}));
+    const auto frame = storage::decode_frame(prefix, layout_.segment, position);
+    if (!frame || frame->bytes > end - position) return invalid_frame(position);
+    TRY_ASSIGN(bytes, scan({.position = position, .bytes = frame->bytes}));
+    TRY(add_frame(*frame, bytes));
+    position += frame->bytes;
+    if (page_.size() == kPageFramesMax || position == end) TRY(write_frame_page());
+  }
+  return {};
+}
+
+Result<void> FileWriter::add_frame(const storage::Frame& frame, Bytes bytes) {
+  StoredFrame& stored = page_.emplace_back(StoredFrame{.frame = frame});
+  const FileRange range = stored.range();
+  const auto* const entry = std::get_if<EntryHeader>(&frame.body);
+  const Bytes payload =
+      entry == nullptr ? Bytes() : bytes.subspan(frame.payload_at(), entry->payload_bytes);
+  // The frame differs if its padding or a reserved byte is not zero.
+  std::vector<std::byte> rebuilt(bytes.size());
+  write_frame(frame, payload, rebuilt);
+  if (text_of(rebuilt) != text_of(bytes)) return invalid_frame(range.position);
+  if (entry == nullptr) return {};
+  if (!storage::payload_intact(*entry, payload)) return invalid_frame(range.position);
+  index_complete_ =
+      index_complete_ && (index_.entries().empty() || index_.entries().back().index < entry->index);
+  if (index_complete_) {
+    index_.add(*entry, static_cast<std::uint32_t>(range.position),
+               static_cast<std::uint32_t>(range.bytes));
+  }
+  stored.in_block = assign_to_block(*entry, range);
+  return stored.in_block ? Result<void>()
+                         : plain_.add(range.position + frame.payload_at(), payload);
+}
+
+// Readers find a batch by its shard and offset, so the offsets of a shard must ascend.
+bool FileWriter::assign_to_block(const EntryHeader& header, FileRange frame) {
+  const Offset end = header.base_offset + header.record_count;
+  if (header.kind != EntryKind::kBatch || header.payload_bytes == 0 || end <= header.base_offset) {
+    return false;
+  }
+  ShardFrames& shard = shards_[header.shard];
+  if (header.base_offset < shard.end) return false;
+  shard.frames.push_back(frame);
+  shard.end = end;
+  return true;
+}
+
+Result<void> FileWriter::write_frame_page() {
+  const std::uint64_t begin = page_.front().range().position;
+  const FileRange range{.position = begin, .bytes = page_.back().range().end() - begin};
+  TRY_ASSIGN(part, metadata_.append(encode_frame_page(page_)));
+  TRY_ASSIGN(bytes, metadata_.read(part));
+  const auto decoded = decode_frame_page(bytes, layout_.segment, range);
+  if (!decoded || *decoded != page_) return differs_when_read_back("a frame page");
+  head_.frame_pages.push_back({.range = range, .part = part});
+  page_.clear();
+  return {};
+}
+
+// ---------------------------------------------------------------- the bytes around the frames
+
+Result<void> FileWriter::write_remainder(std::uint64_t footer_position) {
+  CHECK(layout_.frames.position == storage::kFramesStart);
+  TRY_ASSIGN(header, read_range(segment_, {.position = 0, .bytes = storage::kFramesStart}));
+  head_.segment_header.assign(header.bytes().begin(), header.bytes().end());
+  // The footer of a truncated segment also lists removed entries, so it cannot be computed.
+  const std::vector<std::byte> footer = index_.encode(layout_.group, layout_.segment);
+  const FileRange range{.position = footer_position, .bytes = footer.size()};
+  std::uint64_t position = layout_.frames.end();
+  if (index_complete_ && range.position >= position && range.position <= head_.segment_bytes &&
+      range.end() <= head_.segment_bytes) {
+    TRY_ASSIGN(stored, scan(range));
+    if (text_of(stored) == text_of(footer)) {
+      head_.footer = {.range = range, .group = layout_.group};
+      TRY(add_unless_zeros({.position = position, .bytes = range.position - position}));
+      position = range.end();
+    }
+  }
+  index_ = {};
+  return add_unless_zeros({.position = position, .bytes = head_.segment_bytes - position});
+}
+
+Result<void> FileWriter::add_unless_zeros(FileRange range) {
+  for (std::uint64_t position = range.position; position < range.end();) {
+    const std::uint64_t length =
+        std::min<std::uint64_t>(storage::kBlockBytes, range.end() - position);
+    TRY_ASSIGN(bytes, scan({.position = position, .bytes = length}));
+    if (!is_all_zeros(bytes)) TRY(plain_.add(position, bytes));
+    position += length;
+  }
+  return {};
+}
+
+// ---------------------------------------------------------------- blocks
+
+Result<void> FileWriter::write_blocks() {
+  std::optional<BlockWriter> block;
+  for (const auto& [key, shard] : shards_) {
+    for (const FileRange& frame : shard.frames) {
+      TRY_ASSIGN(batch, read_batch(frame));
+      if (block && (block->bytes() + batch.bytes() > options_.block_bytes ||
+                    block->batches() == kBlockBatchesMax)) {
+        TRY(finish_block(*block));
+        block.reset();
+      }
+      if (!block) block.emplace(dictionary_, options_.extractor, body_);
+      block->add(std::move(batch));
+    }
+  }
+  return block ? finish_block(*block) : Result<void>();
+}
+
+Result<InputBatch> FileWriter::read_batch(FileRange range) {
+  TRY_ASSIGN(bytes, read_range(segment_, range));
+  const auto frame = storage::decode_frame(bytes.bytes(), layout_.segment, range.position);
+  const auto* const entry = frame ? std::get_if<EntryHeader>(&frame->body) : nullptr;
+  if (entry == nullptr || frame->bytes != range.bytes) return invalid_frame(range.position);
+  InputBatch batch{.header = *entry,
+                   .payload = bytes.slice(frame->payload_at(), entry->payload_bytes),
+                   .reader = std::nullopt};
+  if (!storage::payload_intact(*entry, batch.payload.bytes())) return invalid_frame(range.position);
+  const Result<BatchHeader> header = parse_batch_header(batch.payload.bytes());
+  const bool compressed = header && (header->attributes & kBatchCodecMask) != 0;
+  if (compressed && decompressed_bytes_ >= options_.decompressed_bytes_max) return batch;
+  // Larger batches could exceed the limits of a block.
+  auto reader =
+      BatchReader::open(batch.payload.bytes(), {.decompressed_bytes_max = kBatchBytesMax});
+  if (compressed) decompressed_bytes_ += reader ? reader->remaining().size() : kBatchBytesMax;
+  if (reader) batch.reader = std::move(*reader);
+  return batch;
+}
+
+Result<void> FileWriter::finish_block(BlockWriter& block) {
+  TRY(check_cancelled());
+  TRY_ASSIGN(written, block.finish());
+  for (Run& run : written.runs) run.block = static_cast<std::uint32_t>(head_.blocks.size());
+  head_.runs.insert(head_.runs.end(), written.runs.begin(), written.runs.end());
+  for (RunCounts& counts : written.counts) counts_.push_back(std::move(counts));
+  const bool has_keys = filter_.add_block(written.keys.keys) && options_.extractor.extract;
+  head_.blocks.push_back(
+      {.header = written.header, .has_keys = has_keys, .omitted_keys = written.keys.omitted});
+  return {};
+}
+
+// ---------------------------------------------------------------- the file
+
+Result<PartLocation> FileWriter::write_metadata() {
+  TRY_ASSIGN(counts, body_.append(encode_run_counts(counts_)));
+  head_.counts = counts;
+  head_.filter = filter_.write(body_);
+
+  TRY_ASSIGN(dictionary, metadata_.append(encode_dictionary(dictionary_.dictionary())));
+  head_.dictionary = dictionary;
+  TRY_ASSIGN(dictionary_bytes, metadata_.read(dictionary));
+  if (decode_dictionary(dictionary_bytes) != dictionary_.dictionary()) {
+    return differs_when_read_back("the dictionary");
+  }
+  TRY_ASSIGN(head, metadata_.append(encode_head(head_)));
+  TRY_ASSIGN(head_bytes, metadata_.read(head));
+  if (decode_head(head_bytes) != head_) return differs_when_read_back("the head");
+  return head;
+}
+
+std::vector<std::byte> FileWriter::assemble(const PartLocation& head) const {
+  const FileHeader header{.key = options_.key,
+                          .metadata_bytes = static_cast<std::uint32_t>(metadata_.size()),
+                          .body_bytes = body_.size(),
+                          .head = head,
+                          .metadata_crc = crc32c(metadata_.bytes()),
+                          .body_crc = crc32c(body_.bytes())};
+  std::vector<std::byte> file(header.file_bytes());
+  const auto put = [&file](std::uint64_t position, Bytes bytes) {
+    std::ranges::copy(bytes, std::span(file).subspan(position).begin());
+  };
+  put(0, encode_file_header(header));
+  put(header.first_metadata().position, metadata_.bytes());
+  put(header.body().position, body_.bytes());
+  put(header.second_metadata().position, metadata_.bytes());
+  put(header.second_metadata().end(), encode_file_header(header));
+  return file;
+}
+
+}  // namespace
+
+Result<std::vector<std::byte>> write_column_file(const storage::File& segment,
+                                                 const SegmentLayout& layout,
+                                                 const ColumnWriterOptions& options) {
+  CHECK(options.block_bytes <= kBlockBytesMax);
+  return FileWriter(segment, layout, options).write();
+}
+
+}  // namespace lignum::columns

@@ -1,0 +1,100 @@
+#pragma once
+
+// Builds the dictionary (dictionary.h) of a column file while its blocks are written: splits
+// records into shapes and values, and assigns codes to templates. The dictionary only grows, so a
+// code stays valid for all later blocks.
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "storage/columns/dictionary.h"
+#include "storage/columns/json_splitter.h"
+#include "storage/columns/string_table.h"
+#include "storage/columns/value_splitter.h"
+#include "storage/format/record.h"
+
+namespace lignum::columns {
+
+// The writer's limits for the size of a dictionary. Sizes count as in Dictionary::memory_bytes().
+// `shapes_bytes_max` and `templates_bytes_max` must not add up to more than kDictionaryBytesMax.
+struct DictionaryLimits {
+  // Once half of it is used, JSON messages with a new skeleton are no longer split. Once all of it
+  // is used, batches with a new shape are stored plain.
+  std::size_t shapes_bytes_max = std::size_t{8} << 20;
+  // Beyond these, values with a new template are stored verbatim.
+  std::size_t templates_bytes_max = std::size_t{8} << 20;
+  std::size_t column_templates_bytes_max = std::size_t{1} << 20;
+  // Further names share the last column. At least 1, and at most kColumnsMax.
+  std::size_t columns_max = kColumnsMax;
+  // The number of values that a column may list whole, as templates without variables.
+  std::size_t listed_values_max = 2048;
+};
+
+// Not thread-safe.
+class DictionaryBuilder {
+ public:
+  explicit DictionaryBuilder(const DictionaryLimits& limits);
+
+  [[nodiscard]] const Dictionary& dictionary() const { return dictionary_; }
+
+  // Returns the shape of the record, and appends a value to `values` for each slot that has a
+  // column. The values point into the record. Returns nothing if the shape is new and there is no
+  // room for it; `values` then has an unspecified number of additional elements.
+  [[nodiscard]] std::optional<std::uint32_t> split(const RecordView& record,
+                                                   std::vector<std::string_view>& values);
+
+  // Lists `values`, which are all values of the column in one block, and returns their codes.
+  // Returns nothing if they have to be split instead, because too many of them are distinct.
+  [[nodiscard]] std::optional<std::vector<std::uint64_t>> list_values(
+      std::uint16_t column, std::span<const std::string_view> values);
+
+  // Returns the code of the template, which is added if it is new. Returns kVerbatimCode if there
+  // is no room for it.
+  [[nodiscard]] std::uint32_t code_of(std::uint16_t column, std::string_view template_text);
+
+ private:
+  struct ColumnState {
+    StringTable templates;
+    // By the kind of a variable and the text before it.
+    StringTable lists;
+    std::size_t templates_bytes = 0;
+    std::size_t listed_values = 0;
+  };
+
+  // Fills slots_, and starts signature_.
+  void split_key_and_headers(const RecordView& record, std::vector<std::string_view>& values);
+  [[nodiscard]] std::optional<std::uint32_t> shape_with_members(std::string_view message);
+  [[nodiscard]] std::optional<std::uint32_t> shape_with_message(SlotKind kind);
+  [[nodiscard]] Shape begin_shape() const;
+  [[nodiscard]] std::optional<std::uint32_t> add_shape(Shape shape, std::size_t bytes_max);
+  [[nodiscard]] std::uint16_t column_of(const Slot& slot);
+  [[nodiscard]] std::uint16_t list_of(std::uint16_t column, std::string_view context);
+
+  // A slot of the current record that precedes its message.
+  struct SlotView {
+    SlotKind kind = SlotKind::kField;
+    std::string_view name = {};
+    std::string_view text = {};
+  };
+
+  const DictionaryLimits limits_;
+  Dictionary dictionary_;
+  std::deque<ColumnState> states_;
+  StringTable columns_;
+  // By signature, a string that identifies a shape and is cheap to build.
+  StringTable shapes_;
+  std::size_t shapes_bytes_ = 0;
+  std::size_t templates_bytes_ = 0;
+
+  JsonSplitter json_;
+  std::vector<SlotView> slots_;
+  std::string signature_;
+};
+
+}  // namespace lignum::columns

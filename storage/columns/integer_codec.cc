@@ -1,0 +1,123 @@
+#include "storage/columns/integer_codec.h"
+
+#include <algorithm>
+#include <array>
+#include <bit>
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <vector>
+
+#include "raft/base/payload.h"
+#include "storage/columns/part_codec.h"
+#include "storage/format/record_codec.h"
+
+namespace lignum::columns {
+
+namespace {
+
+// The first number of a sequence is the width in bytes, plus this for deltas.
+constexpr std::uint64_t kDeltaFlag = 16;
+constexpr std::size_t kEntropySamplesMax = 2048;
+
+std::size_t width_of(std::span<const std::uint64_t> values) {
+  std::uint64_t all = 0;
+  for (const std::uint64_t value : values) all |= value;
+  return (static_cast<std::size_t>(std::bit_width(all)) + 7) / 8;
+}
+
+// Approximates 256 * log2(value) by linear interpolation. Integer arithmetic makes the file the
+// same on every platform.
+std::uint64_t scaled_log2(std::uint64_t value) {
+  const auto whole = static_cast<std::uint64_t>(std::bit_width(value)) - 1;
+  return whole * 256 + ((value << 8U) >> whole) - 256;
+}
+
+// Returns the order-0 entropy of a sample of the byte planes, in units of 1/256 bit.
+std::uint64_t entropy_of(std::span<const std::uint64_t> values) {
+  // An odd stride does not lock onto data that alternates.
+  const std::size_t stride = (values.size() / kEntropySamplesMax) | 1U;
+  const std::size_t samples = (values.size() + stride - 1) / stride;
+  const std::size_t width = width_of(values);
+  std::uint64_t entropy = 0;
+  for (std::size_t plane = 0; plane < width; ++plane) {
+    std::array<std::uint32_t, 256> histogram{};
+    for (std::size_t i = 0; i < values.size(); i += stride) {
+      ++histogram[(values[i] >> (8 * plane)) & 0xFFU];
+    }
+    for (const std::uint32_t count : histogram) {
+      if (count != 0) entropy += count * (scaled_log2(samples) - scaled_log2(count));
+    }
+  }
+  return entropy;
+}
+
+}  // namespace
+
+void encode_integers(std::span<const std::uint64_t> values, PartEncoder& out) {
+  if (values.empty()) return;
+  const std::uint64_t minimum = std::ranges::min(values);
+  std::vector<std::uint64_t> offsets(values.size());
+  std::vector<std::uint64_t> deltas(values.size());
+  std::uint64_t previous = values.front();
+  for (std::size_t i = 0; i < values.size(); ++i) {
+    offsets[i] = values[i] - minimum;
+    deltas[i] = zigzag(static_cast<std::int64_t>(values[i] - previous));
+    previous = values[i];
+  }
+  const bool use_deltas = entropy_of(deltas) < entropy_of(offsets);
+  const std::span<const std::uint64_t> stored = use_deltas ? deltas : offsets;
+  const std::size_t width = width_of(stored);
+  out.number(width + (use_deltas ? kDeltaFlag : 0));
+  out.number(use_deltas ? values.front() : minimum);
+  for (std::size_t plane = 0; plane < width; ++plane) {
+    std::ranges::transform(
+        stored, out.extend_section(stored.size()).begin(),
+        [plane](std::uint64_t value) { return static_cast<std::byte>(value >> (8 * plane)); });
+  }
+}
+
+std::vector<std::uint64_t> decode_integers(PartDecoder& in, std::size_t count) {
+  std::vector<std::uint64_t> values(count);
+  if (count == 0) return values;
+  const std::uint64_t form = in.number();
+  const std::uint64_t width = form & ~kDeltaFlag;
+  std::uint64_t base = in.number();
+  in.require(width <= sizeof(std::uint64_t));
+  for (std::size_t plane = 0; plane < width && in.ok(); ++plane) {
+    std::uint64_t* value = values.data();
+    for (const std::byte byte : in.raw(count)) {
+      *value++ |= std::to_integer<std::uint64_t>(byte) << (8 * plane);
+    }
+  }
+  if ((form & kDeltaFlag) == 0) {
+    for (std::uint64_t& value : values) value += base;
+    return values;
+  }
+  for (std::uint64_t& value : values) {
+    base += (value >> 1U) ^ (0 - (value & 1U));
+    value = base;
+  }
+  return values;
+}
+
+void IntegerTable::encode(PartEncoder& out) const {
+  for (const std::vector<std::uint64_t>& values : values_) {
+    out.number(values.size());
+    encode_integers(values, out);
+  }
+}
+
+void IntegerTable::decode(PartDecoder& in, std::size_t values_max) {
+  for (std::vector<std::uint64_t>& values : values_) {
+    values = decode_integers(in, in.bounded<std::size_t>(values_max));
+  }
+  std::ranges::fill(taken_, 0);
+}
+
+bool IntegerTable::exhausted() const {
+  return std::ranges::equal(values_, taken_, {},
+                            [](const std::vector<std::uint64_t>& values) { return values.size(); });
+}
+
+}  // namespace lignum::columns

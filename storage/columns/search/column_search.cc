@@ -1,0 +1,188 @@
+#include "storage/columns/search/column_search.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <iterator>
+#include <memory>
+#include <span>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/function_ref.h"
+#include "raft/base/types.h"
+#include "storage/columns/block_header.h"
+#include "storage/columns/column_reader.h"
+#include "storage/columns/file_head.h"
+#include "storage/columns/part_codec.h"
+#include "storage/columns/search/block_field.h"
+#include "storage/columns/search/record_counts.h"
+#include "storage/format/compression.h"
+#include "storage/format/decoded_record.h"
+#include "storage/format/level.h"
+#include "storage/query/count_types.h"
+#include "storage/query/matching.h"
+#include "storage/query/query.h"
+
+namespace lignum::columns {
+
+using query::MatchExtent;
+
+namespace {
+
+bool same_grouping(const CountBy& left, const CountBy& right) {
+  const auto members = [](const CountBy& by) {
+    return std::tie(by.interval, by.level, by.field, by.second_field, by.of, by.origin);
+  };
+  return members(left) == members(right);
+}
+
+}  // namespace
+
+ColumnSearch::ColumnSearch(std::shared_ptr<const ColumnReader> reader, query::Query query,
+                           MemoryCheck memory)
+    : reader_(std::move(reader)),
+      query_(std::move(query)),
+      memory_(std::move(memory)),
+      filter_(*reader_, query_) {}
+
+Result<std::vector<Offset>> ColumnSearch::find(const Run& run, const SearchScope& scope) {
+  std::vector<Offset> offsets;
+  if (extent_of(run, scope) == MatchExtent::kNone) return offsets;
+  TRY_ASSIGN(located, open(run));
+  TRY_ASSIGN(rows, matching_rows(run, located, scope));
+  offsets.reserve(rows.size());
+  for (const std::size_t row : rows) offsets.push_back(run.first + (row - located.first_row));
+  return offsets;
+}
+
+Result<void> ColumnSearch::read(const Run& run, std::span<const Offset> offsets,
+                                FunctionRef<bool(const ReadRecord&)> visit) {
+  if (offsets.empty()) return {};
+  TRY_ASSIGN(located, open(run));
+  for (const Offset offset : offsets) {
+    CHECK(offset >= run.first && offset < run.end);
+    TRY_ASSIGN(rebuilt, block_->record(located.first_row + (offset - run.first)));
+    TRY(check_memory(0));
+    ReadRecord record = as_read_record(*rebuilt, fields_);
+    record.stream_id = run.shard.stream;
+    record.shard = run.shard.shard;
+    record.offset = offset;
+    const auto after = std::ranges::upper_bound(located.batches, offset, {}, &BlockBatch::base);
+    record.append_time = std::prev(after)->append_time;
+    if (!visit(record)) break;
+  }
+  return {};
+}
+
+Result<Counts> ColumnSearch::count(const Run& run, const CountBy& by, const SearchScope& scope) {
+  const MatchExtent extent = extent_of(run, scope);
+  if (extent == MatchExtent::kNone) return Counts();
+  if (extent == MatchExtent::kAll) {
+    // The precomputed counts are derived data, so the block stands in if they cannot be read.
+    auto counts = count_from_directory(*reader_, run, by).value_or(std::nullopt);
+    if (counts) return std::move(*counts);
+  }
+  TRY_ASSIGN(located, open(run));
+  TRY_ASSIGN(rows, matching_rows(run, located, scope));
+  if (rows.empty()) return Counts();
+  if (!counter_ || !same_grouping(counter_->by(), by)) counter_.emplace(*reader_, *block_, by);
+  return counter_->count(rows);
+}
+
+SearchStats ColumnSearch::stats() const {
+  SearchStats stats = stats_;
+  if (block_) stats.decoded_bytes += block_->decoded_bytes();
+  return stats;
+}
+
+MatchExtent ColumnSearch::extent_of(const Run& run, const SearchScope& scope) {
+  const std::vector<Run>& runs = reader_->head().runs;
+  CHECK(std::greater_equal()(&run, runs.data()) && std::less()(&run, runs.data() + runs.size()));
+  CHECK(run.searchable);
+  if (run.end <= scope.from || run.first >= scope.below || run.last_append < scope.since ||
+      run.first_append >= scope.until || (run.levels & scope.level_mask) == 0) {
+    return MatchExtent::kNone;
+  }
+  const bool within = run.first >= scope.from && run.end <= scope.below &&
+                      run.first_append >= scope.since && run.last_append < scope.until &&
+                      (run.levels & ~scope.level_mask) == 0;
+  return std::min(filter_.extent_of(run), within ? MatchExtent::kAll : MatchExtent::kUnknown);
+}
+
+Result<ColumnSearch::RunRows> ColumnSearch::open(const Run& run) {
+  if (!block_ || block_number_ != run.block) {
+    stats_ = stats();
+    counter_.reset();
+    extents_.clear();
+    block_.reset();
+    TRY_ASSIGN(opened, reader_->open_block(run.block));
+    block_ = std::move(opened);
+    block_number_ = run.block;
+    ++stats_.blocks_opened;
+  }
+  const BlockHeader& header = block_->header();
+  const std::size_t first = header.lower_bound(run.shard, run.first);
+  const auto batches =
+      std::span(header.batches).subspan(first, header.lower_bound(run.shard, run.end) - first);
+  Offset end = run.first;
+  for (const BlockBatch& batch : batches) {
+    if (batch.base != end) return corrupt("run");
+    end = end + batch.rows;
+  }
+  if (end != run.end) return corrupt("run");
+  return RunRows{.batches = batches, .first_row = batches.front().first_row};
+}
+
+Result<std::vector<std::uint32_t>> ColumnSearch::matching_rows(const Run& run,
+                                                               const RunRows& located,
+                                                               const SearchScope& scope) {
+  const bool all_match = filter_.extent_of(run) == MatchExtent::kAll;
+  if (!all_match && extents_.empty()) {
+    TRY_ASSIGN(extents, filter_.extents_of(*block_, block_number_));
+    extents_ = std::move(extents);
+    TRY(check_memory(0));
+  }
+  const bool all_levels = (run.levels & ~scope.level_mask) == 0;
+  TRY_ASSIGN(shapes, all_levels ? std::span<const std::uint32_t>() : block_->row_shapes());
+  const auto has_level = [&](std::size_t row) {
+    return all_levels || (level_bit(block_->shape(shapes[row]).level()) & scope.level_mask) != 0;
+  };
+  std::vector<std::uint32_t> rows;
+  for (const BlockBatch& batch : located.batches) {
+    if (batch.append_time < scope.since || batch.append_time >= scope.until) continue;
+    const auto row_of = [&batch](Offset offset) {
+      return batch.first_row +
+             (std::clamp(offset, batch.base, batch.base + batch.rows) - batch.base);
+    };
+    for (std::size_t row = row_of(scope.from), end = row_of(scope.below); row < end; ++row) {
+      const MatchExtent extent = all_match ? MatchExtent::kAll : extents_[row];
+      if (extent == MatchExtent::kNone || !has_level(row)) continue;
+      TRY_ASSIGN(matched, extent == MatchExtent::kAll ? Result<bool>(true) : matches(row));
+      if (matched) rows.push_back(static_cast<std::uint32_t>(row));
+    }
+  }
+  return rows;
+}
+
+Result<bool> ColumnSearch::matches(std::size_t row) {
+  TRY_ASSIGN(rebuilt, block_->record(row));
+  const ReadRecord record = as_read_record(*rebuilt, fields_);
+  if (memory_) TRY(check_memory(query::matching_bytes(record)));
+  ++stats_.records_examined;
+  return query_.matches(record);
+}
+
+Result<void> ColumnSearch::check_memory(std::size_t record_bytes) {
+  const std::size_t bytes = block_->decoded_bytes() + record_bytes;
+  if (!memory_ || bytes <= memory_granted_) return {};
+  TRY(memory_(bytes + bytes / 4));
+  memory_granted_ = bytes + bytes / 4;
+  return {};
+}
+
+}  // namespace lignum::columns

@@ -1,0 +1,123 @@
+#pragma once
+
+// Searches and counts the records of a column file. The results equal those of applying the query
+// to every record, but most records are decided from the directory, the Bloom filter and the
+// templates, without being rebuilt (docs/design/0037-columns.md).
+//
+// The unit of work is a run (file_head.h), which is at most one block of about 2 MiB:
+//
+//     ColumnSearch search(reader, query);
+//     for (const Run& run : reader->head().runs_of(shard, from)) {
+//       if (!run.searchable) { /* read its batches from the log */ continue; }
+//       TRY_ASSIGN(offsets, search.find(run, {.from = from}));
+//       TRY(search.read(run, offsets, send));
+//     }
+
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <memory>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/function_ref.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "storage/columns/block_header.h"
+#include "storage/columns/block_reader.h"
+#include "storage/columns/column_reader.h"
+#include "storage/columns/file_head.h"
+#include "storage/columns/search/block_filter.h"
+#include "storage/columns/search/record_counts.h"
+#include "storage/format/compression.h"
+#include "storage/format/decoded_record.h"
+#include "storage/query/count_types.h"
+#include "storage/query/query.h"
+
+namespace lignum::columns {
+
+// Restricts a search to the records with these levels, offsets and append times. The upper bounds
+// are exclusive. A column file also has trimmed records, so `from` must not be below the start of
+// the shard.
+struct SearchScope {
+  std::uint32_t level_mask = kLevelMaskAll;
+  Offset from = {};
+  Offset below{std::numeric_limits<std::uint64_t>::max()};
+  WallTime since = WallTime::min();
+  WallTime until = WallTime::max();
+};
+
+// The work of a search so far. It does not depend on time, so it can serve as a budget.
+struct SearchStats {
+  std::size_t blocks_opened = 0;
+  std::uint64_t decoded_bytes = 0;
+  // The records that were rebuilt and passed to the query's matcher.
+  std::uint64_t records_examined = 0;
+};
+
+// One query on one file. It keeps the last block, so runs that share one should be consecutive.
+// Not thread-safe; for a parallel search, give each thread its own object and its own runs.
+//
+// Each `run` must be a searchable element of the reader's Head::runs (CHECKed). Methods fail as
+// ColumnReader does; after kCorrupt the caller should read the run's batches from the log, which
+// reports the corruption. If a query::MatchGuard fails, the caller must discard the object.
+class ColumnSearch {
+ public:
+  // If set, `memory` is called with an estimate of the bytes in use whenever that has grown by a
+  // quarter. Its error aborts the method and is returned.
+  ColumnSearch(std::shared_ptr<const ColumnReader> reader, query::Query query,
+               MemoryCheck memory = {});
+  ColumnSearch(const ColumnSearch&) = delete;
+  ColumnSearch& operator=(const ColumnSearch&) = delete;
+
+  // Returns the offsets of the matching records in ascending order.
+  [[nodiscard]] Result<std::vector<Offset>> find(const Run& run, const SearchScope& scope = {});
+
+  // Rebuilds the records at `offsets`, which lie in the run and ascend or descend, and passes each
+  // to `visit` until it returns false. A record is valid during that call; its `stream` is not set.
+  [[nodiscard]] Result<void> read(const Run& run, std::span<const Offset> offsets,
+                                  FunctionRef<bool(const ReadRecord&)> visit);
+
+  // Counts the matching records. The result has at most one group for each record of the run.
+  [[nodiscard]] Result<Counts> count(const Run& run, const CountBy& by,
+                                     const SearchScope& scope = {});
+
+  [[nodiscard]] SearchStats stats() const;
+
+ private:
+  // The batches of a run in the open block, and the row of the run's first record.
+  struct RunRows {
+    std::span<const BlockBatch> batches;
+    std::size_t first_row = 0;
+  };
+
+  // Returns the result of the query and the scope for the run as a whole.
+  [[nodiscard]] query::MatchExtent extent_of(const Run& run, const SearchScope& scope);
+  [[nodiscard]] Result<RunRows> open(const Run& run);
+  // The run is open.
+  [[nodiscard]] Result<std::vector<std::uint32_t>> matching_rows(const Run& run,
+                                                                 const RunRows& located,
+                                                                 const SearchScope& scope);
+  [[nodiscard]] Result<bool> matches(std::size_t row);
+  [[nodiscard]] Result<void> check_memory(std::size_t record_bytes);
+
+  const std::shared_ptr<const ColumnReader> reader_;
+  const query::Query query_;
+  const MemoryCheck memory_;
+  std::size_t memory_granted_ = 0;
+  BlockFilter filter_;
+  // Without the open block's decoded bytes.
+  SearchStats stats_;
+  std::vector<FieldView> fields_;
+
+  std::uint32_t block_number_ = 0;
+  std::unique_ptr<BlockReader> block_;
+  // Of the open block; computed on first use.
+  std::vector<query::MatchExtent> extents_;
+  std::optional<BlockCounter> counter_;
+};
+
+}  // namespace lignum::columns

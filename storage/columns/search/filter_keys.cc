@@ -1,0 +1,207 @@
+#include "storage/columns/search/filter_keys.h"
+
+#include <utf8proc.h>
+#include <xxhash.h>
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <string_view>
+#include <vector>
+
+#include "raft/base/payload.h"
+#include "storage/columns/bloom_filter.h"
+#include "storage/columns/column_reader.h"
+#include "storage/columns/file_head.h"
+#include "storage/columns/part_codec.h"
+#include "storage/columns/search/block_field.h"
+#include "storage/columns/search/words.h"
+#include "storage/columns/value_splitter.h"
+#include "storage/format/checksums.h"
+#include "storage/format/decoded_record.h"
+#include "storage/format/record.h"
+#include "storage/format/record_fields.h"
+#include "storage/query/condition.h"
+#include "storage/query/matching.h"
+#include "storage/query/phrase.h"
+#include "storage/query/tokenizer.h"
+#include "storage/query/unicode.h"
+#include "storage/text/encoding.h"
+
+namespace lignum::columns {
+
+namespace {
+
+using query::Span;
+
+constexpr std::size_t kKeyBytesMin = 5;
+// Only this much of a key is hashed.
+constexpr std::size_t kKeyBytesMax = 64;
+// Each key costs a search one read for every segment.
+constexpr std::size_t kConditionKeysMax = 8;
+
+std::uint32_t keys_version() {
+  // Increment when the definition of a key changes, or the forms of query::each_form().
+  constexpr std::uint32_t kRules = 1;
+  return crc32c(bytes_of(utf8proc_unicode_version())) << 16U | kRules;
+}
+
+std::string_view text_in(std::string_view text, Span span) {
+  return text.substr(span.begin, span.end - span.begin);
+}
+
+std::size_t leading_digits(std::string_view text) {
+  return static_cast<std::size_t>(std::ranges::find_if_not(text, is_digit) - text.begin());
+}
+
+std::uint64_t hash_of_key(std::string_view key) {
+  // A query sees the JSON number 0.123450 as 0.12345.
+  if (leading_digits(key) == key.size()) key = strip_right(key, "0");
+  key = key.substr(0, kKeyBytesMax);
+  std::array<char, kKeyBytesMax> lowercase;
+  std::ranges::transform(key, lowercase.begin(), ascii_lower);
+  return XXH3_64bits(lowercase.data(), key.size());
+}
+
+// True for the 5e7 of 1.5e7, and the 5e of 1.5e-7.
+bool is_like_exponent(std::string_view word) {
+  const std::size_t digits = leading_digits(word);
+  return digits != 0 && digits < word.size() && ascii_lower(word[digits]) == 'e' &&
+         leading_digits(word.substr(digits + 1)) == word.size() - digits - 1;
+}
+
+// If the key could be the fraction of a second, such as 123456 or 123456Z, returns its bit of
+// RecordKeys::omitted. Otherwise returns 0.
+std::uint32_t fraction_class_of(std::string_view key) {
+  constexpr std::size_t kDigitsMax = 15;
+  const std::size_t digits = leading_digits(key);
+  if (digits > kDigitsMax) return 0;
+  if (digits == key.size()) return 1U << digits;
+  const bool is_utc = digits + 1 == key.size() && ascii_lower(key.back()) == 'z';
+  return is_utc ? 1U << (kDigitsMax + 1 + digits) : 0;
+}
+
+// True if `text` ends like the 3:15. of 07:23:15.123456. No JSON number is preceded by that.
+bool ends_with_seconds(std::string_view text) {
+  constexpr std::size_t kBytes = 5;
+  if (text.size() < kBytes) return false;
+  const std::string_view end = text.substr(text.size() - kBytes);
+  return is_digit(end[0]) && end[1] == ':' && is_digit(end[2]) && is_digit(end[3]) &&
+         (end[4] == '.' || end[4] == ',');
+}
+
+// Calls `visit` for each word that has a digit, and for each sequence of four numbers of up to
+// three digits with dots between them.
+template <class Visit>
+void each_candidate(std::string_view text, const Visit& visit) {
+  constexpr std::size_t kOctets = 4;
+  constexpr std::size_t kOctetDigitsMax = 3;
+  std::array<std::size_t, kOctets> octet_begins{};
+  std::size_t octets = 0;
+  std::size_t previous_end = 0;
+  for (std::size_t at = 0; at < text.size(); ++at) {
+    if (!is_digit(text[at])) continue;
+    const Span word = word_around(text, at);
+    const std::size_t length = word.end - word.begin;
+    visit(word);
+    if (word.begin != previous_end + 1 || text[previous_end] != '.') octets = 0;
+    if (length <= kOctetDigitsMax && leading_digits(text_in(text, word)) == length) {
+      octet_begins[octets++ % kOctets] = word.begin;
+      if (octets >= kOctets) visit(Span{.begin = octet_begins[octets % kOctets], .end = word.end});
+    } else {
+      octets = 0;
+    }
+    previous_end = at = word.end;
+  }
+}
+
+// Returns false if a query may see other words in the text than it has.
+bool add_text_keys(std::string_view text, RecordKeys& keys) {
+  const bool may_be_json = text.starts_with('{') || text.starts_with('[');
+  bool has_exponent = false;
+  each_candidate(text, [&](Span span) {
+    const std::string_view key = text_in(text, span);
+    has_exponent = has_exponent || (may_be_json && is_like_exponent(key));
+    if (key.size() < kKeyBytesMin) return;
+    const std::uint32_t omitted =
+        ends_with_seconds(text.substr(0, span.begin)) ? fraction_class_of(key) : 0;
+    keys.omitted |= omitted;
+    if (omitted == 0) keys.keys.push_back(hash_of_key(key));
+  });
+  return !has_exponent && !text.contains('\\') && !text.contains('\x1b') &&
+         !query::may_hide_literals(text);
+}
+
+void add_record_keys(const RecordView& record, RecordKeys& keys) {
+  bool complete = add_text_keys(text_of(record.value.value_or(Bytes())), keys);
+  if (record.key) complete = add_text_keys(text_of(*record.key), keys) && complete;
+  for (const HeaderView& header : record.headers) {
+    if (!header.value || nanos_in(header)) continue;
+    complete = add_text_keys(text_of(*header.value), keys) && complete;
+  }
+  if (complete) return;
+  std::vector<FieldView> fields;
+  query::each_value(as_read_record(record, fields), [&](std::string_view, std::string_view value) {
+    query::each_form(value, [&](std::string_view form) { add_text_keys(form, keys); });
+  });
+}
+
+// Returns keys that every matching record has, unless they were omitted.
+std::vector<std::string_view> required_keys(const std::vector<query::Fragment>& fragments,
+                                            query::Node::Kind kind) {
+  std::vector<std::string_view> keys;
+  for (const query::Fragment& fragment : fragments) {
+    each_candidate(fragment.text, [&](Span span) {
+      const std::string_view key = text_in(fragment.text, span);
+      // A field may be a JSON number that is compared in a notation with an exponent.
+      const bool may_be_rewritten = kind == query::Node::Kind::kField && is_like_exponent(key);
+      if (key.size() >= kKeyBytesMin && !has_open_start(fragment, span) &&
+          !has_open_end(fragment, span) && !may_be_rewritten && keys.size() < kConditionKeysMax) {
+        keys.push_back(key);
+      }
+    });
+  }
+  return keys;
+}
+
+}  // namespace
+
+KeyExtractor key_extractor() { return {.version = keys_version(), .extract = add_record_keys}; }
+
+KeyFilter::KeyFilter(const ColumnReader& reader)
+    : reader_(reader), usable_(reader.head().keys_version == keys_version()) {}
+
+bool KeyFilter::may_match(const query::Node& leaf, std::uint32_t block) {
+  if (!usable_) return true;
+  const auto [found, is_new] = blocks_by_leaf_.try_emplace(&leaf);
+  std::vector<bool>& blocks = found->second;
+  if (is_new) {
+    blocks = blocks_with(leaf.condition.fragments(), leaf.kind);
+    if (leaf.written) {
+      const std::vector<bool> in_text = blocks_with(leaf.written->fragments(), leaf.kind);
+      for (std::size_t i = 0; i < blocks.size(); ++i) blocks[i] = blocks[i] || in_text[i];
+    }
+  }
+  return blocks[block];
+}
+
+std::vector<bool> KeyFilter::blocks_with(const std::vector<query::Fragment>& fragments,
+                                         query::Node::Kind kind) const {
+  const Head& head = reader_.head();
+  std::vector<bool> blocks(head.blocks.size(), true);
+  for (const std::string_view key : required_keys(fragments, kind)) {
+    const std::uint64_t hash = hash_of_key(key);
+    // A filter without pages has no keys.
+    const auto page = reader_.body().read(
+        head.filter.count == 0 ? PartLocation() : filter_page_of(hash, head.filter));
+    for (std::uint32_t block = 0; page && block < blocks.size(); ++block) {
+      const BlockInfo& info = head.blocks[block];
+      if (!info.has_keys || (info.omitted_keys & fraction_class_of(key)) != 0) continue;
+      if (page->empty() || !filter_may_contain(*page, hash, block)) blocks[block] = false;
+    }
+  }
+  return blocks;
+}
+
+}  // namespace lignum::columns

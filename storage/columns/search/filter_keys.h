@@ -1,0 +1,47 @@
+#pragma once
+
+// The keys of a column file's Bloom filter: which of them a record has, and which a query requires.
+//
+// Keys stand for what is likely to be an identifier: each word (words.h) of at least five
+// characters that has a digit, and each IPv4 address. Other words are cheap to find in the
+// templates, or too frequent to rule out a block. The fractions of seconds in timestamps are left
+// out, because they would double the filter; a block notes their lengths instead.
+//
+// Keys are derived from the text of records, and do not depend on how it was split.
+
+#include <cstdint>
+#include <map>
+#include <vector>
+
+#include "storage/columns/bloom_filter.h"
+#include "storage/columns/column_reader.h"
+#include "storage/query/condition.h"
+#include "storage/query/phrase.h"
+
+namespace lignum::columns {
+
+// Returns the extractor for ColumnWriterOptions. Its version covers that of Unicode. Thread-safe.
+[[nodiscard]] KeyExtractor key_extractor();
+
+// Looks up the keys of query conditions in the filter of one file. Reads one page for each key, on
+// first use. A page that cannot be read rules nothing out. Not thread-safe.
+class KeyFilter {
+ public:
+  // The reader must outlive the filter.
+  explicit KeyFilter(const ColumnReader& reader);
+
+  // False if no record of the block matches `leaf`, which is a kText or kField node that outlives
+  // the filter.
+  [[nodiscard]] bool may_match(const query::Node& leaf, std::uint32_t block);
+
+ private:
+  // For each block, false if it lacks a key of the fragments.
+  [[nodiscard]] std::vector<bool> blocks_with(const std::vector<query::Fragment>& fragments,
+                                              query::Node::Kind kind) const;
+
+  const ColumnReader& reader_;
+  const bool usable_;
+  std::map<const query::Node*, std::vector<bool>> blocks_by_leaf_;
+};
+
+}  // namespace lignum::columns

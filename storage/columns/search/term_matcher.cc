@@ -1,0 +1,270 @@
+#include "storage/columns/search/term_matcher.h"
+
+#include <re2/filtered_re2.h>
+#include <re2/re2.h>
+#include <string.h>  // NOLINT(modernize-deprecated-headers): memmem is not in <cstring>.
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <ranges>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "storage/columns/dictionary.h"
+#include "storage/columns/search/words.h"
+#include "storage/columns/value_splitter.h"
+#include "storage/columns/variable_list.h"
+#include "storage/query/condition.h"
+#include "storage/query/match_cancellation.h"
+#include "storage/query/phrase.h"
+#include "storage/query/unicode.h"
+#include "storage/text/encoding.h"
+
+namespace lignum::columns {
+
+namespace {
+
+constexpr std::size_t kNotFound = std::string_view::npos;
+constexpr std::size_t kTermsMax = 63;
+// Shorter literals of a regular expression rule out too little.
+constexpr int kAtomBytesMin = 3;
+constexpr std::size_t kRegexResultsMax = 1024;
+
+// A combining mark changes the character before it, which may be in a variable or in the shape.
+bool has_mark_after_ascii(std::string_view text) {
+  for (std::size_t at = query::skip_ascii(text, 0); at < text.size();
+       at = query::skip_ascii(text, at)) {
+    if (query::class_of(query::character_at(text, at).code) == query::CharacterClass::kMark) {
+      return true;
+    }
+    while (at < text.size() && !is_ascii_byte(text[at])) ++at;
+  }
+  return false;
+}
+
+// True if a form in which a query compares the text may have a term that the text lacks. An escape
+// other than \u only splits words, unless it takes the first letter of a variable.
+bool may_hide_terms(std::string_view text) {
+  for (std::size_t at = text.find('\\'); at != kNotFound; at = text.find('\\', at + 1)) {
+    if (at + 1 < text.size() && (text[at + 1] == 'u' || is_placeholder(text[at + 1]))) return true;
+  }
+  return text.contains('\x1b') || query::may_hide_literals(text) || has_mark_after_ascii(text);
+}
+
+bool is_ascii_separator(char c) { return is_ascii_byte(c) && !query::is_word_character(c); }
+
+}  // namespace
+
+// ---------------------------------------------------------------- the terms of a condition
+
+TermMatcher::TermMatcher(const query::Node& leaf) : leaf_(leaf) {
+  condition_ = add_terms(leaf.condition.fragments());
+  for (std::size_t i = 0; i < terms_.size(); ++i) {
+    // The characters of 1e3, and of the infinity that an overflow produces.
+    if (terms_[i].text.find_first_not_of("0123456789einfty") != kNotFound) {
+      in_json_ |= TermSet{1} << i;
+    }
+  }
+  if (leaf.kind == query::Node::Kind::kField) name_ = add_terms({{.text = leaf.name}});
+  if (leaf.written) written_ = add_terms(leaf.written->fragments());
+  if (const re2::RE2* const regex = leaf.condition.regex()) add_regex_terms(*regex);
+}
+
+TermMatcher::~TermMatcher() = default;
+
+TermSet TermMatcher::add_term(Term term) {
+  const auto number = static_cast<std::size_t>(std::ranges::find(terms_, term) - terms_.begin());
+  if (number == kTermsMax) return 0;
+  if (number == terms_.size()) terms_.push_back(std::move(term));
+  return TermSet{1} << number;
+}
+
+TermSet TermMatcher::add_terms(const std::vector<query::Fragment>& fragments) {
+  TermSet added = 0;
+  for (const query::Fragment& fragment : fragments) {
+    const std::string_view text = fragment.text;
+    for (std::size_t at = 0; at < text.size();) {
+      const std::size_t begin = at++;
+      if (is_in_word(text, begin)) {
+        const query::Span word = word_around(text, begin);
+        at = word.end;
+        added |= add_term({.text = ascii_lowercase(text.substr(begin, at - begin)),
+                           .open_start = has_open_start(fragment, word),
+                           .open_end = has_open_end(fragment, word)});
+      } else if (!is_ascii_byte(text[begin]) && fragment.form) {
+        while (at < text.size() && !is_ascii_byte(text[at])) ++at;
+        added |=
+            add_term({.text = std::string(text.substr(begin, at - begin)), .form = fragment.form});
+      }
+    }
+  }
+  return added;
+}
+
+void TermMatcher::add_regex_terms(const re2::RE2& regex) {
+  auto filter = std::make_unique<re2::FilteredRE2>(kAtomBytesMin);
+  int id = 0;
+  if (filter->Add(regex.pattern(), regex.options(), &id) != re2::RE2::NoError) return;
+  std::vector<std::string> atoms;
+  filter->Compile(&atoms);
+  for (std::string& atom : atoms) {
+    atoms_.push_back(add_terms({{.text = std::move(atom), .open_start = true, .open_end = true}}));
+  }
+  if (!atoms_.empty()) regex_filter_ = std::move(filter);
+}
+
+bool TermMatcher::may_hold(TermSet terms) {
+  if (!regex_filter_) return (condition_ & ~terms) == 0;
+  if (const auto known = regex_results_.find(terms); known != regex_results_.end()) {
+    return known->second;
+  }
+  if (regex_results_.size() == kRegexResultsMax || !query::may_continue(atoms_.size())) return true;
+  std::vector<int> present;
+  for (std::size_t atom = 0; atom < atoms_.size(); ++atom) {
+    if ((atoms_[atom] & ~terms) == 0) present.push_back(static_cast<int>(atom));
+  }
+  std::vector<int> possible;
+  regex_filter_->AllPotentials(present, &possible);
+  return regex_results_[terms] = !possible.empty();
+}
+
+// ---------------------------------------------------------------- fixed text
+
+std::size_t TermMatcher::find(const Term& term, std::string_view lowercase, std::size_t from) {
+  while (from < lowercase.size()) {
+    const void* const found =
+        ::memmem(&lowercase[from], lowercase.size() - from, term.text.data(), term.text.size());
+    if (found == nullptr) break;
+    const auto begin = static_cast<std::size_t>(static_cast<const char*>(found) - lowercase.data());
+    const std::size_t end = begin + term.text.size();
+    if ((term.open_start || begin == 0 || !is_in_word(lowercase, begin - 1)) &&
+        (term.open_end || end == lowercase.size() || !is_in_word(lowercase, end))) {
+      return begin;
+    }
+    // The next candidate is in a later word, or at the end of this one. That keeps the time linear.
+    std::size_t word_end = end;
+    while (word_end < lowercase.size() && is_in_word(lowercase, word_end)) ++word_end;
+    from = std::max(begin + 1, word_end - term.text.size());
+  }
+  return kNotFound;
+}
+
+TermSet TermMatcher::terms_in_text(std::string_view text) const {
+  if (terms_.empty() || may_hide_terms(text) || !query::may_continue(text.size() * terms_.size())) {
+    return all_terms();
+  }
+  const std::string lowercase = ascii_lowercase(text);
+  // The n of \n is not part of the next word.
+  const bool has_escapes = text.contains('\\');
+  const bool is_ascii = query::is_ascii(text);
+  std::string buffer;
+  TermSet found = 0;
+  for (std::size_t i = 0; i < terms_.size(); ++i) {
+    const Term& term = terms_[i];
+    bool has_term = false;
+    if (term.form) {
+      has_term = !is_ascii && query::normalized(text, *term.form, buffer).contains(term.text);
+    } else {
+      has_term =
+          has_escapes ? lowercase.contains(term.text) : find(term, lowercase, 0) != kNotFound;
+    }
+    if (has_term) found |= TermSet{1} << i;
+  }
+  return found;
+}
+
+bool TermMatcher::holds_in_fixed_text(const Template& fixed) const {
+  const std::string_view text = fixed.text;
+  std::size_t begin = 0;
+  for (std::size_t i = 0; i <= fixed.variables.size(); ++i) {
+    const bool is_last = i == fixed.variables.size();
+    const std::size_t end = is_last ? text.size() : fixed.variables[i].position;
+    // For a query, a variable continues the word blk_ that precedes it.
+    std::string_view part = text.substr(begin, end - begin);
+    while (i > 0 && !part.empty() && !is_ascii_separator(part.front())) part.remove_prefix(1);
+    while (!is_last && !part.empty() && !is_ascii_separator(part.back())) part.remove_suffix(1);
+    if (!part.empty() && leaf_.condition.holds(part)) return true;
+    begin = end + 1;
+  }
+  return false;
+}
+
+TermSet TermMatcher::terms_in(const Template& fixed) {
+  const TermSet found = terms_in_text(fixed.text);
+  const bool holds = leaf_.condition.is_substring_search() && may_hold(found) &&
+                     !fixed.text.contains('\\') && !may_hide_terms(fixed.text) &&
+                     holds_in_fixed_text(fixed);
+  return holds ? found | kConditionHolds : found;
+}
+
+TermSet TermMatcher::terms_in(const Shape& shape) {
+  std::string skeleton;
+  for (const Slot& slot : shape.slots) {
+    if (is_member(slot.kind)) skeleton += slot.text;
+  }
+  skeleton += shape.suffix;
+  const TermSet found = terms_in_text(skeleton);
+  if (!leaf_.condition.is_substring_search() || !may_hold(found) || may_hide_terms(skeleton)) {
+    return found;
+  }
+  // Every other piece between quotes is a name, or the place of a string value.
+  bool is_quoted = false;
+  for (const auto piece : std::views::split(skeleton, '"')) {
+    if (is_quoted && !piece.empty() && leaf_.condition.holds(std::string_view(piece))) {
+      return found | kConditionHolds;
+    }
+    is_quoted = !is_quoted;
+  }
+  return found;
+}
+
+// ---------------------------------------------------------------- variables
+
+bool TermMatcher::may_be_in(VariableKind kind, const Term& term) {
+  if (kind == VariableKind::kVerbatim) return true;
+  if (term.form) return false;
+  const auto letters = static_cast<std::size_t>(std::ranges::count_if(term.text, is_letter));
+  const bool is_hex = std::ranges::all_of(term.text, is_hex_digit);
+  if (kind == VariableKind::kUuid) return is_hex;
+  if (letters == term.text.size() && !term.open_start && !term.open_end) return false;
+  if (kind == VariableKind::kHex) return is_hex;
+  // A number has the letters of its unit, and the T of a timestamp.
+  return !is_numeric(kind) || letters <= kUnitLettersMax + 1;
+}
+
+bool TermMatcher::may_be_in(VariableKind kind) const {
+  return std::ranges::any_of(terms_, [kind](const Term& term) { return may_be_in(kind, term); });
+}
+
+std::vector<TermSet> TermMatcher::terms_in(VariableKind kind, const VariableList& list) const {
+  std::vector<TermSet> sets;
+  const auto add = [&](std::size_t entry, TermSet found) {
+    sets.resize(list.entry_count());
+    sets[entry] |= found;
+  };
+  if (kind == VariableKind::kVerbatim) {
+    for (std::size_t entry = 0; entry < list.entry_count(); ++entry) {
+      if (const TermSet found = terms_in_text(list.entry(entry)); found != 0) add(entry, found);
+    }
+    return sets;
+  }
+  const std::string lowercase = ascii_lowercase(list.text());
+  const std::span<const std::uint32_t> starts = list.starts();
+  for (std::size_t i = 0; i < terms_.size() && query::may_continue(lowercase.size()); ++i) {
+    if (!may_be_in(kind, terms_[i])) continue;
+    std::size_t next = 0;
+    for (std::size_t at = find(terms_[i], lowercase, 0); at != kNotFound;
+         at = find(terms_[i], lowercase, starts[next])) {
+      while (starts[next] <= at) ++next;
+      add(next - 1, TermSet{1} << i);
+    }
+  }
+  return sets;
+}
+
+}  // namespace lignum::columns
