@@ -1,0 +1,413 @@
+// Tests that a column file returns the bytes of its segment, and how it behaves if it is corrupt.
+
+#include "storage/columns/column_file.h"
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/random.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "storage/columns/block_header.h"
+#include "storage/columns/column_reader.h"
+#include "storage/columns/column_writer.h"
+#include "storage/columns/file_head.h"
+#include "storage/columns/frame_page.h"
+#include "storage/columns/part_codec.h"
+#include "storage/columns/read_only_file.h"
+#include "storage/columns/search/column_search.h"
+#include "storage/format/byte_order.h"
+#include "storage/format/checksums.h"
+#include "storage/format/compression.h"
+#include "storage/format/record_batch.h"
+#include "storage/io/file.h"
+#include "storage/log/frame_codec.h"
+#include "storage/query/query.h"
+#include "tests/storage/columns/forged_file.h"
+#include "tests/storage/columns/random_records.h"
+#include "tests/storage/columns/segment_builder.h"
+#include "tests/support/stress.h"
+
+namespace lignum::columns {
+namespace {
+
+using fixture::build_batch;
+using fixture::convert;
+using fixture::default_options;
+using fixture::must;
+using fixture::open_bytes;
+using fixture::PlainSegment;
+using fixture::RandomRecords;
+using fixture::SegmentBuilder;
+using fixture::shard_number;
+using fixture::TestRecord;
+
+std::string contents_of(const storage::File& file) {
+  return std::string(text_of(must(read_range(file, {.bytes = must(file.size())})).bytes()));
+}
+
+// Converts the segment, and checks that it reads back unchanged.
+std::shared_ptr<const ColumnReader> round_trip(
+    const PlainSegment& segment, const ColumnWriterOptions& options = default_options()) {
+  auto reader = must(open_bytes(convert(segment, options)));
+  const Result<void> verified = verify_column_file(ColumnFile(reader), MemoryFile(segment.bytes),
+                                                   [] { return Result<void>(); });
+  EXPECT_TRUE(verified) << verified.error().message();
+  return reader;
+}
+
+std::size_t plain_batches(const ColumnReader& reader) {
+  std::size_t count = 0;
+  for (std::size_t block = 0; block < reader.head().blocks.size(); ++block) {
+    const auto opened = must(reader.open_block(block));
+    for (const BlockBatch& batch : opened->header().batches)
+      count += batch.plain_bytes != 0 ? 1 : 0;
+  }
+  return count;
+}
+
+// Sets the length and the checksum of a batch that was edited.
+std::vector<std::byte> resealed(std::vector<std::byte> batch) {
+  store_be<std::int32_t>(batch, 8, static_cast<std::int32_t>(batch.size() - 12));
+  store_be<std::uint32_t>(batch, 17, crc32c(Bytes(batch).subspan(kBatchHashedFrom)));
+  return batch;
+}
+
+PlainSegment segment_of(std::vector<std::byte> batch) {
+  SegmentBuilder builder;
+  builder.add_batch(shard_number(0), std::move(batch));
+  return builder.seal();
+}
+
+std::vector<TestRecord> numbered_records(std::size_t count) {
+  std::vector<TestRecord> records(count);
+  for (std::size_t i = 0; i < count; ++i) records[i].value = "took " + std::to_string(i) + " ms";
+  return records;
+}
+
+// ---------------------------------------------------------------- the same bytes
+
+TEST(ColumnFile, ReturnsTheSameBytesForRandomSegments) {
+  for (std::uint64_t seed = 1; seed <= (full_stress() ? 2000U : 100U); ++seed) {
+    SCOPED_TRACE(seed);
+    RandomRecords records(seed);
+    Random& random = records.random();
+    const PlainSegment segment = records.segment(300);
+    const auto reader = round_trip(segment, fixture::random_options(random));
+    const ColumnFile file(reader, random.below(10'000));
+    for (int i = 0; i < 20; ++i) {
+      const std::size_t position = random.below(segment.bytes.size() + 10);
+      std::vector<std::byte> out(random.below(3000), std::byte{0xAA});
+      out.resize(must(file.read_at(position, out)));
+      ASSERT_EQ(text_of(out), text_of(segment.bytes.bytes())
+                                  .substr(std::min(position, segment.bytes.size()), out.size()));
+    }
+  }
+}
+
+TEST(ColumnFile, StoresOnlyCompressedBatchesPlain) {
+  for (std::uint64_t seed = 1; seed <= 20; ++seed) {
+    const PlainSegment segment = RandomRecords(seed).segment(500);
+    const auto compressed = std::ranges::count_if(segment.batches, [](const Entry& batch) {
+      return must(parse_batch_header(batch.payload.bytes())).attributes != 0;
+    });
+    const auto reader = round_trip(segment);
+    EXPECT_EQ(plain_batches(*reader), static_cast<std::size_t>(compressed)) << seed;
+    EXPECT_TRUE(std::ranges::all_of(reader->head().runs, &columns::Run::searchable));
+    EXPECT_NE(reader->head().footer.range.bytes, 0U);
+  }
+}
+
+TEST(ColumnFile, KeepsABatchWithAPaddedVarintPlainAndSearchable) {
+  std::vector<std::byte> batch = build_batch(numbered_records(1));
+  batch[kBatchHeaderBytes] |= std::byte{0x80};
+  batch.insert(batch.begin() + kBatchHeaderBytes + 1, std::byte{0});
+  const auto reader = round_trip(segment_of(resealed(batch)));
+  EXPECT_EQ(plain_batches(*reader), 1U);
+  ColumnSearch search(reader, must(query::Query::parse("took")));
+  EXPECT_EQ(must(search.find(reader->head().runs.at(0))).size(), 1U);
+}
+
+TEST(ColumnFile, RebuildsABatchWithoutAMaxTimestamp) {
+  std::vector<std::byte> batch = build_batch(numbered_records(3));
+  store_be<std::int64_t>(batch, 35, -1);
+  EXPECT_EQ(plain_batches(*round_trip(segment_of(resealed(batch)))), 0U);
+}
+
+TEST(ColumnFile, ReturnsTheSameBytesIfAnyByteOfABatchIsChanged) {
+  const std::vector<TestRecord> records = {
+      {.key = "k", .value = R"({"a":1,"b":"x 2"})", .headers = {{.key = "level", .value = "9"}}},
+      {.time = 5, .value = "took 12 ms", .headers = {{.key = "h", .value = std::nullopt}}}};
+  const std::vector<std::byte> original = build_batch(records);
+  SegmentBuilder builder;
+  for (std::size_t at = 0; at < original.size(); ++at) {
+    for (const unsigned bits : {0x01U, 0x02U, 0x80U, 0xFFU}) {
+      std::vector<std::byte> batch = original;
+      batch[at] ^= static_cast<std::byte>(bits);
+      builder.add_batch(shard_number(0), resealed(batch));
+      builder.add_batch(shard_number(1), batch);
+    }
+    builder.add_batch(shard_number(2),
+                      {original.begin(), original.begin() + static_cast<long>(at)});
+  }
+  round_trip(builder.seal());
+}
+
+TEST(ColumnFile, ReturnsTheSameBytesForExtremeRecords) {
+  constexpr TimeMs kLatest = std::numeric_limits<TimeMs>::max();
+  Random random(1);
+  std::string noise(900'000, '\0');
+  for (char& c : noise) c = static_cast<char>(random.next());
+  TestRecord wide{.time = kLatest, .value = "{"};
+  for (std::size_t i = 0; i < kRecordHeadersMax; ++i) {
+    wide.headers.push_back({.key = "h" + std::to_string(i), .value = std::to_string(i)});
+    *wide.value += "\"m" + std::to_string(i) + "\":1" + (i + 1 < kRecordHeadersMax ? "," : "}");
+  }
+  SegmentBuilder builder;
+  builder.add_records(shard_number(0), std::vector<TestRecord>{{.time = -kLatest, .value = noise}});
+  builder.add_records(shard_number(0), std::vector<TestRecord>{wide, {.time = kLatest}});
+  builder.add_records(shard_number(1),
+                      std::vector<TestRecord>{{.value = std::string(99'999, '7')}});
+  builder.add_command(bytes_of(noise));
+  EXPECT_EQ(plain_batches(*round_trip(builder.seal(1 << 20))), 0U);
+}
+
+TEST(ColumnFile, ReturnsTheSameBytesForManyContextsAndFrames) {
+  SegmentBuilder builder;
+  for (std::uint32_t i = 0; i < 2 * kPageFramesMax + 1; ++i) {
+    const std::string word = {static_cast<char>('a' + i % 26), static_cast<char>('a' + i / 26 % 26),
+                              static_cast<char>('a' + i / 676)};
+    builder.add_records(shard_number(i % 50),
+                        std::vector<TestRecord>{{.value = word + " 1 " + word + " 1.5 x1"}});
+  }
+  const auto reader = round_trip(builder.seal());
+  EXPECT_EQ(reader->head().frame_pages.size(), 3U);
+  EXPECT_EQ(plain_batches(*reader), 0U);
+}
+
+TEST(ColumnFile, KeepsWhatRemainsAfterATruncationButDoesNotSearchIt) {
+  SegmentBuilder builder;
+  builder.add_records(shard_number(0), numbered_records(10));
+  builder.truncate_here();
+  builder.add_records(shard_number(0), numbered_records(10));
+  const auto reader = round_trip(builder.seal());
+  ASSERT_EQ(reader->head().runs.size(), 1U);
+  EXPECT_EQ(reader->head().runs[0].end, Offset(10));
+}
+
+TEST(ColumnFile, StartsARunAtAGapAndKeepsRepeatedOffsets) {
+  SegmentBuilder builder;
+  for (const std::uint64_t offset : {0U, 20U, 20U, 5U, 30U}) {
+    builder.next_offset(shard_number(0)) = Offset(offset);
+    builder.add_records(shard_number(0), numbered_records(10));
+  }
+  const auto reader = round_trip(builder.seal());
+  const auto runs = reader->head().runs_of(shard_number(0), Offset(10));
+  ASSERT_EQ(runs.size(), 1U);
+  EXPECT_EQ(runs[0].first, Offset(20));
+  EXPECT_EQ(runs[0].end, Offset(40));
+}
+
+TEST(ColumnFile, ConvertsASegmentWithoutFrames) { round_trip(SegmentBuilder().seal(8192)); }
+
+TEST(ColumnFile, CoversOnlyTheGivenFramesOfAnActiveSegment) {
+  PlainSegment segment = RandomRecords(1).segment(200);
+  const std::size_t begin = segment.index.entries().at(2).position;
+  const std::size_t end = segment.index.entries().back().position;
+  segment.layout.frames = {.position = begin, .bytes = end - begin};
+  segment.layout.footer_position = std::nullopt;
+  const std::string expected =
+      std::string(begin, '\0') +
+      std::string(text_of(segment.bytes.bytes()).substr(begin, end - begin));
+  EXPECT_TRUE(contents_of(ColumnFile(must(open_bytes(convert(segment))))) == expected);
+}
+
+TEST(ColumnWriter, StopsIndexingCompressedBatchesAtTheLimit) {
+  SegmentBuilder builder;
+  for (int i = 0; i < 3; ++i) {
+    builder.add_batch(shard_number(0), build_batch(numbered_records(100), Codec::kZstd));
+  }
+  ColumnWriterOptions options = default_options();
+  options.decompressed_bytes_max = 1;
+  const auto reader = round_trip(builder.seal(), options);
+  ASSERT_EQ(reader->head().runs.size(), 2U);
+  EXPECT_TRUE(reader->head().runs[0].searchable);
+  EXPECT_FALSE(reader->head().runs[1].searchable);
+}
+
+TEST(ColumnWriter, RefusesASegmentWithAnyCorruptByteInItsFrames) {
+  const PlainSegment segment = segment_of(build_batch(numbered_records(2)));
+  for (std::size_t at = storage::kFramesStart; at < segment.layout.frames.end(); ++at) {
+    Payload bytes = segment.bytes;
+    bytes.unshare()[at] ^= std::byte{4};
+    const auto written = write_column_file(MemoryFile(bytes), segment.layout, default_options());
+    ASSERT_FALSE(written) << at;
+    EXPECT_EQ(written.error().code(), Errc::kCorrupt);
+  }
+}
+
+TEST(ColumnWriter, ReturnsTheErrorOfACancellation) {
+  const PlainSegment segment = RandomRecords(1).segment(50);
+  ColumnWriterOptions options = default_options();
+  options.check_cancelled = []() -> Result<void> { return fail(Errc::kShuttingDown, "closing"); };
+  const auto written = write_column_file(MemoryFile(segment.bytes), segment.layout, options);
+  ASSERT_FALSE(written);
+  EXPECT_EQ(written.error().code(), Errc::kShuttingDown);
+}
+
+// ---------------------------------------------------------------- corruption
+
+class CorruptColumnFile : public testing::Test {
+ protected:
+  CorruptColumnFile() {
+    ColumnWriterOptions options = default_options();
+    options.block_bytes = 2000;
+    stored_ = convert(segment_, options);
+    header_ = decode_file_header(Bytes(stored_).first(kFileHeaderBytes)).value_or(FileHeader());
+  }
+
+  // True if each byte that the file returns is the right one or zero.
+  [[nodiscard]] bool is_right_or_zero(const std::string& contents) const {
+    return std::ranges::equal(
+        contents, text_of(segment_.bytes.bytes()),
+        [](char actual, char right) { return actual == right || actual == 0; });
+  }
+  [[nodiscard]] bool is_intact(const std::string& contents) const {
+    return contents == text_of(segment_.bytes.bytes());
+  }
+
+  const PlainSegment segment_ = RandomRecords(5).segment(60);
+  std::vector<std::byte> stored_;
+  FileHeader header_;
+};
+
+TEST_F(CorruptColumnFile, EveryFlippedByteIsReportedAndNeverServed) {
+  const query::Query query = must(query::Query::parse("error OR host=web1 OR 10.0.0.1"));
+  const auto intact = must(open_bytes(stored_));
+  std::vector<std::vector<Offset>> expected;
+  for (const columns::Run& run : intact->head().runs) {
+    expected.push_back(must(ColumnSearch(intact, query).find(run)));
+  }
+  for (std::size_t at = 0; at < stored_.size(); at += kSanitized ? 7 : 1) {
+    std::vector<std::byte> bytes = stored_;
+    bytes[at] ^= std::byte{1} << (at % 8);
+    const auto reader = must(open_bytes(std::move(bytes)));
+    const std::vector<FileRange> reported = must(reader->check());
+    ASSERT_TRUE(reported.size() == 1 && reported[0].position <= at && at < reported[0].end()) << at;
+    const std::string contents = contents_of(ColumnFile(reader));
+    const bool in_body = reported[0] == header_.body();
+    ASSERT_TRUE(in_body ? is_right_or_zero(contents) : is_intact(contents)) << at;
+    ColumnSearch search(reader, query);
+    for (std::size_t run = 0; run < expected.size(); ++run) {
+      const auto found = search.find(reader->head().runs[run]);
+      ASSERT_TRUE(found ? *found == expected[run]
+                        : in_body && found.error().code() == Errc::kCorrupt)
+          << at;
+    }
+  }
+}
+
+TEST_F(CorruptColumnFile, CorruptBlockAffectsOnlyThePayloadsOfItsBatches) {
+  const Head head = must(open_bytes(stored_))->head();
+  stored_[header_.body().position + head.blocks.at(1).header.position] ^= std::byte{1};
+  std::string expected(text_of(segment_.bytes.bytes()));
+  for (const auto& [shard, batches] : segment_.index.shards()) {
+    for (const storage::ShardEntry& batch : batches) {
+      if (head.runs_of(shard, batch.base).front().block != 1) continue;
+      constexpr std::size_t kPayloadAt = storage::kEnvelopeBytes + storage::kEntryHeaderBytes;
+      std::fill_n(&expected[batch.position + kPayloadAt], batch.bytes - kPayloadAt, '\0');
+    }
+  }
+  EXPECT_FALSE(is_intact(expected));
+  const ColumnFile file(must(open_bytes(stored_)));
+  EXPECT_TRUE(contents_of(file) == expected);
+  EXPECT_FALSE(verify_column_file(file, MemoryFile(segment_.bytes), [] { return Result<void>(); }));
+}
+
+TEST_F(CorruptColumnFile, TruncatedFileIsRefusedOrReadsAsZeros) {
+  for (std::size_t size = 0; size < stored_.size(); size += 37) {
+    const auto reader = open_bytes({stored_.data(), stored_.data() + size});
+    ASSERT_EQ(reader.has_value(), size >= header_.first_metadata().end());
+    if (!reader) continue;
+    EXPECT_FALSE(must((*reader)->check()).empty());
+    ASSERT_TRUE(is_right_or_zero(contents_of(ColumnFile(*reader)))) << size;
+  }
+}
+
+// Fails every read that touches a range.
+class UnreadableFile final : public ReadOnlyFile {
+ public:
+  UnreadableFile(Bytes content, FileRange unreadable)
+      : content_(Payload::copy_of(content)), unreadable_(unreadable) {}
+
+  Result<std::size_t> read_at(std::uint64_t position, std::span<std::byte> out) const override {
+    if (position < unreadable_.end() && position + out.size() > unreadable_.position) {
+      return fail(Errc::kIo, "unreadable");
+    }
+    return content_.read_at(position, out);
+  }
+  Result<std::uint64_t> size() const override { return content_.size(); }
+
+ private:
+  const MemoryFile content_;
+  const FileRange unreadable_;
+};
+
+TEST_F(CorruptColumnFile, UnreadableFirstCopyIsReplacedByTheSecond) {
+  const FileRange front{.position = 0, .bytes = header_.body().position};
+  const auto reader = must(ColumnReader::open(std::make_unique<UnreadableFile>(stored_, front)));
+  EXPECT_TRUE(is_intact(contents_of(ColumnFile(reader))));
+}
+
+TEST_F(CorruptColumnFile, ReadErrorInABlockIsNotTurnedIntoZeros) {
+  const auto reader =
+      must(ColumnReader::open(std::make_unique<UnreadableFile>(stored_, header_.body())));
+  const auto bytes = read_range(ColumnFile(reader), {.bytes = segment_.bytes.size()});
+  ASSERT_FALSE(bytes);
+  EXPECT_EQ(bytes.error().code(), Errc::kIo);
+}
+
+TEST_F(CorruptColumnFile, OtherVersionIsRecognizedAndRefused) {
+  header_.version = kColumnFileVersion + 1;
+  std::ranges::copy(encode_file_header(header_), stored_.begin());
+  EXPECT_TRUE(must(is_column_file(MemoryFile(Payload::copy_of(stored_)))));
+  EXPECT_FALSE(must(is_column_file(MemoryFile(segment_.bytes))));
+  const auto reader = open_bytes(stored_);
+  ASSERT_FALSE(reader);
+  EXPECT_EQ(reader.error().code(), Errc::kUnsupported);
+}
+
+TEST_F(CorruptColumnFile, ForgedPartsWithValidChecksumsDoNotCrashTheReader) {
+  const Payload original = Payload::copy_of(stored_);
+  std::size_t total_bytes = 0;
+  const auto measure = [&](const std::vector<std::byte>& part) { total_bytes += part.size(); };
+  ASSERT_TRUE(is_intact(
+      contents_of(ColumnFile(must(open_bytes(fixture::FileForger(original, measure).forge()))))));
+  Random random(1);
+  for (std::size_t target = 0; target < total_bytes; target += full_stress() ? 1 : 11) {
+    std::size_t seen = 0;
+    const auto edit = [&](std::vector<std::byte>& part) {
+      if (target >= seen && target - seen < part.size()) {
+        part[target - seen] ^= static_cast<std::byte>(random.chance(1, 2) ? 2 : random.next());
+      }
+      seen += part.size();
+    };
+    const auto reader = open_bytes(fixture::FileForger(original, edit).forge());
+    if (reader) fixture::exercise(*reader);
+  }
+}
+
+}  // namespace
+}  // namespace lignum::columns

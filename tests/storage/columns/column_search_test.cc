@@ -1,0 +1,242 @@
+// Tests that searches and counts of column files agree with the matcher, and how much they read.
+
+#include "storage/columns/search/column_search.h"
+
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/random.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "storage/columns/bloom_filter.h"
+#include "storage/columns/column_reader.h"
+#include "storage/columns/column_writer.h"
+#include "storage/columns/file_head.h"
+#include "storage/format/decoded_record.h"
+#include "storage/format/record.h"
+#include "storage/query/count_types.h"
+#include "storage/query/query.h"
+#include "tests/storage/columns/random_records.h"
+#include "tests/storage/columns/search_oracle.h"
+#include "tests/storage/columns/segment_builder.h"
+#include "tests/support/stress.h"
+
+namespace lignum::columns {
+namespace {
+
+using fixture::convert;
+using fixture::must;
+using fixture::open_bytes;
+using fixture::PlainSegment;
+using fixture::RandomRecords;
+using fixture::SearchOracle;
+using fixture::SegmentBuilder;
+using fixture::shard_number;
+using fixture::TestRecord;
+using query::Query;
+
+SearchScope random_scope(Random& random, const PlainSegment& segment) {
+  const auto append_time = [&] {
+    return segment.batches[random.below(segment.batches.size())].header.append_time;
+  };
+  SearchScope scope;
+  if (random.chance(1, 10)) scope.level_mask = static_cast<std::uint32_t>(random.next());
+  if (random.chance(1, 10)) scope.from = Offset(random.below(60));
+  if (random.chance(1, 10)) scope.below = Offset(random.below(120));
+  if (random.chance(1, 10)) scope.since = append_time();
+  if (random.chance(1, 10)) scope.until = append_time();
+  return scope;
+}
+
+CountBy random_grouping(RandomRecords& records) {
+  Random& random = records.random();
+  CountBy by;
+  by.level = random.chance(1, 3);
+  if (random.chance(1, 3)) by.interval = random.chance(1, 2) ? 5 * kSecond : 100'000 * kSecond;
+  if (random.chance(2, 3)) by.field = records.field_name();
+  if (random.chance(1, 5)) by.second_field = records.field_name();
+  if (random.chance(1, 5)) by.of = records.field_name();
+  return by;
+}
+
+TEST(ColumnSearch, AgreesWithTheMatcherOnRandomQueries) {
+  const std::uint64_t seeds = full_stress() ? 1500 : (kSanitized ? 10 : 50);
+  std::size_t queries = 0;
+  std::size_t queries_with_matches = 0;
+  for (std::uint64_t seed = 1; seed <= seeds; ++seed) {
+    RandomRecords records(seed);
+    Random& random = records.random();
+    const PlainSegment segment = records.segment(150);
+    SearchOracle oracle(segment,
+                        must(open_bytes(convert(segment, fixture::random_options(random)))));
+    for (int i = 0; i < 250; ++i) {
+      const auto query = Query::parse(i % 25 == 0 ? "*" : records.query());
+      if (!query) continue;
+      const auto by = i % 5 == 0 ? std::optional(random_grouping(records)) : std::nullopt;
+      const std::size_t before = oracle.matches();
+      ASSERT_EQ(oracle.difference(*query, random_scope(random, segment), by), std::nullopt)
+          << "seed " << seed << ", query " << query->text();
+      ++queries;
+      queries_with_matches += oracle.matches() > before ? 1 : 0;
+    }
+  }
+  RecordProperty("queries", std::to_string(queries));
+  RecordProperty("queries_with_matches", std::to_string(queries_with_matches));
+  EXPECT_GT(queries_with_matches, seeds * 100);
+}
+
+TEST(ColumnSearch, FindsTextAtTheEdgesOfVariables) {
+  struct Case {
+    std::string message;
+    std::string query;
+    bool matches = true;
+  };
+  const std::vector<Case> cases = {
+      {.message = "took 12ms", .query = "*2m*"},
+      {.message = "got blk_-75123 from", .query = "blk_-75123"},
+      {.message = "got blk_75 from", .query = "blk_", .matches = false},
+      {.message = "from 10.0.0.7", .query = "0.0.7"},
+      {.message = "version 1.10.20.30.40", .query = "10.20.30.40"},
+      {.message = "at 2026-12-22T07:23:15.123456Z", .query = "\"07:23:15.123456Z\""},
+      {.message = "at 07:23:15.123456 ok", .query = "123456"},
+      {.message = "1c0b524e-dead-4307-b884-a4ae0ee3bac9", .query = "dead"},
+      {.message = "timeout2", .query = "timeo*"},
+      {.message = "id 12345e\u0301", .query = "12345\u00e9"},
+      {.message = "id \uFF11\uFF12345", .query = "12345"},
+      {.message = "id 123\x1b[0m456", .query = "123456"},
+      {.message = R"({"a":"x\nabc123"})", .query = "abc123"},
+      {.message = R"({"a":"x\nrefused"})", .query = "refused"},
+      {.message = R"({"a":"\u652f"})", .query = "支"},
+      {.message = R"({"a":1e5})", .query = "a=100000"},
+      {.message = R"({"a":0.123450})", .query = "a=0.12345"},
+      {.message = R"({"a":[0.000012345678]})", .query = "a=1.2345678e-05"},
+      {.message = R"({"a":1,"a":2})", .query = "\"a\"=1", .matches = false},
+      {.message = "failed (id=7, retry)", .query = "id=7"},
+      {.message = "ОШИБКА 5", .query = "ошибка"},
+  };
+  ColumnWriterOptions options = fixture::default_options();
+  options.dictionary.listed_values_max = 0;
+  for (const Case& each : cases) {
+    SegmentBuilder builder;
+    builder.add_records(shard_number(0), std::vector<TestRecord>{{.value = each.message}});
+    const PlainSegment segment = builder.seal();
+    SearchOracle oracle(segment, must(open_bytes(convert(segment, options))));
+    EXPECT_EQ(oracle.difference(must(Query::parse(each.query))), std::nullopt) << each.query;
+    EXPECT_EQ(oracle.matches(), each.matches ? 1U : 0U) << each.query;
+  }
+}
+
+// Requests in two shards: JSON in the first, text in the second.
+class SearchOfRequests : public testing::Test {
+ protected:
+  static PlainSegment requests() {
+    SegmentBuilder builder;
+    for (std::uint32_t batch = 0; batch < 80; ++batch) {
+      std::vector<TestRecord> records(50);
+      for (std::uint32_t i = 0; i < records.size(); ++i) {
+        const std::uint32_t n = batch * 50 + i;
+        const std::string_view outcome = n % 10 == 0 ? "connection refused" : "done";
+        records[i].time += n;
+        records[i].value =
+            batch % 2 == 0
+                ? fmt::format(R"({{"trace":"a{:07x}","status":{},"ms":{}.50,"note":"{}"}})", n,
+                              n % 7 == 0 ? 503 : 200, n, outcome)
+                : fmt::format("request a{:07x} took {} ms: {}", n, n % 900, outcome);
+        records[i].headers = {{.key = "level", .value = n % 10 == 0 ? "17" : "9"}};
+        if (n % 5 != 0)
+          records[i].headers.push_back({.key = "host", .value = n % 3 == 0 ? "a" : "b"});
+      }
+      builder.add_records(shard_number(batch % 2), records);
+    }
+    return builder.seal();
+  }
+  static ColumnWriterOptions small_blocks() {
+    ColumnWriterOptions options = fixture::default_options();
+    options.block_bytes = 32 << 10;
+    return options;
+  }
+  SearchStats stats_of(std::string_view query) {
+    EXPECT_EQ(oracle_.difference(must(Query::parse(query))), std::nullopt) << query;
+    return oracle_.last_stats();
+  }
+
+  const PlainSegment segment_ = requests();
+  const std::shared_ptr<const ColumnReader> reader_ =
+      must(open_bytes(convert(segment_, small_blocks())));
+  SearchOracle oracle_{segment_, reader_};
+};
+
+TEST_F(SearchOfRequests, RebuildsNoRecordForWordsLevelsAndFields) {
+  for (const std::string_view query :
+       {"refused", "\"connection refused\"", "-done", "*efuse*", "~\"connection ref.sed\"",
+        "status", "level:error", "status>=500", "ms:100..200", "\"host\"=a", "note:refused",
+        "absent"}) {
+    EXPECT_EQ(stats_of(query).records_examined, 0U) << query;
+  }
+}
+
+TEST_F(SearchOfRequests, OpensOneBlockAndExaminesOneRecordForAnId) {
+  ASSERT_GT(reader_->head().blocks.size(), 8U);
+  const SearchStats stats = stats_of("a0000abc");
+  EXPECT_EQ(oracle_.matches(), 1U);
+  EXPECT_EQ(stats.blocks_opened, 1U);
+  EXPECT_EQ(stats.records_examined, 1U);
+}
+
+TEST_F(SearchOfRequests, IgnoresAFilterOfAnotherVersion) {
+  ColumnWriterOptions options = small_blocks();
+  options.extractor = {.version = 0, .extract = [](const RecordView&, RecordKeys&) {}};
+  SearchOracle oracle(segment_, must(open_bytes(convert(segment_, options))));
+  EXPECT_EQ(oracle.difference(must(Query::parse("a0000abc"))), std::nullopt);
+}
+
+TEST_F(SearchOfRequests, CountsByLevelOrFieldWithoutOpeningABlock) {
+  const Query everything = must(Query::parse("*"));
+  for (const CountBy& by : {CountBy(), CountBy{.level = true}, CountBy{.field = "_label.host"},
+                            CountBy{.field = "status"}, CountBy{.field = "host"}}) {
+    EXPECT_EQ(oracle_.difference(everything, {}, by), std::nullopt);
+    ColumnSearch search(reader_, everything);
+    ASSERT_TRUE(search.count(reader_->head().runs.front(), by));
+    EXPECT_EQ(search.stats().blocks_opened, 0U) << by.field;
+  }
+}
+
+TEST_F(SearchOfRequests, ReadsRecordsBackwardsUntilTheVisitorStops) {
+  ColumnSearch search(reader_, must(Query::parse("refused")));
+  const columns::Run& run = reader_->head().runs.back();
+  std::vector<Offset> offsets = must(search.find(run));
+  std::ranges::reverse(offsets);
+  ASSERT_GT(offsets.size(), 3U);
+  std::size_t visited = 0;
+  ASSERT_TRUE(search.read(run, offsets, [&](const ReadRecord& record) {
+    const ReadRecord& expected = oracle_.record(run.shard, offsets[visited]);
+    EXPECT_EQ(record.offset, expected.offset);
+    EXPECT_EQ(record.append_time, expected.append_time);
+    EXPECT_EQ(record.event_time, expected.event_time);
+    EXPECT_EQ(record.level, expected.level);
+    EXPECT_EQ(SearchOracle::describe(record), SearchOracle::describe(expected));
+    return ++visited < 3;
+  }));
+  EXPECT_EQ(visited, 3U);
+}
+
+TEST_F(SearchOfRequests, ReturnsTheErrorOfTheMemoryCheck) {
+  ColumnSearch search(reader_, must(Query::parse("refused")),
+                      [](std::size_t) -> Result<void> { return fail(Errc::kOverloaded, "full"); });
+  const auto found = search.find(reader_->head().runs.front());
+  ASSERT_FALSE(found);
+  EXPECT_EQ(found.error().code(), Errc::kOverloaded);
+}
+
+}  // namespace
+}  // namespace lignum::columns
