@@ -167,16 +167,21 @@ Result<const RecordView*> BlockReader::record(std::size_t row) {
   const Shape& row_shape = shape(row_shapes_[row]);
   text_.clear();
   slot_ends_.clear();
+  // All slots are passed even after an error, so that next_values_ stays in step with next_row_.
+  Result<void> outcome;
   for (const Slot& slot : row_shape.slots) {
     text_ += slot.text;
     if (slot.has_column()) {
       const std::size_t chunk = chunk_of(slot);
-      chunks_[chunk].append_value(next_values_[chunk]++, text_);
+      if (auto appended = chunks_[chunk].append_value(next_values_[chunk]++, text_); !appended) {
+        outcome = std::move(appended);
+      }
     }
     if (!is_in_message(slot.kind)) slot_ends_.push_back(text_.size());
   }
   text_ += row_shape.suffix;
   ++next_row_;
+  TRY(std::move(outcome));
   fill_record(row_shape);
   record_.timestamp = row_times_[row];
   return &record_;

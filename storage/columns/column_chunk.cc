@@ -131,26 +131,33 @@ Result<const VariableList*> ChunkReader::load_list(std::size_t list) {
 Result<void> ChunkReader::load_values(std::size_t count) {
   if (values_loaded_) return {};
   TRY(load_codes(count));
+  TRY(load_variables_part());
   std::vector<std::uint32_t> uses(column_.templates.size());
   for (const std::uint32_t code : codes_) ++uses[code];
-  std::vector<std::uint64_t> needed(column_.lists.size());
+  for (List& list : lists_) list.needed = 0;
   std::uint64_t value_bytes = 0;
   for (std::size_t code = 0; code < uses.size(); ++code) {
     if (uses[code] == 0) continue;
     const Template& used = column_.templates[code];
     value_bytes += uses[code] * used.text.size();
-    for (const Template::Variable& variable : used.variables) needed[variable.list] += uses[code];
-  }
-  for (std::size_t list = 0; list < needed.size(); ++list) {
-    TRY_ASSIGN(variables, load_list(list));
-    if ((variables == nullptr ? 0 : variables->size()) != needed[list]) {
-      return corrupt("length of a variable list");
+    for (const Template::Variable& variable : used.variables) {
+      lists_[variable.list].needed += uses[code];
     }
-    if (variables != nullptr) value_bytes += variables->variable_bytes();
   }
   // This bounds the size of the records that can be rebuilt from the block.
   if (!context_.budget.reserve(value_bytes)) return corrupt("size of a column chunk");
   values_loaded_ = true;
+  return {};
+}
+
+Result<void> ChunkReader::check_list(std::size_t list) {
+  TRY_ASSIGN(variables, load_list(list));
+  if (variables == nullptr || variables->size() != lists_[list].needed) {
+    return corrupt("length of a variable list");
+  }
+  if (!context_.budget.reserve(variables->variable_bytes()))
+    return corrupt("size of a column chunk");
+  lists_[list].checked = variables;
   return {};
 }
 
@@ -168,22 +175,25 @@ void ChunkReader::seek(std::size_t value) {
   }
 }
 
-void ChunkReader::append_value(std::size_t value, std::string& out) {
+Result<void> ChunkReader::append_value(std::size_t value, std::string& out) {
   CHECK(values_loaded_);
   const Template& used = column_.templates[codes_[value]];
   std::size_t copied = 0;
   if (!used.variables.empty()) {
+    for (const Template::Variable& variable : used.variables) {
+      if (lists_[variable.list].checked == nullptr) TRY(check_list(variable.list));
+    }
     seek(value);
     for (const Template::Variable& variable : used.variables) {
       List& list = lists_[variable.list];
       out.append(used.text.data() + copied, variable.position - copied);
-      // NOLINTNEXTLINE(bugprone-unchecked-optional-access): load_values() has checked it.
-      out += (*list.decoded)[list.next++];
+      out += (*list.checked)[list.next++];
       copied = variable.position + 1U;
     }
     ++next_value_;
   }
   out.append(used.text.data() + copied, used.text.size() - copied);
+  return {};
 }
 
 }  // namespace lignum::columns

@@ -58,12 +58,12 @@ class ChunkReader {
   [[nodiscard]] Result<std::span<const std::uint32_t>> load_codes(std::size_t count);
   // Returns a variable list by its index in Column::lists, or null if the chunk does not use it.
   [[nodiscard]] Result<const VariableList*> load_list(std::size_t list);
-  // Loads the codes and all lists, and checks that they agree.
+  // Loads the codes, and prepares for append_value().
   [[nodiscard]] Result<void> load_values(std::size_t count);
 
-  // Rebuilds a value and appends it to `out`. Requires load_values(). The cost grows with the
-  // distance from the value of the previous call.
-  void append_value(std::size_t value, std::string& out);
+  // Rebuilds a value and appends it to `out`. Requires load_values(). Decodes only the lists that
+  // the value uses. The cost grows with the distance from the value of the previous call.
+  [[nodiscard]] Result<void> append_value(std::size_t value, std::string& out);
 
  private:
   struct List {
@@ -71,9 +71,14 @@ class ChunkReader {
     std::optional<VariableList> decoded;
     // The number of its variables in the values before next_value_.
     std::size_t next = 0;
+    // The number of variables that the codes refer to.
+    std::size_t needed = 0;
+    // Points to `decoded` once that is known to have these variables.
+    const VariableList* checked = nullptr;
   };
 
   [[nodiscard]] Result<void> load_variables_part();
+  [[nodiscard]] Result<void> check_list(std::size_t list);
   void seek(std::size_t value);
 
   Context& context_;

@@ -178,7 +178,7 @@ BlockField::Value BlockField::value(std::size_t row, std::size_t source) const {
 Result<std::optional<std::string_view>> BlockField::text(const Value& value) {
   TRY(block_->load_values(value.chunk));
   stored_.clear();
-  block_->chunk(value.chunk).append_value(value.number, stored_);
+  TRY(block_->chunk(value.chunk).append_value(value.number, stored_));
   return compared_text(value.kind, stored_, buffer_);
 }
 

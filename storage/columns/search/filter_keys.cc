@@ -7,6 +7,7 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <string_view>
 #include <vector>
 
@@ -35,7 +36,9 @@ namespace {
 
 using query::Span;
 
+// The minimum length of a key with a digit, and of one without.
 constexpr std::size_t kKeyBytesMin = 5;
+constexpr std::size_t kLettersMin = 3;
 // Only this much of a key is hashed.
 constexpr std::size_t kKeyBytesMax = 64;
 // Each key costs a search one read for every segment.
@@ -53,6 +56,11 @@ std::string_view text_in(std::string_view text, Span span) {
 
 std::size_t leading_digits(std::string_view text) {
   return static_cast<std::size_t>(std::ranges::find_if_not(text, is_digit) - text.begin());
+}
+
+bool is_long_enough(std::string_view key) {
+  return key.size() >= kKeyBytesMin ||
+         (key.size() >= kLettersMin && std::ranges::none_of(key, is_digit));
 }
 
 std::uint64_t hash_of_key(std::string_view key) {
@@ -76,7 +84,7 @@ bool is_like_exponent(std::string_view word) {
 std::uint32_t fraction_class_of(std::string_view key) {
   constexpr std::size_t kDigitsMax = 15;
   const std::size_t digits = leading_digits(key);
-  if (digits > kDigitsMax) return 0;
+  if (digits == 0 || digits > kDigitsMax) return 0;
   if (digits == key.size()) return 1U << digits;
   const bool is_utc = digits + 1 == key.size() && ascii_lower(key.back()) == 'z';
   return is_utc ? 1U << (kDigitsMax + 1 + digits) : 0;
@@ -91,7 +99,7 @@ bool ends_with_seconds(std::string_view text) {
          (end[4] == '.' || end[4] == ',');
 }
 
-// Calls `visit` for each word that has a digit, and for each sequence of four numbers of up to
+// Calls `visit` for each word, and for each sequence of four numbers of up to
 // three digits with dots between them.
 template <class Visit>
 void each_candidate(std::string_view text, const Visit& visit) {
@@ -101,7 +109,7 @@ void each_candidate(std::string_view text, const Visit& visit) {
   std::size_t octets = 0;
   std::size_t previous_end = 0;
   for (std::size_t at = 0; at < text.size(); ++at) {
-    if (!is_digit(text[at])) continue;
+    if (!is_in_word(text, at)) continue;
     const Span word = word_around(text, at);
     const std::size_t length = word.end - word.begin;
     visit(word);
@@ -123,7 +131,7 @@ bool add_text_keys(std::string_view text, RecordKeys& keys) {
   each_candidate(text, [&](Span span) {
     const std::string_view key = text_in(text, span);
     has_exponent = has_exponent || (may_be_json && is_like_exponent(key));
-    if (key.size() < kKeyBytesMin) return;
+    if (!is_long_enough(key)) return;
     const std::uint32_t omitted =
         ends_with_seconds(text.substr(0, span.begin)) ? fraction_class_of(key) : 0;
     keys.omitted |= omitted;
@@ -156,12 +164,15 @@ std::vector<std::string_view> required_keys(const std::vector<query::Fragment>& 
       const std::string_view key = text_in(fragment.text, span);
       // A field may be a JSON number that is compared in a notation with an exponent.
       const bool may_be_rewritten = kind == query::Node::Kind::kField && is_like_exponent(key);
-      if (key.size() >= kKeyBytesMin && !has_open_start(fragment, span) &&
-          !has_open_end(fragment, span) && !may_be_rewritten && keys.size() < kConditionKeysMax) {
+      if (is_long_enough(key) && !has_open_start(fragment, span) && !has_open_end(fragment, span) &&
+          !may_be_rewritten) {
         keys.push_back(key);
       }
     });
   }
+  // Longer keys are rarer.
+  std::ranges::sort(keys, std::ranges::greater(), &std::string_view::size);
+  keys.resize(std::min(keys.size(), kConditionKeysMax));
   return keys;
 }
 

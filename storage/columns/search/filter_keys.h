@@ -2,10 +2,10 @@
 
 // The keys of a column file's Bloom filter: which of them a record has, and which a query requires.
 //
-// Keys stand for what is likely to be an identifier: each word (words.h) of at least five
-// characters that has a digit, and each IPv4 address. Other words are cheap to find in the
-// templates, or too frequent to rule out a block. The fractions of seconds in timestamps are left
-// out, because they would double the filter; a block notes their lengths instead.
+// A key is a word (words.h) of at least five characters, a word of at least three letters without a
+// digit, or an IPv4 address. Short numbers are too frequent to rule out a block. The fractions of
+// seconds in timestamps are left out, because they would double the filter; a block notes their
+// lengths instead.
 //
 // Keys are derived from the text of records, and do not depend on how it was split.
 

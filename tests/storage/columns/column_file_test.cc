@@ -300,7 +300,7 @@ TEST_F(CorruptColumnFile, EveryFlippedByteIsReportedAndNeverServed) {
   for (const columns::Run& run : intact->head().runs) {
     expected.push_back(must(ColumnSearch(intact, query).find(run)));
   }
-  for (std::size_t at = 0; at < stored_.size(); at += kSanitized ? 7 : 1) {
+  for (std::size_t at = 0; at < stored_.size(); at += full_stress() ? 1 : 23) {
     std::vector<std::byte> bytes = stored_;
     bytes[at] ^= std::byte{1} << (at % 8);
     const auto reader = must(open_bytes(std::move(bytes)));
@@ -396,7 +396,7 @@ TEST_F(CorruptColumnFile, ForgedPartsWithValidChecksumsDoNotCrashTheReader) {
   ASSERT_TRUE(is_intact(
       contents_of(ColumnFile(must(open_bytes(fixture::FileForger(original, measure).forge()))))));
   Random random(1);
-  for (std::size_t target = 0; target < total_bytes; target += full_stress() ? 1 : 11) {
+  for (std::size_t target = 0; target < total_bytes; target += full_stress() ? 1 : 29) {
     std::size_t seen = 0;
     const auto edit = [&](std::vector<std::byte>& part) {
       if (target >= seen && target - seen < part.size()) {

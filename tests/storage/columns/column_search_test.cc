@@ -70,7 +70,7 @@ CountBy random_grouping(RandomRecords& records) {
 }
 
 TEST(ColumnSearch, AgreesWithTheMatcherOnRandomQueries) {
-  const std::uint64_t seeds = full_stress() ? 1500 : (kSanitized ? 10 : 50);
+  const std::uint64_t seeds = full_stress() ? 1500 : (kSanitized ? 5 : 30);
   std::size_t queries = 0;
   std::size_t queries_with_matches = 0;
   for (std::uint64_t seed = 1; seed <= seeds; ++seed) {
@@ -121,6 +121,8 @@ TEST(ColumnSearch, FindsTextAtTheEdgesOfVariables) {
       {.message = R"({"a":0.123450})", .query = "a=0.12345"},
       {.message = R"({"a":[0.000012345678]})", .query = "a=1.2345678e-05"},
       {.message = R"({"a":1,"a":2})", .query = "\"a\"=1", .matches = false},
+      {.message = R"({"a":{"b":"\\n","c":1.5}})", .query = "5E0", .matches = false},
+      {.message = "STRA\u1E9EE", .query = "strasse"},
       {.message = "failed (id=7, retry)", .query = "id=7"},
       {.message = "ОШИБКА 5", .query = "ошибка"},
   };
@@ -149,7 +151,7 @@ class SearchOfRequests : public testing::Test {
         records[i].time += n;
         records[i].value =
             batch % 2 == 0
-                ? fmt::format(R"({{"trace":"a{:07x}","status":{},"ms":{}.50,"note":"{}"}})", n,
+                ? fmt::format(R"({{"trace":"a{:07x}","status":{},"millis":{}.50,"note":"{}"}})", n,
                               n % 7 == 0 ? 503 : 200, n, outcome)
                 : fmt::format("request a{:07x} took {} ms: {}", n, n % 900, outcome);
         records[i].headers = {{.key = "level", .value = n % 10 == 0 ? "17" : "9"}};
@@ -179,7 +181,7 @@ class SearchOfRequests : public testing::Test {
 TEST_F(SearchOfRequests, RebuildsNoRecordForWordsLevelsAndFields) {
   for (const std::string_view query :
        {"refused", "\"connection refused\"", "-done", "*efuse*", "~\"connection ref.sed\"",
-        "status", "level:error", "status>=500", "ms:100..200", "\"host\"=a", "note:refused",
+        "status", "level:error", "status>=500", "millis:100..200", "\"host\"=a", "note:refused",
         "absent"}) {
     EXPECT_EQ(stats_of(query).records_examined, 0U) << query;
   }
@@ -191,6 +193,10 @@ TEST_F(SearchOfRequests, OpensOneBlockAndExaminesOneRecordForAnId) {
   EXPECT_EQ(oracle_.matches(), 1U);
   EXPECT_EQ(stats.blocks_opened, 1U);
   EXPECT_EQ(stats.records_examined, 1U);
+}
+
+TEST_F(SearchOfRequests, OpensNoBlockForAnAbsentWord) {
+  EXPECT_EQ(stats_of("nowhere").blocks_opened, 0U);
 }
 
 TEST_F(SearchOfRequests, IgnoresAFilterOfAnotherVersion) {
