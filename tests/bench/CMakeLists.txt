@@ -8,6 +8,10 @@ target_link_libraries(rpc_bench PRIVATE lignum_raw_client lignum_rpc fmt::fmt)
 add_executable(kafka_bench kafka_bench.cc)
 target_link_libraries(kafka_bench PRIVATE lignum_flags lignum_kafka lignum_client fmt::fmt)
 
+add_executable(columns_bench EXCLUDE_FROM_ALL columns_bench.cc)
+target_link_libraries(columns_bench PRIVATE
+  lignum_flags lignum_column_search lignum_search lignum_files fmt::fmt)
+
 find_package(benchmark QUIET)
 if(benchmark_FOUND)
   add_executable(core_bench EXCLUDE_FROM_ALL core_bench.cc)

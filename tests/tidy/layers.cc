@@ -73,6 +73,18 @@ const std::vector<Layer>& layers() {
        .files = {"storage/object/"},
        .project = kBase + kFormats + Names{"storage/io/", "storage/object/", "storage/text/"},
        .third_parties = {"fmt/", "boost/property_tree/", "curl/", "openssl/"}},
+      {.name = "column search",
+       .files = {"storage/columns/search/"},
+       .project = kBase + kFormats + kQuery + Names{"raft/entry.h", "storage/columns/"},
+       .third_parties = {"boost/container_hash/", "boost/unordered/", "re2/", "utf8proc.h",
+                         "xxhash.h"}},
+      // The log may use column files, so they know only the format of its segments.
+      {.name = "columns",
+       .files = {"storage/columns/"},
+       .project = kBase + kFormats +
+                  Names{"raft/entry.h", "storage/columns/", "storage/log/frame_codec.h",
+                        "storage/log/segment_index.h"},
+       .third_parties = kCompression + Names{"fmt/", "boost/unordered/"}},
       {.name = "storage",
        .files = {"storage/"},
        // output.h for the hard state, which storage keeps.
@@ -158,6 +170,10 @@ std::string violation(const Layer& layer, const Include& include) {
   }
   if (layer.name == "server core" && matches(target, kAdapters)) {
     return message + ": use its interface";
+  }
+  // Only the column search depends on the query language.
+  if (target.starts_with("storage/columns/search/") && !matches("storage/query/", layer.project)) {
+    return message;
   }
   return matches(target, layer.project) ? "" : message;
 }
