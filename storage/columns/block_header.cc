@@ -1,6 +1,5 @@
 #include "storage/columns/block_header.h"
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <span>

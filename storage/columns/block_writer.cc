@@ -49,6 +49,26 @@ bool same_record(const RecordView& left, const RecordView& right) {
          std::ranges::equal(left.headers, right.headers, same_header);
 }
 
+// What follows from the shapes of some rows.
+struct ShapeSummary {
+  std::uint32_t levels = 0;
+  // The number of values in each column.
+  std::map<std::uint16_t, std::size_t> values;
+};
+
+ShapeSummary summarize(const Dictionary& dictionary, std::span<const std::uint64_t> shapes) {
+  std::map<std::uint64_t, std::size_t> uses;
+  for (const std::uint64_t shape : shapes) ++uses[shape];
+  ShapeSummary summary;
+  for (const auto& [shape, count] : uses) {
+    summary.levels |= level_bit(dictionary.shapes[shape].level());
+    for (const Slot& slot : dictionary.shapes[shape].slots) {
+      if (slot.has_column()) summary.values[slot.column] += count;
+    }
+  }
+  return summary;
+}
+
 }  // namespace
 
 std::size_t InputBatch::bytes() const {
@@ -248,16 +268,9 @@ void BlockWriter::count_runs() {
     const auto shapes = remaining.first(run.end - run.first);
     remaining = remaining.subspan(shapes.size());
     counts.shapes = count_codes(shapes);
-    std::map<std::uint64_t, std::size_t> uses;
-    for (const std::uint64_t shape : shapes) ++uses[shape];
-    std::map<std::uint16_t, std::size_t> value_counts;
-    for (const auto& [shape, count] : uses) {
-      run.levels |= level_bit(dictionary.shapes[shape].level());
-      for (const Slot& slot : dictionary.shapes[shape].slots) {
-        if (slot.has_column()) value_counts[slot.column] += count;
-      }
-    }
-    for (const auto& [column, count] : value_counts) {
+    const ShapeSummary summary = summarize(dictionary, shapes);
+    run.levels = summary.levels;
+    for (const auto& [column, count] : summary.values) {
       const std::size_t first = std::exchange(next_values[column], next_values[column] + count);
       if (counts.shapes.empty() || listed_codes_[column].empty()) continue;
       auto values = count_codes(std::span(listed_codes_[column]).subspan(first, count));

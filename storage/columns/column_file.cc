@@ -8,12 +8,12 @@
 #include <functional>
 #include <span>
 #include <utility>
-#include <variant>
 #include <vector>
 
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/entry.h"
 #include "storage/columns/block_header.h"
 #include "storage/columns/file_head.h"
@@ -132,13 +132,15 @@ Result<Bytes> ColumnFile::payload_of(const EntryHeader& entry) const {
 }
 
 Result<ColumnFile::CachedBlock> ColumnFile::rebuild_block(std::uint32_t number) const {
+  // The vector of a batch, and its BlockBatch.
+  constexpr std::size_t kBatchOverheadBytes = 96;
   TRY_ASSIGN(reader, reader_->open_block(number));
   CachedBlock block{.header = {.batches = reader->header().batches},
                     .last_append = WallTime::min()};
   for (const BlockBatch& described : block.header.batches) {
     TRY_ASSIGN(batch, reader->batch(block.batches.size()));
     batch.shrink_to_fit();
-    block.bytes += batch.size() + sizeof(batch) + sizeof(described);
+    block.bytes += batch.size() + kBatchOverheadBytes;
     block.last_append = std::max(block.last_append, described.append_time);
     block.batches.push_back(std::move(batch));
   }

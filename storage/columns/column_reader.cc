@@ -85,7 +85,7 @@ Result<std::shared_ptr<const ColumnReader>> ColumnReader::open(
                 fmt::format("column file: version {} is not supported; this build reads version {}",
                             header->version, kColumnFileVersion));
   }
-  const std::shared_ptr<ColumnReader> reader(new ColumnReader(std::move(file), *header));
+  std::shared_ptr<ColumnReader> reader(new ColumnReader(std::move(file), *header));
   TRY_ASSIGN(bytes, reader->read_metadata(header->head));
   TRY_ASSIGN(head, decode_head(bytes));
   reader->head_ = std::move(head);

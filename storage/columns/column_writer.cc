@@ -272,7 +272,8 @@ Result<void> FileWriter::write_blocks() {
 Result<InputBatch> FileWriter::read_batch(FileRange range) {
   TRY_ASSIGN(bytes, read_range(segment_, range));
   const auto frame = storage::decode_frame(bytes.bytes(), layout_.segment, range.position);
-  const auto* const entry = frame ? std::get_if<EntryHeader>(&frame->body) : nullptr;
+  if (!frame) return invalid_frame(range.position);
+  const auto* const entry = std::get_if<EntryHeader>(&frame->body);
   if (entry == nullptr || frame->bytes != range.bytes) return invalid_frame(range.position);
   InputBatch batch{.header = *entry,
                    .payload = bytes.slice(frame->payload_at(), entry->payload_bytes),

@@ -1,6 +1,5 @@
 #include "storage/columns/file_head.h"
 
-#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>

@@ -8,7 +8,6 @@
 #include <span>
 #include <vector>
 
-#include "raft/base/payload.h"
 #include "storage/columns/part_codec.h"
 #include "storage/format/record_codec.h"
 

@@ -3,6 +3,7 @@
 #include <charconv>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -158,7 +159,8 @@ std::optional<std::uint16_t> JsonSplitter::code_unit() {
   const std::string_view digits = text_.substr(at_, kDigits);
   const char* const end = digits.data() + digits.size();
   std::uint16_t unit = 0;
-  if (digits.size() < kDigits || std::from_chars(digits.data(), end, unit, 16).ptr != end) {
+  if (digits.size() < kDigits ||
+      std::from_chars(std::to_address(digits.begin()), end, unit, 16).ptr != end) {
     return std::nullopt;
   }
   at_ += kDigits;

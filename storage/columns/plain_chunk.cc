@@ -1,7 +1,6 @@
 #include "storage/columns/plain_chunk.h"
 
 #include <algorithm>
-#include <cstddef>
 #include <cstdint>
 #include <utility>
 #include <vector>

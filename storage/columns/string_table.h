@@ -21,7 +21,7 @@ using CodeMap =
 class StringTable {
  public:
   StringTable() = default;
-  StringTable(StringTable&&) = default;
+  StringTable(StringTable&&) noexcept = default;
   StringTable(const StringTable&) = delete;
 
   [[nodiscard]] std::optional<std::uint32_t> find(std::string_view text) const {

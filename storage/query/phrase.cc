@@ -138,6 +138,7 @@ std::string Phrase::literal() const {
 
 std::vector<Fragment> Phrase::fragments() const {
   std::vector<Fragment> fragments;
+  fragments.reserve(parts_.size());
   for (std::size_t i = 0; i < parts_.size(); ++i) {
     fragments.push_back({.text = parts_[i],
                          .open_start = i > 0 || open_start_,

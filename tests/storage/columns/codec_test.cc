@@ -35,8 +35,8 @@ std::string marked(std::string_view value) {
   auto variable = splitter.variables().begin();
   for (const char c : splitter.template_text()) {
     if (is_placeholder(c)) {
-      out +=
-          std::string("<") + " idchuw"[static_cast<int>(c)] + " " + std::string(*variable++) + ">";
+      out += std::string("<") + " idchuw"[static_cast<unsigned char>(c)] + " " +
+             std::string(*variable++) + ">";
     } else {
       out += c;
     }

@@ -2,6 +2,7 @@
 
 #include "storage/columns/column_file.h"
 
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -34,6 +35,7 @@
 #include "storage/format/record_batch.h"
 #include "storage/io/file.h"
 #include "storage/log/frame_codec.h"
+#include "storage/log/segment_index.h"
 #include "storage/query/query.h"
 #include "tests/storage/columns/forged_file.h"
 #include "tests/storage/columns/random_records.h"
@@ -190,7 +192,7 @@ TEST(ColumnFile, ReturnsTheSameBytesForManyContextsAndFrames) {
     const std::string word = {static_cast<char>('a' + i % 26), static_cast<char>('a' + i / 26 % 26),
                               static_cast<char>('a' + i / 676)};
     builder.add_records(shard_number(i % 50),
-                        std::vector<TestRecord>{{.value = word + " 1 " + word + " 1.5 x1"}});
+                        std::vector<TestRecord>{{.value = fmt::format("{0} 1 {0} 1.5 x1", word)}});
   }
   const auto reader = round_trip(builder.seal());
   EXPECT_EQ(reader->head().frame_pages.size(), 3U);

@@ -141,23 +141,24 @@ TEST(ColumnSearch, FindsTextAtTheEdgesOfVariables) {
 // Requests in two shards: JSON in the first, text in the second.
 class SearchOfRequests : public testing::Test {
  protected:
+  static TestRecord request(std::uint32_t n, std::uint32_t shard) {
+    const std::string_view outcome = n % 10 == 0 ? "connection refused" : "done";
+    TestRecord record;
+    record.time += n;
+    record.value =
+        shard == 0 ? fmt::format(R"({{"trace":"a{:07x}","status":{},"millis":{}.50,"note":"{}"}})",
+                                 n, n % 7 == 0 ? 503 : 200, n, outcome)
+                   : fmt::format("request a{:07x} took {} ms: {}", n, n % 900, outcome);
+    record.headers = {{.key = "level", .value = n % 10 == 0 ? "17" : "9"}};
+    if (n % 5 != 0) record.headers.push_back({.key = "host", .value = n % 3 == 0 ? "a" : "b"});
+    return record;
+  }
   static PlainSegment requests() {
     SegmentBuilder builder;
     for (std::uint32_t batch = 0; batch < 80; ++batch) {
       std::vector<TestRecord> records(50);
-      for (std::uint32_t i = 0; i < records.size(); ++i) {
-        const std::uint32_t n = batch * 50 + i;
-        const std::string_view outcome = n % 10 == 0 ? "connection refused" : "done";
-        records[i].time += n;
-        records[i].value =
-            batch % 2 == 0
-                ? fmt::format(R"({{"trace":"a{:07x}","status":{},"millis":{}.50,"note":"{}"}})", n,
-                              n % 7 == 0 ? 503 : 200, n, outcome)
-                : fmt::format("request a{:07x} took {} ms: {}", n, n % 900, outcome);
-        records[i].headers = {{.key = "level", .value = n % 10 == 0 ? "17" : "9"}};
-        if (n % 5 != 0)
-          records[i].headers.push_back({.key = "host", .value = n % 3 == 0 ? "a" : "b"});
-      }
+      for (std::uint32_t i = 0; i < records.size(); ++i)
+        records[i] = request(batch * 50 + i, batch % 2);
       builder.add_records(shard_number(batch % 2), records);
     }
     return builder.seal();

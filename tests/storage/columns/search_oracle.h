@@ -73,23 +73,8 @@ class SearchOracle {
     ColumnSearch search(reader_, query);
     for (const Run& run : reader_->head().runs) {
       if (!run.searchable) continue;
-      const std::vector<Offset> found = must(search.find(run, scope));
-      auto next_found = found.begin();
-      Counts expected;
-      for (Offset offset = run.first; offset < run.end; offset = offset.next()) {
-        const ReadRecord& record = records_.at({run.shard, offset});
-        const bool matches = in_scope(record, scope) && query.matches(record);
-        const bool was_found = next_found != found.end() && *next_found == offset;
-        if (matches != was_found)
-          return (matches ? "missed " : "wrongly found ") + describe(record);
-        if (!matches) continue;
-        ++next_found;
-        ++matches_;
-        if (by) add_counts(query::count_record(*by, record), expected);
-      }
-      if (by && !same_counts(expected, must(search.count(run, *by, scope)))) {
-        return "the counts by '" + by->field + "' differ";
-      }
+      if (auto found = difference_in(run, search, {.query = query, .scope = scope, .by = by}))
+        return found;
     }
     last_stats_ = search.stats();
     return std::nullopt;
@@ -120,6 +105,36 @@ class SearchOracle {
     BatchReader reader;
     std::vector<std::vector<FieldView>> fields;
   };
+
+  struct Question {
+    const query::Query& query;
+    const SearchScope& scope;
+    const std::optional<CountBy>& by;
+  };
+
+  std::optional<std::string> difference_in(const Run& run, ColumnSearch& search,
+                                           const Question& question) {
+    const query::Query& query = question.query;
+    const SearchScope& scope = question.scope;
+    const std::optional<CountBy>& by = question.by;
+    const std::vector<Offset> found = must(search.find(run, scope));
+    auto next_found = found.begin();
+    Counts expected;
+    for (Offset offset = run.first; offset < run.end; offset = offset.next()) {
+      const ReadRecord& record = records_.at({run.shard, offset});
+      const bool matches = in_scope(record, scope) && query.matches(record);
+      const bool was_found = next_found != found.end() && *next_found == offset;
+      if (matches != was_found) return (matches ? "missed " : "wrongly found ") + describe(record);
+      if (!matches) continue;
+      ++next_found;
+      ++matches_;
+      if (by) add_counts(query::count_record(*by, record), expected);
+    }
+    if (by && !same_counts(expected, must(search.count(run, *by, scope)))) {
+      return "the counts by '" + by->field + "' differ";
+    }
+    return std::nullopt;
+  }
 
   static bool in_scope(const ReadRecord& record, const SearchScope& scope) {
     return (level_bit(record.level) & scope.level_mask) != 0 && record.offset >= scope.from &&
