@@ -77,11 +77,9 @@ lignum_library(lignum_group
 # Queries and counts on the records of a shard, using search indexes where they exist.
 lignum_library(lignum_search
   SOURCES
-    search/column_counter.cc
-    search/field_columns.cc
     search/filter_and_count.cc
-    search/index_filter.cc
-  PUBLIC lignum_log lignum_pipeline lignum_query Boost::headers)
+    search/index_search.cc
+  PUBLIC lignum_log lignum_column_search lignum_pipeline lignum_query)
 
 # Decode, route, encode.
 lignum_library(lignum_service

@@ -35,15 +35,6 @@ lignum_library(lignum_files
   PUBLIC lignum_formats
   PRIVATE leveldb::leveldb PkgConfig::XXHASH fmt::fmt)
 
-# Per-segment search indexes, which let a search skip data.
-lignum_library(lignum_search_index
-  SOURCES
-    search/search_index.cc
-    search/search_index_version.cc
-    search/search_index_writer.cc
-  PUBLIC lignum_formats
-  PRIVATE PkgConfig::UTF8PROC)
-
 # The frames and the footer of a segment.
 lignum_library(lignum_segment_format
   SOURCES
@@ -52,7 +43,7 @@ lignum_library(lignum_segment_format
   PUBLIC lignum_formats
   PRIVATE fmt::fmt)
 
-# Column files: sealed segments stored as templates and variables.
+# Column files, which serve as search indexes: records stored as templates and variables.
 lignum_library(lignum_columns
   SOURCES
     columns/block_header.cc
@@ -65,10 +56,13 @@ lignum_library(lignum_columns
     columns/column_writer.cc
     columns/dictionary.cc
     columns/dictionary_builder.cc
+    columns/file_builder.cc
     columns/file_head.cc
     columns/frame_page.cc
+    columns/index_writer.cc
     columns/integer_codec.cc
     columns/json_splitter.cc
+    columns/metadata_cache.cc
     columns/part_codec.cc
     columns/plain_chunk.cc
     columns/run_counts.cc
@@ -97,7 +91,7 @@ lignum_library(lignum_log
     log/log_search.cc
     log/compressed_segment_file.cc
     log/manifest.cc
-  PUBLIC lignum_search_index lignum_segment_format lignum_formats
+  PUBLIC lignum_columns lignum_segment_format lignum_formats
   PRIVATE fmt::fmt)
 
 # The offline verifier of a data directory.
@@ -150,7 +144,7 @@ lignum_library(lignum_query
     query/statistic_format.cc
     query/lexer.cc
     query/unicode.cc
-    query/tokenizer.cc
+    query/text_forms.cc
     query/matching.cc
   PUBLIC lignum_base
   PRIVATE lignum_formats lignum_parse lignum_text Boost::json fmt::fmt PkgConfig::RE2

@@ -23,7 +23,7 @@
 #include "raft/options.h"
 #include "server/group/host/group_files.h"
 #include "server/replica/repair/log_repairer.h"
-#include "server/search/index_filter.h"
+#include "storage/columns/search/filter_keys.h"
 #include "storage/format/compression.h"
 #include "storage/io/data_layout.h"
 #include "storage/log/frame_codec.h"
@@ -327,9 +327,12 @@ void draw_transfer_pace(std::uint64_t seed, NodePlan& node) {
 
 void draw_idle_work(std::uint64_t seed, server::SegmentStoreOptions& segments) {
   Random idle(seed, "idle work");
-  if (idle.chance(3, 4)) segments.describe = server::describe_batch;
+  if (idle.chance(3, 4)) segments.search_keys = columns::key_extractor();
   segments.in_memory_index_bytes = pick(idle, std::array<std::size_t, 3>{1, 4096, 32'768});
   if (idle.chance(2, 3)) segments.before_compression = [] { return Result<void>(); };
+  // Little memory makes small blocks, and indexes that lack batches.
+  if (idle.chance(1, 2))
+    segments.search_index_memory_bytes = std::size_t{64 << 10} << idle.below(4);
 }
 
 // Backups, moves, and how long the cluster may take to recover.

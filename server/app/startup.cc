@@ -42,10 +42,11 @@
 #include "server/process/credentials.h"
 #include "server/process/logging.h"
 #include "server/process/resource_limits.h"
-#include "server/search/index_filter.h"
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"
 #include "server/state/meta/cluster_map.h"
+#include "storage/columns/metadata_cache.h"
+#include "storage/columns/search/filter_keys.h"
 #include "storage/format/record_batch.h"
 #include "storage/io/data_layout.h"
 #include "storage/io/disk_reserve.h"
@@ -352,7 +353,8 @@ SegmentStoreOptions segment_options(const Options& options, const Resources& res
                                     NodeStorage& storage) {
   SegmentStoreOptions segments{.tail_cache_bytes = resources.memory().cache,
                                .search_index_memory_bytes = resources.memory().search_index};
-  if (options.search_indexes) segments.describe = describe_batch;
+  if (options.search_indexes) segments.search_keys = columns::key_extractor();
+  segments.search_cache = std::make_shared<columns::MetadataCache>(resources.memory().search_cache);
   // An older build would report compressed segments as corrupt.
   const auto raise = [&storage] {
     return storage.raise_format(storage::kDataFormatVersionCompressed);

@@ -64,6 +64,7 @@ inline constexpr std::size_t kReservedFiles = 4096;
 //     scratch       batches that the I/O threads decompress for validation
 //     cache         the newest records of every group, for tailing readers
 //     search_index  the search index that is being built
+//     search_cache  the decoded metadata of recently used search indexes
 //     logins        connections that have not authenticated (net::LoginSlots)
 //     internal      requests of internal clients (net::Budgets::internal_memory)
 //     callers       the rest: requests, replies and connection buffers (net::Budgets::memory)
@@ -80,11 +81,12 @@ struct MemoryPlan {
   // The sum of the parts in the table above. It exceeds `total` if `total` cannot hold the smallest
   // useful pools.
   std::uint64_t planned = 0;
-  // These four are the parts of the same names in the table above.
+  // These five are the parts of the same names in the table above.
   std::size_t callers = 0;
   std::size_t internal = 0;
   std::size_t logins = 0;
   std::size_t search_index = 0;
+  std::size_t search_cache = 0;
   // The size of the record cache of each group.
   std::size_t cache = 0;
   // The limit for the stored offsets and members of consumer groups in one shard (partition).

@@ -7,7 +7,7 @@
 #include <functional>
 #include <limits>
 #include <optional>
-#include <span>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -17,15 +17,13 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "server/search/column_counter.h"
-#include "server/search/index_filter.h"
+#include "storage/columns/search/block_field.h"
+#include "storage/columns/search/column_search.h"
 #include "storage/format/compression.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/format/record_batch_reader.h"
-#include "storage/format/record_fields.h"
 #include "storage/log/log_search.h"
-#include "storage/log/segment_index.h"
 #include "storage/query/count_aggregation.h"
 #include "storage/query/count_types.h"
 #include "storage/query/matching.h"
@@ -34,7 +32,6 @@
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/prefilter.h"
 #include "storage/query/query.h"
-#include "storage/search/search_index.h"
 
 namespace lignum::server {
 
@@ -58,6 +55,12 @@ query::BatchTraits traits_of(const EntryHeader& header) {
           .levels = header.level_mask};
 }
 
+// Checks offsets and levels, but not the append time.
+bool is_in(const RecordCounter::Scope& scope, const EntryHeader& batch) {
+  return batch.base_offset >= scope.from && batch.base_offset + batch.record_count <= scope.below &&
+         (batch.level_mask & ~scope.level_mask) == 0;
+}
+
 std::size_t encoded_bytes(const RecordGroup& group) {
   return kGroupBytes + (group.value ? group.value->size() : 0) +
          (group.second_value ? group.second_value->size() : 0);
@@ -69,19 +72,26 @@ bool is_match(const query::Query& query, const RecordCounter::Scope& scope, Matc
   return scope.includes(record) && (extent == MatchExtent::kAll || query.matches(record));
 }
 
+// The reply bytes that `numbers` gained since it had `before` rounded numbers.
+std::size_t added_bytes(const Numbers& numbers, std::size_t before) {
+  return (before == 0 ? kNumbersBytes : 0) + (numbers.rounded.size() - before) * kRoundedBytes;
+}
+
 // Counts take this many times more memory than bytes in the reply.
 constexpr std::size_t kCountsMemoryFactor = 5;
 
 // Requests the memory for evaluating one batch from a MemoryCheck.
 class BatchMemory {
  public:
-  explicit BatchMemory(const MemoryCheck& check) : check_(check) {}
+  // `held_bytes` are in use besides.
+  BatchMemory(const MemoryCheck& check, std::size_t held_bytes)
+      : check_(check), batch_bytes_(held_bytes) {}
 
   // Fails also if the batch cannot be decoded.
   Result<BatchReader> open(const Entry& batch) {
     TRY_ASSIGN(reader, BatchReader::open(batch.payload.bytes(), {}, check_));
     // The prefilter makes a copy of the records.
-    batch_bytes_ = 2 * reader.remaining().size();
+    batch_bytes_ += 2 * reader.remaining().size();
     if (check_) TRY(check_(batch_bytes_));
     return std::move(reader);
   }
@@ -95,7 +105,7 @@ class BatchMemory {
 
  private:
   const MemoryCheck& check_;
-  std::size_t batch_bytes_ = 0;
+  std::size_t batch_bytes_;
   std::size_t covered_ = 0;
 };
 
@@ -103,26 +113,21 @@ class BatchMemory {
 
 // ---------------------------------------------------------------- filtering
 
-bool RecordFilter::begin(storage::SearchIndex& search_index) {
-  return index_filter_.emplace(query_, search_index).may_match();
-}
-
-RecordFilter::Need RecordFilter::need(const storage::ShardEntry& batch,
-                                      const storage::SearchIndexBatch& described) {
-  CHECK(index_filter_.has_value());
-  const MatchExtent share = index_filter_->match_extent_of(described, batch.level_mask);
-  if (share != MatchExtent::kUnknown)
-    return share == MatchExtent::kNone ? Need::kNothing : Need::kRecords;
-  const bool none =
-      std::ranges::all_of(index_filter_->extents_of(described, batch.level_mask),
-                          [](MatchExtent each) { return each == MatchExtent::kNone; });
-  return none ? Need::kNothing : Need::kRecords;
+RecordFilter::Selection RecordFilter::select(const RunRange& range) {
+  Selection selection{.offsets = index_.find(range)};
+  selection.bytes = index_.take_decoded_bytes();
+  matches_ = selection.offsets.value_or(std::vector<Offset>());
+  return selection;
 }
 
 RecordFilter::Verdict RecordFilter::collect(const Entry& batch) {
+  const auto known = std::ranges::lower_bound(matches_, batch.header.base_offset);
+  if (known != matches_.end() && *known < batch.header.base_offset + batch.header.record_count) {
+    return {.wanted = true};
+  }
   const MatchExtent share = query_.match_extent_of(traits_of(batch.header));
   if (share != MatchExtent::kUnknown) return {.wanted = share == MatchExtent::kAll};
-  BatchMemory memory(memory_);
+  BatchMemory memory(memory_, index_.memory_bytes());
   auto reader = memory.open(batch);
   if (!reader) return {.wanted = true};
   const std::size_t bytes = reader->remaining().size();
@@ -134,7 +139,7 @@ RecordFilter::Verdict RecordFilter::collect(const Entry& batch) {
     const auto next = reader->next();
     if (next && *next == nullptr) return {.wanted = false, .bytes = bytes};
     if (!next) return {.wanted = true, .bytes = bytes};
-    const ReadRecord record = view_of(**next, fields);
+    const ReadRecord record = columns::as_read_record(**next, fields);
     if (!memory.has_memory_for(query::matching_bytes(record)) || query_.matches(record)) {
       return {.wanted = true, .bytes = bytes};
     }
@@ -143,16 +148,7 @@ RecordFilter::Verdict RecordFilter::collect(const Entry& batch) {
 
 // ---------------------------------------------------------------- counting
 
-std::size_t RecordCounter::group_bytes() const {
-  return kGroupBytes + (columns_ ? columns_->value_bytes_max() : 0) +
-         (scope_.by.of.empty() ? 0 : kNumbersBytes + kRoundedBytes);
-}
-
-std::size_t RecordCounter::reply_bytes() const {
-  return counts_bytes_ + (columns_ ? columns_->groups() * group_bytes() : 0);
-}
-
-bool RecordCounter::full() const { return reply_bytes() >= kReplyBytesEnough; }
+bool RecordCounter::full() const { return counts_bytes_ >= kReplyBytesEnough; }
 
 void RecordCounter::add(RecordGroup group, std::optional<double> number, std::uint64_t records) {
   const auto [pos, is_new] = counts_.records.try_emplace(std::move(group));
@@ -162,51 +158,42 @@ void RecordCounter::add(RecordGroup group, std::optional<double> number, std::ui
   Numbers& numbers = counts_.numbers[pos->first];
   const std::size_t before = numbers.rounded.size();
   query::add_number(numbers, *number, records);
-  counts_bytes_ +=
-      (before == 0 ? kNumbersBytes : 0) + (numbers.rounded.size() - before) * kRoundedBytes;
+  counts_bytes_ += added_bytes(numbers, before);
 }
 
 // ---------------------------------------------------------------- counting from the search index
 
-bool RecordCounter::begin(storage::SearchIndex& search_index) {
-  columns_.emplace(search_index, scope_.by, scope_.level_mask);
-  return index_filter_.emplace(query_, search_index).may_match();
+RecordCounter::Selection RecordCounter::select(const RunRange& range) {
+  const columns::SearchScope scope{.level_mask = scope_.level_mask,
+                                   .from = std::max(scope_.from, range.from),
+                                   .below = std::min(scope_.below, range.below),
+                                   .since = scope_.since,
+                                   .until = scope_.until};
+  const std::optional<Counts> counted = index_.count(range, scope_.by, scope);
+  Selection selection{.bytes = index_.take_decoded_bytes()};
+  if (counted && add_if_it_fits(*counted)) selection.offsets.emplace();
+  return selection;
 }
 
-RecordCounter::Need RecordCounter::need(const storage::ShardEntry& batch,
-                                        const storage::SearchIndexBatch& described) {
-  CHECK(index_filter_.has_value() && columns_.has_value());
-  if (!scope_.includes(batch.append_time) ||
-      index_filter_->match_extent_of(described, batch.level_mask) == MatchExtent::kNone) {
-    return Need::kNothing;
+bool RecordCounter::add_if_it_fits(const Counts& more) {
+  std::size_t bytes = counts_bytes_;
+  for (const auto& [group, records] : more.records) bytes += encoded_bytes(group);
+  for (const auto& [group, numbers] : more.numbers) {
+    bytes += kNumbersBytes + numbers.rounded.size() * kRoundedBytes;
   }
-  const Offset end = batch.base + batch.count;
-  const std::size_t from = std::clamp(scope_.from, batch.base, end) - batch.base;
-  const std::size_t below = std::clamp(scope_.below, batch.base + from, end) - batch.base;
-  const auto shares =
-      index_filter_->extents_of(described, batch.level_mask).subspan(from, below - from);
-  if (std::ranges::all_of(shares, [](MatchExtent each) { return each == MatchExtent::kNone; })) {
-    return Need::kNothing;
+  if (bytes > kReplyBytesMax ||
+      (memory_ && !memory_(index_.memory_bytes() + kCountsMemoryFactor * bytes))) {
+    return false;
   }
-  if (!columns_->prepare(described, from, shares)) return Need::kRecords;
-  // Batches that are read first may fill the reply up to kReplyBytesEnough.
-  const bool fits =
-      columns_->new_groups_max() * group_bytes() <= kReplyBytesMax - kReplyBytesEnough;
-  return fits ? Need::kIndexOnly : Need::kRecords;
-}
-
-void RecordCounter::collect_from_index() {
-  CHECK(columns_.has_value());
-  columns_->count(counts_);
-}
-
-void RecordCounter::end() {
-  CHECK(columns_.has_value());
-  for (ColumnCounter::Counted& each : columns_->take()) {
-    add(std::move(each.group), each.number, each.records);
+  for (const auto& [group, records] : more.records) add(group, std::nullopt, records);
+  for (const auto& [group, numbers] : more.numbers) {
+    Numbers& total = counts_.numbers[group];
+    const std::size_t before = total.rounded.size();
+    query::add_numbers(total, numbers);
+    counts_bytes_ += added_bytes(total, before);
   }
-  columns_.reset();
-  index_filter_.reset();
+  for (const std::string& name : more.other_fields) query::note_other_field(name, counts_);
+  return true;
 }
 
 // ---------------------------------------------------------------- counting records
@@ -241,11 +228,10 @@ RecordCounter::Verdict RecordCounter::collect(const Entry& batch) {
   if (share == MatchExtent::kNone || !scope_.includes(header.append_time)) {
     return {.wanted = false};
   }
-  const bool entire = header.base_offset >= scope_.from &&
-                      header.base_offset + header.record_count <= scope_.below &&
-                      share == MatchExtent::kAll && (header.level_mask & ~scope_.level_mask) == 0;
-  if (entire && count_by_header(header)) return {.wanted = false};
-  BatchMemory memory(memory_);
+  if (share == MatchExtent::kAll && is_in(scope_, header) && count_by_header(header)) {
+    return {.wanted = false};
+  }
+  BatchMemory memory(memory_, index_.memory_bytes());
   auto reader = memory.open(batch);
   if (!reader) return {.wanted = true};
   const std::size_t bytes = reader->remaining().size();
@@ -253,14 +239,14 @@ RecordCounter::Verdict RecordCounter::collect(const Entry& batch) {
   if (!prefilter.may_match(reader->remaining())) return {.wanted = false, .bytes = bytes};
   // Matches are counted only after the entire batch was read.
   found_.clear();
-  std::size_t reply_after = reply_bytes();
+  std::size_t reply_after = counts_bytes_;
   std::vector<FieldView> fields;
   while (true) {
     reader->skip_until([&](Bytes record) { return prefilter.may_match(record); });
     const auto next = reader->next();
     if (!next) return {.wanted = true, .bytes = bytes};
     if (*next == nullptr) break;
-    const ReadRecord record = view_of(**next, fields);
+    const ReadRecord record = columns::as_read_record(**next, fields);
     if (!memory.has_memory_for(query::matching_bytes(record) + kCountsMemoryFactor * reply_after)) {
       return {.wanted = true, .bytes = bytes};
     }
@@ -307,7 +293,7 @@ RecordAggregator::Verdict RecordAggregator::collect(const Entry& batch) {
 }
 
 Result<std::size_t> RecordAggregator::aggregate(const Entry& batch, MatchExtent extent) {
-  BatchMemory memory(memory_);
+  BatchMemory memory(memory_, filter_.index_bytes());
   TRY_ASSIGN(reader, memory.open(batch));
   const std::size_t bytes = reader.remaining().size();
   query::Prefilter prefilter(query_.root(), reader.remaining());
@@ -327,10 +313,8 @@ Result<std::size_t> RecordAggregator::aggregate(const Entry& batch, MatchExtent 
     reader.skip_until([&](Bytes record) { return prefilter.may_match(record); });
     TRY_ASSIGN(next, reader.next());
     if (next == nullptr) break;
-    ReadRecord record = view_of(*next, fields);
+    ReadRecord record = columns::as_read_record(*next, fields);
     record.append_time = batch.header.append_time;
-    record.event_nanos = event_nanos_of(*next);
-    record.null_value = !next->value;
     TRY(reserve(query::matching_bytes(record)));
     if (!is_match(query_, scope_, extent, record)) continue;
     if (is_overdue_ && is_overdue_()) return fail(Errc::kTimeout, "the stages take too long");

@@ -4,10 +4,8 @@
 // counting matches, and running the stages of a pipeline on them. A collector is the callback
 // object that a log search (storage/log/log_search.h) consults for each batch of one read.
 //
-// A search index summarizes the tokens and field values of a range of the log. The search brackets
-// the batches that one search index covers with begin() and end(); begin() returns false to skip
-// them all. For each batch, need() decides whether it is skipped, handled from the search index
-// alone (collect_from_index()), or read and passed to collect().
+// A collector answers from the search index (index_search.h) where it can. The log reads the
+// remaining batches, and passes them to collect().
 //
 // A collector reports the memory that it needs for a batch to its MemoryCheck. If the check
 // refuses, the batch is returned unexamined, and the client filters or counts it.
@@ -16,6 +14,7 @@
 #include <cstdint>
 #include <functional>
 #include <limits>
+#include <memory>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -24,19 +23,17 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "server/search/column_counter.h"
-#include "server/search/index_filter.h"
+#include "server/search/index_search.h"
+#include "storage/columns/column_reader.h"
 #include "storage/format/compression.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/log/log_search.h"
-#include "storage/log/segment_index.h"
 #include "storage/query/count_types.h"
 #include "storage/query/pipeline/executor.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/query.h"
-#include "storage/search/search_index.h"
 
 namespace lignum::server {
 
@@ -47,16 +44,22 @@ class RecordFilter final : public storage::BatchCollector {
   explicit RecordFilter(query::Query query, MemoryCheck memory = {})
       : query_(std::move(query)), memory_(std::move(memory)) {}
 
-  bool begin(storage::SearchIndex& search_index) override;
-  void end() override { index_filter_.reset(); }
-  [[nodiscard]] Need need(const storage::ShardEntry& batch,
-                          const storage::SearchIndexBatch& described) override;
+  [[nodiscard]] bool begin(std::shared_ptr<const columns::ColumnReader> search_index) override {
+    return index_.begin(std::move(search_index), query_, memory_);
+  }
+  [[nodiscard]] bool end() override { return index_.end(); }
+  [[nodiscard]] Selection select(const RunRange& range) override;
   [[nodiscard]] Verdict collect(const Entry& batch) override;
+
+  // The memory that the search of the current search index may hold.
+  [[nodiscard]] std::size_t index_bytes() const { return index_.memory_bytes(); }
 
  private:
   const query::Query query_;
   const MemoryCheck memory_;
-  std::optional<IndexFilter> index_filter_;
+  IndexSearch index_;
+  // The matches that the last select() found.
+  std::vector<Offset> matches_;
 };
 
 // Counts matching records. Selects only the batches that the client has to count: those that cannot
@@ -86,11 +89,11 @@ class RecordCounter final : public storage::BatchCollector {
   RecordCounter(query::Query query, Scope scope, MemoryCheck memory = {})
       : query_(std::move(query)), scope_(std::move(scope)), memory_(std::move(memory)) {}
 
-  bool begin(storage::SearchIndex& search_index) override;
-  void end() override;
-  [[nodiscard]] Need need(const storage::ShardEntry& batch,
-                          const storage::SearchIndexBatch& described) override;
-  void collect_from_index() override;
+  [[nodiscard]] bool begin(std::shared_ptr<const columns::ColumnReader> search_index) override {
+    return index_.begin(std::move(search_index), query_, memory_);
+  }
+  [[nodiscard]] bool end() override { return index_.end(); }
+  [[nodiscard]] Selection select(const RunRange& range) override;
   [[nodiscard]] Verdict collect(const Entry& batch) override;
   // True if the search must stop, because the counts fill a reply.
   [[nodiscard]] bool full() const override;
@@ -111,9 +114,8 @@ class RecordCounter final : public storage::BatchCollector {
   // Adds the record to found_. Returns an upper bound for the bytes that it adds to the reply.
   [[nodiscard]] std::size_t note_found(const ReadRecord& record);
   void add(RecordGroup group, std::optional<double> number, std::uint64_t records);
-  // Upper bounds for the reply bytes of one group of columns_, and of all groups.
-  [[nodiscard]] std::size_t group_bytes() const;
-  [[nodiscard]] std::size_t reply_bytes() const;
+  // Adds all of `more`, or nothing if it may not fit into the reply. Returns true if it did.
+  [[nodiscard]] bool add_if_it_fits(const Counts& more);
 
   const query::Query query_;
   const Scope scope_;
@@ -121,10 +123,7 @@ class RecordCounter final : public storage::BatchCollector {
   Counts counts_;
   std::size_t counts_bytes_ = 0;
   std::vector<Found> found_;
-
-  // From begin() to end().
-  std::optional<IndexFilter> index_filter_;
-  std::optional<ColumnCounter> columns_;
+  IndexSearch index_;
 };
 
 // Runs a pipeline (docs/pipelines.md) on the matching records, up to its first stage that
@@ -138,12 +137,11 @@ class RecordAggregator final : public storage::BatchCollector {
   RecordAggregator(const query::Query& query, query::Pipeline pipeline, RecordCounter::Scope scope,
                    MemoryCheck memory = {}, std::function<bool()> is_overdue = {});
 
-  bool begin(storage::SearchIndex& search_index) override { return filter_.begin(search_index); }
-  void end() override { filter_.end(); }
-  [[nodiscard]] Need need(const storage::ShardEntry& batch,
-                          const storage::SearchIndexBatch& described) override {
-    return filter_.need(batch, described);
+  [[nodiscard]] bool begin(std::shared_ptr<const columns::ColumnReader> search_index) override {
+    return filter_.begin(std::move(search_index));
   }
+  [[nodiscard]] bool end() override { return filter_.end(); }
+  [[nodiscard]] Selection select(const RunRange& range) override { return filter_.select(range); }
   [[nodiscard]] Verdict collect(const Entry& batch) override;
   [[nodiscard]] bool full() const override;
 

@@ -15,6 +15,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "net/client/client.h"
 #include "net/wire/resource_budget.h"
@@ -27,10 +28,9 @@
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "storage/log/log.h"
-#include "storage/log/segment_index.h"
+#include "storage/log/log_search.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/query.h"
-#include "storage/search/search_index.h"
 
 namespace lignum::server {
 
@@ -91,15 +91,13 @@ class PooledSearchStep final : public SearchStep {
 
   // The storage::BatchCollector interface, which the scan calls during run(). These methods forward
   // to the wrapped filter or counter; full() also ends the step when its time is up.
-  bool begin(storage::SearchIndex& search_index) override {
-    return collector_->begin(search_index);
+  [[nodiscard]] bool begin(std::shared_ptr<const columns::ColumnReader> search_index) override {
+    return collector_->begin(std::move(search_index));
   }
-  void end() override { collector_->end(); }
-  [[nodiscard]] Need need(const storage::ShardEntry& batch,
-                          const storage::SearchIndexBatch& described) override {
-    return collector_->need(batch, described);
+  [[nodiscard]] bool end() override { return collector_->end(); }
+  [[nodiscard]] Selection select(const RunRange& range) override {
+    return collector_->select(range);
   }
-  void collect_from_index() override { collector_->collect_from_index(); }
   [[nodiscard]] Verdict collect(const Entry& batch) override { return collector_->collect(batch); }
   [[nodiscard]] bool full() const override;
 

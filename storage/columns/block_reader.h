@@ -18,6 +18,7 @@
 #include "storage/columns/column_chunk.h"
 #include "storage/columns/dictionary.h"
 #include "storage/columns/part_codec.h"
+#include "storage/columns/variable_list.h"
 #include "storage/format/record.h"
 
 namespace lignum::columns {
@@ -44,6 +45,8 @@ class BlockReader {
   }
   // The bytes that were read, decoded or made available for rebuilding so far.
   [[nodiscard]] std::size_t decoded_bytes() const { return context_.budget.used(); }
+  // Counts decoded_bytes(). A method for which it has no room fails with kCorrupt.
+  [[nodiscard]] DecodeBudget& budget() { return context_.budget; }
 
   // These return one element for each row, and stay valid as long as the reader. A shape is an
   // index into BlockHeader::shapes.

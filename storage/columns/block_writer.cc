@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <expected>
 #include <limits>
 #include <map>
 #include <optional>
@@ -164,7 +165,8 @@ void BlockWriter::extend_runs(const InputBatch& input, const BlockBatch& batch) 
 Result<WrittenBlock> BlockWriter::finish() {
   TRY(write_rows());
   TRY(write_chunks());
-  TRY_ASSIGN(header, write_verified_header());
+  TRY_ASSIGN(header, content_ == FileContent::kSegment ? write_verified_header()
+                                                       : write_header_of_records());
   written_.header = header;
   count_runs();
   return std::move(written_);
@@ -238,6 +240,21 @@ Result<PartLocation> BlockWriter::write_verified_header() {
     if (!same_records) break;
     if (same_batches) return header;
   }
+  return read_back_error();
+}
+
+Result<PartLocation> BlockWriter::write_header_of_records() {
+  for (BlockBatch& batch : header_.batches) batch.plain_bytes = 0;
+  TRY_ASSIGN(header, write_plain_and_header());
+  const auto reader = BlockReader::open(region_, dictionary_.dictionary(), header);
+  if (!reader) return read_back_error();
+  for (std::size_t i = 0; i < inputs_.size(); ++i) {
+    if (!has_same_records(i, **reader)) return read_back_error();
+  }
+  return header;
+}
+
+std::unexpected<Error> BlockWriter::read_back_error() const {
   return fail(Errc::kInternal,
               fmt::format("column file: the block that starts with entry {} differs from its "
                           "batches when it is read back",

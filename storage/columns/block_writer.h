@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <expected>
 #include <optional>
 #include <string_view>
 #include <vector>
@@ -15,14 +16,20 @@
 #include "raft/entry.h"
 #include "storage/columns/block_header.h"
 #include "storage/columns/block_reader.h"
-#include "storage/columns/bloom_filter.h"
 #include "storage/columns/dictionary_builder.h"
 #include "storage/columns/file_head.h"
+#include "storage/columns/key_extractor.h"
 #include "storage/columns/part_codec.h"
 #include "storage/columns/run_counts.h"
 #include "storage/format/record_batch_reader.h"
 
 namespace lignum::columns {
+
+// What can be rebuilt from a column file.
+enum class FileContent : std::uint8_t {
+  kSegment,  // every byte of the segment
+  kRecords,  // only the records in the columns; no batch is stored plain
+};
 
 // A batch that is about to be added to a block.
 struct InputBatch {
@@ -48,8 +55,9 @@ struct WrittenBlock {
 class BlockWriter {
  public:
   // The arguments must outlive the writer.
-  BlockWriter(DictionaryBuilder& dictionary, const KeyExtractor& extractor, RegionWriter& region)
-      : dictionary_(dictionary), extractor_(extractor), region_(region) {}
+  BlockWriter(DictionaryBuilder& dictionary, const KeyExtractor& extractor, RegionWriter& region,
+              FileContent content)
+      : dictionary_(dictionary), extractor_(extractor), region_(region), content_(content) {}
 
   // Adds a batch, which must have records, and follow the previous one in the order of shards and
   // offsets. If its records cannot be decoded, or one needs a shape for which the dictionary has no
@@ -71,15 +79,18 @@ class BlockWriter {
   void extend_runs(const InputBatch& input, const BlockBatch& batch);
   [[nodiscard]] Result<void> write_rows();
   [[nodiscard]] Result<void> write_chunks();
-  // Both return the location of the block's header.
+  // These three return the location of the block's header.
   [[nodiscard]] Result<PartLocation> write_plain_and_header();
   [[nodiscard]] Result<PartLocation> write_verified_header();
+  [[nodiscard]] Result<PartLocation> write_header_of_records();
+  [[nodiscard]] std::unexpected<Error> read_back_error() const;
   [[nodiscard]] bool has_same_records(std::size_t batch, BlockReader& reader) const;
   void count_runs();
 
   DictionaryBuilder& dictionary_;
   const KeyExtractor& extractor_;
   RegionWriter& region_;
+  const FileContent content_;
   // They own the bytes that values_ points to.
   std::deque<InputBatch> inputs_;
   std::size_t bytes_ = 0;

@@ -7,32 +7,13 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <span>
 #include <vector>
 
 #include "raft/base/payload.h"
 #include "storage/columns/part_codec.h"
-#include "storage/format/record.h"
 
 namespace lignum::columns {
-
-// The keys of one or more records.
-struct RecordKeys {
-  // Uniformly distributed hashes. There may be duplicates.
-  std::vector<std::uint64_t> keys;
-  // A bit for each class of keys of which one was left out. The KeyExtractor defines the classes.
-  std::uint32_t omitted = 0;
-};
-
-// Derives the keys of records. It is passed to the writer, because keys depend on the query
-// language, and the log does not.
-struct KeyExtractor {
-  // Stored in the file. A search ignores a filter that has another version.
-  std::uint32_t version = 0;
-  // Adds the keys of a record. If it is empty, the file gets no filter.
-  std::function<void(const RecordView& record, RecordKeys& keys)> extract = {};
-};
 
 // The pages of a filter. They have the same size, and are stored back to back.
 struct FilterPages {
@@ -54,6 +35,7 @@ class BloomFilterWriter {
   // Appends the pages, of which there are none if there are no keys. With 12 bits for each key,
   // about 0.3% of the lookups in a block are false positives.
   [[nodiscard]] FilterPages write(RegionWriter& region) const;
+  [[nodiscard]] std::size_t memory_bytes() const { return keys_ * sizeof(std::uint64_t); }
 
  private:
   std::vector<std::vector<std::uint64_t>> blocks_;

@@ -21,6 +21,7 @@
 #include "storage/columns/dictionary.h"
 #include "storage/columns/file_head.h"
 #include "storage/columns/frame_page.h"
+#include "storage/columns/metadata_cache.h"
 #include "storage/columns/part_codec.h"
 #include "storage/columns/run_counts.h"
 #include "storage/format/checksums.h"
@@ -77,7 +78,7 @@ ColumnReader::ColumnReader(std::unique_ptr<storage::File> file, const FileHeader
       body_(*file_, header.key, header.body()) {}
 
 Result<std::shared_ptr<const ColumnReader>> ColumnReader::open(
-    std::unique_ptr<storage::File> file) {
+    std::unique_ptr<storage::File> file, std::shared_ptr<MetadataCache> cache) {
   TRY_ASSIGN(header, read_file_header(*file));
   if (!header) return corrupt("header");
   if (header->version != kColumnFileVersion) {
@@ -86,10 +87,18 @@ Result<std::shared_ptr<const ColumnReader>> ColumnReader::open(
                             header->version, kColumnFileVersion));
   }
   std::shared_ptr<ColumnReader> reader(new ColumnReader(std::move(file), *header));
-  TRY_ASSIGN(bytes, reader->read_metadata(header->head));
-  TRY_ASSIGN(head, decode_head(bytes));
-  reader->head_ = std::move(head);
+  if (cache) reader->metadata_ = cache->find(*header);
+  if (!reader->metadata_) {
+    TRY_ASSIGN(bytes, reader->read_metadata(header->head));
+    TRY_ASSIGN(head, decode_head(bytes));
+    reader->metadata_ = std::make_shared<FileMetadata>(*header, std::move(head));
+  }
+  reader->cache_ = std::move(cache);
   return reader;
+}
+
+ColumnReader::~ColumnReader() {
+  if (cache_) cache_->insert(std::move(metadata_));
 }
 
 Result<std::vector<std::byte>> ColumnReader::read_metadata(const PartLocation& part) const {
@@ -101,49 +110,48 @@ Result<std::vector<std::byte>> ColumnReader::read_metadata(const PartLocation& p
   return first;
 }
 
-std::size_t ColumnReader::memory_bytes() const {
-  // Decoded, a number of the head or of the counts takes about four times as much space.
-  constexpr std::size_t kExpansion = 4;
-  const MutexLock lock(mutex_);
-  return kExpansion * header_.head.bytes + (dictionary_ ? dictionary_->memory_bytes() : 0) +
-         (counts_ ? kExpansion * head_.counts.bytes + counts_->size() * sizeof(RunCounts) : 0);
-}
-
 Result<const Dictionary*> ColumnReader::dictionary() const {
-  const MutexLock lock(mutex_);
-  if (!dictionary_) {
-    TRY_ASSIGN(bytes, read_metadata(head_.dictionary));
+  FileMetadata& shared = *metadata_;
+  const MutexLock lock(shared.mutex);
+  if (!shared.dictionary) {
+    TRY_ASSIGN(bytes, read_metadata(shared.head.dictionary));
     TRY_ASSIGN(decoded, decode_dictionary(bytes));
-    dictionary_ = std::move(decoded);
+    // The vectors have spare capacity, and the allocator has overhead.
+    shared.loaded_bytes += decoded.memory_bytes() * 3 / 2;
+    shared.dictionary = std::move(decoded);
   }
-  return &*dictionary_;
+  return &*shared.dictionary;
 }
 
 Result<std::span<const RunCounts>> ColumnReader::counts() const {
-  TRY_ASSIGN(shared, dictionary());
-  const MutexLock lock(mutex_);
-  if (!counts_) {
-    TRY_ASSIGN(bytes, body_.read(head_.counts));
-    TRY_ASSIGN(decoded, decode_run_counts(bytes, head_.runs.size(), *shared));
-    counts_ = std::move(decoded);
+  // Decoded, a number takes about this many times as much space.
+  constexpr std::size_t kExpansion = 6;
+  TRY_ASSIGN(codes, dictionary());
+  FileMetadata& shared = *metadata_;
+  const MutexLock lock(shared.mutex);
+  if (!shared.counts) {
+    TRY_ASSIGN(bytes, body_.read(shared.head.counts));
+    TRY_ASSIGN(decoded, decode_run_counts(bytes, shared.head.runs.size(), *codes));
+    shared.loaded_bytes += kExpansion * bytes.size() + decoded.size() * sizeof(RunCounts);
+    shared.counts = std::move(decoded);
   }
-  return *counts_;
+  return *shared.counts;
 }
 
 Result<std::unique_ptr<BlockReader>> ColumnReader::open_block(std::size_t block) const {
   TRY_ASSIGN(shared, dictionary());
-  return BlockReader::open(body_, *shared, head_.blocks[block].header);
+  return BlockReader::open(body_, *shared, head().blocks[block].header);
 }
 
 Result<std::vector<StoredFrame>> ColumnReader::read_frame_page(std::size_t page) const {
-  const SegmentPart& stored = head_.frame_pages[page];
+  const SegmentPart& stored = head().frame_pages[page];
   TRY_ASSIGN(bytes, read_metadata(stored.part));
-  return decode_frame_page(bytes, head_.segment, stored.range);
+  return decode_frame_page(bytes, head().segment, stored.range);
 }
 
 Result<std::vector<std::byte>> ColumnReader::compute_footer() const {
   storage::SegmentIndex index;
-  for (std::size_t page = 0; page < head_.frame_pages.size(); ++page) {
+  for (std::size_t page = 0; page < head().frame_pages.size(); ++page) {
     TRY_ASSIGN(frames, read_frame_page(page));
     for (const StoredFrame& stored : frames) {
       const auto* const entry = std::get_if<EntryHeader>(&stored.frame.body);
@@ -155,8 +163,8 @@ Result<std::vector<std::byte>> ColumnReader::compute_footer() const {
                 static_cast<std::uint32_t>(stored.range().bytes));
     }
   }
-  if (index.encoded_bytes() != head_.footer.range.bytes) return corrupt("size of the footer");
-  return index.encode(head_.footer.group, head_.segment);
+  if (index.encoded_bytes() != head().footer.range.bytes) return corrupt("size of the footer");
+  return index.encode(head().footer.group, head().segment);
 }
 
 Result<std::vector<FileRange>> ColumnReader::check() const {

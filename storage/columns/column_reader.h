@@ -6,17 +6,16 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
-#include <optional>
 #include <span>
 #include <vector>
 
 #include "raft/base/error.h"
-#include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "storage/columns/block_reader.h"
 #include "storage/columns/dictionary.h"
 #include "storage/columns/file_head.h"
 #include "storage/columns/frame_page.h"
+#include "storage/columns/metadata_cache.h"
 #include "storage/columns/part_codec.h"
 #include "storage/columns/run_counts.h"
 #include "storage/io/file.h"
@@ -28,29 +27,34 @@ namespace lignum::columns {
 [[nodiscard]] Result<bool> is_column_file(const storage::File& file);
 
 // An open column file. It keeps the head in memory, and the dictionary and the counts after their
-// first use, so all reads and searches of a segment should share one. Thread-safe.
+// first use. Thread-safe.
 //
 // Methods fail with kCorrupt if a part is invalid, and with the errors of File::read_at(). A part
 // that is stored twice fails only if both copies do.
 class ColumnReader {
  public:
   // Reads the header and the head. Also fails with kUnsupported if the file has another version.
+  // If there is a `cache`, the reader takes what it keeps in memory from there, and puts it there
+  // when it is destroyed.
   [[nodiscard]] static Result<std::shared_ptr<const ColumnReader>> open(
-      std::unique_ptr<storage::File> file);
+      std::unique_ptr<storage::File> file, std::shared_ptr<MetadataCache> cache = nullptr);
+  ColumnReader(const ColumnReader&) = delete;
+  ColumnReader& operator=(const ColumnReader&) = delete;
+  ~ColumnReader();
 
   // ColumnWriterOptions::key. A caller that uses the file beside the plain segment must compare it
   // with the segment's key, because a repair may have replaced the segment.
   [[nodiscard]] const Hash128& key() const { return header_.key; }
-  [[nodiscard]] const Head& head() const { return head_; }
+  [[nodiscard]] const Head& head() const { return metadata_->head; }
   // The size of the column file.
   [[nodiscard]] std::uint64_t stored_bytes() const { return header_.file_bytes(); }
-  // An estimate of the memory that this object holds now, for a cache of readers.
-  [[nodiscard]] std::size_t memory_bytes() const EXCLUDES(mutex_);
+  // An estimate of the memory that this object holds now.
+  [[nodiscard]] std::size_t memory_bytes() const { return metadata_->memory_bytes(); }
 
   // The results of these three must not outlive the reader.
-  [[nodiscard]] Result<const Dictionary*> dictionary() const EXCLUDES(mutex_);
+  [[nodiscard]] Result<const Dictionary*> dictionary() const;
   // There is one element for each of Head::runs.
-  [[nodiscard]] Result<std::span<const RunCounts>> counts() const EXCLUDES(mutex_);
+  [[nodiscard]] Result<std::span<const RunCounts>> counts() const;
   // `block` is an index into Head::blocks.
   [[nodiscard]] Result<std::unique_ptr<BlockReader>> open_block(std::size_t block) const;
 
@@ -75,11 +79,8 @@ class ColumnReader {
   const FileRegion first_metadata_;
   const FileRegion second_metadata_;
   const FileRegion body_;
-  Head head_;
-  // Held while one of these is loaded. Once set, they do not change.
-  mutable Mutex mutex_;
-  mutable std::optional<Dictionary> dictionary_ GUARDED_BY(mutex_);
-  mutable std::optional<std::vector<RunCounts>> counts_ GUARDED_BY(mutex_);
+  std::shared_ptr<FileMetadata> metadata_;
+  std::shared_ptr<MetadataCache> cache_;
 };
 
 }  // namespace lignum::columns

@@ -8,8 +8,6 @@
 #include <expected>
 #include <map>
 #include <optional>
-#include <span>
-#include <string_view>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -19,20 +17,12 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/columns/block_header.h"
 #include "storage/columns/block_writer.h"
-#include "storage/columns/bloom_filter.h"
-#include "storage/columns/dictionary.h"
-#include "storage/columns/dictionary_builder.h"
+#include "storage/columns/file_builder.h"
 #include "storage/columns/file_head.h"
 #include "storage/columns/frame_page.h"
 #include "storage/columns/part_codec.h"
 #include "storage/columns/plain_chunk.h"
-#include "storage/columns/run_counts.h"
-#include "storage/columns/value_splitter.h"
-#include "storage/format/checksums.h"
-#include "storage/format/record_batch.h"
-#include "storage/format/record_batch_reader.h"
 #include "storage/io/file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/segment_index.h"
@@ -49,10 +39,6 @@ bool is_all_zeros(Bytes bytes) {
   return text_of(kZeros).starts_with(text_of(bytes));
 }
 
-std::unexpected<Error> differs_when_read_back(std::string_view what) {
-  return fail(Errc::kInternal, fmt::format("column file: {} differs when it is read back", what));
-}
-
 // Reads the segment twice: in the order of the log for the frames, and by shard for the batches.
 class FileWriter {
  public:
@@ -61,10 +47,9 @@ class FileWriter {
       : segment_(segment),
         layout_(layout),
         options_(options),
-        metadata_(options.key),
-        body_(options.key),
-        plain_(body_),
-        dictionary_(options.dictionary) {}
+        builder_(options, FileContent::kSegment),
+        head_(builder_.head()),
+        plain_(builder_.body()) {}
 
   Result<std::vector<std::byte>> write();
 
@@ -91,21 +76,14 @@ class FileWriter {
   Result<void> write_remainder(std::uint64_t footer_position);
   Result<void> add_unless_zeros(FileRange range);
   Result<void> write_blocks();
-  Result<InputBatch> read_batch(FileRange range);
-  Result<void> finish_block(BlockWriter& block);
-  Result<PartLocation> write_metadata();
-  [[nodiscard]] std::vector<std::byte> assemble(const PartLocation& head) const;
+  Result<Entry> read_batch(FileRange range);
 
   const storage::File& segment_;
   const SegmentLayout& layout_;
   const ColumnWriterOptions& options_;
-  RegionWriter metadata_;
-  RegionWriter body_;
+  FileBuilder builder_;
+  Head& head_;
   PlainChunkWriter plain_;
-  DictionaryBuilder dictionary_;
-  BloomFilterWriter filter_;
-  Head head_;
-  std::vector<RunCounts> counts_;
 
   Payload scanned_;
   std::uint64_t scanned_position_ = 0;
@@ -114,13 +92,10 @@ class FileWriter {
   // False once an entry was out of order, so that index_ lacks it.
   bool index_complete_ = true;
   std::map<ShardKey, ShardFrames> shards_;
-  std::size_t decompressed_bytes_ = 0;
 };
 
 Result<std::vector<std::byte>> FileWriter::write() {
   TRY_ASSIGN(size, segment_.size());
-  head_.splitter_version = kSplitterVersion;
-  head_.keys_version = options_.extractor.version;
   head_.segment = layout_.segment;
   head_.segment_bytes = layout_.footer_position ? size : layout_.frames.end();
   if (head_.segment_bytes > kPlainSegmentBytesMax) {
@@ -134,8 +109,7 @@ Result<std::vector<std::byte>> FileWriter::write() {
   TRY_ASSIGN(plain_chunks, plain_.finish());
   head_.plain_chunks = std::move(plain_chunks);
   TRY(write_blocks());
-  TRY_ASSIGN(head, write_metadata());
-  return assemble(head);
+  return builder_.finish();
 }
 
 Result<Bytes> FileWriter::scan(FileRange range) {
@@ -207,8 +181,8 @@ bool FileWriter::assign_to_block(const EntryHeader& header, FileRange frame) {
 Result<void> FileWriter::write_frame_page() {
   const std::uint64_t begin = page_.front().range().position;
   const FileRange range{.position = begin, .bytes = page_.back().range().end() - begin};
-  TRY_ASSIGN(part, metadata_.append(encode_frame_page(page_)));
-  TRY_ASSIGN(bytes, metadata_.read(part));
+  TRY_ASSIGN(part, builder_.metadata().append(encode_frame_page(page_)));
+  TRY_ASSIGN(bytes, builder_.metadata().read(part));
   const auto decoded = decode_frame_page(bytes, layout_.segment, range);
   if (!decoded || *decoded != page_) return differs_when_read_back("a frame page");
   head_.frame_pages.push_back({.range = range, .part = part});
@@ -253,91 +227,24 @@ Result<void> FileWriter::add_unless_zeros(FileRange range) {
 // ---------------------------------------------------------------- blocks
 
 Result<void> FileWriter::write_blocks() {
-  std::optional<BlockWriter> block;
   for (const auto& [key, shard] : shards_) {
     for (const FileRange& frame : shard.frames) {
       TRY_ASSIGN(batch, read_batch(frame));
-      if (block && (block->bytes() + batch.bytes() > options_.block_bytes ||
-                    block->batches() == kBlockBatchesMax)) {
-        TRY(finish_block(*block));
-        block.reset();
-      }
-      if (!block) block.emplace(dictionary_, options_.extractor, body_);
-      block->add(std::move(batch));
+      TRY(builder_.add(builder_.open_batch(std::move(batch))));
     }
   }
-  return block ? finish_block(*block) : Result<void>();
+  return {};
 }
 
-Result<InputBatch> FileWriter::read_batch(FileRange range) {
+Result<Entry> FileWriter::read_batch(FileRange range) {
   TRY_ASSIGN(bytes, read_range(segment_, range));
   const auto frame = storage::decode_frame(bytes.bytes(), layout_.segment, range.position);
   if (!frame) return invalid_frame(range.position);
   const auto* const entry = std::get_if<EntryHeader>(&frame->body);
   if (entry == nullptr || frame->bytes != range.bytes) return invalid_frame(range.position);
-  InputBatch batch{.header = *entry,
-                   .payload = bytes.slice(frame->payload_at(), entry->payload_bytes),
-                   .reader = std::nullopt};
+  Entry batch{.header = *entry, .payload = bytes.slice(frame->payload_at(), entry->payload_bytes)};
   if (!storage::payload_intact(*entry, batch.payload.bytes())) return invalid_frame(range.position);
-  const Result<BatchHeader> header = parse_batch_header(batch.payload.bytes());
-  const bool compressed = header && (header->attributes & kBatchCodecMask) != 0;
-  if (compressed && decompressed_bytes_ >= options_.decompressed_bytes_max) return batch;
-  // Larger batches could exceed the limits of a block.
-  auto reader =
-      BatchReader::open(batch.payload.bytes(), {.decompressed_bytes_max = kBatchBytesMax});
-  if (compressed) decompressed_bytes_ += reader ? reader->remaining().size() : kBatchBytesMax;
-  if (reader) batch.reader = std::move(*reader);
   return batch;
-}
-
-Result<void> FileWriter::finish_block(BlockWriter& block) {
-  TRY(check_cancelled());
-  TRY_ASSIGN(written, block.finish());
-  for (Run& run : written.runs) run.block = static_cast<std::uint32_t>(head_.blocks.size());
-  head_.runs.insert(head_.runs.end(), written.runs.begin(), written.runs.end());
-  for (RunCounts& counts : written.counts) counts_.push_back(std::move(counts));
-  const bool has_keys = filter_.add_block(written.keys.keys) && options_.extractor.extract;
-  head_.blocks.push_back(
-      {.header = written.header, .has_keys = has_keys, .omitted_keys = written.keys.omitted});
-  return {};
-}
-
-// ---------------------------------------------------------------- the file
-
-Result<PartLocation> FileWriter::write_metadata() {
-  TRY_ASSIGN(counts, body_.append(encode_run_counts(counts_)));
-  head_.counts = counts;
-  head_.filter = filter_.write(body_);
-
-  TRY_ASSIGN(dictionary, metadata_.append(encode_dictionary(dictionary_.dictionary())));
-  head_.dictionary = dictionary;
-  TRY_ASSIGN(dictionary_bytes, metadata_.read(dictionary));
-  if (decode_dictionary(dictionary_bytes) != dictionary_.dictionary()) {
-    return differs_when_read_back("the dictionary");
-  }
-  TRY_ASSIGN(head, metadata_.append(encode_head(head_)));
-  TRY_ASSIGN(head_bytes, metadata_.read(head));
-  if (decode_head(head_bytes) != head_) return differs_when_read_back("the head");
-  return head;
-}
-
-std::vector<std::byte> FileWriter::assemble(const PartLocation& head) const {
-  const FileHeader header{.key = options_.key,
-                          .metadata_bytes = static_cast<std::uint32_t>(metadata_.size()),
-                          .body_bytes = body_.size(),
-                          .head = head,
-                          .metadata_crc = crc32c(metadata_.bytes()),
-                          .body_crc = crc32c(body_.bytes())};
-  std::vector<std::byte> file(header.file_bytes());
-  const auto put = [&file](std::uint64_t position, Bytes bytes) {
-    std::ranges::copy(bytes, std::span(file).subspan(position).begin());
-  };
-  put(0, encode_file_header(header));
-  put(header.first_metadata().position, metadata_.bytes());
-  put(header.body().position, body_.bytes());
-  put(header.second_metadata().position, metadata_.bytes());
-  put(header.second_metadata().end(), encode_file_header(header));
-  return file;
 }
 
 }  // namespace
@@ -345,7 +252,6 @@ std::vector<std::byte> FileWriter::assemble(const PartLocation& head) const {
 Result<std::vector<std::byte>> write_column_file(const storage::File& segment,
                                                  const SegmentLayout& layout,
                                                  const ColumnWriterOptions& options) {
-  CHECK(options.block_bytes <= kBlockBytesMax);
   return FileWriter(segment, layout, options).write();
 }
 

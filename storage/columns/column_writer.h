@@ -12,8 +12,8 @@
 
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "storage/columns/bloom_filter.h"
 #include "storage/columns/dictionary_builder.h"
+#include "storage/columns/key_extractor.h"
 #include "storage/columns/part_codec.h"
 #include "storage/io/file.h"
 
@@ -41,6 +41,9 @@ struct ColumnWriterOptions {
   KeyExtractor extractor = {};
   // The uncompressed size of the batches in a block. A larger batch is a block by itself.
   std::size_t block_bytes = std::size_t{2} << 20;
+  // A block of at least this size ends with its shard, so that a search of one shard decodes little
+  // of the others.
+  std::size_t shared_block_bytes = std::size_t{32} << 10;
   // Limit for the decompressed size of all compressed batches. Further ones are not searchable.
   std::size_t decompressed_bytes_max = std::size_t{512} << 20;
   DictionaryLimits dictionary = {};

@@ -42,6 +42,8 @@ class DictionaryBuilder {
   explicit DictionaryBuilder(const DictionaryLimits& limits);
 
   [[nodiscard]] const Dictionary& dictionary() const { return dictionary_; }
+  // As Dictionary::memory_bytes(), in constant time.
+  [[nodiscard]] std::size_t memory_bytes() const { return shapes_bytes_ + templates_bytes_; }
 
   // Returns the shape of the record, and appends a value to `values` for each slot that has a
   // column. The values point into the record. Returns nothing if the shape is new and there is no

@@ -5,9 +5,9 @@
 //     | header | metadata | zeros | body | metadata | header |
 //
 // The header has a fixed size and locates the rest. The metadata region is stored twice, and holds
-// the head, the dictionary and the frame pages. The head lists all other parts. Its directory
-// consists of runs: a run is a sequence of batches of one shard in one block, without a gap in
-// their offsets.
+// the head, the dictionary and the frame pages. A search index ends after the body. The head lists
+// all other parts. Its directory consists of runs: a run is a sequence of batches of one shard in
+// one block, without a gap in their offsets.
 
 #include <array>
 #include <cstddef>

@@ -4,6 +4,7 @@
 #include <zstd.h>
 
 #include <array>
+#include <bit>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
@@ -134,7 +135,10 @@ std::uint32_t PartSource::checksum(std::uint64_t position, Bytes stored) const {
   std::array<std::byte, 16> identity{};
   store_le<std::uint64_t>(identity, 0, key_.low);
   store_le<std::uint64_t>(identity, 8, position);
-  return crc32c(stored, crc32c(identity));
+  // Masked as in LevelDB. The CRC of a region whose parts end with their plain CRCs would not
+  // depend on their content.
+  constexpr std::uint32_t kMaskDelta = 0xA282EAD8;
+  return std::rotr(crc32c(stored, crc32c(identity)), 15) + kMaskDelta;
 }
 
 Result<std::vector<std::byte>> PartSource::read(const PartLocation& part) const {

@@ -10,6 +10,7 @@
 #include <limits>
 #include <span>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
@@ -146,6 +147,9 @@ class RegionWriter final : public PartSource {
   PartLocation append_uncompressed(Bytes part);
   // Removes the parts that were added since size() returned `bytes`.
   void truncate(std::uint64_t bytes) { bytes_.resize(bytes); }
+  void reserve(std::size_t bytes) { bytes_.reserve(bytes); }
+  // Returns the region, and leaves it empty.
+  [[nodiscard]] std::vector<std::byte> take() { return std::exchange(bytes_, {}); }
 
   [[nodiscard]] Bytes bytes() const { return bytes_; }
   [[nodiscard]] std::uint64_t size() const override { return bytes_.size(); }

@@ -6,9 +6,11 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
@@ -28,9 +30,12 @@ class DecodeBudget {
  public:
   explicit DecodeBudget(std::size_t bytes_max) : bytes_max_(bytes_max) {}
 
+  // From now on, `allows` is called with the new total before it grows, and may refuse it.
+  void set_check(std::function<bool(std::size_t total)> allows) { allows_ = std::move(allows); }
+
   // Call it before an allocation. Returns false, and counts nothing, if it would exceed the limit.
   [[nodiscard]] bool reserve(std::uint64_t bytes) {
-    if (bytes > bytes_max_ - used_) return false;
+    if ((allows_ && !allows_(used_ + bytes)) || bytes > bytes_max_ - used_) return false;
     used_ += bytes;
     return true;
   }
@@ -39,6 +44,7 @@ class DecodeBudget {
  private:
   const std::size_t bytes_max_;
   std::size_t used_ = 0;
+  std::function<bool(std::size_t total)> allows_;
 };
 
 // A decoded list. Its entries are the stored texts: one for each variable, or one for each distinct

@@ -20,6 +20,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/columns/index_writer.h"
 #include "storage/io/file.h"
 #include "storage/log/compressed_segment_file.h"
 #include "storage/log/log.h"
@@ -28,7 +29,6 @@
 #include "storage/log/segment.h"
 #include "storage/log/segment_index.h"
 #include "storage/log/segment_preallocator.h"
-#include "storage/search/search_index_writer.h"
 
 namespace lignum::storage {
 
@@ -44,6 +44,21 @@ std::vector<Location> locations_of(std::span<const IndexEntry> entries) {
     all.push_back({.position = entry.position, .bytes = entry.bytes});
   }
   return all;
+}
+
+// Returns the batches that begin in [begin, end) of the segment, for each shard that has some.
+using ShardLocations = std::vector<std::vector<Location>>;
+ShardLocations batches_by_shard(const SegmentIndex& index, std::uint64_t begin, std::uint64_t end) {
+  ShardLocations shards;
+  for (const auto& [shard, batches] : index.shards()) {
+    std::vector<Location> found;
+    for (auto at = std::ranges::lower_bound(batches, begin, {}, &ShardEntry::position);
+         at != batches.end() && at->position < end; ++at) {
+      found.push_back({.position = at->position, .bytes = at->bytes});
+    }
+    if (!found.empty()) shards.push_back(std::move(found));
+  }
+  return shards;
 }
 
 // A job for one segment. It has its own Segment and file, so it shares no lock with the reactor
@@ -67,25 +82,29 @@ class SegmentJob : public IdleJob {
 
   // Reads the entries, and verifies every checksum.
   Result<void> read(const File& file, std::span<const Location> rest,
-                    const std::function<void(const Entry&)>& visit) const {
+                    const std::function<Result<void>(const Entry&)>& visit) const {
     while (!rest.empty()) {
       TRY(check_cancelled());
       Segment::Reading reading = segment_->read(file, rest, kStepBytes);
       if (reading.error) return std::unexpected(std::move(*reading.error));
-      for (const Entry& entry : reading.entries) visit(entry);
+      for (const Entry& entry : reading.entries) TRY(visit(entry));
       rest = rest.subspan(reading.entries.size());
     }
     return {};
   }
 
-  Result<std::vector<std::byte>> build_search_index(std::span<const Location> entries,
+  Result<std::vector<std::byte>> build_search_index(const ShardLocations& shards,
                                                     const Hash128& key) const {
     TRY_ASSIGN(file, segment_->open());
-    SearchIndexWriter writer(options_.search_index_memory_bytes);
-    TRY(read(*file, entries, [&](const Entry& entry) {
-      if (entry.header.kind == EntryKind::kBatch) writer.add(entry, options_.describe);
-    }));
-    return writer.encode(key);
+    columns::IndexWriter writer({.key = key,
+                                 .extractor = options_.search_keys,
+                                 .check_cancelled = [this] { return check_cancelled(); },
+                                 .memory_bytes_max = options_.search_index_memory_bytes});
+    for (const std::vector<Location>& batches : shards) {
+      if (writer.full()) break;
+      TRY(read(*file, batches, [&writer](const Entry& batch) { return writer.add(batch); }));
+    }
+    return writer.finish();
   }
 
   // Creates the temporary file of about `bytes` that publish() will rename, and calls `fill` to
@@ -128,7 +147,8 @@ class SearchIndexJob final : public SegmentJob {
   Result<void> run() override {
     TRY(check_cancelled());
     TRY_ASSIGN(index, segment_->load_index());
-    TRY_ASSIGN(search_index, build_search_index(locations_of(index->entries()), key_));
+    TRY_ASSIGN(search_index, build_search_index(
+                                 batches_by_shard(*index, 0, segment_->record().frames_end), key_));
     bytes_ = search_index.size();
     return write_unfinished(bytes_, [&](File& file) { return file.write_at(0, search_index); });
   }
@@ -145,13 +165,14 @@ class SearchIndexJob final : public SegmentJob {
 // Builds an in-memory search index for a range of the active segment.
 class InMemoryIndexJob final : public SegmentJob {
  public:
-  InMemoryIndexJob(const LogFiles& files, const Segment& segment,
-                   std::span<const IndexEntry> entries)
-      : SegmentJob(files, segment), entries_(locations_of(entries)), last_(entries.back().index) {}
+  InMemoryIndexJob(const LogFiles& files, const Segment& segment, ShardLocations shards, Index last)
+      : SegmentJob(files, segment), shards_(std::move(shards)), last_(last) {}
 
   Result<void> run() override {
     TRY(check_cancelled());
-    TRY_ASSIGN(search_index, build_search_index(entries_, kInMemoryIndexKey));
+    // The key only has to tell the index from others in the cache of metadata.
+    const Hash128 key{.low = segment_->owner().group.value(), .high = last_.value()};
+    TRY_ASSIGN(search_index, build_search_index(shards_, key));
     search_index.shrink_to_fit();
     search_index_ = Payload(std::move(search_index));
     return {};
@@ -163,7 +184,7 @@ class InMemoryIndexJob final : public SegmentJob {
   }
 
  private:
-  const std::vector<Location> entries_;
+  const ShardLocations shards_;
   const Index last_;
   Payload search_index_;
 };
@@ -186,7 +207,8 @@ class CompressJob final : public SegmentJob {
     TRY_ASSIGN(index, segment_->load_index());
     // A corrupt segment is not compressed, because one more bad byte would then cost an entire
     // chunk.
-    TRY(read(*plain, locations_of(index->entries()), [](const Entry& /*entry*/) {}));
+    TRY(read(*plain, locations_of(index->entries()),
+             [](const Entry& /*entry*/) { return Result<void>(); }));
     TRY(write_unfinished(estimate, [&](File& file) -> Result<void> {
       TRY(CompressedSegmentFile::compress_segment(*plain, *index, file,
                                                   [this] { return check_cancelled(); }));
@@ -248,8 +270,8 @@ bool is_settled(const Segment& segment, Index applied) {
 }  // namespace
 
 bool IdleJobs::wants_search_index(const Segment& segment) const {
-  return files_.options.describe && segment.record().sealed && !segment.extras().job_failed &&
-         !segment.shards().empty() && !segment.has_search_index();
+  return files_.options.search_keys.extract && segment.record().sealed &&
+         !segment.extras().job_failed && !segment.shards().empty() && !segment.has_search_index();
 }
 
 bool IdleJobs::wants_compression(const Segment& segment) const {
@@ -275,11 +297,11 @@ std::unique_ptr<IdleJob> IdleJobs::take_idle(Index applied) {
 
 std::unique_ptr<IdleJob> IdleJobs::take_in_memory_index_job(Index applied) {
   const Segment& active = *contents_.active();
-  if (!files_.options.describe || active.extras().job_failed) return nullptr;
-  // Bound the memory used. A typical segment's in-memory indexes take 1/40 of the default limit.
+  if (!files_.options.search_keys.extract || active.extras().job_failed) return nullptr;
+  // Bound the memory used. The default limit is about what the indexes of a full segment take.
   std::size_t held = 0;
   for (const Payload& search_index : active.extras().in_memory_indexes) held += search_index.size();
-  if (held >= files_.options.search_index_memory_bytes / 8) return nullptr;
+  if (held >= files_.options.search_index_memory_bytes / 6) return nullptr;
   const std::vector<IndexEntry>& all = contents_.active_index.entries();
   const auto from = std::ranges::upper_bound(all, active.extras().in_memory_indexed_until, {},
                                              &IndexEntry::index);
@@ -296,7 +318,9 @@ std::unique_ptr<IdleJob> IdleJobs::take_in_memory_index_job(Index applied) {
   const bool pauses = end == seen && active.extras().in_memory_indexes.size() < kInMemoryIndexesFew;
   const std::size_t least = files_.options.in_memory_index_bytes / (pauses ? 16 : 1);
   if (fills_fast || end - from->position < least) return nullptr;
-  return std::make_unique<InMemoryIndexJob>(files_, active, std::span(from, to));
+  return std::make_unique<InMemoryIndexJob>(
+      files_, active, batches_by_shard(contents_.active_index, from->position, end),
+      std::prev(to)->index);
 }
 
 Result<void> IdleJobs::complete_idle(IdleJob& job, const Result<void>& outcome) {

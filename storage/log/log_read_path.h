@@ -21,6 +21,10 @@
 #include "storage/log/segment.h"
 #include "storage/log/segment_index.h"
 
+namespace lignum::columns {
+class MetadataCache;
+}
+
 namespace lignum::storage {
 
 // The newest batches of a log in memory, so that readers at the tail cause no disk reads. Payloads
@@ -69,9 +73,11 @@ struct LogContents {
   // Reads the batches of one shard by offset.
   [[nodiscard]] std::unique_ptr<ReadPlan> read_shard(ShardKey shard,
                                                      const ShardReadOptions& options) const;
-  // Like read_shard(), but returns only the batches that `collector` selects. In log_search.cc.
+  // Like read_shard(), but returns only the batches that `collector` selects. `metadata` may be
+  // null. In log_search.cc.
   [[nodiscard]] SearchPlan search_shard(ShardKey shard, const ShardReadOptions& options,
-                                        std::shared_ptr<BatchCollector> collector) const;
+                                        std::shared_ptr<BatchCollector> collector,
+                                        std::shared_ptr<columns::MetadataCache> metadata) const;
   // Lookups by append time, the time at which the leader accepted an entry: the shard's first
   // offset at or after `time`, the time of an offset, and the first batch after `time`.
   [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, WallTime time) const;

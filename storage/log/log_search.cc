@@ -4,6 +4,8 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <expected>
+#include <iterator>
 #include <memory>
 #include <optional>
 #include <span>
@@ -12,9 +14,12 @@
 
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
-#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/columns/column_reader.h"
+#include "storage/columns/file_head.h"
+#include "storage/columns/metadata_cache.h"
+#include "storage/columns/read_only_file.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
 #include "storage/io/file.h"
@@ -23,7 +28,6 @@
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_index.h"
-#include "storage/search/search_index.h"
 
 namespace lignum::storage {
 
@@ -35,6 +39,10 @@ constexpr std::size_t kBatchedReadBytes = std::size_t{1} << 20;
 constexpr std::size_t kPassedBatchBytes = 128;
 // The cost charged for opening a search index.
 constexpr std::size_t kOpenedSearchIndexBytes = std::size_t{8} << 10;
+// A block is decoded only for a run that has at least this fraction of its records. The batches of
+// the active segment are cheaper to read, because they are neither compressed nor behind a footer.
+constexpr std::uint64_t kSealedRunDivisor = 16;
+constexpr std::uint64_t kActiveRunDivisor = 4;
 // Limits on what the reactor thread copies into one plan.
 constexpr std::size_t kPlannedSegmentsMax = 1024;
 constexpr std::size_t kPlannedBatchesMax = 32'768;
@@ -60,6 +68,15 @@ SearchedSegment searched_of(const SegmentPtr& segment) {
   return searched;
 }
 
+std::uint64_t records_in_block(const columns::Head& head, std::uint32_t block) {
+  std::uint64_t records = 0;
+  for (const columns::Run& run :
+       std::ranges::equal_range(head.runs, block, {}, &columns::Run::block)) {
+    records += run.end - run.first;
+  }
+  return records;
+}
+
 // One search. Methods that return a bool return false if the search must stop.
 class ShardSearch {
  public:
@@ -77,7 +94,8 @@ class ShardSearch {
     return true;
   }
 
-  bool add(const SearchedSegment& searched, FooterCache& footers, ShardKey shard) {
+  bool add(const SearchedSegment& searched, FooterCache& footers,
+           const std::shared_ptr<columns::MetadataCache>& metadata, ShardKey shard) {
     searched_ = &searched;
     footers_ = &footers;
     shard_ = shard;
@@ -85,14 +103,21 @@ class ShardSearch {
     file_.reset();
     if (searched.search_index) {
       auto file = searched.segment->open_search_index();
-      if (file && !use(SearchIndex(std::move(*file), *searched.search_index, shard))) return false;
-      if (!file && !is_shortage(file.error())) searched.segment->lose_search_index();
+      const auto reader = file ? columns::ColumnReader::open(std::move(*file), metadata)
+                               : std::unexpected(std::move(file).error());
+      if (reader && (*reader)->key() == *searched.search_index) {
+        if (!use(*reader)) return false;
+      } else if (reader || !is_shortage(reader.error())) {
+        searched.segment->lose_search_index();
+      }
     }
     for (const Payload& in_memory : searched.in_memory_indexes) {
-      if (!use(SearchIndex(in_memory, kInMemoryIndexKey, shard))) return false;
+      const auto reader =
+          columns::ColumnReader::open(std::make_unique<columns::MemoryFile>(in_memory), metadata);
+      if (reader && !use(*reader)) return false;
     }
     const Offset end = searched.batches ? options_.below : searched.segment->shards().at(shard).end;
-    return walk(end, nullptr);
+    return walk(end);
   }
 
  private:
@@ -103,50 +128,58 @@ class ShardSearch {
     return !result_.last || (work_ < most && few && !collector_.full());
   }
 
-  bool use(SearchIndex search_index) {
-    const std::optional<SearchIndexSummary>& summary = search_index.summary();
-    bool continues = true;
-    if (summary && summary->first <= next_ && next_ < summary->end) {
-      const bool matters = collector_.begin(search_index);
-      if (!summary->whole || summary->end > options_.below ||
-          (matters && !count_immediately(search_index, *summary))) {
-        continues = walk(summary->end, &search_index);
-      } else {
-        next_ = summary->end;
-        result_.last = {.end = next_, .append_time = summary->last_append};
-      }
-      collector_.end();
+  bool use(const std::shared_ptr<const columns::ColumnReader>& search_index) {
+    const std::span<const columns::Run> runs = search_index->head().runs_of(shard_, next_);
+    if (runs.empty()) return true;
+    if (!collector_.begin(search_index)) {
+      searched_->segment->lose_search_index();
+      return true;
     }
-    if (search_index.corrupt()) searched_->segment->lose_search_index();
-    work_ += kOpenedSearchIndexBytes + search_index.work();
+    const bool continues = std::ranges::all_of(
+        runs, [&](const columns::Run& run) { return search_run(search_index->head(), run); });
+    if (!collector_.end()) searched_->segment->lose_search_index();
+    work_ += kOpenedSearchIndexBytes;
     return continues && has_capacity();
   }
 
-  // With small batches or many shards, the footer is far larger than the columns of one shard. It
-  // is not needed if the collector can count all batches as one from the search index. Returns
-  // false if nothing was done.
-  bool count_immediately(SearchIndex& search_index, const SearchIndexSummary& summary) {
-    constexpr std::uint64_t kFooterBytesPerRecord = 16;
-    const Segment& segment = *searched_->segment;
-    const std::uint64_t records = summary.end - summary.first;
-    if (!searched_->search_index || next_ != summary.first ||
-        segment.record().footer_bytes < kFooterBytesPerRecord * records ||
-        search_index.batches().empty()) {
+  bool search_run(const columns::Head& head, const columns::Run& run) {
+    // The search index may lack the batches before the run.
+    if (!walk(run.first) || next_ >= options_.below) return false;
+    if (!run.searchable) return walk(run.end);
+    const std::optional<SearchResult::Last> last = last_of(run);
+    if (!last) return false;
+    BatchCollector::Selection selection{.offsets = std::vector<Offset>()};
+    if ((run.levels & options_.level_mask) != 0) {
+      const std::uint64_t divisor = searched_->batches ? kActiveRunDivisor : kSealedRunDivisor;
+      selection = collector_.select(
+          {.run = run,
+           .from = next_,
+           .below = last->end,
+           .may_open_block = (run.end - run.first) * divisor >= records_in_block(head, run.block)});
+    }
+    if (selection.offsets && selection.offsets->empty()) {
+      // This needs no footer, which with small batches is far larger than the columns of one shard.
+      next_ = last->end;
+      result_.last = last;
+    } else if (!walk(last->end, selection.offsets)) {
       return false;
     }
-    const SearchIndexBatch all{.base = summary.first,
-                               .count = static_cast<std::uint32_t>(records),
-                               .block = search_index.blocks(),
-                               .earliest = summary.earliest,
-                               .latest = summary.latest};
-    // The collector may select only a range of append times.
-    for (const WallTime time : {segment.shards().at(shard_).first_time, summary.last_append}) {
-      const ShardEntry batch{
-          .base = all.base, .count = all.count, .level_mask = summary.levels, .append_time = time};
-      if (collector_.need(batch, all) != BatchCollector::Need::kIndexOnly) return false;
-    }
-    collector_.collect_from_index();
-    return true;
+    // Charged afterwards, so that it does not end the search at the first match of the run.
+    work_ += kPassedBatchBytes + selection.bytes;
+    return next_ >= run.end && has_capacity();
+  }
+
+  // Returns the last batch of the run that begins below the limit of the search, or nothing if that
+  // batch is not known.
+  [[nodiscard]] std::optional<SearchResult::Last> last_of(const columns::Run& run) {
+    if (run.end <= options_.below) return {{.end = run.end, .append_time = run.last_append}};
+    const std::span<const ShardEntry> all = batches();
+    const auto after = std::ranges::lower_bound(all, options_.below, {}, &ShardEntry::base);
+    if (after == all.begin()) return std::nullopt;
+    const ShardEntry& batch = *std::prev(after);
+    const Offset end = batch.base + batch.count;
+    if (end <= next_ || end > run.end) return std::nullopt;
+    return {{.end = end, .append_time = batch.append_time}};
   }
 
   // Empty if the footer cannot be read.
@@ -162,40 +195,33 @@ class ShardSearch {
     return *found;
   }
 
-  // Goes through the batches from next_ to `end`.
-  bool walk(Offset end, SearchIndex* search_index) {
+  // Goes through the batches from next_ to `end`. Reads those that have one of `offsets`, or all.
+  bool walk(Offset end, const std::optional<std::vector<Offset>>& offsets = std::nullopt) {
     end = std::min(end, options_.below);
     if (next_ >= end) return true;
     const std::span<const ShardEntry> all = batches();
-    const auto described =
-        search_index == nullptr ? std::span<const SearchIndexBatch>() : search_index->batches();
     auto at = std::ranges::partition_point(
         all, [this](const ShardEntry& batch) { return batch.base + batch.count <= next_; });
-    auto seen = described.begin();
+    const auto is_selected = [&offsets](const ShardEntry& batch) {
+      if (!offsets) return true;
+      const auto found = std::ranges::lower_bound(*offsets, batch.base);
+      return found != offsets->end() && *found < batch.base + batch.count;
+    };
     for (; at != all.end() && next_ < end && at->base <= next_; ++at) {
-      while (seen != described.end() && seen->base < at->base) ++seen;
-      const bool known =
-          seen != described.end() && seen->base == at->base && seen->count == at->count;
-      BatchCollector::Need need = BatchCollector::Need::kNothing;
-      if ((at->level_mask & options_.level_mask) != 0) {
-        need = known ? collector_.need(*at, *seen) : BatchCollector::Need::kRecords;
-      }
-      if (!serve(*at, need)) return false;
+      next_ = at->base + at->count;
+      const bool wanted = (at->level_mask & options_.level_mask) != 0 && is_selected(*at);
+      if (!(wanted ? gather(*at) : skip(*at))) return false;
     }
     return read_gathered() && next_ >= end;
   }
 
-  bool serve(const ShardEntry& batch, BatchCollector::Need need) {
-    next_ = batch.base + batch.count;
-    if (need == BatchCollector::Need::kRecords) {
-      gathered_.push_back({.position = batch.position, .bytes = batch.bytes});
-      gathered_bytes_ += batch.bytes;
-      return gathered_bytes_ < std::min(kBatchedReadBytes, options_.bytes_max) || read_gathered();
-    }
-    if (need == BatchCollector::Need::kIndexOnly) {
-      if (!read_gathered()) return false;
-      collector_.collect_from_index();
-    }
+  bool gather(const ShardEntry& batch) {
+    gathered_.push_back({.position = batch.position, .bytes = batch.bytes});
+    gathered_bytes_ += batch.bytes;
+    return gathered_bytes_ < std::min(kBatchedReadBytes, options_.bytes_max) || read_gathered();
+  }
+
+  bool skip(const ShardEntry& batch) {
     work_ += kPassedBatchBytes;
     (gathered_.empty() ? result_.last : after_gathered_) = {.end = next_,
                                                             .append_time = batch.append_time};
@@ -262,7 +288,8 @@ Hash128 search_index_key(const Segment& segment) {
 }
 
 SearchPlan LogContents::search_shard(ShardKey shard, const ShardReadOptions& options,
-                                     std::shared_ptr<BatchCollector> collector) const {
+                                     std::shared_ptr<BatchCollector> collector,
+                                     std::shared_ptr<columns::MetadataCache> metadata) const {
   ShardReadOptions all_levels = options;
   all_levels.level_mask = kLevelMaskAll;
   auto cached = cache.read(shard, all_levels);
@@ -291,11 +318,11 @@ SearchPlan LogContents::search_shard(ShardKey shard, const ShardReadOptions& opt
     searched.push_back(searched_of(active()));
     searched.back().batches.emplace(from, from + count);
   }
-  return [searched = std::move(searched), footers = footers, shard, options,
-          collector = std::move(collector)] {
+  return [searched = std::move(searched), footers = footers, metadata = std::move(metadata), shard,
+          options, collector = std::move(collector)] {
     ShardSearch search(options, *collector);
     for (const SearchedSegment& segment : searched) {
-      if (!search.add(segment, *footers, shard)) break;
+      if (!search.add(segment, *footers, metadata, shard)) break;
     }
     return search.take();
   };

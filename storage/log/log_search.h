@@ -2,51 +2,62 @@
 
 // Searches in the log: shard reads that filter out unwanted batches, if possible without reading
 // them. A shard is one ordered part of a stream, like a Kafka partition; each of its log entries
-// holds one batch of records. A search index (storage/search) summarizes a range of batches, so
-// that a search can rule them out unread. server/search implements BatchCollector for queries and
-// counts.
+// holds one batch of records. A search index (storage/columns) has the records of a range of
+// batches as columns, and lists them in runs of consecutive batches of one shard. server/search
+// implements BatchCollector for queries and counts.
 //
 // A search never fails. It stops before the first missing or unreadable batch. If it makes no
 // progress, the caller falls back to Log::read_shard, which reports the error.
 
 #include <cstddef>
-#include <cstdint>
+#include <memory>
+#include <optional>
 #include <vector>
 
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/log/log.h"
 #include "storage/log/segment.h"
-#include "storage/log/segment_index.h"
-#include "storage/search/search_index.h"
+
+namespace lignum::columns {
+class ColumnReader;
+struct Run;
+}  // namespace lignum::columns
 
 namespace lignum::storage {
 
 // Decides what a search does with each batch. Serves one read; used by one thread at a time.
 //
-// Every batch up to SearchResult::last is either skipped as Need::kNothing, or passed to exactly
-// one of collect_from_index() and collect(). No later batch is passed, so a collector can count
-// records exactly.
+// Every batch up to SearchResult::last is skipped for its levels, settled by select(), or passed to
+// collect(). No later batch is settled or passed, so a collector can count records exactly.
 class BatchCollector {
  public:
   virtual ~BatchCollector() = default;
 
-  // Announces that `search_index`, which has a summary, covers the next batches. Returns false if
-  // none of the batches that it covers is needed.
-  virtual bool begin(SearchIndex& search_index) = 0;
-  // Called before the search index is destroyed.
-  virtual void end() = 0;
+  // Announces the search index of the next runs. Returns false if it is outdated; it is then not
+  // used, and is rebuilt.
+  [[nodiscard]] virtual bool begin(std::shared_ptr<const columns::ColumnReader> search_index) = 0;
+  // Called after a successful begin(). Releases the search index, and returns false if it was found
+  // to be corrupt.
+  [[nodiscard]] virtual bool end() = 0;
 
-  enum class Need : std::uint8_t {
-    kNothing,
-    kIndexOnly,  // the search index is sufficient
-    kRecords,    // the batch must be read
+  // The records [from, below) of a searchable run.
+  struct RunRange {
+    const columns::Run& run;
+    Offset from;
+    Offset below;
+    // False if the run is such a small share of its block that reading its batches costs less than
+    // decoding the block.
+    bool may_open_block = true;
   };
-  // Decides how much of a batch is needed, without affecting the results. `batch` and `described`
-  // are its entries in the segment's index and in the search index.
-  [[nodiscard]] virtual Need need(const ShardEntry& batch, const SearchIndexBatch& described) = 0;
-  // Processes the batch of the last need(), which returned kIndexOnly, from the search index alone.
-  virtual void collect_from_index() {}
+  struct Selection {
+    // The batches that have these ascending offsets must be read; all batches if this is not set.
+    // The others are settled. A collector that counts may do so only if the list is empty.
+    std::optional<std::vector<Offset>> offsets = std::nullopt;
+    // Number of bytes decoded.
+    std::size_t bytes = 0;
+  };
+  [[nodiscard]] virtual Selection select(const RunRange& range) = 0;
 
   struct Verdict {
     // True if the search should return the batch.
@@ -67,8 +78,6 @@ inline constexpr std::size_t kSearchBytesMax = std::size_t{32} << 20;
 // Maximum number of batches that a search returns.
 inline constexpr std::size_t kSearchBatchesMax = 4096;
 
-// A key ties a search index to the entries that it describes. In-memory indexes all use this one.
-inline constexpr Hash128 kInMemoryIndexKey{};
 // Returns the key of a sealed segment's search index, which changes if any of its entries does.
 [[nodiscard]] Hash128 search_index_key(const Segment& segment);
 

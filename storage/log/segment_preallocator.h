@@ -18,12 +18,16 @@
 
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/columns/key_extractor.h"
 #include "storage/io/file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/log.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
-#include "storage/search/search_index_writer.h"
+
+namespace lignum::columns {
+class MetadataCache;
+}
 
 namespace lignum::storage {
 
@@ -47,6 +51,9 @@ inline constexpr std::size_t kTailCacheBytes = std::size_t{8} << 20;
 // Another in-memory search index is built once this many bytes of the active segment are unindexed.
 inline constexpr std::size_t kInMemoryIndexBytes = std::size_t{1} << 20;
 
+// Enough for the search index of a segment that compresses to a third.
+inline constexpr std::size_t kSearchIndexMemoryBytes = std::size_t{48} << 20;
+
 struct SegmentedLogOptions {
   GroupId group;
   // IDs that distinguish the group, and the data directory, from earlier ones with the same number.
@@ -63,12 +70,14 @@ struct SegmentedLogOptions {
   std::size_t reserve_from_bytes = kReserveFromBytes;
   // A segment is preallocated only if this much disk space would remain free.
   std::uint64_t free_bytes_min = std::uint64_t{16} << 20;
-  // Extracts the searchable content of a batch, on a background thread (idle_jobs.h). If unset, no
-  // search indexes are built.
-  DescribeBatch describe{};
+  // Extracts the keys of records for search indexes, on a background thread (idle_jobs.h). If it is
+  // empty, no search indexes are built.
+  columns::KeyExtractor search_keys{};
+  // Shared by the logs of a node. If it is null, each search decodes the metadata of its indexes.
+  std::shared_ptr<columns::MetadataCache> search_cache{};
   std::size_t in_memory_index_bytes = kInMemoryIndexBytes;
   // The memory limit for writing one search index.
-  std::size_t search_index_memory_bytes = SearchIndexWriter::kMemoryBytes;
+  std::size_t search_index_memory_bytes = kSearchIndexMemoryBytes;
   // Called by IdleJob::publish() before a compressed segment replaces its original; an error
   // prevents the replacement. The server raises its data format version here. If unset, no segments
   // are compressed.

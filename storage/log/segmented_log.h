@@ -179,7 +179,8 @@ class SegmentedLog final : public Log {
   }
   [[nodiscard]] SearchPlan search_shard(ShardKey shard, const ShardReadOptions& options,
                                         std::shared_ptr<BatchCollector> collector) override {
-    return contents_.search_shard(shard, options, std::move(collector));
+    return contents_.search_shard(shard, options, std::move(collector),
+                                  files_.options.search_cache);
   }
   [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, WallTime time) const override {
     return contents_.find_time(shard, time);

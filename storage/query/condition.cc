@@ -22,7 +22,6 @@
 #include "raft/base/error.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/phrase.h"
-#include "storage/query/tokenizer.h"
 #include "storage/query/unicode.h"
 
 namespace lignum::query {
@@ -130,7 +129,6 @@ bool matches_glob(std::span<const std::string> parts, std::string_view value) {
 Condition Condition::equals(std::string_view text) {
   Condition condition;
   Glob parts = split_at_stars(text);
-  condition.needles_ = needles_of(parts);
   // The same literal must occur in an InlinePair with this value, which is normalized.
   if (normalized(text, Case::kExact) == text) condition.literal_ = longest_literal(text);
   if (parts.size() > 1) {
@@ -149,7 +147,6 @@ Condition Condition::within(NumberRange range) {
 
 Condition Condition::contains(Phrase phrase) {
   Condition condition;
-  condition.needles_ = phrase.needles();
   condition.literal_ = phrase.literal();
   condition.what_ = std::move(phrase);
   return condition;
@@ -173,7 +170,6 @@ Result<Condition> Condition::pattern(std::string_view pattern) {
 
 Condition Condition::contains(InlinePair pair) {
   Condition condition;
-  condition.needles_ = pair.needles();
   condition.literal_ = pair.literal();
   condition.what_ = std::move(pair);
   return condition;

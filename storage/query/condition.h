@@ -16,7 +16,6 @@
 
 #include "raft/base/error.h"
 #include "storage/query/phrase.h"
-#include "storage/query/tokenizer.h"
 #include "storage/query/unicode.h"
 
 namespace re2 {
@@ -85,9 +84,6 @@ class Condition {
   // A quick filter for a text that contains several values, such as a whole log line. If it returns
   // false, no value in `text` meets the condition. True is inconclusive.
   [[nodiscard]] bool may_hold_in(std::string_view text) const;
-  // Hashes of tokens (word fragments, tokenizer.h) that every matching value contains. A search
-  // looks them up in the search index to skip records. May be empty.
-  [[nodiscard]] const std::vector<TokenHash>& needles() const { return needles_; }
   // A lowercase substring of every matching value, unless the value has a backslash or characters
   // that Unicode normalization changes (may_hide_literals() in unicode.h). Used to reject records
   // without decoding them. Empty if none is known.
@@ -125,7 +121,6 @@ class Condition {
   // Matches every text that has a value for which the condition holds. May be null.
   Pattern around_;
   std::string literal_;
-  std::vector<TokenHash> needles_;
 };
 
 // A node in the tree of a query. parse() builds the tree, and matches() evaluates it for a record.

@@ -20,7 +20,7 @@ inline constexpr std::size_t kJsonDepthMax = 32;
 
 // Returns `text` with the escapes after its first '"' decoded, or nothing if no backslash follows
 // a quote. The result contains the value of every JSON string and quoted logfmt value in `text`.
-// The search index stores its words, so a change requires a new storage::search_index_version().
+// The search index stores its words, so a change requires a new version of its keys.
 [[nodiscard]] std::optional<std::string> with_strings_unescaped(std::string_view text);
 
 // False if no number in `json` has more digits than a double holds. False positives are possible.

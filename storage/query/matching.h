@@ -45,7 +45,7 @@ void each_value(const ReadRecord& record, const ValueVisitor& visit);
 // Calls `visit` for every string, number, boolean and null in the JSON object `text`, with the name
 // and the value that a query sees. Does nothing if `text` is not a JSON object.
 void each_json_scalar(std::string_view text, const ValueVisitor& visit);
-// True if a search index may store a column for `name`: each_value() reports exactly the values
+// True if each_value() reports exactly the values
 // that the name refers to in a query, and these values alone decide whether a record that has one
 // matches. False for the message, for the empty name, for names that end with a dot, and for the
 // Loki names of labels.h.

@@ -12,7 +12,6 @@
 #include <vector>
 
 #include "storage/query/json_normalization.h"
-#include "storage/query/tokenizer.h"
 #include "storage/query/unicode.h"
 
 namespace lignum::query {
@@ -112,7 +111,6 @@ Phrase::Phrase(std::string_view text, Kind kind)
   for (std::string& part : parts_) part = normalized(part, letters_);
   open_start_ = kind == Kind::kAnywhere || parts_.front().empty();
   open_end_ = kind == Kind::kAnywhere || parts_.back().empty();
-  if (kind != Kind::kAnywhere) needles_ = needles_of(parts_);
   std::erase(parts_, "");
 }
 
@@ -192,8 +190,7 @@ InlinePair::InlinePair(std::string_view name, std::string_view value, Extent ext
                                                                          : case_of(value)),
       name_(normalized(name, letters_)),
       value_(normalized(value, letters_)),
-      written_value_(value),
-      needles_(needles_of(std::array{value_ + ' ' + name_})) {}
+      written_value_(value) {}
 
 bool InlinePair::is_in(std::string_view text) const {
   return occurs_in(text, letters_, [this](std::string_view form) { return find(form, 0); });

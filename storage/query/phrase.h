@@ -13,7 +13,6 @@
 #include <string_view>
 #include <vector>
 
-#include "storage/query/tokenizer.h"
 #include "storage/query/unicode.h"
 
 namespace lignum::query {
@@ -47,9 +46,6 @@ class Phrase {
   [[nodiscard]] bool is_in(std::string_view text) const;
   // Returns the matches in ascending order, as positions in `text`.
   [[nodiscard]] std::vector<Span> find_all(std::string_view text) const;
-  // Hashes of tokens (word fragments, tokenizer.h) that every matching text contains, for lookups
-  // in the search index. May be empty.
-  [[nodiscard]] const std::vector<TokenHash>& needles() const { return needles_; }
   // The longest plain run of the phrase in lower case (longest_literal()), with which prefilter.h
   // rejects records cheaply. May be empty.
   [[nodiscard]] std::string literal() const;
@@ -68,7 +64,6 @@ class Phrase {
   // No boundary is required there.
   bool open_start_ = false;
   bool open_end_ = false;
-  std::vector<TokenHash> needles_;
 };
 
 // A name with its value in a text, as loggers write them: id=7, id: "7" or "id":7.
@@ -89,8 +84,6 @@ class InlinePair {
   // True if the extent is kWhole and `token` is the value followed by punctuation, such as `7,` or
   // `'7'` for the value 7.
   [[nodiscard]] bool is_punctuated_value(std::string_view token) const;
-  // Tokens that every text with the pair contains.
-  [[nodiscard]] const std::vector<TokenHash>& needles() const { return needles_; }
   // The longest_literal() of the value.
   [[nodiscard]] std::string literal() const { return longest_literal(value_); }
   // Returns the value and the name.
@@ -110,7 +103,6 @@ class InlinePair {
   std::string name_;
   std::string value_;
   std::string written_value_;
-  std::vector<TokenHash> needles_;
 };
 
 }  // namespace lignum::query

@@ -15,7 +15,6 @@
 #include "storage/query/loki_field_names.h"
 #include "storage/query/matching.h"
 #include "storage/query/parser.h"
-#include "storage/query/tokenizer.h"
 
 namespace lignum::query {
 
@@ -111,10 +110,6 @@ void collect_fields(const Node& node, bool excluded, std::vector<QueriedField>& 
 
 }  // namespace
 
-bool TokenFilter::may_have_all(const std::vector<TokenHash>& tokens) const {
-  return std::ranges::all_of(tokens, [this](TokenHash word) { return may_contain(word); });
-}
-
 MatchExtent match_extent_of(const Node& node, const BatchTraits& batch) {
   switch (node.kind) {
     case Node::Kind::kLevels:
@@ -141,10 +136,7 @@ MatchExtent match_extent_of(const Node& node, const BatchTraits& batch) {
     case Node::Kind::kField:
       break;
   }
-  const bool may_match = batch.tokens == nullptr ||
-                         batch.tokens->may_have_all(node.condition.needles()) ||
-                         (node.written && batch.tokens->may_have_all(node.written->needles()));
-  return may_match ? MatchExtent::kUnknown : MatchExtent::kNone;
+  return MatchExtent::kUnknown;
 }
 
 Query::Query(Node root, std::string_view text)

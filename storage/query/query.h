@@ -18,18 +18,8 @@
 #include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
 #include "storage/query/condition.h"
-#include "storage/query/tokenizer.h"
 
 namespace lignum::query {
-
-// An approximate set of the tokens (hashed word fragments, tokenizer.h) in a batch of records,
-// without false negatives. The search index provides it.
-class TokenFilter {
- public:
-  virtual ~TokenFilter() = default;
-  [[nodiscard]] virtual bool may_contain(TokenHash word) const = 0;
-  [[nodiscard]] bool may_have_all(const std::vector<TokenHash>& tokens) const;
-};
 
 // Summary of all records in a batch.
 struct BatchTraits {
@@ -38,8 +28,6 @@ struct BatchTraits {
   TimeMs latest = 0;
   // level_bit() of each level that occurs.
   std::uint32_t levels = 0;
-  // Null if the tokens are unknown.
-  const TokenFilter* tokens = nullptr;
 };
 // How many records of a batch match.
 enum class MatchExtent : std::uint8_t { kNone, kUnknown, kAll };

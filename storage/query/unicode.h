@@ -5,7 +5,7 @@
 //
 // Text need not be valid UTF-8. All functions are pure and may be called from any thread. The
 // search index stores words by these rules, so a change requires a new
-// storage::search_index_version().
+// version of its keys (storage/columns/search/filter_keys.cc).
 
 #include <cstddef>
 #include <cstdint>

@@ -1,4 +1,4 @@
-// Compares a column file with a compressed segment and its search index: their size, the CPU time
+// Compares a column file with a compressed segment, which is scanned: their size, the CPU time
 // to write them, and the CPU time to count the matches of queries. The counts must agree.
 //
 //     columns_bench LOG_FILE QUERY...
@@ -27,20 +27,20 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/search/filter_and_count.h"
-#include "server/search/index_filter.h"
 #include "storage/columns/column_file.h"
 #include "storage/columns/column_reader.h"
 #include "storage/columns/file_head.h"
+#include "storage/columns/index_writer.h"
 #include "storage/columns/part_codec.h"
 #include "storage/columns/read_only_file.h"
 #include "storage/columns/search/column_search.h"
+#include "storage/columns/search/filter_keys.h"
 #include "storage/io/file.h"
 #include "storage/log/compressed_segment_file.h"
 #include "storage/log/segment_index.h"
+#include "storage/log/segment_preallocator.h"
 #include "storage/query/count_types.h"
 #include "storage/query/query.h"
-#include "storage/search/search_index.h"
-#include "storage/search/search_index_writer.h"
 #include "tests/storage/columns/segment_builder.h"
 
 namespace lignum::columns {
@@ -128,11 +128,13 @@ Files write_files(const PlainSegment& segment) {
   });
   print("compressed segment", files.compressed, compress_ms);
   const double index_ms = cpu_ms([&] {
-    storage::SearchIndexWriter writer;
-    for (const Entry& batch : segment.batches) writer.add(batch, server::describe_batch);
-    files.search_index = Payload(must(writer.encode({})));
+    IndexWriter writer({.key = {},
+                        .extractor = key_extractor(),
+                        .memory_bytes_max = storage::kSearchIndexMemoryBytes});
+    for (const Entry& batch : segment.batches) CHECK(writer.add(batch));
+    files.search_index = Payload(must(writer.finish()));
   });
-  print("search index", files.search_index, index_ms);
+  print("column file, as a search index", files.search_index, index_ms);
   const double columns_ms = cpu_ms([&] { files.columns = Payload(fixture::convert(segment)); });
   print("column file", files.columns, columns_ms);
   const double rebuild_ms = cpu_ms([&] {
@@ -145,24 +147,16 @@ Files write_files(const PlainSegment& segment) {
 
 std::uint64_t count_in_segment(const PlainSegment& segment, const Files& files,
                                const query::Query& query) {
-  using Need = server::RecordCounter::Need;
   const ShardKey shard = fixture::shard_number(0);
   const auto file = must(storage::CompressedSegmentFile::wrap_if_compressed(
       std::make_unique<MemoryFile>(files.compressed)));
-  storage::SearchIndex search_index(files.search_index, {}, shard);
   server::RecordCounter counter(query, {});
-  const bool may_match = counter.begin(search_index);
-  for (std::size_t i = 0; may_match && i < segment.batches.size(); ++i) {
+  for (std::size_t i = 0; i < segment.batches.size(); ++i) {
     const storage::ShardEntry& batch = segment.index.shards().at(shard)[i];
-    const auto described = search_index.batches();
-    const Need need = i < described.size() ? counter.need(batch, described[i]) : Need::kRecords;
-    if (need == Need::kIndexOnly) counter.collect_from_index();
-    if (need != Need::kRecords) continue;
     // The entry is already in memory; this read only adds the cost of decompressing it.
     CHECK(read_range(*file, {.position = batch.position, .bytes = batch.bytes}));
     CHECK(!counter.collect(segment.batches[i]).wanted);
   }
-  counter.end();
   return total_of(counter.counts());
 }
 

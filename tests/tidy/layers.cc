@@ -26,7 +26,7 @@ const Names kFormats = {"storage/format/",  "storage/io/data_layout.", "storage/
 // Text, log line parsers and the query language, shared by clients and servers.
 const Names kQuery = {"storage/parse/", "storage/query/", "storage/text/"};
 // The log and the files of a node.
-const Names kLog = {"storage/io/", "storage/log/", "storage/node/", "storage/search/",
+const Names kLog = {"storage/io/", "storage/log/", "storage/node/", "storage/columns/",
                     "storage/verify/"};
 // The deterministic parts of net/ that the server core may use.
 const Names kPureNet = {"net/routing/",

@@ -75,7 +75,8 @@ OpenLog open_segmented_log(const SegmentStoreOptions& options) {
         .in_memory_index_bytes = options.in_memory_index_bytes,
         .search_index_memory_bytes = options.search_index_memory_bytes};
     if (request.group != kMetaGroup) {
-      all.describe = options.describe;
+      all.search_keys = options.search_keys;
+      all.search_cache = options.search_cache;
       all.before_compression = options.before_compression;
     }
     TRY_ASSIGN(opened, storage::SegmentedLog::open(directory, all, request.evidence));

@@ -28,12 +28,12 @@
 #include "server/replica/snapshot/checkpoints.h"
 #include "server/state/meta/meta_state.h"
 #include "server/state/shard/shard_state.h"
+#include "storage/columns/key_extractor.h"
 #include "storage/io/file.h"
 #include "storage/log/log.h"
 #include "storage/log/log_repair.h"
 #include "storage/log/segmented_log.h"
 #include "storage/node/replica_list.h"
-#include "storage/search/search_index_writer.h"
 
 namespace lignum::server {
 
@@ -49,13 +49,15 @@ struct SegmentStoreOptions {
   std::size_t early_flush_bytes = storage::kEarlyFlushBytes;
   // Size of each group's cache of recent entries.
   std::size_t tail_cache_bytes = storage::kTailCacheBytes;
-  // Extracts the searchable content of a record batch for the search index. If unset, no search
-  // indexes are built. The log of the metadata group is neither indexed nor compressed.
-  storage::DescribeBatch describe{};
+  // Extracts the keys of records for search indexes. If it is empty, no search indexes are built.
+  // The log of the metadata group is neither indexed nor compressed.
+  columns::KeyExtractor search_keys{};
+  // The decoded metadata of the search indexes of all groups. May be null.
+  std::shared_ptr<columns::MetadataCache> search_cache{};
   // An in-memory search index is built once this much of the active segment is unindexed.
   std::size_t in_memory_index_bytes = storage::kInMemoryIndexBytes;
   // Memory for writing one search index.
-  std::size_t search_index_memory_bytes = storage::SearchIndexWriter::kMemoryBytes;
+  std::size_t search_index_memory_bytes = storage::kSearchIndexMemoryBytes;
   // Called before a compressed segment replaces its original; an error prevents the replacement. If
   // unset, no segments are compressed.
   std::function<Result<void>()> before_compression{};

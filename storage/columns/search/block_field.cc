@@ -110,7 +110,7 @@ std::optional<std::string_view> compared_text(SlotKind kind, std::string_view st
 }
 
 Result<BlockField> BlockField::open(BlockReader& block, std::string_view name) {
-  BlockField field(block);
+  BlockField field(block, name);
   TRY_ASSIGN(row_shapes, block.row_shapes());
   field.row_shapes_ = row_shapes;
   for (std::size_t shape = 0; shape < block.header().shapes.size(); ++shape) {
@@ -123,7 +123,9 @@ Result<BlockField> BlockField::open(BlockReader& block, std::string_view name) {
 void BlockField::add_shape(std::string_view name, const Shape& shape) {
   FieldSources& sources = sources_.emplace_back(sources_of(name, shape));
   std::vector<Position>& positions = positions_.emplace_back();
-  for (const std::size_t number : sources.slots) {
+  std::vector<std::uint16_t> located = sources.slots;
+  if (sources.pairs) located.push_back(static_cast<std::uint16_t>(shape.slots.size() - 1));
+  for (const std::size_t number : located) {
     const Slot& slot = shape.slots[number];
     const std::size_t chunk = block_->chunk_of(slot);
     const auto found = std::ranges::find_if(
@@ -131,6 +133,7 @@ void BlockField::add_shape(std::string_view name, const Shape& shape) {
     const auto input = static_cast<std::size_t>(found - inputs_.begin());
     if (input == kInputsMax) {
       sources.slots.clear();
+      sources.pairs = false;
       sources.unresolved = true;
       return;
     }
@@ -173,6 +176,21 @@ BlockField::Value BlockField::value(std::size_t row, std::size_t source) const {
   const std::uint32_t code = input.codes[value.number];
   if (input.templates[code].variables.empty()) value.listed = input.first_listed + code;
   return value;
+}
+
+bool BlockField::may_have_pair(std::size_t row) {
+  const Position& position = positions_[row_shapes_[row]].back();
+  const Input& input = inputs_[position.input];
+  const std::uint32_t code = input.codes[input.first_values[row] + position.earlier];
+  has_pair_.resize(listed_values_);
+  std::optional<bool>& known = has_pair_[input.first_listed + code];
+  if (!known) {
+    // A name is never a part of a variable, and every variable has a digit.
+    const std::string& text = input.templates[code].text;
+    known = code == kVerbatimCode || text.contains(pair_start_) || text.contains('\x1b') ||
+            std::ranges::any_of(pair_start_, is_digit);
+  }
+  return known.value_or(true);
 }
 
 Result<std::optional<std::string_view>> BlockField::text(const Value& value) {

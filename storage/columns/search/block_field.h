@@ -42,6 +42,10 @@ struct FieldSources {
 
   // True if the first of `slots` has the first value.
   [[nodiscard]] bool starts_with_slot() const { return !slots.empty() && !message && !nested; }
+  // True if all values, if there are any, are logfmt pairs.
+  [[nodiscard]] bool only_pairs() const {
+    return pairs && slots.empty() && !message && !nested && !unresolved;
+  }
   // True if there is no value.
   [[nodiscard]] bool absent() const {
     return slots.empty() && !message && !pairs && !nested && !unresolved;
@@ -78,6 +82,9 @@ class BlockField {
   };
   // Returns the row's value for FieldSources::slots[source].
   [[nodiscard]] Value value(std::size_t row, std::size_t source) const;
+  // False if the template of the row's message has no logfmt pair of the name. Requires
+  // FieldSources::pairs.
+  [[nodiscard]] bool may_have_pair(std::size_t row);
   [[nodiscard]] std::size_t listed_values() const { return listed_values_; }
   // As compared_text(). The result is valid until the next call.
   [[nodiscard]] Result<std::optional<std::string_view>> text(const Value& value);
@@ -100,17 +107,22 @@ class BlockField {
     std::size_t earlier = 0;
   };
 
-  explicit BlockField(BlockReader& block) : block_(&block) {}
+  BlockField(BlockReader& block, std::string_view name)
+      : block_(&block), pair_start_(std::string(name) + '=') {}
   void add_shape(std::string_view name, const Shape& shape);
   [[nodiscard]] Result<void> load(Input& input);
 
   BlockReader* block_;
+  std::string pair_start_;
   std::span<const std::uint32_t> row_shapes_;
   // By shape.
   std::vector<FieldSources> sources_;
+  // The position of the message follows those of the slots, if it may have pairs.
   std::vector<std::vector<Position>> positions_;
   std::vector<Input> inputs_;
   std::size_t listed_values_ = 0;
+  // The results of may_have_pair(), by Input::first_listed plus the code.
+  std::vector<std::optional<bool>> has_pair_;
   std::string stored_;
   std::string buffer_;
 };

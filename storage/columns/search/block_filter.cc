@@ -49,6 +49,29 @@ TermSet counted_terms(const Node& leaf, const Slot& slot) {
   return applies ? ~TermSet{0} : ~kConditionHolds;
 }
 
+// Returns the terms in each template that is `wanted`, or nothing if none of them has a term.
+std::vector<TermSet> template_terms(std::span<const Template> templates,
+                                    const std::vector<bool>& wanted, TermMatcher& matcher) {
+  std::vector<TermSet> by_code;
+  for (std::size_t code = kVerbatimCode + 1; code < templates.size(); ++code) {
+    const TermSet found = wanted[code] ? matcher.terms_in(templates[code]) : 0;
+    if (found == 0) continue;
+    by_code.resize(templates.size());
+    by_code[code] = found;
+  }
+  return by_code;
+}
+
+// As template_terms(), for the templates that occur in a chunk of the block.
+Result<std::vector<TermSet>> used_template_terms(BlockReader& block, std::size_t chunk,
+                                                 TermMatcher& matcher) {
+  const std::vector<Template>& templates = block.chunk(chunk).column().templates;
+  TRY_ASSIGN(codes, block.load_codes(chunk));
+  std::vector<bool> used(templates.size());
+  for (const std::uint32_t code : codes) used[code] = true;
+  return template_terms(templates, used, matcher);
+}
+
 // Returns the terms in each variable of each list. A list without terms gets no elements, and if
 // all are like that, neither does the result.
 Result<std::vector<std::vector<TermSet>>> variable_terms(ChunkReader& chunk,
@@ -263,7 +286,8 @@ Result<void> BlockFilter::evaluate_slots(const Node& node, BlockField& field, Ex
 // ---------------------------------------------------------------- terms
 
 BlockFilter::LeafTerms* BlockFilter::terms_of(const Node& leaf) {
-  if (terms_.size() == kTermMatchersMax && !terms_.contains(&leaf)) return nullptr;
+  const bool full = terms_.size() == kTermMatchersMax || template_terms_ >= kTemplateTermsMax;
+  if (full && !terms_.contains(&leaf)) return nullptr;
   return &terms_.try_emplace(&leaf, leaf).first->second;
 }
 
@@ -307,14 +331,18 @@ Result<std::vector<TermSet>> BlockFilter::row_terms(const Node& leaf, LeafTerms&
 Result<std::vector<TermSet>> BlockFilter::value_terms(std::size_t chunk, LeafTerms& terms) {
   ChunkReader& reader = block_->chunk(chunk);
   const std::vector<Template>& templates = reader.column().templates;
-  const auto [known, is_new] = terms.templates.try_emplace(reader.location().column);
-  std::vector<TermSet>& by_code = known->second;
-  for (std::size_t code = kVerbatimCode + 1; is_new && code < templates.size(); ++code) {
-    const TermSet found = terms.matcher.terms_in(templates[code]);
-    if (found == 0) continue;
-    by_code.resize(templates.size());
-    by_code[code] = found;
+  // A small block uses few of the templates of its file.
+  const std::uint16_t column = reader.location().column;
+  const bool only_used =
+      templates.size() > block_->header().rows() && !terms.templates.contains(column);
+  TRY_ASSIGN(of_used, only_used ? used_template_terms(*block_, chunk, terms.matcher)
+                                : std::vector<TermSet>());
+  if (!only_used && !terms.templates.contains(column)) {
+    terms.templates[column] =
+        template_terms(templates, std::vector(templates.size(), true), terms.matcher);
+    template_terms_ += terms.templates[column].size();
   }
+  const std::vector<TermSet>& by_code = only_used ? of_used : terms.templates[column];
   TRY_ASSIGN(by_list, variable_terms(reader, terms.matcher));
   if (by_code.empty() && by_list.empty()) return std::vector<TermSet>();
   TRY_ASSIGN(codes, block_->load_codes(chunk));

@@ -25,13 +25,16 @@ namespace lignum::columns {
 // Not thread-safe.
 class BlockFilter {
  public:
-  // Bounds the memory: each condition that needs terms keeps 8 bytes for each template. Further
-  // conditions are kUnknown wherever they would need them.
+  // These bound the memory: each condition that needs terms keeps 8 bytes for each template.
+  // Further conditions are kUnknown wherever they would need them.
   static constexpr std::size_t kTermMatchersMax = 64;
+  static constexpr std::size_t kTemplateTermsMax = std::size_t{1} << 18;
 
   // The arguments must outlive the filter.
   BlockFilter(const ColumnReader& reader, const query::Query& query)
       : reader_(reader), query_(query), keys_(reader) {}
+
+  [[nodiscard]] const KeyFilter& keys() const { return keys_; }
 
   // Returns the result for a searchable run as a whole, from the directory and the Bloom filter.
   [[nodiscard]] query::MatchExtent extent_of(const Run& run);
@@ -73,6 +76,8 @@ class BlockFilter {
   const query::Query& query_;
   KeyFilter keys_;
   std::map<const query::Node*, LeafTerms> terms_;
+  // The total size of all LeafTerms::templates.
+  std::size_t template_terms_ = 0;
   // During extents_of().
   BlockReader* block_ = nullptr;
   std::uint32_t block_number_ = 0;

@@ -3,9 +3,11 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <expected>
 #include <functional>
 #include <iterator>
 #include <memory>
+#include <optional>
 #include <span>
 #include <tuple>
 #include <utility>
@@ -16,11 +18,14 @@
 #include "raft/base/function_ref.h"
 #include "raft/base/types.h"
 #include "storage/columns/block_header.h"
+#include "storage/columns/block_reader.h"
 #include "storage/columns/column_reader.h"
 #include "storage/columns/file_head.h"
 #include "storage/columns/part_codec.h"
 #include "storage/columns/search/block_field.h"
+#include "storage/columns/search/filter_keys.h"
 #include "storage/columns/search/record_counts.h"
+#include "storage/columns/value_splitter.h"
 #include "storage/format/compression.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
@@ -43,6 +48,17 @@ bool same_grouping(const CountBy& left, const CountBy& right) {
 
 }  // namespace
 
+bool has_current_rules(const Head& head) {
+  return head.splitter_version == kSplitterVersion && head.keys_version == keys_version();
+}
+
+template <class T>
+Result<T> ColumnSearch::with_refusal(Result<T> result) {
+  std::optional<Error> refusal = std::exchange(refusal_, std::nullopt);
+  if (!result && refusal) return std::unexpected(std::move(*refusal));
+  return result;
+}
+
 ColumnSearch::ColumnSearch(std::shared_ptr<const ColumnReader> reader, query::Query query,
                            MemoryCheck memory)
     : reader_(std::move(reader)),
@@ -50,11 +66,19 @@ ColumnSearch::ColumnSearch(std::shared_ptr<const ColumnReader> reader, query::Qu
       memory_(std::move(memory)),
       filter_(*reader_, query_) {}
 
+Result<std::size_t> ColumnSearch::undecided(const Run& run) {
+  if (filter_.extent_of(run) != MatchExtent::kUnknown) return 0;
+  TRY_ASSIGN(located, open(run));
+  TRY(with_refusal(evaluate()));
+  const auto of_run = std::span(extents_).subspan(located.first_row, run.end - run.first);
+  return static_cast<std::size_t>(std::ranges::count(of_run, MatchExtent::kUnknown));
+}
+
 Result<std::vector<Offset>> ColumnSearch::find(const Run& run, const SearchScope& scope) {
   std::vector<Offset> offsets;
   if (extent_of(run, scope) == MatchExtent::kNone) return offsets;
   TRY_ASSIGN(located, open(run));
-  TRY_ASSIGN(rows, matching_rows(run, located, scope));
+  TRY_ASSIGN(rows, with_refusal(matching_rows(run, located, scope)));
   offsets.reserve(rows.size());
   for (const std::size_t row : rows) offsets.push_back(run.first + (row - located.first_row));
   return offsets;
@@ -66,8 +90,7 @@ Result<void> ColumnSearch::read(const Run& run, std::span<const Offset> offsets,
   TRY_ASSIGN(located, open(run));
   for (const Offset offset : offsets) {
     CHECK(offset >= run.first && offset < run.end);
-    TRY_ASSIGN(rebuilt, block_->record(located.first_row + (offset - run.first)));
-    TRY(check_memory(0));
+    TRY_ASSIGN(rebuilt, with_refusal(block_->record(located.first_row + (offset - run.first))));
     ReadRecord record = as_read_record(*rebuilt, fields_);
     record.stream_id = run.shard.stream;
     record.shard = run.shard.shard;
@@ -84,19 +107,21 @@ Result<Counts> ColumnSearch::count(const Run& run, const CountBy& by, const Sear
   if (extent == MatchExtent::kNone) return Counts();
   if (extent == MatchExtent::kAll) {
     // The precomputed counts are derived data, so the block stands in if they cannot be read.
-    auto counts = count_from_directory(*reader_, run, by).value_or(std::nullopt);
-    if (counts) return std::move(*counts);
+    auto counts = count_from_directory(*reader_, run, by);
+    if (!counts) stats_.skipped_corruption = true;
+    if (auto found = std::move(counts).value_or(std::nullopt)) return std::move(*found);
   }
   TRY_ASSIGN(located, open(run));
-  TRY_ASSIGN(rows, matching_rows(run, located, scope));
+  TRY_ASSIGN(rows, with_refusal(matching_rows(run, located, scope)));
   if (rows.empty()) return Counts();
   if (!counter_ || !same_grouping(counter_->by(), by)) counter_.emplace(*reader_, *block_, by);
-  return counter_->count(rows);
+  return with_refusal(counter_->count(rows));
 }
 
 SearchStats ColumnSearch::stats() const {
   SearchStats stats = stats_;
   if (block_) stats.decoded_bytes += block_->decoded_bytes();
+  if (filter_.keys().corrupt()) stats.skipped_corruption = true;
   return stats;
 }
 
@@ -124,6 +149,12 @@ Result<ColumnSearch::RunRows> ColumnSearch::open(const Run& run) {
     block_ = std::move(opened);
     block_number_ = run.block;
     ++stats_.blocks_opened;
+    metadata_bytes_ = reader_->memory_bytes();
+    block_->budget().set_check([this](std::size_t total) {
+      Result<void> checked = check_memory(total);
+      if (!checked) refusal_ = std::move(checked).error();
+      return !refusal_;
+    });
   }
   const BlockHeader& header = block_->header();
   const std::size_t first = header.lower_bound(run.shard, run.first);
@@ -138,15 +169,18 @@ Result<ColumnSearch::RunRows> ColumnSearch::open(const Run& run) {
   return RunRows{.batches = batches, .first_row = batches.front().first_row};
 }
 
+Result<void> ColumnSearch::evaluate() {
+  if (!extents_.empty()) return {};
+  TRY_ASSIGN(extents, filter_.extents_of(*block_, block_number_));
+  extents_ = std::move(extents);
+  return {};
+}
+
 Result<std::vector<std::uint32_t>> ColumnSearch::matching_rows(const Run& run,
                                                                const RunRows& located,
                                                                const SearchScope& scope) {
   const bool all_match = filter_.extent_of(run) == MatchExtent::kAll;
-  if (!all_match && extents_.empty()) {
-    TRY_ASSIGN(extents, filter_.extents_of(*block_, block_number_));
-    extents_ = std::move(extents);
-    TRY(check_memory(0));
-  }
+  if (!all_match) TRY(evaluate());
   const bool all_levels = (run.levels & ~scope.level_mask) == 0;
   TRY_ASSIGN(shapes, all_levels ? std::span<const std::uint32_t>() : block_->row_shapes());
   const auto has_level = [&](std::size_t row) {
@@ -172,13 +206,15 @@ Result<std::vector<std::uint32_t>> ColumnSearch::matching_rows(const Run& run,
 Result<bool> ColumnSearch::matches(std::size_t row) {
   TRY_ASSIGN(rebuilt, block_->record(row));
   const ReadRecord record = as_read_record(*rebuilt, fields_);
-  if (memory_) TRY(check_memory(query::matching_bytes(record)));
+  if (memory_) TRY(check_memory(block_->decoded_bytes() + query::matching_bytes(record)));
   ++stats_.records_examined;
   return query_.matches(record);
 }
 
-Result<void> ColumnSearch::check_memory(std::size_t record_bytes) {
-  const std::size_t bytes = block_->decoded_bytes() + record_bytes;
+Result<void> ColumnSearch::check_memory(std::size_t bytes) {
+  if (bytes > kBlockMemoryBytesMax)
+    return fail(Errc::kTooLarge, "column file: the search of a block needs too much memory");
+  bytes += metadata_bytes_;
   if (!memory_ || bytes <= memory_granted_) return {};
   TRY(memory_(bytes + bytes / 4));
   memory_granted_ = bytes + bytes / 4;

@@ -56,7 +56,12 @@ struct SearchStats {
   std::uint64_t decoded_bytes = 0;
   // The records that were rebuilt and passed to the query's matcher.
   std::uint64_t records_examined = 0;
+  // True if the search went on without a part that it could not read.
+  bool skipped_corruption = false;
 };
+
+// True if the file was written by the rules of this build. Otherwise searches are correct but slow.
+[[nodiscard]] bool has_current_rules(const Head& head);
 
 // One query on one file. It keeps the last block, so runs that share one should be consecutive.
 // Not thread-safe; for a parallel search, give each thread its own object and its own runs.
@@ -67,11 +72,17 @@ struct SearchStats {
 class ColumnSearch {
  public:
   // If set, `memory` is called with an estimate of the bytes in use whenever that has grown by a
-  // quarter. Its error aborts the method and is returned.
+  // quarter. Its error aborts the method and is returned. kTooLarge means that the work on one
+  // block exceeds kBlockMemoryBytesMax.
   ColumnSearch(std::shared_ptr<const ColumnReader> reader, query::Query query,
                MemoryCheck memory = {});
   ColumnSearch(const ColumnSearch&) = delete;
   ColumnSearch& operator=(const ColumnSearch&) = delete;
+
+  // Returns the result of the query and the scope for the run as a whole. Opens no block.
+  [[nodiscard]] query::MatchExtent extent_of(const Run& run, const SearchScope& scope = {});
+  // Returns the number of records of the run that find() and count() may have to rebuild.
+  [[nodiscard]] Result<std::size_t> undecided(const Run& run);
 
   // Returns the offsets of the matching records in ascending order.
   [[nodiscard]] Result<std::vector<Offset>> find(const Run& run, const SearchScope& scope = {});
@@ -94,20 +105,26 @@ class ColumnSearch {
     std::size_t first_row = 0;
   };
 
-  // Returns the result of the query and the scope for the run as a whole.
-  [[nodiscard]] query::MatchExtent extent_of(const Run& run, const SearchScope& scope);
   [[nodiscard]] Result<RunRows> open(const Run& run);
+  // Sets extents_ for the open block.
+  [[nodiscard]] Result<void> evaluate();
   // The run is open.
   [[nodiscard]] Result<std::vector<std::uint32_t>> matching_rows(const Run& run,
                                                                  const RunRows& located,
                                                                  const SearchScope& scope);
   [[nodiscard]] Result<bool> matches(std::size_t row);
-  [[nodiscard]] Result<void> check_memory(std::size_t record_bytes);
+  [[nodiscard]] Result<void> check_memory(std::size_t bytes);
+  // A block reports a refusal of its budget as corruption. This restores the actual error.
+  template <class T>
+  [[nodiscard]] Result<T> with_refusal(Result<T> result);
 
   const std::shared_ptr<const ColumnReader> reader_;
   const query::Query query_;
   const MemoryCheck memory_;
   std::size_t memory_granted_ = 0;
+  // The cache may evict the reader's metadata, so the search pays for it too.
+  std::size_t metadata_bytes_ = 0;
+  std::optional<Error> refusal_;
   BlockFilter filter_;
   // Without the open block's decoded bytes.
   SearchStats stats_;

@@ -15,6 +15,7 @@
 #include "storage/columns/bloom_filter.h"
 #include "storage/columns/column_reader.h"
 #include "storage/columns/file_head.h"
+#include "storage/columns/key_extractor.h"
 #include "storage/columns/part_codec.h"
 #include "storage/columns/search/block_field.h"
 #include "storage/columns/search/words.h"
@@ -26,7 +27,7 @@
 #include "storage/query/condition.h"
 #include "storage/query/matching.h"
 #include "storage/query/phrase.h"
-#include "storage/query/tokenizer.h"
+#include "storage/query/text_forms.h"
 #include "storage/query/unicode.h"
 #include "storage/text/encoding.h"
 
@@ -43,12 +44,6 @@ constexpr std::size_t kLettersMin = 3;
 constexpr std::size_t kKeyBytesMax = 64;
 // Each key costs a search one read for every segment.
 constexpr std::size_t kConditionKeysMax = 8;
-
-std::uint32_t keys_version() {
-  // Increment when the definition of a key changes, or the forms of query::each_form().
-  constexpr std::uint32_t kRules = 1;
-  return crc32c(bytes_of(utf8proc_unicode_version())) << 16U | kRules;
-}
 
 std::string_view text_in(std::string_view text, Span span) {
   return text.substr(span.begin, span.end - span.begin);
@@ -178,6 +173,12 @@ std::vector<std::string_view> required_keys(const std::vector<query::Fragment>& 
 
 }  // namespace
 
+std::uint32_t keys_version() {
+  // Increment when the definition of a key changes, or the forms of query::each_form().
+  constexpr std::uint32_t kRules = 1;
+  return crc32c(bytes_of(utf8proc_unicode_version())) << 16U | kRules;
+}
+
 KeyExtractor key_extractor() { return {.version = keys_version(), .extract = add_record_keys}; }
 
 KeyFilter::KeyFilter(const ColumnReader& reader)
@@ -198,7 +199,7 @@ bool KeyFilter::may_match(const query::Node& leaf, std::uint32_t block) {
 }
 
 std::vector<bool> KeyFilter::blocks_with(const std::vector<query::Fragment>& fragments,
-                                         query::Node::Kind kind) const {
+                                         query::Node::Kind kind) {
   const Head& head = reader_.head();
   std::vector<bool> blocks(head.blocks.size(), true);
   for (const std::string_view key : required_keys(fragments, kind)) {
@@ -206,6 +207,7 @@ std::vector<bool> KeyFilter::blocks_with(const std::vector<query::Fragment>& fra
     // A filter without pages has no keys.
     const auto page = reader_.body().read(
         head.filter.count == 0 ? PartLocation() : filter_page_of(hash, head.filter));
+    corrupt_ = corrupt_ || !page;
     for (std::uint32_t block = 0; page && block < blocks.size(); ++block) {
       const BlockInfo& info = head.blocks[block];
       if (!info.has_keys || (info.omitted_keys & fraction_class_of(key)) != 0) continue;

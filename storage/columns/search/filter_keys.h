@@ -13,8 +13,8 @@
 #include <map>
 #include <vector>
 
-#include "storage/columns/bloom_filter.h"
 #include "storage/columns/column_reader.h"
+#include "storage/columns/key_extractor.h"
 #include "storage/query/condition.h"
 #include "storage/query/phrase.h"
 
@@ -22,6 +22,9 @@ namespace lignum::columns {
 
 // Returns the extractor for ColumnWriterOptions. Its version covers that of Unicode. Thread-safe.
 [[nodiscard]] KeyExtractor key_extractor();
+
+// Returns KeyExtractor::version of key_extractor(). Thread-safe.
+[[nodiscard]] std::uint32_t keys_version();
 
 // Looks up the keys of query conditions in the filter of one file. Reads one page for each key, on
 // first use. A page that cannot be read rules nothing out. Not thread-safe.
@@ -33,14 +36,17 @@ class KeyFilter {
   // False if no record of the block matches `leaf`, which is a kText or kField node that outlives
   // the filter.
   [[nodiscard]] bool may_match(const query::Node& leaf, std::uint32_t block);
+  // True if a page could not be read.
+  [[nodiscard]] bool corrupt() const { return corrupt_; }
 
  private:
   // For each block, false if it lacks a key of the fragments.
   [[nodiscard]] std::vector<bool> blocks_with(const std::vector<query::Fragment>& fragments,
-                                              query::Node::Kind kind) const;
+                                              query::Node::Kind kind);
 
   const ColumnReader& reader_;
   const bool usable_;
+  bool corrupt_ = false;
   std::map<const query::Node*, std::vector<bool>> blocks_by_leaf_;
 };
 

@@ -21,8 +21,10 @@
 #include "storage/columns/column_reader.h"
 #include "storage/columns/dictionary.h"
 #include "storage/columns/file_head.h"
+#include "storage/columns/part_codec.h"
 #include "storage/columns/run_counts.h"
 #include "storage/columns/search/block_field.h"
+#include "storage/columns/string_table.h"
 #include "storage/columns/value_splitter.h"
 #include "storage/format/level.h"
 #include "storage/query/count_aggregation.h"
@@ -32,6 +34,22 @@
 namespace lignum::columns {
 
 namespace {
+
+// A record's number in Dimension::numbers, and its group.
+using GroupValue = std::pair<std::uint32_t, const CountedGroup*>;
+
+// Adds the values that are numbers. Rounding a number is slow, so equal ones are added at once.
+void add_values(std::span<const GroupValue> values, const StringTable& texts, Counts& counts) {
+  boost::unordered_flat_map<GroupValue, std::uint64_t, boost::hash<GroupValue>> times;
+  for (const GroupValue& value : values) ++times[value];
+  // In the order of the records, so that sums do not depend on addresses.
+  for (const GroupValue& value : values) {
+    const std::uint64_t count = std::exchange(times[value], 0);
+    const auto number =
+        count == 0 ? std::nullopt : query::number_in(texts.texts()[value.first - 1]);
+    if (number) query::add_number(counts.numbers[value.second->first], *number, count);
+  }
+}
 
 void note_other_fields(const Shape& shape, Counts& counts) {
   for (const Slot& slot : shape.slots) {
@@ -124,6 +142,10 @@ std::optional<std::string> BlockCounter::Dimension::value_of(std::uint32_t numbe
   return number == 0 ? std::nullopt : std::optional(numbers.texts()[number - 1]);
 }
 
+std::size_t BlockCounter::Dimension::bytes_of(std::uint32_t number) const {
+  return number == 0 ? 0 : numbers.texts()[number - 1].size();
+}
+
 BlockCounter::BlockCounter(const ColumnReader& reader, BlockReader& block, CountBy by)
     : block_(block),
       by_(std::move(by)),
@@ -133,40 +155,54 @@ BlockCounter::BlockCounter(const ColumnReader& reader, BlockReader& block, Count
       aggregated_{.name = by_.of} {}
 
 Result<Counts> BlockCounter::count(std::span<const std::uint32_t> rows) {
+  // The memory for the values of a row, and for its rounded number.
+  const std::size_t row_bytes = by_.of.empty() ? 16 : 128;
+  if (!block_.budget().reserve(rows.size() * row_bytes)) return corrupt("size of a block");
   const bool by_time = by_.interval > Duration::zero();
   TRY_ASSIGN(shapes, block_.row_shapes());
   TRY_ASSIGN(times, by_time ? block_.row_times() : std::span<const TimeMs>());
   TRY_ASSIGN(first, values_of(first_, rows));
   TRY_ASSIGN(second, values_of(second_, rows));
   TRY_ASSIGN(aggregated, values_of(aggregated_, rows));
-  // The interval, the shape, and the three values.
-  using Key = std::tuple<std::int64_t, std::uint32_t, std::uint32_t, std::uint32_t, std::uint32_t>;
-  boost::unordered_flat_map<Key, std::size_t, boost::hash<Key>> positions;
-  // In the order of their first rows, so that sums do not depend on the hash function.
-  std::vector<std::pair<Key, std::uint64_t>> tallies;
-  for (std::size_t i = 0; i < rows.size(); ++i) {
-    const bool needs_shape = by_.level || (!by_.field.empty() && first[i] == 0);
-    const Key key(by_time ? to_micros(query::interval_start(times[rows[i]], by_)) : 0,
-                  needs_shape ? shapes[rows[i]] : 0, first[i], second[i], aggregated[i]);
-    const auto [position, is_new] = positions.try_emplace(key, tallies.size());
-    if (is_new) tallies.emplace_back(key, 0);
-    ++tallies[position->second].second;
-  }
+  // The interval, the shape, and the two values.
+  using Key = std::tuple<std::int64_t, std::uint32_t, std::uint32_t, std::uint32_t>;
+  boost::unordered_flat_map<Key, CountedGroup*, boost::hash<Key>> tallies;
   Counts counts;
-  for (const auto& [key, records] : tallies) {
-    const auto [time, shape, value, second_value, number_text] = key;
-    const RecordGroup group{
-        .time = wall_time(time),
-        .level = by_.level ? query::counted_level(block_.shape(shape).level()) : std::nullopt,
-        .value = first_.value_of(value),
-        .second_value = second_.value_of(second_value)};
-    counts.records[group] += records;
-    if (!by_.field.empty() && value == 0) note_other_fields(block_.shape(shape), counts);
-    if (const auto number = query::number_in(aggregated_.value_of(number_text).value_or(""))) {
-      query::add_number(counts.numbers[group], *number, records);
+  std::vector<GroupValue> numbers;
+  Key previous;
+  CountedGroup** tally = nullptr;
+  for (std::size_t i = 0; i < rows.size(); ++i) {
+    const bool lacks_field = !by_.field.empty() && first[i] == 0;
+    const WallTime time = by_time ? query::interval_start(times[rows[i]], by_) : WallTime();
+    const std::uint32_t shape = shapes[rows[i]];
+    const Key key(to_micros(time), by_.level || lacks_field ? shape : 0, first[i], second[i]);
+    if (tally == nullptr || key != previous) tally = &tallies[key];
+    previous = key;
+    if (*tally == nullptr) {
+      TRY_ASSIGN(group,
+                 add_group({.time = time, .shape = shape, .first = first[i], .second = second[i]},
+                           counts));
+      *tally = group;
     }
+    ++(*tally)->second;
+    if (aggregated[i] != 0) numbers.emplace_back(aggregated[i], *tally);
   }
+  add_values(numbers, aggregated_.numbers, counts);
   return counts;
+}
+
+Result<CountedGroup*> BlockCounter::add_group(const GroupCodes& codes, Counts& counts) {
+  // The memory for a group without its values.
+  constexpr std::size_t kGroupBytes = 384;
+  const std::size_t values = first_.bytes_of(codes.first) + second_.bytes_of(codes.second);
+  if (!block_.budget().reserve(kGroupBytes + 3 * values)) return corrupt("size of a block");
+  const Shape& shape = block_.shape(codes.shape);
+  if (!by_.field.empty() && codes.first == 0) note_other_fields(shape, counts);
+  RecordGroup group{.time = codes.time,
+                    .level = by_.level ? query::counted_level(shape.level()) : std::nullopt,
+                    .value = first_.value_of(codes.first),
+                    .second_value = second_.value_of(codes.second)};
+  return &*counts.records.try_emplace(std::move(group)).first;
 }
 
 Result<std::vector<std::uint32_t>> BlockCounter::values_of(Dimension& dimension,
@@ -190,10 +226,12 @@ Result<std::uint32_t> BlockCounter::value_of(Dimension& dimension, BlockField& f
                                              std::size_t row, std::size_t shape) {
   const FieldSources& sources = field.sources(shape);
   if (shapes_usable_ && sources.absent()) return 0;
+  if (shapes_usable_ && sources.only_pairs() && !field.may_have_pair(row)) return 0;
   if (shapes_usable_ && sources.starts_with_slot()) {
     const BlockField::Value value = field.value(row, 0);
-    if (value.listed && dimension.listed[*value.listed] != 0)
+    if (value.listed && dimension.listed[*value.listed] != 0) {
       return dimension.listed[*value.listed];
+    }
     TRY_ASSIGN(text, field.text(value));
     if (text) {
       const std::uint32_t number = dimension.number_of(*text);

@@ -9,9 +9,11 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "storage/columns/block_reader.h"
 #include "storage/columns/column_reader.h"
 #include "storage/columns/file_head.h"
@@ -28,6 +30,9 @@ namespace lignum::columns {
 [[nodiscard]] Result<std::optional<Counts>> count_from_directory(const ColumnReader& reader,
                                                                  const Run& run, const CountBy& by);
 
+// An element of Counts::records.
+using CountedGroup = std::pair<const RecordGroup, std::uint64_t>;
+
 // Counts rows of one block. Rebuilds a record only if a field may be in its text or in nested JSON.
 // Not thread-safe.
 class BlockCounter {
@@ -36,7 +41,7 @@ class BlockCounter {
   BlockCounter(const ColumnReader& reader, BlockReader& block, CountBy by);
 
   [[nodiscard]] const CountBy& by() const { return by_; }
-  // Fails as BlockReader does.
+  // Fails as BlockReader does. The counts are charged to the block's budget.
   [[nodiscard]] Result<Counts> count(std::span<const std::uint32_t> rows);
 
  private:
@@ -51,8 +56,19 @@ class BlockCounter {
 
     [[nodiscard]] std::uint32_t number_of(std::string_view value);
     [[nodiscard]] std::optional<std::string> value_of(std::uint32_t number) const;
+    [[nodiscard]] std::size_t bytes_of(std::uint32_t number) const;
   };
 
+  // The group of a row, with its values as numbers of the dimensions.
+  struct GroupCodes {
+    WallTime time{};
+    std::uint32_t shape = 0;
+    std::uint32_t first = 0;
+    std::uint32_t second = 0;
+  };
+
+  // Returns the group's element of `counts`, which is added if it is new.
+  [[nodiscard]] Result<CountedGroup*> add_group(const GroupCodes& codes, Counts& counts);
   [[nodiscard]] Result<std::vector<std::uint32_t>> values_of(Dimension& dimension,
                                                              std::span<const std::uint32_t> rows);
   [[nodiscard]] Result<std::uint32_t> value_of(Dimension& dimension, BlockField& field,

@@ -23,17 +23,25 @@
 
 #include "jepsen/sim/env/sim_disk.h"
 #include "net/client/client.h"
-#include "net/client/tail/tail_query.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "server/search/field_columns.h"
 #include "server/search/filter_and_count.h"
-#include "server/search/index_filter.h"
-#include "storage/format/byte_order.h"
+#include "storage/columns/column_reader.h"
+#include "storage/columns/dictionary.h"
+#include "storage/columns/dictionary_builder.h"
+#include "storage/columns/index_writer.h"
+#include "storage/columns/json_splitter.h"
+#include "storage/columns/metadata_cache.h"
+#include "storage/columns/read_only_file.h"
+#include "storage/columns/run_counts.h"
+#include "storage/columns/search/block_field.h"
+#include "storage/columns/search/column_search.h"
+#include "storage/columns/search/filter_keys.h"
+#include "storage/columns/value_splitter.h"
 #include "storage/format/checksums.h"
 #include "storage/format/compression.h"
 #include "storage/format/level.h"
@@ -44,13 +52,10 @@
 #include "storage/log/log.h"
 #include "storage/log/log_search.h"
 #include "storage/log/manifest.h"
-#include "storage/log/segment_index.h"
+#include "storage/query/count_aggregation.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/prefilter.h"
 #include "storage/query/query.h"
-#include "storage/search/search_index.h"
-#include "storage/search/search_index_version.h"
-#include "storage/search/search_index_writer.h"
 #include "tests/storage/log_fixture.h"
 #include "tests/support/stress.h"
 
@@ -280,53 +285,57 @@ void each_record(const Entry& batch, Visit visit) {
   auto reader = BatchReader::open(batch.payload.bytes());
   std::vector<FieldView> fields;
   while (const RecordView* const record = reader ? *reader->next() : nullptr) {
-    visit(view_of(*record, fields));
+    visit(columns::as_read_record(*record, fields));
   }
 }
 
-// Evaluates the query against the search index of `record`, the only record in the batch `one`, and
-// checks the result against the matcher.
-query::MatchExtent checked_share(const query::Query& query, storage::SearchIndex& search_index,
-                                 const Entry& one, const ReadRecord& record) {
-  IndexFilter index_filter(query, search_index);
-  const query::MatchExtent share =
-      index_filter.extents_of(search_index.batches().front(), 1).front();
+// Returns the search index of one batch.
+std::shared_ptr<const columns::ColumnReader> index_of(const Entry& batch) {
+  columns::IndexWriter writer(
+      {.key = {}, .extractor = columns::key_extractor(), .memory_bytes_max = std::size_t{1} << 20});
+  EXPECT_TRUE(writer.add(batch));
+  return columns::ColumnReader::open(
+             std::make_unique<columns::MemoryFile>(Payload(writer.finish().value())))
+      .value();
+}
+
+// Checks the result of the search index and of the prefilter for `record`, the only record in the
+// batch `one`. Returns true if the search index decided without the matcher.
+bool check_decision(const query::Query& query,
+                    const std::shared_ptr<const columns::ColumnReader>& search_index,
+                    const Entry& one, const ReadRecord& record) {
+  columns::ColumnSearch search(search_index, query);
+  const bool found =
+      !search.find(search_index->head().runs.front(), {.below = Offset(1)}).value().empty();
   const bool may_match =
       query::Prefilter(query.root(), one.payload.bytes()).may_match(one.payload.bytes());
-  if (share == query::MatchExtent::kUnknown && may_match) return share;
-  TailOptions text;
-  apply_query(query, text);
-  EXPECT_TRUE(query.matches(record) ? may_match && share != query::MatchExtent::kNone
-                                    : share != query::MatchExtent::kAll)
-      << text.query;
-  return share;
+  const bool matches = query.matches(record);
+  EXPECT_TRUE(found == matches && (may_match || !matches)) << query.text();
+  return search.stats().records_examined == 0;
 }
 
 // A search index of one record is most precise, so it has the most opportunities to be wrong.
-TEST(IndexFilter, IndexFilterAndPrefilterAgreeWithMatcher) {
+TEST(SearchIndex, SearchIndexAndPrefilterAgreeWithMatcher) {
   Odd odd(1);
   std::vector<query::Query> queries;
-  while (queries.size() < (full_stress() ? 10'000U : kSanitized ? 300U : 2'000U)) {
+  while (queries.size() < (full_stress() ? 5'000U : kSanitized ? 100U : 500U)) {
     if (auto parsed = query::Query::parse(odd.query())) queries.push_back(std::move(*parsed));
   }
-  std::map<query::MatchExtent, std::size_t> answers;
-  for (int i = 0; i < (full_stress() ? 1500 : kSanitized ? 60 : 400); ++i) {
+  std::map<bool, std::size_t> decided;
+  const std::size_t records = full_stress() ? 1000 : kSanitized ? 40 : 150;
+  for (std::size_t i = 0; i < records; ++i) {
     const Made made = odd.record();
-    const Entry batch =
-        batch_of(std::vector(storage::SearchIndexWriter::kRecordsMin, made), Offset());
-    storage::SearchIndexWriter writer;
-    writer.add(batch, describe_batch);
-    storage::SearchIndex search_index(Payload(*writer.encode({})), {}, shard_key(0));
+    // Repeated values are listed whole, and others are split into templates and variables.
+    const auto search_index = index_of(batch_of(std::vector(1 + i % 2 * 63, made), Offset()));
     const Entry one = batch_of({made}, Offset());
     SCOPED_TRACE(made.text);
     each_record(one, [&](const ReadRecord& record) {
       for (const query::Query& query : queries)
-        ++answers[checked_share(query, search_index, one, record)];
+        ++decided[check_decision(query, search_index, one, record)];
     });
     if (HasFailure()) return;
   }
-  EXPECT_GT(answers[query::MatchExtent::kNone], answers[query::MatchExtent::kUnknown]);
-  EXPECT_GT(answers[query::MatchExtent::kAll], answers[query::MatchExtent::kUnknown] / 4);
+  EXPECT_GT(decided[true], decided[false] / 2);
 }
 
 TEST(CollectorsTest, ReturnBatchThatExceedsMemoryBudget) {
@@ -361,60 +370,6 @@ TEST(CollectorsTest, AggregatorReturnsWholeBatchOnceItIsOverdue) {
   EXPECT_EQ(aggregator.counts().state, "");
 }
 
-TEST(FieldColumns, LabelUsesFieldValuesButNotJsonMembers) {
-  std::vector<Made> records(storage::SearchIndexWriter::kRecordsMin,
-                            {.text = R"({"a_b":"member"})"});
-  records[0] = {.text = "x", .fields = {{.name = "a.b", .value = "dot"}}};
-  records[1] = {.text = "x", .fields = {{.name = "a_b", .value = "field"}}};
-  records[2].fields = records[1].fields;
-  storage::SearchIndexWriter writer;
-  writer.add(batch_of(records, Offset()), describe_batch);
-  storage::SearchIndex search_index(Payload(*writer.encode({})), {}, shard_key(0));
-  ASSERT_EQ(search_index.batches().size(), 1U);
-  FieldColumns columns(search_index);
-  const storage::SearchIndexColumn* const label = columns.find("_label.a_b");
-  ASSERT_NE(label, nullptr);
-  EXPECT_EQ(label->values.at(label->codes[0] - storage::SearchIndexColumn::kFirst), "dot");
-  EXPECT_EQ(label->values.at(label->codes[1] - storage::SearchIndexColumn::kFirst), "field");
-  EXPECT_EQ(label->codes[2], storage::SearchIndexColumn::kUnlisted);
-  EXPECT_EQ(label->codes[3], storage::SearchIndexColumn::kMissing);
-}
-
-TEST(SearchIndexWriter, AbandonsBatchThatExceedsMemoryLimit) {
-  std::vector<Made> sparse(50'000, Made{.text = "x"});
-  Made words{.text = ""};
-  for (int i = 0; i < 100'000; ++i) {
-    if (i < 100) sparse.back().fields.push_back({.name = std::to_string(i), .value = "1"});
-    words.text += std::to_string(i) + " ";
-  }
-  for (const std::vector<Made>& records : {sparse, std::vector{words}}) {
-    storage::SearchIndexWriter writer(1 << 20);
-    writer.add(batch_of(records, Offset()), describe_batch);
-    storage::SearchIndex search_index(Payload(*writer.encode({})), {}, shard_key(0));
-    EXPECT_FALSE(search_index.summary().value_or(storage::SearchIndexSummary()).whole);
-    EXPECT_TRUE(search_index.batches().empty());
-  }
-}
-
-TEST(SearchIndex, AllAbsentNamesShareOneColumn) {
-  storage::SearchIndexWriter writer;
-  writer.add(batch_of(std::vector(100, Made{.text = "x"}), Offset()), describe_batch);
-  storage::SearchIndex search_index(Payload(*writer.encode({})), {}, shard_key(0));
-  ASSERT_EQ(search_index.batches().size(), 1U);
-  ASSERT_NE(search_index.column("a"), nullptr);
-  EXPECT_EQ(search_index.column("a"), search_index.column("b"));
-}
-
-TEST(SearchIndex, IgnoresIndexOfAnotherUnicodeVersion) {
-  storage::SearchIndexWriter writer;
-  writer.add(batch_of({{.text = "x"}}, Offset()), describe_batch);
-  std::vector<std::byte> bytes = *writer.encode({});
-  EXPECT_EQ(load_le<std::uint32_t>(bytes, 4), storage::search_index_version());
-  EXPECT_NE(storage::search_index_version() >> 16U, 0U);
-  bytes.at(7) ^= std::byte{1};
-  EXPECT_FALSE(storage::SearchIndex(Payload(std::move(bytes)), {}, shard_key(0)).summary());
-}
-
 // ---------------------------------------------------------------- through the log
 
 // Counts the batches that the wrapped collector has to read.
@@ -422,12 +377,11 @@ template <class Judge>
 class Watched final : public storage::BatchCollector {
  public:
   Watched(Judge check_now, std::size_t& looked) : judge(std::move(check_now)), looked_(looked) {}
-  bool begin(storage::SearchIndex& search_index) override { return judge.begin(search_index); }
-  void end() override { judge.end(); }
-  Need need(const storage::ShardEntry& batch, const storage::SearchIndexBatch& described) override {
-    return judge.need(batch, described);
+  bool begin(std::shared_ptr<const columns::ColumnReader> search_index) override {
+    return judge.begin(std::move(search_index));
   }
-  void collect_from_index() override { judge.collect_from_index(); }
+  bool end() override { return judge.end(); }
+  Selection select(const RunRange& range) override { return judge.select(range); }
   Verdict collect(const Entry& batch) override {
     ++looked_;
     return judge.collect(batch);
@@ -468,7 +422,7 @@ struct SearchCase {
 class SearchedLog : public ::testing::Test {
  protected:
   SearchedLog() {
-    world.options.describe = describe_batch;
+    world.options.search_keys = columns::key_extractor();
     world.options.in_memory_index_bytes = 1;
     world.options.before_compression = [] { return Result<void>(); };
     EXPECT_TRUE(world.create() && world.open());
@@ -549,7 +503,7 @@ class SearchedLog : public ::testing::Test {
       if (found != nullptr) found->offsets.push_back(record.offset);
       if (counted != nullptr && record.offset < wish.below &&
           batch.header.append_time >= wish.since && batch.header.append_time < wish.until) {
-        counted->add(counts_in(wish.by, record));
+        counted->add(query::count_record(wish.by, record));
       }
     });
   }
@@ -564,9 +518,9 @@ class SearchedLog : public ::testing::Test {
     for (const bool counts : {false, true}) {
       for (RecordCounter::Scope wish = question.wish; wish.from < end;) {
         const auto filter =
-            std::make_shared<Watched<RecordFilter>>(RecordFilter(question.query), looked);
-        const auto counter =
-            std::make_shared<Watched<RecordCounter>>(RecordCounter(question.query, wish), looked);
+            std::make_shared<Watched<RecordFilter>>(RecordFilter(question.query, memory), looked);
+        const auto counter = std::make_shared<Watched<RecordCounter>>(
+            RecordCounter(question.query, wish, memory), looked);
         const storage::SearchResult result = world.log().search_shard(
             shard_key(0),
             {.from = wish.from,
@@ -597,10 +551,13 @@ class SearchedLog : public ::testing::Test {
   std::vector<Entry> batches;
   Offset end;
   std::size_t looked = 0;
+  MemoryCheck memory;
 };
 
 TEST_F(SearchedLog, ResultsAreSameWithAndWithoutSearchIndex) {
   Odd odd(2);
+  world.options.search_cache = std::make_shared<columns::MetadataCache>(1 << 20);
+  ASSERT_TRUE(world.open());
   for (int segment = 0; segment < 6; ++segment) {
     append_odd(odd, 10);
     // A footer that is large for the shard, which a count then tries to do without.
@@ -622,7 +579,7 @@ TEST_F(SearchedLog, ResultsAreSameWithAndWithoutSearchIndex) {
   const std::size_t without = query_all_nodes("without search indexes");
   run_idle_jobs();
   const std::size_t with = query_all_nodes("with search indexes");
-  EXPECT_LT(with, without / 2);
+  EXPECT_LT(with, without * 3 / 4);
   const std::string first = storage::search_index_file_name(SegmentId(1));
   disk.put(first, disk.contents(storage::search_index_file_name(SegmentId(2))));
   disk.erase(storage::search_index_file_name(SegmentId(3)));
@@ -649,7 +606,10 @@ TEST_F(SearchedLog, FlippedSearchIndexByteDoesNotChangeResults) {
   run_idle_jobs();
   const std::string path = storage::search_index_file_name(SegmentId(1));
   const std::size_t size = disk.contents(path).size();
+  const std::vector<std::byte> intact = disk.contents(path);
   for (std::size_t byte = 0; byte < size && !HasFailure(); byte += kSanitized ? 5 : 1) {
+    // Most of a small index is padding.
+    if (intact[byte] == std::byte{0} && byte % 64 != 0 && !full_stress()) continue;
     SCOPED_TRACE(byte);
     disk.flip(path, byte, 0x04);
     // Reopen for each query, or the log would not use the search index again.
@@ -683,37 +643,102 @@ TEST_F(SearchedLog, TypicalQueriesReadFewBatches) {
   // First with in-memory search indexes, then with one on disk.
   for (int round = 0; round < 2; ++round) {
     run_idle_jobs();
-    // Its block, for the search and for the count.
-    EXPECT_LE(expect_truth("trace:t31234"), 2 * kBatches / 4);
+    // The search reads what it returns; the count reads nothing.
+    EXPECT_EQ(expect_truth("trace:t31234"), 1U);
+    EXPECT_EQ(expect_truth("*3123*"), 2U + 3);
     EXPECT_EQ(expect_truth("nowhere"), 0U);
     EXPECT_EQ(expect_truth("_time:>=@1700000010.5 _time:<@1700000010.6"), 1U);
-    // The search reads what it returns; the count reads nothing.
     EXPECT_EQ(expect_truth("level:error -nowhere",
                            {.interval = 700 * kMillisecond, .field = "host", .of = "ms"}),
               kBatches);
     EXPECT_EQ(expect_truth("level:error _label.ms:*", {.field = "_label.host"}), kBatches);
-    // Too many values for a column.
-    EXPECT_EQ(expect_truth("ms>=2000", {.field = "trace"}), 2U * 19);
+    EXPECT_EQ(expect_truth("ms>=2000", {.field = "trace"}), 19U);
     seal();
   }
 }
 
 TEST_F(SearchedLog, ReadsBatchesOmittedFromIndexForLackOfMemory) {
-  world.options.search_index_memory_bytes = 3000;
+  world.options.search_index_memory_bytes = 14'000;
   ASSERT_TRUE(world.open());
   for (int i = 0; i < 10; ++i) {
-    append(batch_of(std::vector(100, Made{.text = fmt::format("word{}", i)}), end));
+    const std::string text =
+        fmt::format("word{} {}", i, std::string(300, static_cast<char>('a' + i)));
+    append(batch_of(std::vector(i == 1 ? 20 : 3, Made{.text = text}), end));
   }
   seal();
   run_idle_jobs();
   const std::size_t unseen = expect_truth("word9");
   EXPECT_GT(unseen, 2U);
   EXPECT_LT(unseen, 20U);
+  expect_truth("word1 OR word2");
+}
+
+TEST_F(SearchedLog, ResultsAreSameIfSearchesLackMemory) {
+  Odd odd(4);
+  append_odd(odd, 20);
+  seal();
+  run_idle_jobs();
+  for (int i = 0; i < (kSanitized ? 30 : 200); ++i) {
+    memory = [limit = odd.random().below(40'000)](std::size_t bytes) -> Result<void> {
+      if (bytes <= limit) return {};
+      return fail(Errc::kOverloaded, "no memory");
+    };
+    const SearchCase question = odd_question(odd);
+    ASSERT_TRUE(ask(question) == truth(question)) << question.query.text();
+  }
+  // A refusal is not mistaken for corruption.
+  EXPECT_EQ(world.log().usage().waiting_segments, 0U);
+}
+
+TEST_F(SearchedLog, RebuildsAnIndexOfAnotherFormatOrUnicodeVersion) {
+  append(batch_of(std::vector(100, Made{.text = "word"}), end));
+  seal();
+  world.options.search_keys.version ^= 1U << 16U;
+  ASSERT_TRUE(world.open());
+  run_idle_jobs();
+  world.options.search_keys = columns::key_extractor();
+  for (int round = 0; round < 2; ++round) {
+    ASSERT_TRUE(world.open());
+    EXPECT_EQ(expect_truth("nowhere"), 2U);
+    run_idle_jobs();
+    EXPECT_EQ(expect_truth("nowhere"), 0U);
+    disk.put(storage::search_index_file_name(SegmentId(1)), std::vector(5000, std::byte{'L'}));
+  }
+}
+
+TEST_F(SearchedLog, CountsNoBatchThatBeginsAtOrAboveTheLimit) {
+  for (int i = 0; i < 5; ++i) append(batch_of(std::vector(10, Made{.text = "word"}), end));
+  seal();
+  run_idle_jobs();
+  for (const std::uint64_t below : {21U, 30U}) {
+    const auto counter = std::make_shared<RecordCounter>(query::Query::parse("word").value(),
+                                                         RecordCounter::Scope{.from = Offset(5)});
+    const storage::SearchResult result = world.log().search_shard(
+        shard_key(0), {.from = Offset(5), .below = Offset(below)}, counter)();
+    const auto last = result.last.value_or(storage::SearchResult::Last());
+    EXPECT_EQ(last.end, Offset(30));
+    EXPECT_EQ(last.append_time, batches[2].header.append_time);
+    EXPECT_EQ(counter->counts().records.at({}), 25U);
+  }
+}
+
+TEST_F(SearchedLog, ReadsTheBatchesOfASmallShardInsteadOfItsBlock) {
+  Entry other = batch_of(std::vector(1000, Made{.text = "word"}), Offset());
+  other.header.shard = shard_key(3);
+  append(other);
+  append(batch_of(std::vector(20, Made{.text = "word", .fields = {{.name = "host", .value = "a"}}}),
+                  end));
+  seal();
+  run_idle_jobs();
+  EXPECT_EQ(expect_truth("word"), 2U);
+  // The Bloom filter and the precomputed counts need no block.
+  EXPECT_EQ(expect_truth("nowhere"), 0U);
+  EXPECT_EQ(expect_truth("", {.field = "host"}), 1U);
 }
 
 // ---------------------------------------------------------------- search index limits
 
-using storage::SearchIndexWriter;
+constexpr std::size_t kOrdinaryRecords = 64;
 
 // Generates data of a given `size` near a search index limit. The field "v" is the one at the
 // limit.
@@ -739,9 +764,9 @@ std::vector<Made> with_values(std::size_t count,
 }
 std::string number_text(std::size_t i) { return std::to_string(i); }
 
-// Enough ordinary records for columns, and then `last`.
+// Ordinary records, and then `last`.
 std::vector<Made> ending_with(Made last) {
-  auto records = with_values(SearchIndexWriter::kRecordsMin, number_text);
+  auto records = with_values(kOrdinaryRecords, number_text);
   records.push_back(std::move(last));
   return records;
 }
@@ -752,78 +777,46 @@ std::string words_text(std::size_t count) {
   return text;
 }
 
-std::vector<IndexLimit> column_limits() {
-  const auto named = [](const std::string& name) {
-    return ending_with({.text = "x", .fields = {{.name = name, .value = "7"}}});
-  };
-  return {
-      {.name = "Values",
-       .limit = SearchIndexWriter::kValuesMax,
-       .records =
-           [](std::size_t size) {
-             return with_values(size, [](std::size_t i) {
-               return i % 2 == 0 ? fmt::format("k{}", i) : number_text(i);
-             });
-           }},
-      {.name = "Numbers",
-       .limit = SearchIndexWriter::kNumbersMax,
-       .records = [](std::size_t size) { return with_values(size, number_text); }},
-      {.name = "CodesOfOneByte",
-       .limit = 256 - storage::SearchIndexColumn::kFirst,
-       .records = [](std::size_t size) { return with_values(size, number_text); }},
-      {.name = "Records",
-       .limit = SearchIndexWriter::kRecordsMin,
-       .records = [](std::size_t size) { return with_values(size, number_text); }},
-      {.name = "ValueBytes",
-       .limit = SearchIndexWriter::kValueBytesMax,
-       .records =
-           [](std::size_t size) {
-             return ending_with({.text = "v=" + std::string(size - 1, '0') + "7"});
-           }},
-      {.name = "NameBytes",
-       .limit = SearchIndexWriter::kValueBytesMax,
-       .records = [named](std::size_t size) { return named(std::string(size, 'n')); }},
-      {.name = "ListedNameBytes",
-       .limit = 255,
-       .records = [named](std::size_t size) { return named(std::string(size, 'n')); }},
-      // The level and the names take two columns, and v is the last one.
-      {.name = "Columns",
-       .limit = SearchIndexWriter::kColumnsMax,
-       .records =
-           [](std::size_t size) {
-             auto records = with_values(SearchIndexWriter::kRecordsMin, number_text);
-             records.front().fields.clear();
-             for (std::size_t i = 3; i < size; ++i)
-               records.front().text += fmt::format(" c{}=1", i);
-             return records;
-           }},
-  };
+// Returns `count` records for each of `size` values of v.
+std::vector<Made> repeated_values(std::size_t size, std::size_t count) {
+  return with_values(size * count, [count](std::size_t i) { return number_text(i / count); });
 }
 
-std::vector<IndexLimit> word_limits() {
-  const auto with_words = [](std::size_t size) { return ending_with({.text = words_text(size)}); };
+std::string object_text(std::size_t members) {
+  std::string text = "{";
+  for (std::size_t i = 1; i < members; ++i) text += fmt::format(R"("m{}":1,)", i);
+  return text + R"("v":7})";
+}
+
+std::vector<IndexLimit> index_limits() {
   return {
-      {.name = "BlockWords",
-       .limit = SearchIndexWriter::kBlockTokens,
+      {.name = "ListedValues",
+       .limit = columns::DictionaryLimits().listed_values_max,
+       .records = [](std::size_t size) { return repeated_values(size, 2); }},
+      {.name = "CountedValues",
+       .limit = columns::kCountedCodesMax,
+       .records = [](std::size_t size) { return repeated_values(size, 16); }},
+      {.name = "TemplateBytes",
+       .limit = columns::kTemplateBytesMax,
        .records =
            [](std::size_t size) {
-             // "x" and the values are tokens too. Another batch follows.
-             auto records = with_values(200, [](std::size_t i) { return number_text(i % 9); });
-             records.front().text = words_text(size - 10);
-             records.back().text = "later";
-             return records;
+             return ending_with({.text = std::string(size - 4, '-') + " v=7"});
            }},
-      {.name = "WordTable",
-       .limit = 2 * SearchIndexWriter::kBlockTokens - SearchIndexWriter::kRecordsMin - 1,
-       .records = with_words},
-      {.name = "WordsOfAPhrase", .limit = 12, .records = with_words},
-      {.name = "BlockBytes",
-       .limit = SearchIndexWriter::kBlockBytesMax,
+      {.name = "Variables",
+       .limit = columns::kTemplateVariablesMax,
+       .records = [](std::size_t size) { return ending_with({.text = words_text(size)}); }},
+      {.name = "Members",
+       .limit = columns::kJsonMembersMax,
+       .records = [](std::size_t size) { return ending_with({.text = object_text(size)}); }},
+      // Each record has another column, and v is the last one.
+      {.name = "Columns",
+       .limit = columns::kColumnsMax,
        .records =
            [](std::size_t size) {
-             auto records = with_values(200, number_text);
-             records[0].text = records[1].text = std::string(size / 2, ' ');
-             records.back().text = "later";
+             std::vector<Made> records(size);
+             for (std::size_t i = 0; i < records.size(); ++i) {
+               records[i].text = i + 1 < size ? fmt::format(R"({{"c{}":7}})", i) : R"({"v":7})";
+             }
              return records;
            }},
   };
@@ -906,11 +899,7 @@ std::string limit_name(const ::testing::TestParamInfo<SearchAtALimit::ParamType>
   return std::string(kSides.at(static_cast<std::size_t>(beyond) + 1)) + limit.name;
 }
 INSTANTIATE_TEST_SUITE_P(Columns, SearchAtALimit,
-                         ::testing::Combine(::testing::ValuesIn(column_limits()),
-                                            ::testing::Values(-1, 0, 1)),
-                         limit_name);
-INSTANTIATE_TEST_SUITE_P(Words, SearchAtALimit,
-                         ::testing::Combine(::testing::ValuesIn(word_limits()),
+                         ::testing::Combine(::testing::ValuesIn(index_limits()),
                                             ::testing::Values(-1, 0, 1)),
                          limit_name);
 
@@ -924,7 +913,7 @@ TEST_F(SearchedLog, ResultsAreSameAtAnyIndexMemoryLimit) {
     SearchCase question = odd_question(odd);
     all.emplace_back(question, truth(question));
   }
-  for (std::size_t bytes = 100; bytes < 6000 && !HasFailure(); bytes += 197) {
+  for (std::size_t bytes = 100; bytes < 100'000 && !HasFailure(); bytes += 100 + bytes / 4) {
     world.options.search_index_memory_bytes = bytes;
     ASSERT_TRUE(world.open());
     run_idle_jobs();

@@ -19,8 +19,8 @@
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "server/search/index_filter.h"
 #include "server/service/call.h"
+#include "storage/columns/search/block_field.h"
 #include "storage/format/compression.h"
 #include "storage/format/level.h"
 #include "storage/format/record.h"
@@ -115,7 +115,7 @@ class CountReadTest : public NodeTest {
       for (const Payload& batch : answer->payload) {
         auto reader = BatchReader::open(batch.bytes());
         while (const RecordView* const record = *reader->next()) {
-          const ReadRecord seen = view_of(*record, fields);
+          const ReadRecord seen = columns::as_read_record(*record, fields);
           if (seen.offset < Offset(from) || seen.offset >= Offset(below)) continue;
           if (!wanted->matches(seen)) continue;
           const Counts one = counts_in(by, seen);

@@ -277,6 +277,7 @@ class RandomRecords {
 inline ColumnWriterOptions random_options(Random& random) {
   ColumnWriterOptions options = default_options();
   options.block_bytes = std::size_t{1} << (7 + random.below(10));
+  if (random.chance(1, 3)) options.shared_block_bytes = 0;
   if (random.chance(1, 5)) options.dictionary.columns_max = 1 + random.below(6);
   if (random.chance(1, 5)) options.dictionary.column_templates_bytes_max = random.below(2000);
   if (random.chance(1, 5)) options.dictionary.shapes_bytes_max = random.below(60'000);

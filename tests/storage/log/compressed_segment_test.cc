@@ -20,6 +20,8 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/columns/key_extractor.h"
+#include "storage/format/record.h"
 #include "storage/io/file.h"
 #include "storage/log/compressed_segment_file.h"
 #include "storage/log/corruption_map.h"
@@ -27,7 +29,6 @@
 #include "storage/log/log_position.h"
 #include "storage/log/manifest.h"
 #include "storage/log/staged_log.h"  // IWYU pragma: keep
-#include "storage/search/search_index_writer.h"
 #include "storage/verify/verify.h"
 #include "storage/verify/verify_report.h"
 #include "tests/storage/crash_images.h"
@@ -47,9 +48,8 @@ const std::string kFirst = segment_file_name(SegmentId(1));
 
 void enable_idle_jobs(LogFixture& world) {
   world.options.before_compression = [] { return Result<void>(); };
-  world.options.describe = [](const Entry& /*batch*/, SearchIndexWriter& /*writer*/) {
-    return false;
-  };
+  world.options.search_keys.extract = [](const RecordView& /*record*/,
+                                         columns::RecordKeys& /*keys*/) {};
 }
 
 Result<void> finish(Log& log, IdleJob& job, Result<void> outcome) {
@@ -170,7 +170,7 @@ TEST(CompressedSegmentTest, RetriesAfterLowDiskSpace) {
 
 TEST(CompressedSegmentTest, CorruptSegmentIsNotCompressed) {
   Sealed log;
-  log.world.options.describe = nullptr;
+  log.world.options.search_keys = {};
   ASSERT_TRUE(log.world.open());
   log.disk.flip(kFirst, 20'000, 1);
   EXPECT_EQ(run_idle_jobs(log.world.log()).error().code(), Errc::kCorrupt);

@@ -1,0 +1,61 @@
+#pragma once
+
+// Answers a query from a search index (storage/columns), where that is faster than reading the
+// batches. A run is a sequence of batches of one shard in the index; a block is the unit in which
+// the index is decoded. The collectors of filter_and_count.h use this class.
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "storage/columns/column_reader.h"
+#include "storage/columns/search/column_search.h"
+#include "storage/format/compression.h"
+#include "storage/log/log_search.h"
+#include "storage/query/count_types.h"
+#include "storage/query/query.h"
+
+namespace lignum::server {
+
+// It never fails: after corruption or a lack of memory, the caller has to read the remaining
+// batches of the index. Not thread-safe, and must not be moved between begin() and end().
+class IndexSearch {
+ public:
+  using RunRange = storage::BatchCollector::RunRange;
+
+  // As the methods of storage::BatchCollector. `memory` may be empty, and must outlive end().
+  [[nodiscard]] bool begin(std::shared_ptr<const columns::ColumnReader> search_index,
+                           const query::Query& query, const MemoryCheck& memory);
+  [[nodiscard]] bool end();
+
+  // These return the offsets or the counts of the matching records, or nothing if the caller has to
+  // read the batches.
+  [[nodiscard]] std::optional<std::vector<Offset>> find(const RunRange& range);
+  [[nodiscard]] std::optional<Counts> count(const RunRange& range, const CountBy& by,
+                                            const columns::SearchScope& scope);
+
+  // Returns the bytes that were decoded since the last call.
+  [[nodiscard]] std::size_t take_decoded_bytes();
+  // The memory that the search of the current index may hold.
+  [[nodiscard]] std::size_t memory_bytes() const { return memory_bytes_; }
+
+ private:
+  // True if the block leaves at most this fraction of the run's records to be rebuilt.
+  [[nodiscard]] bool block_decides(const RunRange& range, std::uint64_t divisor);
+  // Stops using the index if the result is an error.
+  template <class T>
+  [[nodiscard]] std::optional<T> checked(Result<T> result);
+
+  std::shared_ptr<const columns::ColumnReader> search_index_;
+  // Null after an error.
+  std::unique_ptr<columns::ColumnSearch> search_;
+  bool corrupt_ = false;
+  std::size_t memory_bytes_ = 0;
+  std::uint64_t reported_bytes_ = 0;
+};
+
+}  // namespace lignum::server

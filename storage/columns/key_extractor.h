@@ -1,0 +1,31 @@
+#pragma once
+
+// The interface through which the writer of a column file obtains the keys of its Bloom filter
+// (bloom_filter.h). search/filter_keys.h implements it.
+
+#include <cstdint>
+#include <functional>
+#include <vector>
+
+#include "storage/format/record.h"
+
+namespace lignum::columns {
+
+// The keys of one or more records.
+struct RecordKeys {
+  // Uniformly distributed hashes. There may be duplicates.
+  std::vector<std::uint64_t> keys;
+  // A bit for each class of keys of which one was left out. The KeyExtractor defines the classes.
+  std::uint32_t omitted = 0;
+};
+
+// Derives the keys of records. It is passed to the writer, because keys depend on the query
+// language, and the log does not.
+struct KeyExtractor {
+  // Stored in the file. A search ignores a filter that has another version.
+  std::uint32_t version = 0;
+  // Adds the keys of a record. If it is empty, the file gets no filter.
+  std::function<void(const RecordView& record, RecordKeys& keys)> extract = {};
+};
+
+}  // namespace lignum::columns
