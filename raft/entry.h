@@ -11,6 +11,7 @@
 // Invariants such as F1 are listed in docs/invariants.md.
 
 #include <cstdint>
+#include <optional>
 
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -51,6 +52,15 @@ struct EntryHeader {
   std::uint32_t payload_bytes = 0;
   // CRC-32C of the payload.
   std::uint32_t payload_crc = 0;
+  // Set if records of this kBatch were erased after it was appended: the length and CRC of the
+  // payload that the leader wrote. The hash chain covers them in place of the two fields above.
+  // Such a rewritten entry is only read and copied; it is never replicated by Raft or applied (E2).
+  struct Original {
+    std::uint32_t payload_bytes = 0;
+    std::uint32_t payload_crc = 0;
+    friend bool operator==(const Original&, const Original&) = default;
+  };
+  std::optional<Original> original = std::nullopt;
 
   [[nodiscard]] LogId id() const { return {.term = term, .index = index}; }
   friend bool operator==(const EntryHeader&, const EntryHeader&) = default;

@@ -34,8 +34,10 @@ lignum_library(lignum_group
     consumers/coordinator.cc
     group/data/shard_change_notifier.cc
     group/data/data_group.cc
+    group/data/erasing_collector.cc
     group/data/idle_log_maintenance.cc
     group/data/load_meter.cc
+    group/data/log_purger.cc
     group/data/retention_manager.cc
     group/data/shard_mover.cc
     group/data/shard_reader.cc

@@ -8,11 +8,13 @@ lignum_library(lignum_formats
     io/disk_reserve.cc
     io/file.cc
     format/level.cc
+    format/offset_set.cc
     format/owned_record.cc
     format/record_batch.cc
     format/record_batch_builder.cc
     format/record_batch_reader.cc
     format/record_codec.cc
+    format/record_erasure.cc
     text/encoding.cc
     text/utf8.cc
     io/sleep.cc

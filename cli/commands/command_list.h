@@ -15,6 +15,7 @@ namespace lignum::cli {
   X(make_follow_command)    \
   X(make_read_command)      \
   X(make_count_command)     \
+  X(make_erase_command)     \
   X(make_streams_command)   \
   X(make_consumers_command) \
   X(make_shards_command)    \

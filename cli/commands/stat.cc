@@ -67,6 +67,7 @@ json::object json_group(const NodeGroupStat& group) {
   out["search_index_bytes"] = group.search_index_bytes;
   out["segments"] = group.segments;
   out["waiting_segments"] = group.waiting_segments;
+  out["unpurged_segments"] = group.unpurged_segments;
   out["shards"] = group.shards;
   out["voters"] = json_nodes(group.voters);
   out["learners"] = json_nodes(group.learners);
@@ -89,6 +90,7 @@ std::string disk_line(const NodeStat& stat) {
     all.disk_bytes += group.disk_bytes;
     all.search_index_bytes += group.search_index_bytes;
     all.waiting_segments += group.waiting_segments;
+    all.unpurged_segments += group.unpurged_segments;
   }
   std::string line = fmt::format("logs: {} on disk", human_bytes(all.disk_bytes));
   if (all.search_index_bytes > 0)
@@ -101,6 +103,10 @@ std::string disk_line(const NodeStat& stat) {
   if (all.waiting_segments > 0) {
     line += fmt::format("; {} segment{} for an idle CPU", all.waiting_segments,
                         all.waiting_segments == 1 ? " waits" : "s wait");
+  }
+  if (all.unpurged_segments > 0) {
+    line += fmt::format("; {} segment{} may still hold erased or deleted records",
+                        all.unpurged_segments, all.unpurged_segments == 1 ? "" : "s");
   }
   return line;
 }

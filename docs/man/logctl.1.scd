@@ -12,6 +12,7 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *read* _STREAM_... [_FILTER_...]++
 *logctl* *tail* [*-f*] _STREAM_... [_FILTER_...]++
 *logctl* *count* [*--by* _KEY_] _STREAM_... [_FILTER_...]++
+*logctl* *erase* [*--yes*] _STREAM_... [_FILTER_...]++
 *logctl* *streams* *create*|*ls*|*describe*|*set*|*trim*|*delete*++
 *logctl* *consumers* *ls*|*describe*|*seek*|*delete*++
 *logctl* *shards* *ls*|*move*++
@@ -286,6 +287,16 @@ but no pipes.
 	Add the sum, average, minimum, maximum and percentiles of this numeric field.
 *-o*, *--output* _table|json_
 	A table with bars, or one JSON object per line.
+
+# ERASE
+
+*erase* prints the first ten matching records and their number. It accepts the same streams and
+filters as *count*, and needs at least one filter or time.
+
+*-y*, *--yes*
+	Permanently erase the records. Readers no longer get them, Kafka clients get placeholders, every
+	node removes them from its disk, and later backups omit them. Earlier backups still have them.
+	Needs the permissions read and manage. *stat* shows whether a node still has segments to rewrite.
 
 # STREAMS
 

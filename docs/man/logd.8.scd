@@ -83,6 +83,11 @@ rejected.
 	Compress full segments while a core is idle. Once a segment is compressed, versions without
 	this feature refuse the data directory. Default: true.
 
+*--purge-interval* _DURATION_ (*LOGD_PURGE_INTERVAL*, _purge_interval_)
+	Start to remove deleted records from the disk at most this long after retention, a trim or the
+	deletion of their stream, and at every start. With _off_, they stay until less than half of
+	their segment is live. Erased records are always removed at once. Default: 1d.
+
 *--reactor-threads* _N_ (*LOGD_REACTOR_THREADS*, _reactor_threads_)
 	Number of threads that run connections and groups. Default: 0, the number of cores minus one.
 

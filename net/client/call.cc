@@ -20,6 +20,7 @@ bool is_mutation(const wire::Request& request) {
     case wire::Request::kCreateStream:
     case wire::Request::kChangeStream:
     case wire::Request::kTrim:
+    case wire::Request::kErase:
     case wire::Request::kDeleteStream:
     case wire::Request::kSetLogLevel:
     case wire::Request::kRemoveNode:

@@ -95,6 +95,13 @@ struct AppendAck {
   WallTime append_time{};
 };
 
+// Identifies a record in its shard, by the members of the ReadRecord or AppendAck of the same
+// names.
+struct RecordPosition {
+  Offset offset;
+  WallTime append_time{};
+};
+
 // Receives the outcomes of append_view, with one or two calls for each batch. Owned by the caller;
 // must outlive all its appends. Called on the client's thread.
 class AppendListener {
@@ -367,6 +374,13 @@ class Client {
   // Deletes the records below `before` and returns the first retained offset. If `before` is beyond
   // the end of the shard, deletes nothing and fails with kOffsetOutOfRange.
   virtual Result<Offset> trim(std::string_view stream, ShardNumber shard, Offset before) = 0;
+  // Erases records of one shard, given in any order: later reads skip them, and each node then
+  // removes them from its disk (docs/operating/erasing.md). Needs the permission to manage the
+  // stream. Fails with kOtherHistory if the shard was rolled back or recreated since the records
+  // were read, and with kTooLarge if its group cannot track more erased records. After an error,
+  // some of the records may be erased; the call is safe to repeat.
+  virtual Result<void> erase(std::string_view stream, ShardNumber shard,
+                             std::vector<RecordPosition> records) = 0;
   // Changes the retention. It takes effect within a second. Fails with kNotFound if the stream does
   // not exist.
   virtual Result<StreamDescription> change_stream(std::string_view name, StreamChanges changes) = 0;

@@ -152,6 +152,7 @@ NodeStat stat_of(const wire::StatReply& reply) {
     row.disk_bytes = group.has_disk_bytes() ? group.disk_bytes() : group.log_bytes();
     row.search_index_bytes = group.search_index_bytes();
     row.waiting_segments = group.waiting_segments();
+    row.unpurged_segments = group.unpurged_segments();
     row.segments = group.segments();
     row.shards = group.shards();
     for (const std::uint32_t voter : group.voters()) row.voters.emplace_back(voter);

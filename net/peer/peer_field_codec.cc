@@ -33,6 +33,10 @@ EntryHeader header_of(const peer::EntryHeader& in) {
   header.previous_chain = {.low = in.previous_chain_low(), .high = in.previous_chain_high()};
   header.payload_bytes = in.payload_bytes();
   header.payload_crc = in.payload_crc();
+  if (in.original_bytes() != 0) {
+    header.original = EntryHeader::Original{.payload_bytes = in.original_bytes(),
+                                            .payload_crc = in.original_crc()};
+  }
   return header;
 }
 
@@ -70,6 +74,10 @@ void put(const EntryHeader& header, peer::EntryHeader& out) {
   out.set_previous_chain_high(header.previous_chain.high);
   out.set_payload_bytes(header.payload_bytes);
   out.set_payload_crc(header.payload_crc);
+  if (header.original) {
+    out.set_original_bytes(header.original->payload_bytes);
+    out.set_original_crc(header.original->payload_crc);
+  }
 }
 
 void put(const raft::Membership& membership, peer::Membership& out) {

@@ -348,6 +348,7 @@ Result<void> App::Impl::open_groups(const Joined& joined) {
       .consumer_limits = {.shard_bytes = resources_->memory().consumer_shard,
                           .member_bytes = resources_->memory().consumer_members,
                           .memory = resources_->budgets().memory},
+      .purge_interval = options.purge_interval,
       .raft = raft_options(generate_number()),
       .tick = kTick,
       .replace_after = options.replace_after,

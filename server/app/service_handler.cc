@@ -96,8 +96,8 @@ AuditedAction audited_action_of(const wire::Request& request, const net::Routing
   using Body = wire::Request::BodyCase;
   const auto stream = [&] {
     // At most one of them is set.
-    const net::StreamRoute* const route =
-        table.find(StreamId(request.trim().stream() + request.offsets().stream()));
+    const net::StreamRoute* const route = table.find(
+        StreamId(request.trim().stream() + request.erase().stream() + request.offsets().stream()));
     return route == nullptr ? std::string() : route->name;
   };
   switch (request.body_case()) {
@@ -111,6 +111,9 @@ AuditedAction audited_action_of(const wire::Request& request, const net::Routing
       return {.action = request.has_group() ? "trim section" : "trim",
               .name = fmt::format("{}/{}:{}", stream(), request.trim().shard(),
                                   request.trim().before_offset())};
+    case Body::kErase:
+      return {.action = request.has_group() ? "erase records of section" : "erase records",
+              .name = fmt::format("{}/{}", stream(), request.erase().shard())};
     case Body::kRemoveNode:
       return {.action = "remove node", .name = number(request.remove_node().node())};
     case Body::kDrainNode:

@@ -37,6 +37,7 @@
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/shard_state_codec.h"
 #include "storage/format/checksums.h"
+#include "storage/format/offset_set.h"
 #include "storage/io/data_layout.h"
 #include "storage/io/file.h"
 #include "storage/log/frame_codec.h"
@@ -442,6 +443,9 @@ class Restore {
         shard.first = part.section.first;
         shard.after = part.section.after;
         shard.successor = part.successor;
+        // A bundle that could not be copied again still has these records.
+        TRY_ASSIGN(erased, OffsetSet::decode({part.end.erased().begin(), part.end.erased().end()}));
+        shard.erased = std::move(erased);
         // Surviving producers are ahead of the backup, so all of them count as evicted.
         shard.producers.restore_evicted(ProducerId(metadata_.next_producer().value() - 1));
         TRY(shards->restore(encode_shard_state_key(net::stored_key(key, number)),

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <cstdint>
 #include <expected>
 #include <functional>
 #include <optional>
@@ -47,6 +48,7 @@ void add_shard(const ShardState& shards, ShardKey key, schema::GroupState& state
   end.set_event_lead_us(to_micros(shard->event_time_lead));
   end.set_chain_low(shard->chain.low);
   end.set_chain_high(shard->chain.high);
+  for (const std::uint64_t number : shard->erased.encode()) end.add_erased(number);
 }
 
 }  // namespace
@@ -106,13 +108,15 @@ GroupStatePage GroupBackupReader::page_after(const std::string& after_key) const
     if (page.more || key <= after_key) return;
     auto retained = backup_value(key, value);
     if (!retained) return;
-    if (bytes > 0 && bytes + key.size() + retained->size() > kBytesMax) {
+    // The ShardEnd of a shard repeats its erased offsets.
+    const std::size_t copies = shards_ != nullptr && key.starts_with('s') ? 2 : 1;
+    if (bytes > 0 && bytes + key.size() + copies * retained->size() > kBytesMax) {
       page.more = true;
       return;
     }
     // Allows for the framing of the pair and the ShardEnd that may accompany it.
     constexpr std::size_t kBesidePair = 80;
-    bytes += key.size() + retained->size() + kBesidePair;
+    bytes += key.size() + copies * retained->size() + kBesidePair;
     schema::StatePair& pair = *page.state.add_pairs();
     pair.set_key(std::string(key));
     pair.set_value(*std::move(retained));

@@ -29,6 +29,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/state/shard/producer_table.h"
+#include "storage/format/offset_set.h"
 #include "storage/format/record_batch.h"
 #include "storage/log/log.h"
 
@@ -58,6 +59,8 @@ struct ShardBounds {
   // The most by which a record's event time (the producer's timestamp) has been ahead of its append
   // time in this shard.
   Duration event_time_lead{};
+  // The offsets of erased records.
+  OffsetSet erased{};
 
   // Returns the closed time of the shard, given that of its group. For a sealed section it is at
   // most the time at which the next section begins.
@@ -203,6 +206,16 @@ struct OffsetsOutcome {
 // The reply to a trim: `start` is the first offset that the shard now keeps.
 struct TrimOutcome {
   Offset start;
+};
+
+// Asks to replace records by placeholders (docs/design/0039-erasing.md).
+struct EraseRequest {
+  ShardKey shard;
+  // Not empty.
+  OffsetSet offsets;
+  // The append time of the last of these records, if the client has read it from this section.
+  std::optional<WallTime> last_append = std::nullopt;
+  MonotonicTime deadline{};
 };
 
 // The state of one shard. `last_append` is the append time of its last batch, and `chain` is its

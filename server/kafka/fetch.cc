@@ -1,4 +1,4 @@
-// The Fetch API. Batches are sent exactly as they are stored.
+// The Fetch API. Batches are sent exactly as they are stored, except for erased records.
 
 #include <algorithm>
 #include <atomic>

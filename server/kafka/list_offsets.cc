@@ -135,12 +135,12 @@ class TimeSearch : public std::enable_shared_from_this<TimeSearch> {
   // Fills in the response if the batch has a matching record. Fails if it cannot be decoded.
   static Result<void> find_record(const Part& part, Bytes batch) {
     TRY_ASSIGN(reader, BatchReader::open(batch));
-    for (std::int64_t offset = reader.header().base_offset;; ++offset) {
+    while (true) {
       TRY_ASSIGN(record, reader.next());
       if (record == nullptr) return {};
       // A trim may end inside a batch.
-      if (record->timestamp < part.time_ms || std::cmp_less(offset, part.from)) continue;
-      part.response->offset = offset;
+      if (record->timestamp < part.time_ms || record->offset.value() < part.from) continue;
+      part.response->offset = static_cast<std::int64_t>(record->offset.value());
       part.response->time_ms = record->timestamp;
       return {};
     }

@@ -264,6 +264,11 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   [[nodiscard]] bool snapshot_file_current() const { return housekeeper_.snapshot_file_current(); }
   // Starts freeing the log segments that are no longer needed, unless that work is already running.
   void clean() { housekeeper_.clean(); }
+  // Takes a step toward sealing the log's active segment early. Repeat until it is sealed.
+  void seal_segment() {
+    log_->request_roll();
+    writer_.write_sync_marker();
+  }
 
   [[nodiscard]] GroupId group() const { return group_; }
   // Distinguishes this group from an earlier one that had the same id.

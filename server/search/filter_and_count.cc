@@ -22,6 +22,7 @@
 #include "storage/format/compression.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
+#include "storage/format/record_batch.h"
 #include "storage/format/record_batch_reader.h"
 #include "storage/log/log_search.h"
 #include "storage/query/count_aggregation.h"
@@ -228,7 +229,9 @@ RecordCounter::Verdict RecordCounter::collect(const Entry& batch) {
   if (share == MatchExtent::kNone || !scope_.includes(header.append_time)) {
     return {.wanted = false};
   }
-  if (share == MatchExtent::kAll && is_in(scope_, header) && count_by_header(header)) {
+  // The header also counts erased records.
+  if (share == MatchExtent::kAll && is_in(scope_, header) &&
+      !has_erased_records(batch.payload.bytes()) && count_by_header(header)) {
     return {.wanted = false};
   }
   BatchMemory memory(memory_, index_.memory_bytes());

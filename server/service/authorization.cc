@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "net/proto/client.pb.h"
+#include "net/proto/moves.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/wire/client_credentials.h"
 #include "net/wire/session_resources.h"
@@ -98,6 +99,14 @@ Requirement create_requirement(const wire::CreateStreamRequest& create) {
                      .name = create.name()};
 }
 
+Requirement shards_requirement(const wire::ShardsRequest& request) {
+  if (!request.has_load()) return Requirement{.permission = Permission::kAdmin};
+  const std::string& name = request.load().stream();
+  // A listing omits entries on which the user has no permission.
+  return Requirement{.permission = name.empty() ? Permission::kLogin : Permission::kAnyPermission,
+                     .name = name};
+}
+
 }  // namespace
 
 bool trusts_users(const Router& router, const AccessPolicy& policy) {
@@ -165,7 +174,8 @@ void note_key_use(const Router& router, const AccessTable& users, const net::Log
 
 Result<Requirement> requirement_of(const wire::Request& request, const net::RoutingTable& table) {
   using Body = wire::Request::BodyCase;
-  const bool of_shard = request.has_read() || request.has_offsets() || request.has_trim();
+  const bool of_shard =
+      request.has_read() || request.has_offsets() || request.has_trim() || request.has_erase();
   if (of_shard && request.has_group()) return Requirement{.permission = Permission::kAdmin};
   switch (request.body_case()) {
     case Body::kHello:
@@ -201,6 +211,8 @@ Result<Requirement> requirement_of(const wire::Request& request, const net::Rout
       return Requirement{.permission = Permission::kManage, .name = request.delete_stream().name()};
     case Body::kTrim:
       return stream_requirement(Permission::kManage, request.trim().stream(), table);
+    case Body::kErase:
+      return stream_requirement(Permission::kManage, request.erase().stream(), table);
     case Body::kRemoveNode:
     case Body::kDrainNode:
     case Body::kAddGroups:
@@ -209,14 +221,8 @@ Result<Requirement> requirement_of(const wire::Request& request, const net::Rout
     // See check_request().
     case Body::kSection:
       return Requirement{.permission = Permission::kAdmin};
-    case Body::kShards: {
-      if (!request.shards().has_load()) return Requirement{.permission = Permission::kAdmin};
-      const std::string& name = request.shards().load().stream();
-      // A listing omits entries on which the user has no permission.
-      return Requirement{
-          .permission = name.empty() ? Permission::kLogin : Permission::kAnyPermission,
-          .name = name};
-    }
+    case Body::kShards:
+      return shards_requirement(request.shards());
     case Body::kUsers: {
       // Every user may see their own permissions.
       const bool changes = request.users().change_case() != wire::UsersRequest::CHANGE_NOT_SET;

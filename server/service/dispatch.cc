@@ -65,6 +65,7 @@ void serve(const ServiceContext& context, Call call, Respond respond) {
     case Body::kRead:
     case Body::kOffsets:
     case Body::kTrim:
+    case Body::kErase:
       return serve_in_sections(router, std::move(call), std::move(respond));
     case Body::kBulk:
       return serve_bulk(context, std::move(call), std::move(respond));

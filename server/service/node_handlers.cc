@@ -153,6 +153,7 @@ void encode_group(const ReplicaStatus& status, std::size_t corruption_bytes_max,
   group.set_disk_bytes(status.usage.disk_bytes);
   group.set_search_index_bytes(status.usage.search_index_bytes);
   group.set_waiting_segments(static_cast<std::uint32_t>(status.usage.waiting_segments));
+  group.set_unpurged_segments(static_cast<std::uint32_t>(status.usage.unpurged_segments));
   group.set_segments(static_cast<std::uint32_t>(status.usage.segments));
   for (const ReplicaId& voter : status.members.voters) group.add_voters(voter.node.value());
   // During a joint change the group still needs its outgoing voters.

@@ -14,6 +14,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/wire/resource_budget.h"
+#include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
@@ -21,6 +22,7 @@
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "server/service/node_handlers.h"
+#include "storage/format/offset_set.h"
 
 namespace lignum::server {
 
@@ -66,6 +68,12 @@ void serve_describe_stream(const Router& router, const Call& call, Respond respo
 // Deletes the records below an offset.
 void serve_trim(const Router& router, GroupId group, const wire::TrimRequest& wanted,
                 MonotonicTime deadline, Respond respond);
+// Replaces records by placeholders. Like serve_trim(), it uses this node's replica of `group`.
+void serve_erase(const Router& router, GroupId group, const wire::EraseRequest& wanted,
+                 MonotonicTime deadline, Respond respond);
+// Returns the offsets of the request. Fails with kInvalidArgument if they are malformed, or if they
+// are not 1 to kEraseRangesMax ranges.
+[[nodiscard]] Result<OffsetSet> offsets_to_erase(const wire::EraseRequest& wanted);
 void serve_change_stream(const Router& router, const Call& call, Respond respond);
 void serve_delete_stream(const Router& router, const Call& call, Respond respond);
 

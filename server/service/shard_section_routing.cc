@@ -25,6 +25,7 @@
 #include "server/service/call.h"
 #include "server/service/request_handlers.h"
 #include "server/service/search.h"
+#include "storage/format/offset_set.h"
 
 namespace lignum::server {
 
@@ -44,6 +45,7 @@ ShardKey key_of(const Body& body) {
 
 ShardKey key_of(const wire::Request& request) {
   if (request.has_read()) return key_of(request.read());
+  if (request.has_erase()) return key_of(request.erase());
   return request.has_trim() ? key_of(request.trim()) : key_of(request.offsets());
 }
 
@@ -51,6 +53,7 @@ void set_shard(wire::Request& request, ShardKey key) {
   const std::uint32_t number = key.shard.value();
   if (request.has_read()) return request.mutable_read()->set_shard(number);
   if (request.has_trim()) return request.mutable_trim()->set_shard(number);
+  if (request.has_erase()) return request.mutable_erase()->set_shard(number);
   request.mutable_offsets()->set_shard(number);
 }
 
@@ -62,6 +65,9 @@ void serve_here(const Router& router, GroupId group, const wire::Request& reques
   }
   if (request.has_trim()) {
     return serve_trim(router, group, request.trim(), deadline, std::move(respond));
+  }
+  if (request.has_erase()) {
+    return serve_erase(router, group, request.erase(), deadline, std::move(respond));
   }
   serve_offsets(router, group, request.offsets(), deadline, std::move(respond));
 }
@@ -113,6 +119,7 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
   void begin() {
     if (request_.has_read()) return read();
     if (request_.has_trim()) return trim();
+    if (request_.has_erase()) return erase();
     query_end(request_, [this](ServiceReply end) {
       of_newest_ = end.response.offsets();
       reply_ = std::move(end);
@@ -296,6 +303,42 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
         });
   }
 
+  void erase() {
+    const auto offsets = offsets_to_erase(request_.erase());
+    if (!offsets) return respond_(failure(offsets.error()));
+    erase_backwards(*offsets);
+  }
+
+  // Begins with the section of the last offset, which checks the append time. If it refuses,
+  // nothing is erased. The oldest listed section also takes the trimmed offsets before it.
+  void erase_backwards(const OffsetSet& offsets) {
+    const auto after =
+        std::ranges::lower_bound(sections_, offsets.end_offset(), {}, &net::Section::first);
+    const auto section = after == sections_.begin() ? after : after - 1;
+    const Offset first = section == sections_.begin() ? Offset() : section->first;
+    wire::Request request = request_;
+    request.mutable_erase()->clear_offsets();
+    for (const std::uint64_t number :
+         offsets.within({.from = first, .to = offsets.end_offset()}).encode()) {
+      request.mutable_erase()->add_offsets(number);
+    }
+    request_.mutable_erase()->clear_last_append_us();
+    send_request(
+        *section, std::move(request), [](const wire::Response&) { return true; },
+        [this, older = offsets.within({.from = Offset(), .to = first})](ServiceReply outcome) {
+          if (!outcome.response.has_failure()) {
+            erased_some_ = true;
+            return older.empty() ? respond_(std::move(outcome)) : erase_backwards(older);
+          }
+          // A relayed request that got no reply may have been carried out.
+          if (!erased_some_ && code_of(outcome) != Errc::kUnavailable) {
+            return respond_(std::move(outcome));
+          }
+          respond_(failure(Error(Errc::kUnknownOutcome, "the records may be erased in part: " +
+                                                            outcome.response.failure().message())));
+        });
+  }
+
   const Router& router_;
   const ShardKey shard_;
   const std::vector<net::Section> sections_;
@@ -309,6 +352,8 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
   wire::OffsetsReply of_newest_;
   bool has_start_ = false;
   bool has_offset_ = false;
+  // For an erase request: a section has erased its part.
+  bool erased_some_ = false;
 };
 
 std::optional<NodeId> leader_or_holder(const Router& router, GroupId group) {

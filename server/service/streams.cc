@@ -30,6 +30,8 @@
 #include "server/service/request_handlers.h"
 #include "server/service/shard_section_routing.h"
 #include "server/state/meta/stream_config.h"
+#include "storage/format/offset_set.h"
+#include "storage/format/record_erasure.h"
 
 namespace lignum::server {
 
@@ -320,6 +322,44 @@ void serve_trim(const Router& router, GroupId group, const wire::TrimRequest& wa
                       result.response.mutable_trim()->set_start_offset(outcome->start.value());
                       (*back)(std::move(result));
                     });
+  });
+  if (!sent) (*back)(failure(sent.error()));
+}
+
+Result<OffsetSet> offsets_to_erase(const wire::EraseRequest& wanted) {
+  TRY_ASSIGN(offsets, OffsetSet::decode({wanted.offsets().begin(), wanted.offsets().end()}));
+  if (!offsets.empty() && offsets.ranges().size() <= kEraseRangesMax) return offsets;
+  return fail(Errc::kInvalidArgument,
+              fmt::format("an erase request needs 1 to {} ranges of offsets, not {}",
+                          kEraseRangesMax, offsets.ranges().size()));
+}
+
+void serve_erase(const Router& router, GroupId group, const wire::EraseRequest& wanted,
+                 MonotonicTime deadline, Respond respond) {
+  const auto offsets = offsets_to_erase(wanted);
+  if (!offsets) return respond(failure(offsets.error()));
+  EraseRequest request{
+      .shard = {.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())},
+      .offsets = *offsets,
+      .deadline = deadline};
+  if (wanted.has_last_append_us()) request.last_append = wall_time(wanted.last_append_us());
+  // The readers of such a stream expect a key in every record, and a placeholder has none.
+  const auto table = router.table();
+  if (const net::StreamRoute* const stream = table->find(request.shard.stream);
+      stream != nullptr && is_compacted(*stream)) {
+    return respond(failure(
+        Error(Errc::kInvalidArgument,
+              fmt::format("stream '{}' has cleanup.policy=compact, so its records cannot be erased",
+                          stream->name))));
+  }
+  auto back = std::make_shared<Respond>(std::move(respond));
+  const auto sent = router.on_group(group, [request, back](DataGroup& data_group) {
+    data_group.erase(request, [back](const std::expected<Done, Refusal>& outcome) {
+      if (!outcome) return (*back)(failure(outcome.error()));
+      ServiceReply result;
+      result.response.mutable_erase();
+      (*back)(std::move(result));
+    });
   });
   if (!sent) (*back)(failure(sent.error()));
 }

@@ -188,6 +188,12 @@ Result<milliseconds> parse_max_staleness(std::string_view text) {
   return invalid(fmt::format("'{}' is not between 3s and 365d, or off", text));
 }
 
+Result<milliseconds> parse_purge_interval(std::string_view text) {
+  TRY_ASSIGN(period, parse_period(text));
+  if (period >= std::chrono::seconds(1) && period <= std::chrono::days(365)) return period;
+  return invalid(fmt::format("'{}' is not between 1s and 365d, or off", text));
+}
+
 Result<milliseconds> parse_query_time(std::string_view text) {
   return at_least(parse_period(text), milliseconds(1), "must be greater than 0, such as 2m or 1h");
 }
@@ -228,8 +234,8 @@ struct Setting {
 };
 
 // NOLINTBEGIN(modernize-use-designated-initializers,readability-function-size): a table.
-const std::vector<Setting>& settings_table() {
-  static const std::vector<Setting> kSettings = {
+std::vector<Setting> top_level_settings() {
+  return {
       {"listen", text(&Options::listen, check_address),
        "address to listen on (HOST:PORT; port 0 picks a free port)"},
       {"http", text(&Options::http, check_http),
@@ -257,8 +263,16 @@ const std::vector<Setting>& settings_table() {
        "build search indexes to speed up searches and counts (disable: --search-index=false)"},
       {"compress_segments", yes_or_no(&Options::compress_segments),
        "compress sealed segments (disable: --compress-segments=false)"},
+      {"purge_interval",
+       value_or("off", &Options::purge_interval, parse_purge_interval, exact_period),
+       "remove deleted records from the disk at most this long after their deletion (or off)"},
       {"port_file", text(&Options::port_file),
        "write the bound port to this file once the node is ready"},
+  };
+}
+
+std::vector<Setting> section_settings() {
+  return {
       {"cluster.replace_after", value(&Options::replace_after, parse_replace_after, exact_period),
        "rebuild a node's replicas elsewhere after it is unreachable this long (at least 10s)"},
       {"access.max_staleness",
@@ -298,9 +312,17 @@ const std::vector<Setting>& settings_table() {
       {"limits.query_time", value(&Options::query_time, parse_query_time, exact_period),
        "timeout for non-streaming HTTP queries, such as counts and LogQL"},
   };
-  return kSettings;
 }
 // NOLINTEND(modernize-use-designated-initializers,readability-function-size)
+
+const std::vector<Setting>& settings_table() {
+  static const std::vector<Setting> kSettings = [] {
+    std::vector<Setting> settings = top_level_settings();
+    for (Setting& setting : section_settings()) settings.push_back(std::move(setting));
+    return settings;
+  }();
+  return kSettings;
+}
 
 const Setting* find_setting(std::string_view name) {
   const auto found = std::ranges::find(settings_table(), name, &Setting::name);

@@ -78,6 +78,9 @@ struct Options {
   // Existing search indexes and compressed segments are used either way.
   bool search_indexes = true;
   bool compress_segments = true;
+  // The longest time until a node starts to remove deleted records from its disk. If unset, they
+  // stay until less than half of their segment is live.
+  std::optional<std::chrono::milliseconds> purge_interval = std::chrono::days(1);
   // File to which the bound port is written, for scripts. If empty, no file is written.
   std::string port_file;
 

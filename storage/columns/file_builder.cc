@@ -59,6 +59,8 @@ FileBuilder::FileBuilder(ColumnWriterOptions options, FileContent content)
 InputBatch FileBuilder::open_batch(Entry batch) {
   InputBatch input{
       .header = batch.header, .payload = std::move(batch.payload), .reader = std::nullopt};
+  // Columns have one row for each offset, so searches must read such a batch.
+  if (has_erased_records(input.payload.bytes())) return input;
   const Result<BatchHeader> header = parse_batch_header(input.payload.bytes());
   const bool compressed = header && (header->attributes & kBatchCodecMask) != 0;
   if (compressed && decompressed_bytes_ >= options_.decompressed_bytes_max) return input;

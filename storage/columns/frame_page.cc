@@ -51,6 +51,8 @@ enum FrameField : std::uint8_t {
   kEntryTimeSpan,
   kEntryPayloadBytes,
   kEntryPayloadCrc,
+  // EntryHeader::original as length * 2^32 + CRC, or 0.
+  kEntryOriginal,
   // Of skips.
   kSkipLength,
   // The halves of the chains that cannot be computed.
@@ -108,6 +110,9 @@ class PageEncoder {
     table_.add(kEntryTimeSpan, static_cast<std::uint64_t>(entry.event_time_max) - earliest);
     table_.add(kEntryPayloadBytes, entry.payload_bytes);
     table_.add(kEntryPayloadCrc, entry.payload_crc);
+    const auto original = entry.original.value_or(EntryHeader::Original{});
+    table_.add(kEntryOriginal,
+               (std::uint64_t{original.payload_bytes} << 32U) | original.payload_crc);
   }
   void add_body(const SyncMarker& marker) {
     table_.add(kFrameIndex, marker.last.value() - predicted_.last.value());
@@ -194,6 +199,11 @@ class PageDecoder {
     entry.event_time_max = static_cast<TimeMs>(earliest + table_.take(kEntryTimeSpan));
     entry.payload_bytes = take_as<std::uint32_t>(kEntryPayloadBytes);
     entry.payload_crc = take_as<std::uint32_t>(kEntryPayloadCrc);
+    if (const std::uint64_t original = table_.take(kEntryOriginal); original != 0) {
+      entry.original =
+          EntryHeader::Original{.payload_bytes = static_cast<std::uint32_t>(original >> 32U),
+                                .payload_crc = static_cast<std::uint32_t>(original)};
+    }
     return entry;
   }
   Skip next_skip(GroupIncarnation group) {

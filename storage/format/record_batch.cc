@@ -28,6 +28,7 @@ namespace {
 constexpr std::int8_t kMagic = 2;
 // The length field counts the bytes after it.
 constexpr std::size_t kLengthCoversFrom = 12;
+constexpr std::size_t kAttributesAt = 21;
 constexpr std::uint16_t kBatchKnownBits = kBatchCodecMask | kBatchAppendTimeBit |
                                           kBatchTransactionalBit | kBatchControlBit |
                                           kBatchDeleteHorizonBit;
@@ -116,6 +117,7 @@ Result<void> walk_records(Bytes bytes, const BatchHeader& header, std::size_t re
     if (const auto error = parse_record(records, fields)) {
       return bad_record(number, *error);
     }
+    if (fields.placeholder) return bad_record(number, "its attributes are not 0");
     if (fields.body_bytes > record_bytes_max) {
       return fail(Errc::kTooLarge, "record " + std::to_string(number) + " of the batch has " +
                                        std::to_string(fields.body_bytes) + " bytes, the limit is " +
@@ -167,7 +169,7 @@ Result<BatchHeader> parse_batch_header(Bytes batch) {
                      .leader_epoch = load_be<std::int32_t>(batch, 12),
                      .magic = load_be<std::int8_t>(batch, 16),
                      .crc = load_be<std::uint32_t>(batch, 17),
-                     .attributes = load_be<std::uint16_t>(batch, 21),
+                     .attributes = load_be<std::uint16_t>(batch, kAttributesAt),
                      .last_offset_delta = load_be<std::int32_t>(batch, 23),
                      .base_timestamp = load_be<std::int64_t>(batch, 27),
                      .max_timestamp = load_be<std::int64_t>(batch, 35),
@@ -199,8 +201,11 @@ Result<std::vector<std::byte>> decompress_records(Bytes batch, Codec codec,
                                                   const BatchLimits& limits,
                                                   const MemoryCheck& check) {
   const Bytes records = batch.subspan(kBatchHeaderBytes);
+  // The ratio limits what producers send. Erasing records can raise it.
   const std::size_t by_ratio =
-      std::max(limits.batch_bytes_max, records.size() * kDecompressRatioMax);
+      has_erased_records(batch)
+          ? limits.decompressed_bytes_max
+          : std::max(limits.batch_bytes_max, records.size() * kDecompressRatioMax);
   return decompress(codec, records, std::min(limits.decompressed_bytes_max, by_ratio), check);
 }
 
@@ -237,5 +242,22 @@ void clear_broker_fields(std::span<std::byte> batch) {
 }
 
 Offset base_offset_of(Bytes batch) { return Offset(load_be<std::uint64_t>(batch, 0)); }
+
+bool has_erased_records(Bytes batch) {
+  return batch.size() >= kBatchHeaderBytes &&
+         (load_be<std::uint16_t>(batch, kAttributesAt) & kBatchErasedBit) != 0;
+}
+
+std::vector<std::byte> make_erased_batch(Bytes original, Codec codec, Bytes records) {
+  const Bytes header = original.first(kBatchHeaderBytes);
+  std::vector<std::byte> batch(header.begin(), header.end());
+  batch.insert(batch.end(), records.begin(), records.end());
+  store_be<std::int32_t>(batch, 8, static_cast<std::int32_t>(batch.size() - kLengthCoversFrom));
+  store_be<std::uint16_t>(
+      batch, kAttributesAt,
+      static_cast<std::uint16_t>(kBatchErasedBit | static_cast<std::uint16_t>(codec)));
+  store_be<std::uint32_t>(batch, 17, crc32c(Bytes(batch).subspan(kBatchHashedFrom)));
+  return batch;
+}
 
 }  // namespace lignum

@@ -94,6 +94,9 @@ inline constexpr std::uint16_t kBatchAppendTimeBit = 0x08;
 inline constexpr std::uint16_t kBatchTransactionalBit = 0x10;
 inline constexpr std::uint16_t kBatchControlBit = 0x20;
 inline constexpr std::uint16_t kBatchDeleteHorizonBit = 0x40;
+// Not Kafka's: the batch has placeholders of erased records (record_erasure.h). Only a node sets
+// it.
+inline constexpr std::uint16_t kBatchErasedBit = 0x4000;
 
 // Decodes the header and checks only its shape, not the CRC. Fails with kInvalidArgument if there
 // are fewer than 61 bytes or `length` does not match the end of `batch`, and with kUnsupported if
@@ -148,5 +151,13 @@ void clear_broker_fields(std::span<std::byte> batch);
 
 // Returns the base offset stored in the batch. `batch` must have at least 8 bytes.
 [[nodiscard]] Offset base_offset_of(Bytes batch);
+
+// True if the batch has placeholders of erased records. Its bytes then differ from those that the
+// shard's hash chain covers, and it has fewer records than offsets.
+[[nodiscard]] bool has_erased_records(Bytes batch);
+
+// Returns a batch with the header of `original`, kBatchErasedBit, and `records`, which are already
+// compressed with `codec`. `original` must have at least kBatchHeaderBytes.
+[[nodiscard]] std::vector<std::byte> make_erased_batch(Bytes original, Codec codec, Bytes records);
 
 }  // namespace lignum

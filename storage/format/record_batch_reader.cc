@@ -1,5 +1,6 @@
 #include "storage/format/record_batch_reader.h"
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -44,7 +45,14 @@ Result<BatchReader> BatchReader::open(Bytes batch, const BatchLimits& limits,
   return reader;
 }
 
+void BatchReader::skip_placeholders() {
+  skip_until([](Bytes record) {
+    return record.empty() || record.front() != std::byte{kPlaceholderAttribute};
+  });
+}
+
 Result<const RecordView*> BatchReader::next() {
+  if ((header_.attributes & kBatchErasedBit) != 0) skip_placeholders();
   if (next_record_ >= header_.record_count) {
     return nullptr;
   }
@@ -58,6 +66,7 @@ Result<const RecordView*> BatchReader::next() {
   if (const auto error = parse_record(records_, fields)) {
     return refuse(*error);
   }
+  if (fields.placeholder) return refuse("its attributes are not 0");
   headers_.clear();
   for (std::int64_t i = 0; i < fields.header_count; ++i) {
     if (const auto error = parse_header(fields.headers, headers_.emplace_back())) {

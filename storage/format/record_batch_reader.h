@@ -38,7 +38,8 @@ class BatchReader {
   // The bytes of all records that next() has not returned yet, uncompressed.
   [[nodiscard]] Bytes remaining() const { return records_.remaining(); }
 
-  // Returns the next record, or null after the last one. The next call overwrites the record.
+  // Returns the next record, or null after the last one. Skips the placeholders of erased records
+  // (record_erasure.h), so offsets may have gaps. The next call overwrites the record.
   // kInvalidArgument, naming the record, if it cannot be decoded; the reader is then at its end.
   [[nodiscard]] Result<const RecordView*> next();
   // Skips records without decoding them, until `wanted` returns true for the bytes of one.
@@ -54,6 +55,7 @@ class BatchReader {
 
  private:
   BatchReader() = default;
+  void skip_placeholders();
 
   BatchHeader header_;
   std::vector<std::byte> decompressed_;

@@ -84,7 +84,9 @@ std::optional<std::string_view> parse_record(RecordCursor& records, RecordFields
   }
   RecordCursor body(bytes);
   fields.body_bytes = bytes.size();
-  if (body.byte() != 0) {
+  const std::uint8_t attributes = body.byte();
+  fields.placeholder = attributes == kPlaceholderAttribute;
+  if (attributes != 0 && !fields.placeholder) {
     return "its attributes are not 0";
   }
   fields.timestamp_delta = body.varint();

@@ -91,10 +91,16 @@ class RecordCursor {
   bool broken_ = false;
 };
 
+// The attributes of a record that stands for an erased one (record_erasure.h). Kafka defines no
+// record attributes, and its clients ignore them.
+inline constexpr std::uint8_t kPlaceholderAttribute = 0x40;
+
 // The decoded parts of one record, without its headers.
 struct RecordFields {
   // The size of the record without its length field.
   std::size_t body_bytes = 0;
+  // True if its attributes are kPlaceholderAttribute instead of 0.
+  bool placeholder = false;
   std::int64_t timestamp_delta = 0;
   std::int64_t offset_delta = 0;
   std::optional<Bytes> key;

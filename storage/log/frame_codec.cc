@@ -25,6 +25,10 @@ namespace {
 constexpr std::size_t kCrcAt = 4;
 constexpr std::size_t kCrcFrom = 8;
 constexpr std::size_t kKindAt = 8;
+// The original length has 24 bits, and shares a u32 with the kind.
+constexpr unsigned kOriginalBytesShift = 8;
+constexpr std::size_t kOriginalCrcAt = 12;
+static_assert(kPayloadBytesMax < std::size_t{1} << 24U);
 constexpr std::size_t kNodeAt = 16;
 constexpr std::size_t kSegmentAt = 24;
 constexpr std::size_t kPositionAt = 32;
@@ -74,10 +78,13 @@ std::size_t body_bytes(FrameKind kind) {
 }
 
 // Fills the envelope. The body must already be in place.
-void seal_envelope(const Envelope& envelope, Out out) {
+void seal_envelope(const Envelope& envelope, Out out, EntryHeader::Original original = {}) {
   std::fill_n(out.begin(), kEnvelopeBytes, std::byte{0});
   store_le<std::uint32_t>(out, 0, kFrameMagic);
-  out[kKindAt] = static_cast<std::byte>(envelope.kind);
+  store_le<std::uint32_t>(
+      out, kKindAt,
+      static_cast<std::uint32_t>(envelope.kind) | (original.payload_bytes << kOriginalBytesShift));
+  store_le<std::uint32_t>(out, kOriginalCrcAt, original.payload_crc);
   store_le<std::uint64_t>(out, kNodeAt, envelope.node.value());
   store_le<std::uint64_t>(out, kSegmentAt, envelope.segment.value());
   store_le<std::uint64_t>(out, kPositionAt, envelope.position);
@@ -85,6 +92,13 @@ void seal_envelope(const Envelope& envelope, Out out) {
   store_le<std::uint64_t>(out, kFlushedAt, envelope.flushed);
   const std::size_t end = kEnvelopeBytes + body_bytes(envelope.kind);
   store_le<std::uint32_t>(out, kCrcAt, crc32c(Bytes(out).subspan(kCrcFrom, end - kCrcFrom)));
+}
+
+std::optional<EntryHeader::Original> decode_original(Bytes envelope) {
+  const std::uint32_t bytes = load_le<std::uint32_t>(envelope, kKindAt) >> kOriginalBytesShift;
+  if (bytes == 0) return std::nullopt;
+  return EntryHeader::Original{.payload_bytes = bytes,
+                               .payload_crc = load_le<std::uint32_t>(envelope, kOriginalCrcAt)};
 }
 
 EntryHeader decode_entry_header(Bytes in) {
@@ -129,6 +143,10 @@ void encode_entry_header(const EntryHeader& header, std::span<std::byte, kEntryH
 Hash128 chain_after(const EntryHeader& header) {
   std::array<std::byte, kEntryHeaderBytes> bytes;
   encode_entry_header(header, bytes);
+  if (header.original) {
+    store_le<std::uint32_t>(bytes, kPayloadBytesAt, header.original->payload_bytes);
+    store_le<std::uint32_t>(bytes, kPayloadCrcAt, header.original->payload_crc);
+  }
   return group_chain(bytes);
 }
 
@@ -145,7 +163,7 @@ std::size_t encode_entry(const Envelope& envelope, const Entry& entry, Out out) 
       out.subspan(kEnvelopeBytes + kEntryHeaderBytes, total - kEnvelopeBytes - kEntryHeaderBytes);
   std::copy(payload.begin(), payload.end(), rest.begin());
   std::fill(rest.begin() + static_cast<std::ptrdiff_t>(payload.size()), rest.end(), std::byte{0});
-  seal_envelope(envelope, out);
+  seal_envelope(envelope, out, entry.header.original.value_or(EntryHeader::Original{}));
   return total;
 }
 
@@ -193,7 +211,8 @@ std::optional<Frame> decode_frame(Bytes bytes, SegmentId segment, std::uint64_t 
   const Bytes in = bytes.subspan(kEnvelopeBytes);
   std::size_t payload = 0;
   if (kind == FrameKind::kEntry) {
-    const EntryHeader header = decode_entry_header(in);
+    EntryHeader header = decode_entry_header(in);
+    header.original = decode_original(bytes);
     payload = header.payload_bytes;
     if (payload > kPayloadBytesMax) return std::nullopt;
     frame.body = header;

@@ -48,8 +48,9 @@ inline constexpr std::size_t kFrameAlignment = 8;
 // Byte position of the first frame. The block before it holds the segment header.
 inline constexpr std::size_t kFramesStart = kBlockBytes;
 
-// Envelope: magic u32, CRC u32 (of the rest of envelope and body), kind u8, 7 zero bytes, node
-// incarnation u64, segment u64, position u64, truncation number u64, flushed-up-to u64.
+// Envelope: magic u32, CRC u32 (of the rest of envelope and body), kind u8, EntryHeader::original
+// (length u24 and CRC u32, or zeros), node incarnation u64, segment u64, position u64, truncation
+// number u64, flushed-up-to u64.
 inline constexpr std::size_t kEnvelopeBytes = 56;
 
 // Body of an entry frame: the entry header as it is hashed into the group chain. The order of its
@@ -142,9 +143,9 @@ struct Frame {
   friend bool operator==(const Frame&, const Frame&) = default;
 };
 
-// Encodes the header as it is hashed into the group chain.
+// Encodes the header as it is stored and, unless `original` is set, hashed into the group chain.
 void encode_entry_header(const EntryHeader& header, std::span<std::byte, kEntryHeaderBytes> out);
-// Returns the group chain after an entry with this header.
+// Returns the group chain after an entry with this header. Erasing records does not change it.
 [[nodiscard]] Hash128 chain_after(const EntryHeader& header);
 
 // Returns the logical state of the log after an entry with this header: its term and index, and the

@@ -34,6 +34,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/format/offset_set.h"
 #include "storage/log/log_position.h"
 
 namespace lignum::storage {
@@ -196,7 +197,7 @@ class Log {
   // Stages a sync marker, unless there already is one. The marker records that the log is flushed
   // up to durable(), so that recovery can tell corruption from an interrupted write. Called when
   // the log has been idle for kSyncMarkerDelayMs, and at shutdown. Returns true if there is
-  // something to flush.
+  // something to flush. After request_roll(), it stages the roll instead.
   virtual bool stage_sync_marker() = 0;
 
   // Removes the preallocated next segment to free its disk space. Called when the log has been idle
@@ -233,7 +234,8 @@ class Log {
   // never decrease. For a dropped shard, `start` is the highest offset.
   virtual void set_shard_start(ShardKey shard, Offset start, Index at) = 0;
   // Returns a job that deletes sealed segments without live data and rewrites those that are less
-  // than half live, or null if there is nothing to do. The job may run on any thread.
+  // than half live or must be purged, or null if there is nothing to do. The job may run on any
+  // thread.
   //
   // `durable_snapshot_file` is the index of a snapshot file, a copy of the state machine on disk.
   // Only segments at or below that index are cleaned. Data is dead only if the state in that
@@ -242,6 +244,28 @@ class Log {
   [[nodiscard]] virtual std::unique_ptr<FlushJob> take_clean(Index durable_snapshot_file) = 0;
   // Called on the reactor thread after `job` ran. If it failed, the log is unchanged.
   virtual void complete_clean(std::unique_ptr<FlushJob> job, bool ok) = 0;
+
+  // ---- Purging: making the cleaner rewrite segments, however much of them is live, so that erased
+  // or dead records leave the disk. Requests are not stored; repeat them after opening the log.
+
+  // Requests that the records of `shard` with these offsets are replaced by placeholders
+  // (storage/format/record_erasure.h). `erased` must be committed, and include the earlier sets.
+  virtual void set_erased(ShardKey /*shard*/, const OffsetSet& /*erased*/) {}
+  // Requests that the entries that are dead by now are removed.
+  virtual void purge_dead() {}
+  // What the requests are waiting for.
+  struct PurgeBacklog {
+    // The segments that have not been checked or rewritten yet, the active one included.
+    std::uint64_t segments = 0;
+    // True if the active segment is one of them. It must be sealed first: see request_roll().
+    bool in_active = false;
+    // The argument with which take_clean() can purge all the sealed ones; 0 if there are none.
+    Index snapshot_file{};
+  };
+  [[nodiscard]] virtual PurgeBacklog purge_backlog() const { return {}; }
+  // Starts preallocating a segment. Once it is ready, the next append() or stage_sync_marker()
+  // seals the active segment.
+  virtual void request_roll() {}
 
   // Returns the next IdleJob for a segment with entries up to the index `applied`, or null if there
   // is nothing to do now. At most one job is outstanding.
@@ -296,6 +320,8 @@ class Log {
     std::uint64_t search_index_bytes = 0;
     // Sealed segments that still await a search index or compression.
     std::uint64_t waiting_segments = 0;
+    // PurgeBacklog::segments.
+    std::uint64_t unpurged_segments = 0;
   };
   [[nodiscard]] virtual Usage usage() const = 0;
   // Returns every shard that has entries in the log, live or dead. After a restart, a state machine

@@ -20,6 +20,8 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/format/offset_set.h"
+#include "storage/format/record_erasure.h"
 #include "storage/io/file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/log.h"
@@ -38,14 +40,75 @@ struct Target {
   SegmentPtr segment;
   // Number of the copy. Empty if the segment has no live entries.
   std::optional<SegmentId> copy;
+  // Why it is copied.
+  enum class Reason : std::uint8_t {
+    kSparse,
+    kPurge,
+    kErasures,  // only if an erased record is not a placeholder yet
+  };
+  Reason reason = Reason::kSparse;
 };
 
-// Reads the live entries of one segment and writes the copy.
+using ErasedOffsets = std::map<ShardKey, OffsetSet>;
+using ErasedCounts = std::map<ShardKey, std::uint64_t>;
+
+// Segments that one job purges at most. The copies need disk space until the job ends, and
+// checkpoints wait for it.
+constexpr std::size_t kPurgesPerJobMax = 4;
+
+// Returns how many of the segment's offsets are erased, for each shard that has some.
+ErasedCounts count_erased(const Segment& segment, const ErasedOffsets& erased) {
+  ErasedCounts counts;
+  if (erased.empty()) return counts;
+  for (const auto& [shard, summary] : segment.shards()) {
+    const auto found = erased.find(shard);
+    if (found == erased.end()) continue;
+    const std::uint64_t count = found->second.count_in({.from = summary.first, .to = summary.end});
+    if (count > 0) counts.emplace(shard, count);
+  }
+  return counts;
+}
+
+// Returns the batches that have an erased offset.
+std::vector<Location> erased_batches(const SegmentIndex& index, const ErasedOffsets& erased) {
+  std::vector<Location> found;
+  for (const auto& [shard, offsets] : erased) {
+    const std::vector<ShardEntry>* const batches = index.find(shard);
+    if (batches == nullptr) continue;
+    for (const ShardEntry& batch : *batches) {
+      if (!offsets.overlaps({.from = batch.base, .to = batch.base + batch.count})) continue;
+      found.push_back({.position = batch.position, .bytes = batch.bytes});
+    }
+  }
+  std::ranges::sort(found, {}, &Location::position);
+  return found;
+}
+
+constexpr std::size_t kCleanerReadBytes = std::size_t{1} << 20;
+
+// True if an erased record of the segment is not a placeholder yet.
+Result<bool> holds_erased_records(const Segment& segment, const ErasedOffsets& erased) {
+  TRY_ASSIGN(index, segment.load_index());
+  const std::vector<Location> batches = erased_batches(*index, erased);
+  for (std::span<const Location> rest = batches; !rest.empty();) {
+    TRY_ASSIGN(entries, segment.read_intact(rest, kCleanerReadBytes));
+    for (Entry& entry : entries) {
+      const auto offsets = erased.find(entry.header.shard);
+      if (offsets == erased.end()) continue;
+      TRY_ASSIGN(changed, erase_records(entry, offsets->second));
+      if (changed) return true;
+    }
+    rest = rest.subspan(entries.size());
+  }
+  return false;
+}
+
+// Reads the live entries of one segment and writes the copy, with placeholders for erased records.
 class Copier {
  public:
   Copier(const Segment& source, SegmentId id, const std::map<ShardKey, Offset>& starts,
-         NodeIncarnation node)
-      : source_(source), id_(id), starts_(starts), node_(node) {}
+         const ErasedOffsets& erased, NodeIncarnation node)
+      : source_(source), id_(id), starts_(starts), erased_(erased), node_(node) {}
 
   Result<void> gather() {
     TRY_ASSIGN(index, source_.load_index());
@@ -61,10 +124,9 @@ class Copier {
     std::sort(alive.begin(), alive.end(),
               [](const Location& a, const Location& b) { return a.position < b.position; });
     log_position_ = source_.record().before;
-    constexpr std::size_t kReadBytes = std::size_t{1} << 20;
     for (std::span<const Location> rest = alive; !rest.empty();) {
-      TRY_ASSIGN(entries, source_.read_intact(rest, kReadBytes));
-      for (const Entry& entry : entries) TRY(add(entry));
+      TRY_ASSIGN(entries, source_.read_intact(rest, kCleanerReadBytes));
+      for (Entry& entry : entries) TRY(add(std::move(entry)));
       rest = rest.subspan(entries.size());
     }
     if (log_position_.id.index < source_.record().after.id.index) {
@@ -125,8 +187,11 @@ class Copier {
     log_position_ = to;
   }
 
-  Result<void> add(const Entry& entry) {
+  Result<void> add(Entry entry) {
     const EntryHeader& header = entry.header;
+    if (const auto erased = erased_.find(header.shard); erased != erased_.end()) {
+      TRY(erase_records(entry, erased->second));
+    }
     if (log_position_.id.index.next() != header.index) {
       TRY_ASSIGN(before, position_before(source_, *source_index_, header));
       skip_to(before);
@@ -143,6 +208,7 @@ class Copier {
   const Segment& source_;
   SegmentId id_;
   const std::map<ShardKey, Offset>& starts_;
+  const ErasedOffsets& erased_;
   NodeIncarnation node_;
   std::shared_ptr<const SegmentIndex> source_index_;
   LogPosition log_position_;
@@ -158,16 +224,19 @@ bool is_sparse(const Segment& segment, std::uint64_t live) {
 class CleanJob final : public FlushJob {
  public:
   CleanJob(Directory& directory, std::shared_ptr<ManifestFile> manifest,
-           SegmentedLogOptions options, std::map<ShardKey, Offset> starts)
+           SegmentedLogOptions options, std::map<ShardKey, Offset> starts, ErasedOffsets erased)
       : directory_(directory),
         manifest_(std::move(manifest)),
         options_(std::move(options)),
-        starts_(std::move(starts)) {}
+        starts_(std::move(starts)),
+        erased_(std::move(erased)) {}
 
   // After run(): only the segments that were deleted or replaced.
   std::vector<Target> targets;
   // The copies that run() made, by the id of the segment that they replace.
   std::map<SegmentId, SegmentPtr> copies;
+  // The copies, and the segments that needed none, with the erased offsets that they reflect.
+  std::map<SegmentId, ErasedCounts> checked;
   // True if the file for the next manifest is still prepared.
   bool reserved = true;
 
@@ -177,9 +246,9 @@ class CleanJob final : public FlushJob {
     Result<void> error;
     std::erase_if(targets, [&](const Target& target) {
       if (!target.copy) return false;
-      auto copied = copy(*target.segment, *target.copy);
-      if (copied) return false;
-      error = std::move(copied);
+      auto copied = copy_if_needed(target, *target.copy);
+      if (copied) return !*copied;
+      error = std::unexpected(std::move(copied).error());
       return true;
     });
     if (targets.empty()) return error;
@@ -197,10 +266,29 @@ class CleanJob final : public FlushJob {
   }
 
  private:
-  Result<void> copy(const Segment& source, SegmentId id) {
-    Copier copier(source, id, starts_, options_.node);
+  // Returns false if the segment can stay.
+  Result<bool> copy_if_needed(const Target& target, SegmentId id) {
+    const Segment& source = *target.segment;
+    if (target.reason == Target::Reason::kErasures) {
+      TRY_ASSIGN(needed, holds_erased_records(source, erased_));
+      if (!needed) {
+        checked.emplace(source.id(), count_erased(source, erased_));
+        return false;
+      }
+    }
+    // A sparse segment's copy soon frees more space than it takes, so it may use half of the space
+    // that segment preparation leaves free. Other copies must not make appends fail.
+    const std::uint64_t free_bytes_min = target.reason == Target::Reason::kSparse
+                                             ? options_.free_bytes_min / 2
+                                             : options_.free_bytes_min * 2;
+    TRY(copy(source, id, free_bytes_min));
+    return true;
+  }
+
+  Result<void> copy(const Segment& source, SegmentId id, std::uint64_t free_bytes_min) {
+    Copier copier(source, id, starts_, erased_, options_.node);
     TRY(copier.gather());
-    TRY(check_space(copier.record().file_bytes));
+    TRY(check_space(copier.record().file_bytes, free_bytes_min));
     const std::string name = segment_file_name(id);
     TRY_ASSIGN(file, directory_.open(name, OpenMode::kCreate));
     auto written = copier.write(*file, {.group = options_.group,
@@ -215,15 +303,13 @@ class CleanJob final : public FlushJob {
     auto made = std::make_shared<Segment>(source.owner(), copier.record(), directory_);
     made->seal(copier.record(), std::make_shared<const SegmentIndex>(copier.index()));
     made->release();
+    checked.emplace(id, count_erased(*made, erased_));
     copies.emplace(source.id(), std::move(made));
     return {};
   }
 
-  // A copy soon frees more space than it takes, so it may use half of the space that segment
-  // preparation leaves free.
-  Result<void> check_space(std::uint64_t bytes) const {
+  Result<void> check_space(std::uint64_t bytes, std::uint64_t left) const {
     TRY_ASSIGN(free, directory_.free_bytes());
-    const std::uint64_t left = options_.free_bytes_min / 2;
     if (free >= bytes + left) return {};
     return fail(Errc::kNoSpace,
                 fmt::format("{}: not enough disk space to rewrite a segment: {} bytes are free, "
@@ -257,6 +343,7 @@ class CleanJob final : public FlushJob {
   std::shared_ptr<ManifestFile> manifest_;
   const SegmentedLogOptions options_;
   const std::map<ShardKey, Offset> starts_;
+  const ErasedOffsets erased_;
 };
 
 }  // namespace
@@ -267,6 +354,85 @@ void LogCleaner::set_shard_start(ShardKey shard, Offset start, Index at) {
   if (known >= start) return;
   known = start;
   start_updates_.push_back({.at = at, .shard = shard, .start = start});
+}
+
+void LogCleaner::set_erased(ShardKey shard, const OffsetSet& erased) {
+  if (erased.empty()) return;
+  OffsetSet& known = erased_[shard];
+  if (known == erased) return;
+  known = erased;
+  note_truncated_segments();
+}
+
+void LogCleaner::purge_dead() {
+  purge_starts_ = starts_;
+  if (!start_updates_.empty()) purge_starts_at_ = start_updates_.back().at;
+  note_truncated_segments();
+  forget_purged();
+}
+
+void LogCleaner::note_truncated_segments() {
+  for (const SegmentPtr& segment : contents_.segments) {
+    if (segment->record().cut) truncated_.insert(segment->id());
+  }
+}
+
+bool LogCleaner::has_unchecked_erasures(const Segment& segment) const {
+  const ErasedCounts counts = count_erased(segment, erased_);
+  const auto checked = checked_.find(segment.id());
+  return checked == checked_.end() ? !counts.empty()
+                                   : !std::ranges::includes(checked->second, counts);
+}
+
+bool LogCleaner::has_dead_to_purge(const Segment& segment) const {
+  if (purge_starts_.empty()) return false;
+  return std::ranges::any_of(segment.shards(), [&](const auto& each) {
+    const auto start = purge_starts_.find(each.first);
+    // If the footer cannot be read, assume the worst. The copy reports the error.
+    return start != purge_starts_.end() &&
+           bytes_below(segment, each.first, start->second).value_or(1) > 0;
+  });
+}
+
+bool LogCleaner::active_needs_purge() const {
+  const SegmentIndex& index = contents_.active_index;
+  const auto has_dead = [&index](const Starts::value_type& start) {
+    const std::vector<ShardEntry>* const batches = index.find(start.first);
+    return batches != nullptr && batches->front().base + batches->front().count <= start.second;
+  };
+  const auto has_erased = [&index](const ErasedOffsets::value_type& erased) {
+    const std::vector<ShardEntry>* const batches = index.find(erased.first);
+    return batches != nullptr &&
+           erased.second.overlaps(
+               {.from = batches->front().base, .to = batches->back().base + batches->back().count});
+  };
+  return std::ranges::any_of(purge_starts_, has_dead) || std::ranges::any_of(erased_, has_erased);
+}
+
+Log::PurgeBacklog LogCleaner::purge_backlog() const {
+  Log::PurgeBacklog backlog{.in_active = active_needs_purge()};
+  if (backlog.in_active) ++backlog.segments;
+  for (const SegmentPtr& segment : contents_.segments) {
+    if (!segment->record().sealed) break;
+    const bool dead = has_dead_to_purge(*segment);
+    if (!dead && !truncated_.contains(segment->id()) && !has_unchecked_erasures(*segment)) continue;
+    ++backlog.segments;
+    backlog.snapshot_file = std::max({backlog.snapshot_file, segment->record().after.id.index,
+                                      dead ? purge_starts_at_ : Index()});
+  }
+  return backlog;
+}
+
+void LogCleaner::forget_purged() {
+  std::set<SegmentId> listed;
+  bool dead = active_needs_purge();
+  for (const SegmentPtr& segment : contents_.segments) {
+    listed.insert(segment->id());
+    dead = dead || (segment->record().sealed && has_dead_to_purge(*segment));
+  }
+  if (!dead) purge_starts_.clear();
+  std::erase_if(checked_, [&listed](const auto& each) { return !listed.contains(each.first); });
+  std::erase_if(truncated_, [&listed](SegmentId id) { return !listed.contains(id); });
 }
 
 std::optional<std::uint64_t> LogCleaner::bytes_below(const Segment& segment, ShardKey shard,
@@ -306,7 +472,8 @@ std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_snapshot_file) {
     known = std::max(known, update.start);
   }
   auto job = std::make_unique<CleanJob>(files_.directory, files_.manifest, files_.options,
-                                        snapshot_starts_);
+                                        snapshot_starts_, erased_);
+  std::size_t purges = 0;
   for (const SegmentPtr& segment : contents_.segments) {
     const SegmentRecord& record = segment->record();
     // Stop at a segment whose footer is still being flushed: the manifest does not list it as
@@ -320,6 +487,15 @@ std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_snapshot_file) {
       job->targets.push_back({.segment = segment, .copy = std::nullopt});
     } else if (is_sparse(*segment, live)) {
       job->targets.push_back({.segment = segment, .copy = spares_.take_id()});
+    } else if (purges < kPurgesPerJobMax) {
+      const bool purge = truncated_.contains(record.id) ||
+                         (purge_starts_at_ <= durable_snapshot_file && has_dead_to_purge(*segment));
+      if (!purge && !has_unchecked_erasures(*segment)) continue;
+      job->targets.push_back(
+          {.segment = segment,
+           .copy = spares_.take_id(),
+           .reason = purge ? Target::Reason::kPurge : Target::Reason::kErasures});
+      ++purges;
     }
   }
   if (job->targets.empty()) return nullptr;
@@ -334,7 +510,11 @@ void LogCleaner::complete_clean(std::unique_ptr<FlushJob> job, bool ok) {
   // Without the prepared manifest file, the next roll could fail and end the process. Preparing a
   // new segment also prepares that file, or reports why it cannot.
   if (!clean.reserved) spares_.release();
-  if (!ok) return;
+  // A failed job's copies are not in the log, so forget_purged() discards their counts.
+  for (auto& [id, counts] : clean.checked) {
+    if (!counts.empty()) checked_.insert_or_assign(id, std::move(counts));
+  }
+  if (!ok) return forget_purged();
   std::vector<SegmentPtr> dropped;
   for (Target& target : clean.targets) {
     const auto at = std::find(contents_.segments.begin(), contents_.segments.end(), target.segment);
@@ -350,6 +530,7 @@ void LogCleaner::complete_clean(std::unique_ptr<FlushJob> job, bool ok) {
   job.reset();
   files_.discard(std::move(dropped));
   forget_dropped_shards();
+  forget_purged();
 }
 
 void LogCleaner::forget_dropped_shards() {
@@ -360,6 +541,11 @@ void LogCleaner::forget_dropped_shards() {
     return known.second == Offset(std::numeric_limits<std::uint64_t>::max()) &&
            !needed.contains(known.first);
   };
+  for (const Starts::value_type& known : starts_) {
+    if (!gone(known)) continue;
+    erased_.erase(known.first);
+    purge_starts_.erase(known.first);
+  }
   std::erase_if(starts_, gone);
   std::erase_if(snapshot_starts_, gone);
 }
@@ -380,6 +566,7 @@ Log::Usage LogCleaner::usage() const {
       if (batch.base + batch.count > start) usage.live_bytes += batch.bytes;
     }
   }
+  usage.unpurged_segments = purge_backlog().segments;
   return usage;
 }
 

@@ -2,7 +2,8 @@
 
 // Reclaims the disk space of trimmed records. A log's segment files mix the entries of many shards
 // (Kafka's partitions), and each shard is trimmed separately. An entry is live while it holds
-// records at or above its shard's start offset.
+// records at or above its shard's start offset. To purge a segment is to rewrite it on request, so
+// that erased or dead records leave the disk (docs/design/0039-erasing.md).
 
 #include <cstddef>
 #include <cstdint>
@@ -10,8 +11,10 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 
 #include "raft/base/types.h"
+#include "storage/format/offset_set.h"
 #include "storage/log/log.h"
 #include "storage/log/log_read_path.h"
 #include "storage/log/segment.h"
@@ -20,7 +23,7 @@
 namespace lignum::storage {
 
 // The log cleaner (docs/invariants.md, section E). Tracks which entries are live, deletes segments
-// that have none, and rewrites those that are less than half live.
+// that have none, and rewrites those that are less than half live or must be purged.
 //
 // Part of SegmentedLog; used only on the log's reactor (event loop) thread. log.h has the full
 // contracts of the methods. The constructor's arguments must outlive this object.
@@ -31,6 +34,10 @@ class LogCleaner {
 
   // Records that the log entry `at` moved the start offset of `shard` to `start`.
   void set_shard_start(ShardKey shard, Offset start, Index at);
+  // Request a purge, and report its progress.
+  void set_erased(ShardKey shard, const OffsetSet& erased);
+  void purge_dead();
+  [[nodiscard]] Log::PurgeBacklog purge_backlog() const;
   // Returns a job that deletes and rewrites segments on any thread, or null if there is nothing to
   // do. `durable_snapshot_file` is the index of a state machine snapshot on disk; only segments and
   // trims up to that index are considered.
@@ -62,6 +69,14 @@ class LogCleaner {
   // Empty if the footer cannot be read.
   [[nodiscard]] std::optional<std::uint64_t> bytes_below(const Segment& segment, ShardKey shard,
                                                          Offset offset) const;
+  // True if a sealed segment may have records that are erased but are not placeholders yet.
+  [[nodiscard]] bool has_unchecked_erasures(const Segment& segment) const;
+  // True if a sealed segment has entries that were dead at the last purge_dead().
+  [[nodiscard]] bool has_dead_to_purge(const Segment& segment) const;
+  [[nodiscard]] bool active_needs_purge() const;
+  void note_truncated_segments();
+  // Discards what is known about segments that have left the log, and a finished purge_dead().
+  void forget_purged();
   // Discards the start offsets of dropped shards that have no entries left in the log.
   void forget_dropped_shards();
 
@@ -73,6 +88,18 @@ class LogCleaner {
   Starts starts_;
   Starts snapshot_starts_;
   std::deque<StartUpdate> start_updates_;
+  // The erased offsets of each shard that has some.
+  std::map<ShardKey, OffsetSet> erased_;
+  // For each shard of a sealed segment: how many of its offsets were erased when they were last
+  // found to be placeholders. The sets only grow, so an equal number means equal offsets. This is
+  // not stored, because a repair or a snapshot can bring the records back (invariant E3).
+  std::map<SegmentId, std::map<ShardKey, std::uint64_t>> checked_;
+  // starts_ at the last purge_dead(), and the index of its last update. Cleared once it is done.
+  Starts purge_starts_;
+  Index purge_starts_at_;
+  // Segments to purge because they end with frames that Raft has truncated. Those may hold an
+  // earlier attempt to append the same records.
+  std::set<SegmentId> truncated_;
   bool clean_in_flight_ = false;
 };
 

@@ -283,6 +283,9 @@ Result<LogRepair::Added> LogRepair::add(std::span<const RetainedItem> items) {
       taken.push_back({.skip_to = hole, .entry = {}});
     } else {
       if (!continues(at, item.entry)) return Added::kForeign;
+      // A rewritten entry cannot be applied, so it is no better than a hole (invariant E2).
+      const EntryHeader& header = item.entry.header;
+      if (header.original && header.index > contained()) return Added::kHole;
       at = position_after(item.entry.header);
       taken.push_back(item);
     }

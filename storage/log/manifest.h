@@ -41,8 +41,8 @@ struct SegmentRecord {
   std::uint64_t file_bytes = 0;
   // The fields from here on are set only for sealed segments.
   bool sealed = false;
-  // True if the cleaner removed entries from the segment. A marker (skip frame) stands for each
-  // removed range.
+  // True if the cleaner removed entries from the segment, or erased records in them. A marker (skip
+  // frame) stands for each removed range.
   bool holes = false;
   // True if Raft truncated the log inside this segment, so that the segment ends at `after`. The
   // file may still contain removed frames after frames_end, and the footer may list them.

@@ -189,8 +189,8 @@ void SegmentedLog::append_one(const Entry& entry) {
   // Ordinary entries leave the reserve for entries that must not fail.
   const bool small = frame <= kSmallEntryBytes;
   const bool has_headroom = active_space(kSegmentReserve) >= frame + kFooterBytesPerEntry;
-  const bool early =
-      spares_.ready() && writer_->end() > kFramesStart && buggify(Buggify::kStorageEarlyRoll);
+  const bool early = requested_roll_is_due() || (spares_.ready() && writer_->end() > kFramesStart &&
+                                                 buggify(Buggify::kStorageEarlyRoll));
   if (early || (!has_headroom && (spares_.ready() || !small || !fits(frame)))) roll();
   const std::uint64_t position = writer_->end();
   encode_entry(envelope(FrameKind::kEntry), entry, writer_->space(frame));
@@ -200,6 +200,18 @@ void SegmentedLog::append_one(const Entry& entry) {
   if (entry.header.kind == EntryKind::kBatch) contents_.cache.add(entry);
   contents_.position = position_after(entry.header);
 }
+
+void SegmentedLog::request_roll() {
+  if (contents_.active_index.entries().empty()) return;
+  roll_requested_ = true;
+  // The active segment did not fill up, so the next one need not be larger than its used part.
+  SpareSegments::Demand urgent = demand();
+  urgent.capacity = round_up_to_block(writer_->end() / kSegmentGrowth);
+  urgent.available = 0;
+  (void)spares_.space(kEntryOverhead, urgent);
+}
+
+bool SegmentedLog::requested_roll_is_due() const { return roll_requested_ && spares_.ready(); }
 
 void SegmentedLog::roll() {
   const SegmentRecord sealed = seal_active(writer_->end());
@@ -279,6 +291,7 @@ void SegmentedLog::activate(const SegmentRecord& record, SpareSegments::Spare fi
   capacity_ = record.file_bytes;
   flushed_end_ = kFramesStart;
   sync_marker_end_ = 0;
+  roll_requested_ = false;
 }
 
 std::unique_ptr<FlushJob> SegmentedLog::take_flush() {
@@ -316,6 +329,10 @@ void SegmentedLog::complete_flush(std::unique_ptr<FlushJob> job) {
 
 bool SegmentedLog::stage_sync_marker() {
   if (flushes_in_flight_ != 0 || staged_ != nullptr || writer_->dirty()) return false;
+  if (requested_roll_is_due()) {
+    roll();
+    return true;
+  }
   const std::size_t frame = frame_bytes(kSyncMarkerBytes, 0);
   if (buggify(Buggify::kStorageMarkerDelayed)) return false;
   if (writer_->end() == sync_marker_end_ || writer_->end() == kFramesStart || !fits(frame))

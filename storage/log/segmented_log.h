@@ -59,6 +59,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/format/offset_set.h"
 #include "storage/io/file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/idle_jobs.h"
@@ -212,6 +213,12 @@ class SegmentedLog final : public Log {
   void complete_clean(std::unique_ptr<FlushJob> job, bool ok) override {
     cleaner_.complete_clean(std::move(job), ok);
   }
+  void set_erased(ShardKey shard, const OffsetSet& erased) override {
+    cleaner_.set_erased(shard, erased);
+  }
+  void purge_dead() override { cleaner_.purge_dead(); }
+  [[nodiscard]] PurgeBacklog purge_backlog() const override { return cleaner_.purge_backlog(); }
+  void request_roll() override;
   [[nodiscard]] Usage usage() const override;
   [[nodiscard]] std::optional<std::uint64_t> shard_bytes_below(ShardKey shard,
                                                                Offset offset) const override {
@@ -245,6 +252,8 @@ class SegmentedLog final : public Log {
   void append_one(const Entry& entry);
   // Returns the unreplicated part of the next frame: its position, and how far the log is flushed.
   [[nodiscard]] Envelope envelope(FrameKind kind) const;
+  // True if request_roll() was called for the active segment, and the spare is ready.
+  [[nodiscard]] bool requested_roll_is_due() const;
   // Stages sealing the active segment and switching to the spare.
   void roll();
   // The two halves of roll(). seal_active() stages the footer of the active segment, whose frames
@@ -268,6 +277,8 @@ class SegmentedLog final : public Log {
   // marker.
   std::uint64_t flushed_end_ = kFramesStart;
   std::uint64_t sync_marker_end_ = 0;
+  // request_roll() was called for the active segment.
+  bool roll_requested_ = false;
   // The number of times that the end of the log was truncated or replaced.
   std::uint64_t truncation_ = 0;
   // Staged operations that come before the writer's own bytes, in order.

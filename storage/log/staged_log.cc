@@ -89,6 +89,8 @@ Result<void> StagedLog::put(const RetainedItem& item, std::vector<std::byte>& fr
   const std::size_t bytes = frame_bytes(kEntryHeaderBytes, item.entry.payload.size());
   encode_entry(envelope(FrameKind::kEntry, position), item.entry, grow(bytes));
   index_.add(header, static_cast<std::uint32_t>(position), static_cast<std::uint32_t>(bytes));
+  // Like a hole, a rewritten entry must never be replayed or replicated (invariant E2).
+  if (header.original) record_.holes = true;
   log_position_ = position_after(header);
   return {};
 }

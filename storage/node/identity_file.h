@@ -36,8 +36,8 @@ inline constexpr std::uint32_t kDataFormatVersionMembers = 6;
 // A running node raises its version to this once all nodes understand the newest commands (kinds of
 // log entries), because an older build would treat them as corruption. Raise it together with
 // net::kCommandVersion. 7: users; 9: consumer groups; 10: shard moves; 11: topic settings;
-// 12: --peers.
-inline constexpr std::uint32_t kDataFormatVersionCommands = 12;
+// 12: --peers; 13: erased records.
+inline constexpr std::uint32_t kDataFormatVersionCommands = 13;
 // A node raises its version to this before it compresses its first segment.
 inline constexpr std::uint32_t kDataFormatVersionCompressed = 8;
 // This build reads all versions from kDataFormatVersion to this one.

@@ -26,6 +26,7 @@ lignum_test(cli_command_tests
     commands/completion_test.cc
     commands/consumers_test.cc
     commands/context_test.cc
+    commands/erase_test.cc
     commands/nodes_test.cc
     commands/read_test.cc
     commands/search_test.cc

@@ -115,6 +115,10 @@ class BusyClient final : public Client {
                       Offset /*before*/) override {
     return none();
   }
+  Result<void> erase(std::string_view /*stream*/, ShardNumber /*shard*/,
+                     std::vector<RecordPosition> /*records*/) override {
+    return none();
+  }
   Result<StreamDescription> change_stream(std::string_view /*name*/,
                                           StreamChanges /*changes*/) override {
     return none();

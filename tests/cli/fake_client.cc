@@ -264,6 +264,15 @@ Result<Offset> FakeClient::trim(std::string_view stream, ShardNumber shard, Offs
   return before;
 }
 
+Result<void> FakeClient::erase(std::string_view stream, ShardNumber shard,
+                               std::vector<RecordPosition> records) {
+  if (erase_error) return std::unexpected(*erase_error);
+  for (const RecordPosition& record : records) {
+    calls.push_back(fmt::format("erase {}/{} {}", stream, shard.value(), record.offset.value()));
+  }
+  return {};
+}
+
 Result<StreamDescription> FakeClient::change_stream(std::string_view name, StreamChanges changes) {
   const auto found = streams.find(name);
   if (found == streams.end()) return no_stream(name);

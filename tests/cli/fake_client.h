@@ -47,6 +47,8 @@ class FakeClient final : public Client {
   // A tail reports `gaps` before its records, and `stalled` when it becomes idle.
   std::vector<Gap> gaps;
   std::optional<Error> stalled;
+  // If set, erase() fails with this error.
+  std::optional<Error> erase_error;
   Balance balance_state;
   NodeStat node;
   // The HOST:PORT of `node`.
@@ -85,6 +87,8 @@ class FakeClient final : public Client {
     return describe_stream(name);
   }
   Result<Offset> trim(std::string_view stream, ShardNumber shard, Offset before) override;
+  Result<void> erase(std::string_view stream, ShardNumber shard,
+                     std::vector<RecordPosition> records) override;
   Result<StreamDescription> change_stream(std::string_view name, StreamChanges changes) override;
   Result<void> delete_stream(std::string_view name) override;
   Result<NodeStat> stat() override { return node; }

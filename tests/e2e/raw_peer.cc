@@ -74,6 +74,7 @@ std::optional<wire::Response> RawPeer::receive(std::chrono::milliseconds patienc
       wire::Response response;
       const Bytes header = (*message)->header;
       CHECK(response.ParseFromArray(header.data(), static_cast<int>(header.size())));
+      payload_ = (*message)->payload;
       return response;
     }
     if (!read_some(patience)) {

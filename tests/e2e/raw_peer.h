@@ -28,6 +28,8 @@ class RawPeer {
   bool send(const wire::Request& request, Bytes payload = {});
   // Returns the next response, or nullopt on timeout or if the server closes the connection.
   std::optional<wire::Response> receive(std::chrono::milliseconds patience = kPatience);
+  // Returns the payload of the response that was received last.
+  [[nodiscard]] const Payload& payload() const { return payload_; }
   // Performs a valid handshake.
   bool handshake();
   // Returns true if the server closes the connection within `patience`. Discards incoming messages.
@@ -39,6 +41,7 @@ class RawPeer {
 
   Handle socket_;
   net::MessageReader reader_{net::MessageLimits{}};
+  Payload payload_;
   bool closed_ = false;
 };
 

@@ -93,7 +93,8 @@ std::optional<bool> ReplyDroppingProxy::answer(const Handle& client, RawPeer& no
     return false;
   }
   if (response->has_routing()) hide_leaders(*response->mutable_routing());
-  const std::vector<std::byte> bytes = net::encode_message(*response, {});
+  std::vector<std::byte> bytes = net::encode_message(*response, {&node.payload(), 1});
+  bytes.insert(bytes.end(), node.payload().bytes().begin(), node.payload().bytes().end());
   if (::send(client.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL) < 0) return std::nullopt;
   return true;
 }

@@ -92,7 +92,7 @@ class InternalClients {
 
   Pending send(const net::Call& call) {
     const std::optional<std::size_t> to =
-        call.address.empty() ? cluster_.leader(GroupId(call.request.group()))
+        call.address.empty() ? cluster_.leader(net::group_of(call.request).value_or(kMetaGroup))
                              : std::stoul(call.address.substr(call.address.find(':') + 1)) - 1;
     if (!to || !cluster_.up(*to) || loses(call.request)) {
       return std::make_shared<std::optional<ServiceReply>>(failure(Error(Errc::kTimeout, "lost")));

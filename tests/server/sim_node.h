@@ -67,6 +67,7 @@ struct Cell {
   std::uint64_t snapshot_bytes_per_second = TransferRateLimiter::kBytesPerSecond;
   std::size_t producer_sessions_max = ProducerTable::kSessionsMax;
   ScrubRate scrub;
+  std::optional<Duration> purge_interval;
   // Disk space reserved for a full disk (storage/io/disk_reserve.h); 0 for none.
   std::uint64_t reserve_bytes = 0;
   AccessPolicy access;
@@ -116,6 +117,7 @@ class SimNode {
         .defaults = {.shards = 2},
         .cluster_key = cell.cluster_key,
         .producer_sessions_max = cell.producer_sessions_max,
+        .purge_interval = cell.purge_interval,
         .raft = {.seed = seed},
         .clock_stability_period = cell.clock_stability_period,
         .replace_after = cell.replace_after,
@@ -243,6 +245,15 @@ inline wire::Request read_request(std::uint64_t stream, std::uint32_t shard, std
   request.mutable_read()->set_shard(shard);
   request.mutable_read()->set_from_offset(from);
   request.mutable_read()->set_bytes_max(1 << 20);
+  return request;
+}
+
+// Erases `count` records from offset `from` on.
+inline wire::Request erase_request(std::uint64_t stream, std::uint64_t from, std::uint64_t count) {
+  wire::Request request;
+  request.mutable_erase()->set_stream(stream);
+  request.mutable_erase()->add_offsets(from);
+  request.mutable_erase()->add_offsets(count);
   return request;
 }
 

@@ -1,7 +1,7 @@
 lignum_test(disk_reserve_tests SOURCES io/disk_reserve_test.cc LIBRARIES lignum_sim LABELS unit)
 lignum_test(formats_tests
   SOURCES format/checksum_test.cc format/compression_test.cc format/level_test.cc
-  SEPARATE format/record_batch_test.cc
+  SEPARATE format/record_batch_test.cc format/record_erasure_test.cc
   LIBRARIES lignum_formats LABELS unit)
 lignum_test(files_tests
   SOURCES node/hard_state_test.cc node/snapshot_file_transfer_test.cc io/posix_file_test.cc

@@ -63,7 +63,7 @@ const std::vector<Layer>& layers() {
       {.name = "raft core", .files = {"raft/"}, .project = {"raft/"}, .third_parties = {}},
       {.name = "formats",
        .files = kFormats,
-       .project = kBase + kFormats,
+       .project = kBase + kFormats + Names{"raft/entry.h"},
        .third_parties = kCompression + Names{"fmt/"}},
       {.name = "query",
        .files = kQuery,

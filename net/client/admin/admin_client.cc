@@ -35,6 +35,8 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/format/offset_set.h"
+#include "storage/format/record_erasure.h"
 
 namespace lignum::net {
 
@@ -309,6 +311,32 @@ Result<Offset> AdminClient::trim(std::string_view stream, ShardNumber shard, Off
     return std::unexpected(unexpected_reply());
   }
   return Offset(response.trim().start_offset());
+}
+
+Result<void> AdminClient::erase(std::string_view stream, ShardNumber shard,
+                                std::vector<RecordPosition> records) {
+  TRY_ASSIGN(info, resolve(stream));
+  std::ranges::sort(records, {}, &RecordPosition::offset);
+  for (std::span<const RecordPosition> rest = records; !rest.empty();) {
+    const auto part = rest.first(std::min(rest.size(), kEraseRangesMax));
+    rest = rest.subspan(part.size());
+    std::vector<OffsetRange> ranges;
+    ranges.reserve(part.size());
+    for (const RecordPosition& record : part) {
+      ranges.push_back({.from = record.offset, .to = record.offset.next()});
+    }
+    wire::Request request;
+    wire::EraseRequest& body = *request.mutable_erase();
+    body.set_stream(info.id());
+    body.set_shard(shard.value());
+    for (const std::uint64_t each : OffsetSet(std::move(ranges)).encode()) body.add_offsets(each);
+    body.set_last_append_us(to_micros(part.back().append_time));
+    TRY_ASSIGN(response, send_request(std::move(request),
+                                      ShardKey{.stream = StreamId(info.id()), .shard = shard},
+                                      Retry::kIdempotent));
+    if (!response.has_erase()) return std::unexpected(unexpected_reply());
+  }
+  return {};
 }
 
 Result<void> AdminClient::delete_stream(std::string_view name) {

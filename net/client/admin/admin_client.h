@@ -32,6 +32,8 @@ class AdminClient : public Client {
   void measure_streams(std::span<StreamDescription> streams) override;
   Result<StreamDescription> describe_sections(std::string_view name) override;
   Result<Offset> trim(std::string_view stream, ShardNumber shard, Offset before) override;
+  Result<void> erase(std::string_view stream, ShardNumber shard,
+                     std::vector<RecordPosition> records) override;
   Result<StreamDescription> change_stream(std::string_view name, StreamChanges changes) override;
   Result<void> delete_stream(std::string_view name) override;
   Result<NodeStat> stat() override;

@@ -35,6 +35,8 @@ struct NodeGroupStat {
   std::uint32_t segments = 0, shards = 0;
   // Segment files that are waiting for their search index or for compression.
   std::uint32_t waiting_segments = 0;
+  // Segment files that may still hold erased records, or deleted ones whose purge is due.
+  std::uint32_t unpurged_segments = 0;
   // Node IDs of the voting and non-voting members.
   std::vector<NodeId> voters, learners;
   // Why the replica has halted. Empty if it has not.

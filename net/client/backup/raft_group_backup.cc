@@ -22,6 +22,9 @@
 #include "raft/entry.h"
 #include "storage/format/checksums.h"
 #include "storage/format/event_time_lead.h"
+#include "storage/format/offset_set.h"
+#include "storage/format/record_batch.h"
+#include "storage/format/record_erasure.h"
 
 namespace lignum::net {
 
@@ -68,6 +71,7 @@ void ShardChainTracker::add(const Entry& batch) {
     step.chain.reset();
     meet(header.shard, step);
   }
+  if (has_erased_records(batch.payload.bytes())) step.chain.reset();
   if (step.chain) {
     step.chain = shard_chain(*step.chain,
                              {.base = header.base_offset,
@@ -155,6 +159,18 @@ std::uint64_t RaftGroupBackup::live_bytes(const schema::BundleRecord& bundle) co
   return bytes;
 }
 
+std::uint64_t RaftGroupBackup::count_erased(const schema::BundleShard& shard) const {
+  const auto erased = erased_.find(key_of(shard));
+  if (erased == erased_.end()) return 0;
+  return erased->second.count_in({.from = Offset(shard.first()), .to = Offset(shard.end())});
+}
+
+bool RaftGroupBackup::holds_erased_records(const schema::BundleRecord& bundle) const {
+  return std::ranges::any_of(bundle.shards(), [this](const schema::BundleShard& shard) {
+    return count_erased(shard) > shard.erased();
+  });
+}
+
 std::vector<bool> RaftGroupBackup::choose(const schema::BundleList& last) const {
   std::vector<bool> chosen;
   std::vector<std::size_t> small;
@@ -167,7 +183,8 @@ std::vector<bool> RaftGroupBackup::choose(const schema::BundleList& last) const 
   for (const schema::BundleRecord& bundle : last.bundles()) {
     const std::uint64_t live = live_bytes(bundle);
     const std::uint64_t all = bytes_of(bundle);
-    chosen.push_back(live > 0 && (live < all / 2 || !deps_.object_exists(bundle.object())));
+    chosen.push_back(live > 0 && (live < all / 2 || holds_erased_records(bundle) ||
+                                  !deps_.object_exists(bundle.object())));
     if (live == 0) continue;
     if (all < deps_.bundle_bytes / 2) {
       small.push_back(chosen.size() - 1);
@@ -198,7 +215,11 @@ Result<schema::BundleRecord> RaftGroupBackup::put(BundleWriter writer, WallTime 
   store_failed_ = !object;
   TRY(object);
   *bundle.mutable_object() = *object;
-  for (const auto& [key, shard] : writer.shards()) *bundle.add_shards() = shard;
+  for (const auto& [key, shard] : writer.shards()) {
+    schema::BundleShard& listed = *bundle.add_shards();
+    listed = shard;
+    listed.set_erased(count_erased(shard));
+  }
   return bundle;
 }
 
@@ -210,10 +231,13 @@ Result<RaftGroupBackup::Bundles> RaftGroupBackup::copy_range(WallTime after, Wal
     TRY_ASSIGN(page, deps_.cluster.batches(deps_.group, after, until));
     std::uint64_t records = 0;
     std::uint64_t bytes = 0;
-    for (const Entry& batch : page.batches) {
+    for (Entry& batch : page.batches) {
       records += batch.header.record_count;
       bytes += batch.header.payload_bytes;
       if (batch.header.append_time > known_until_) chain_tracker_.add(batch);
+      if (const auto erased = erased_.find(batch.header.shard); erased != erased_.end()) {
+        TRY(erase_records(batch, erased->second));
+      }
       TRY(writer.add(batch));
       if (writer.bytes() < deps_.bundle_bytes) continue;
       const WallTime end = batch.header.append_time;
@@ -272,6 +296,11 @@ Result<RaftGroupBackup::Bundles> RaftGroupBackup::copy_again(const Bundles& old)
   warnings_.push_back(
       fmt::format("group {} has lost records that the last backup has: they stay in the backup",
                   deps_.group.value()));
+  if (holds_erased_records(old.front())) {
+    warnings_.push_back(fmt::format(
+        "a bundle of group {} still holds erased records; a restore hides and removes them",
+        deps_.group.value()));
+  }
   return old;
 }
 
@@ -289,6 +318,8 @@ Result<RaftGroupBackup::Copied> RaftGroupBackup::copy(const Last& last,
                                                       WallTime moment) {
   for (const schema::ShardEnd& shard : now.shards()) {
     starts_.emplace(key_of(shard), Offset(shard.start()));
+    TRY_ASSIGN(erased, OffsetSet::decode({shard.erased().begin(), shard.erased().end()}));
+    if (!erased.empty()) erased_.emplace(key_of(shard), std::move(erased));
   }
   chain_tracker_ = ShardChainTracker(last.state, now);
   list_.set_group(deps_.group.value());

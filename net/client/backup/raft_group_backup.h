@@ -23,6 +23,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/format/offset_set.h"
 
 namespace lignum::net {
 
@@ -34,7 +35,7 @@ namespace lignum::net {
 //
 // The previous backup's chain, extended over the copied batches, must match the chain that the
 // group reports. This proves that the store has the same records as the group. If records in
-// between were deleted, the chain restarts from the group's value.
+// between were deleted or erased, the chain restarts from the group's value.
 class ShardChainTracker {
  public:
   // `last` is the group's state in the last backup; default-constructed for a first backup. `now`
@@ -71,7 +72,8 @@ class ShardChainTracker {
 //
 // Reuses the bundles of the last backup and copies the time ranges that they do not cover. A bundle
 // is copied again if the store has lost it, if less than half of it belongs to records that the
-// cluster still retains, or if it is one of many small bundles. Call copy() only once per object.
+// cluster still retains, if records in it were erased since it was written, or if it is one of many
+// small bundles. Call copy() only once per object.
 class RaftGroupBackup {
  public:
   struct Deps {
@@ -120,6 +122,10 @@ class RaftGroupBackup {
   using Bundles = std::vector<schema::BundleRecord>;
   // Bytes of a bundle that belong to records that still exist.
   [[nodiscard]] std::uint64_t live_bytes(const schema::BundleRecord& bundle) const;
+  // Returns how many offsets of this part of a bundle are erased.
+  [[nodiscard]] std::uint64_t count_erased(const schema::BundleShard& shard) const;
+  // True if records of the bundle were erased after it was written.
+  [[nodiscard]] bool holds_erased_records(const schema::BundleRecord& bundle) const;
   // Selects the bundles to copy again.
   [[nodiscard]] std::vector<bool> choose(const schema::BundleList& last) const;
   [[nodiscard]] Result<Bundles> copy_range(WallTime after, WallTime until);
@@ -144,6 +150,8 @@ class RaftGroupBackup {
   const Deps deps_;
   // First offsets of the shards that exist.
   std::map<ShardKey, Offset> starts_;
+  // The erased offsets of the shards that have some, as of the state that the backup records.
+  std::map<ShardKey, OffsetSet> erased_;
   ShardChainTracker chain_tracker_{schema::GroupState(), schema::GroupState()};
   // Batches after this are new to the store.
   WallTime known_until_;

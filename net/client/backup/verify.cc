@@ -18,6 +18,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/checksums.h"
+#include "storage/format/record_batch.h"
 #include "storage/object/object_store.h"
 
 namespace lignum::net {
@@ -193,6 +194,11 @@ ShardChains::Links ShardChains::after(Links links, std::span<const Entry> batche
     const EntryHeader& header = batch.header;
     const auto link = links.find(header.shard);
     if (link == links.end()) continue;
+    // The chain covers the batch as it was before, so it is unknown from here on.
+    if (has_erased_records(batch.payload.bytes())) {
+      links.erase(link);
+      continue;
+    }
     link->second = {.next = header.base_offset + header.record_count,
                     .chain = shard_chain(link->second.chain,
                                          {.base = header.base_offset,

@@ -28,7 +28,8 @@ namespace lignum::net {
 
 // Computes a group's shard hash chains from its bundles. A hash chain is a running hash over all
 // batches of a shard. For each bundle, the caller calls before(), after() and pass(). For shards
-// backed up from offset 0, this proves that the backup has the same records as the cluster had.
+// backed up from offset 0 and without erased records, this proves that the backup has the same
+// records as the cluster had.
 class ShardChains {
  public:
   // The hash of a shard's records below the offset `next`.

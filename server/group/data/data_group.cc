@@ -122,10 +122,16 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
                }},
           hooks_.consumer_limits),
       idle_work_(replica_, env),
+      purger_({.replica = replica_,
+               .env = env,
+               .router = router,
+               .state = *state_,
+               .interval = hooks_.purge_interval}),
       members_(replica_, hooks_.metadata),
       leader_balancer_(replica_, [wanted = hooks_.metadata.wanted] { return wanted().voters; }) {}
 
 void DataGroup::start(Task settled) {
+  purger_.on_restored();
   Group::start(std::move(settled));
   replica_.wake_by(env_.now().monotonic + RetentionManager::kTick);
 }
@@ -136,6 +142,7 @@ void DataGroup::stop(Task done) {
   changes_.stop();
   coordinator_.end();
   idle_work_.stop();
+  purger_.stop();
   retention_log_.flush();
   Group::stop(std::move(done));
 }
@@ -531,6 +538,64 @@ void DataGroup::trim(ShardKey key, Offset before, MonotonicTime deadline,
   CHECK(waits.has_value());
 }
 
+void DataGroup::erase(const EraseRequest& request, Reply<Done> reply) {
+  if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
+  // The client may have read the records from a follower that is ahead of this replica.
+  when_confirmed(request.deadline, [this, request, reply = std::move(reply)](
+                                       const std::expected<Done, Refusal>& confirmed) mutable {
+    if (!confirmed) return reply(confirmed);
+    if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
+    if (const auto checked = check_erase(request); !checked) return reply(refuse(checked.error()));
+    propose_erase(request, std::move(reply));
+  });
+}
+
+Result<void> DataGroup::check_erase(const EraseRequest& request) const {
+  const Shard* const shard = state_->find(request.shard);
+  if (shard == nullptr) return std::unexpected(not_open(request.shard));
+  const Offset last(request.offsets.end_offset().value() - 1);
+  if (shard->successor && last >= shard->successor->first) {
+    return fail(Errc::kUnavailable, "the shard has moved; retry");
+  }
+  if (last >= shard->next) {
+    return fail(Errc::kOffsetOutOfRange,
+                fmt::format("offset {} is beyond the end of the shard ({}); nothing was erased",
+                            last.value(), shard->next.value()));
+  }
+  // A trimmed record cannot be compared. Then all the offsets are trimmed, so none is readable.
+  if (!request.last_append || last < shard->start) return {};
+  const auto appended = replica_.log().append_time_at(request.shard, last);
+  if (appended == request.last_append) return {};
+  if (!appended) {
+    return fail(Errc::kUnavailable,
+                fmt::format("cannot read offset {} from the log; retry", last.value()));
+  }
+  return fail(Errc::kOtherHistory,
+              fmt::format("offset {} is not the record that was read, because the shard was rolled "
+                          "back or recreated; search for the records again",
+                          last.value()));
+}
+
+void DataGroup::propose_erase(const EraseRequest& request, Reply<Done> reply) {
+  const auto is_erased = [this, key = request.shard, offsets = request.offsets] {
+    const Shard* const shard = state_->find(key);
+    return shard == nullptr || shard->erased.includes(offsets);
+  };
+  if (is_erased()) return reply(Done{});
+  const auto id =
+      propose_command(encode_erase_records(request.shard, request.offsets), EntryUse::kFreesSpace);
+  if (!id) return reply(refuse(id.error()));
+  reply_after(std::optional(*id), request.deadline,
+              [is_erased, group = replica_.group(),
+               reply = std::move(reply)](const std::expected<Done, Refusal>& applied) mutable {
+                if (!applied || is_erased()) return reply(applied);
+                reply(refuse(Errc::kTooLarge,
+                             fmt::format("group {} has reached its limit of {} ranges of erased "
+                                         "offsets; erase whole periods of time, or trim the stream",
+                                         group.value(), ShardState::kErasedRangesMax)));
+              });
+}
+
 Result<LogId> DataGroup::propose_command(Payload command, EntryUse use, WallTime min_append_time) {
   if (!replica_.admitting()) return std::unexpected(replica_.refusal());
   TRY(hooks_.understood(version_of_shard_command(command.bytes())));
@@ -575,6 +640,7 @@ void DataGroup::on_applied(const Entry& entry) {
     coordinator_.charge_memory();
     if (const auto shard = shard_of_command(entry.payload.bytes())) {
       forget_below_start(*shard);
+      purger_.on_command(*shard);
       reader_.on_bounds_changed(*shard);
       mover_.on_applied(*shard);
       changed = shard;
@@ -595,6 +661,7 @@ std::optional<MonotonicTime> DataGroup::on_timer(const Now& now) {
   MonotonicTime next = retention_manager_.on_timer(now);
   leader_balancer_.on_tick(now);
   idle_work_.on_tick(now);
+  purger_.on_tick(now);
   load_.on_tick(now.monotonic);
   mover_.on_tick(now);
   if (const auto retention_wake_at = members_.on_timer(now))
@@ -671,7 +738,9 @@ bool DataGroup::disk_full() const {
 }
 
 void DataGroup::on_restored() {
+  starts_pending_ = true;
   forget_below_starts();
+  purger_.on_restored();
   reader_.on_restored();
   changes_.on_restored();
   mover_.on_restored();
@@ -685,6 +754,7 @@ void DataGroup::forget_below_starts() {
   if (replica_.log().last().index > replica_.applied().index) return;
   starts_pending_ = false;
   for (const ShardKey key : replica_.log().shards()) forget_below_start(key);
+  purger_.on_starts_known();
 }
 
 void DataGroup::forget_below_start(ShardKey key) {
@@ -695,6 +765,7 @@ void DataGroup::forget_below_start(ShardKey key) {
       key, shard == nullptr ? Offset(std::numeric_limits<std::uint64_t>::max()) : shard->start,
       replica_.applied().index);
   retention_manager_.space_freed();
+  purger_.on_deleted();
 }
 
 PendingRequestCounts DataGroup::pending_counts() const {

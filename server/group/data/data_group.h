@@ -33,6 +33,7 @@
 #include "server/consumers/coordinator.h"
 #include "server/group/data/idle_log_maintenance.h"
 #include "server/group/data/load_meter.h"
+#include "server/group/data/log_purger.h"
 #include "server/group/data/retention_manager.h"
 #include "server/group/data/shard_change_notifier.h"
 #include "server/group/data/shard_mover.h"
@@ -68,6 +69,8 @@ struct DataGroupHooks {
   // True if it is certain that the stream was deleted.
   std::function<bool(StreamId)> is_deleted = [](StreamId /*stream*/) { return false; };
   ConsumerLimits consumer_limits{};
+  // See LogPurger::Deps::interval.
+  std::optional<Duration> purge_interval{};
 };
 
 // A Raft group that holds shards of streams and serves all requests for them.
@@ -139,6 +142,10 @@ class DataGroup final : public Group {
   // Deletes the records below `before`. Fails with kOffsetOutOfRange if `before` is above the
   // watermark, the first uncommitted offset.
   void trim(ShardKey shard, Offset before, MonotonicTime deadline, Reply<TrimOutcome> reply);
+  // Erases records, and replies once this replica hides them. The errors are kOffsetOutOfRange if
+  // an offset is not below the watermark, kOtherHistory if the last record is not the one that the
+  // client has read, and kTooLarge at ShardState::kErasedRangesMax. Nothing is erased then.
+  void erase(const EraseRequest& request, Reply<Done> reply);
 
   // Makes the shards of this group match the routing table `table`, which assigns `wanted` to it:
   // opens (creates) missing shards, updates the settings of open ones, and drops those of deleted
@@ -220,6 +227,10 @@ class DataGroup final : public Group {
   // Handles a retry of a batch that is still in flight as the entry `original`: replies with the
   // outcome of that entry.
   void await_original(LogId original, const AppendRequest& request, Reply<AppendOutcome> reply);
+  // The steps of erase(), once the applied state is known to be current.
+  [[nodiscard]] Result<void> check_erase(const EraseRequest& request) const;
+  void propose_erase(const EraseRequest& request, Reply<Done> reply);
+
   // Fails with kUnsupported if a node does not understand the command, because its replica would
   // halt.
   [[nodiscard]] Result<LogId> propose_command(Payload command, EntryUse use,
@@ -251,6 +262,7 @@ class DataGroup final : public Group {
   RetentionManager retention_manager_;
   Coordinator coordinator_;
   IdleLogMaintenance idle_work_;
+  LogPurger purger_;
   MembershipReconciler members_;
   LeaderBalancer leader_balancer_;
   Queue queue_;
@@ -269,7 +281,7 @@ class DataGroup final : public Group {
   MonotonicTime sweep_at_;
   // The last append that checked for space found the disk full.
   bool disk_full_ = false;
-  // forget_below_starts() has not run since startup.
+  // forget_below_starts() has not run since startup, or since the last snapshot.
   bool starts_pending_ = true;
   Lifetime lifetime_;
 };

@@ -20,10 +20,13 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/env.h"
+#include "server/group/data/erasing_collector.h"
 #include "server/group/data/search_step.h"
 #include "server/group/requests.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
+#include "storage/format/offset_set.h"
+#include "storage/format/record_erasure.h"
 #include "storage/log/log.h"
 #include "storage/log/log_search.h"
 
@@ -98,6 +101,12 @@ std::size_t expected_read_bytes(const storage::ShardReadOptions& options) {
   return std::min(std::min(records, options.bytes_max) * kRecordBytes, options.bytes_max);
 }
 
+bool has_any_of(const Result<std::vector<Entry>>& batches, const OffsetSet& offsets) {
+  return batches && !offsets.empty() && std::ranges::any_of(*batches, [&](const Entry& batch) {
+           return offsets.overlaps(offsets_of(batch.header));
+         });
+}
+
 Error no_memory_for_read() {
   return {Errc::kOverloaded,
           "the reply exceeds your share of this node's memory pool; retry later, or raise "
@@ -110,7 +119,8 @@ ShardBounds bounds_of(const Shard& shard) {
   ShardBounds bounds{.start = shard.start,
                      .next = shard.next,
                      .successor = shard.successor,
-                     .event_time_lead = shard.event_time_lead};
+                     .event_time_lead = shard.event_time_lead,
+                     .erased = shard.erased};
   if (shard.last_append != WallTime()) bounds.last_append = shard.last_append;
   if (shard.before_first != WallTime() && shard.start == shard.first) {
     bounds.before_start = shard.before_first;
@@ -247,7 +257,12 @@ void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
   std::size_t reserved = 0;
   std::unique_ptr<storage::ReadPlan> plan = replica_.log().read_shard(request.shard, options);
   if (plan->in_memory()) {
-    return finish(request, bounds, run(*plan, request, bounds.next), std::move(reply));
+    Fetched fetched = run(*plan, request, bounds.next);
+    if (!has_any_of(fetched.entries, bounds.erased)) {
+      return finish(request, bounds, std::move(fetched), std::move(reply));
+    }
+    // Decompressing and compressing batches would take too long on the reactor.
+    plan = replica_.log().read_shard(request.shard, options);
   }
   if (request.memory) {
     const std::size_t expected = expected_read_bytes(options);
@@ -260,7 +275,11 @@ void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
   }
   env_.run<Fetched>(
       Pool::kRead,
-      [plan = std::move(plan), request, below = bounds.next] { return run(*plan, request, below); },
+      [plan = std::move(plan), request, bounds] {
+        Fetched fetched = run(*plan, request, bounds.next);
+        hide_erased(bounds.erased, fetched);
+        return fetched;
+      },
       [this, alive = lifetime_.flag(), request, bounds, reserved,
        reply = std::move(reply)](Result<Fetched> fetched) mutable {
         if (!fetched) return reply(refuse(fetched.error()));
@@ -288,9 +307,10 @@ void ShardReader::search(const ReadRequest& request, const ShardBounds& bounds,
   env_.run(
       Pool::kSearch,
       [plan = replica_.log().search_shard(request.shard, read_options(request, bounds),
-                                          request.search),
-       step = request.search, found]() mutable -> Result<void> {
+                                          without_erased(request.search, bounds.erased)),
+       step = request.search, erased = bounds.erased, found]() mutable -> Result<void> {
         TRY_ASSIGN(result, step->run(plan));
+        for (Entry& batch : result.wanted) TRY(erase_records(batch, erased));
         *found = std::move(result);
         return {};
       },
@@ -323,6 +343,22 @@ ShardReader::Fetched ShardReader::run(storage::ReadPlan& plan, const ReadRequest
   check_for_holes(request, below, fetched);
   fetched.has_hole = read_all && fetched.error;
   return fetched;
+}
+
+void ShardReader::hide_erased(const OffsetSet& erased, Fetched& fetched) {
+  if (!fetched.entries) return;
+  std::vector<Entry>& batches = *fetched.entries;
+  for (auto batch = batches.begin(); batch != batches.end(); ++batch) {
+    const auto replaced = erase_records(*batch, erased);
+    if (replaced) continue;
+    const OffsetRange offsets = offsets_of(batch->header);
+    fetched.error = storage::ReadError{
+        .error = replaced.error(),
+        .offsets = storage::ReadError::Offsets{.from = offsets.from, .to = offsets.to}};
+    batches.erase(batch, batches.end());
+    if (batches.empty()) fetched.entries = std::unexpected(replaced.error());
+    return;
+  }
 }
 
 void ShardReader::check_for_holes(const ReadRequest& request, Offset below, Fetched& fetched) {

@@ -28,6 +28,7 @@
 #include "server/group/requests.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
+#include "storage/format/offset_set.h"
 #include "storage/log/log.h"
 
 namespace lignum::server {
@@ -81,7 +82,8 @@ class ShardReader {
   //   kCorrupt, kIo      the first record cannot be read; the reader may continue at
   //                      Refusal::readable_from
   // If a later record fails its checksum, the reply ends before it. Corruption halts this replica
-  // (it accepts no more entries), but its other records are still served.
+  // (it accepts no more entries), but its other records are still served. Erased records are
+  // returned as placeholders, and searches do not see them (invariant E1).
   void read(const ReadRequest& request, Reply<ReadOutcome> reply);
   // Waits until this replica has applied everything committed before the call, then reads.
   void read_when_confirmed(ReadRequest request, Reply<ReadOutcome> reply);
@@ -140,6 +142,9 @@ class ShardReader {
   // Runs the plan and checks for missing entries. May be called on any thread.
   [[nodiscard]] static Fetched run(storage::ReadPlan& plan, const ReadRequest& request,
                                    Offset below);
+  // Replaces erased records by placeholders. If that fails, the result ends before their batch. May
+  // be called on any thread.
+  static void hide_erased(const OffsetSet& erased, Fetched& fetched);
   // `planned` are the bounds with which the read was planned.
   void finish(const ReadRequest& request, const ShardBounds& planned, Fetched fetched,
               Reply<ReadOutcome> reply);

@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -90,6 +91,9 @@ struct GroupHostDeps {
   std::size_t producer_sessions_max = ProducerTable::kSessionsMax;
   // Memory limits for Kafka-style consumer groups.
   ConsumerLimits consumer_limits{};
+  // The longest time until deleted records are removed from a segment that is mostly live
+  // (server/group/data/log_purger.h). Nullopt: they stay there.
+  std::optional<Duration> purge_interval{};
   // The Raft options of every group. The host mixes the node and group IDs into the random seed
   // `raft.seed`. Use a new seed at every start of the node.
   raft::Options raft;

@@ -194,7 +194,8 @@ DataGroupHooks HostedGroup::hooks() {
                 const auto table = router.table();
                 return table && table->is_deleted(stream);
               },
-          .consumer_limits = shared_.host.consumer_limits};
+          .consumer_limits = shared_.host.consumer_limits,
+          .purge_interval = shared_.host.purge_interval};
 }
 
 void HostedGroup::when_current(Task task) const {

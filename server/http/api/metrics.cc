@@ -86,6 +86,9 @@ void add_groups(MetricsWriter& out, const wire::StatReply& stat) {
   out.begin(MetricType::kGauge, "group_waiting_segments",
             "Segments waiting to be indexed or compressed");
   add_for_groups(out, stat, [](const Group& group) { return group.waiting_segments(); });
+  out.begin(MetricType::kGauge, "group_unpurged_segments",
+            "Segments from which erased or deleted records are still to be removed");
+  add_for_groups(out, stat, [](const Group& group) { return group.unpurged_segments(); });
   out.begin(MetricType::kCounter, "group_deleted_entries_total",
             "Entries deleted by retention and trims");
   add_for_groups(out, stat, [](const Group& group) {

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -27,6 +28,7 @@
 #include "server/state/shard/shard_state_codec.h"
 #include "storage/format/checksums.h"
 #include "storage/format/event_time_lead.h"
+#include "storage/format/offset_set.h"
 #include "storage/format/record_batch.h"
 #include "storage/node/state_store.h"
 
@@ -53,6 +55,7 @@ std::optional<ShardKey> shard_of_command(Bytes payload) {
   if (command.has_trim()) return key_of(command.trim());
   if (command.has_drop()) return key_of(command.drop());
   if (command.has_seal()) return key_of(command.seal());
+  if (command.has_erase()) return key_of(command.erase());
   if (command.has_take()) return key_of(command.take().open());
   return std::nullopt;
 }
@@ -93,6 +96,11 @@ Result<void> ShardState::apply_batch(const Entry& entry) {
                     "offset is {}",
                     header.index.value(), header.record_count, header.base_offset.value(),
                     header.shard.stream.value(), header.shard.shard.value(), shard.next.value()));
+  }
+  // The shard's hash chain would differ from that of the other replicas (invariant E2).
+  if (header.original) {
+    return fail(Errc::kCorrupt, fmt::format("entry {} has erased records, so it cannot be applied",
+                                            header.index.value()));
   }
   const auto parsed = parse_batch_header(entry.payload.bytes());
   if (!parsed || parsed->base_offset != static_cast<std::int64_t>(header.base_offset.value()) ||
@@ -147,6 +155,8 @@ Result<void> ShardState::apply_command(const Entry& entry) {
       changed_shards_.insert(found->first);
       return {};
     }
+    case schema::ShardCommand::kErase:
+      return erase(command.erase());
     case schema::ShardCommand::kNoteAge:
       note_age(command.note_age());
       return {};
@@ -219,6 +229,44 @@ void ShardState::drop(ShardKey key) {
   note_changed(key, found->second);
   consumers_.drop(key);
   shards_.erase(found);
+}
+
+Result<void> ShardState::erase(const schema::EraseRecords& body) {
+  const auto offsets = OffsetSet::decode({body.offsets().begin(), body.offsets().end()});
+  if (!offsets) return fail(Errc::kCorrupt, offsets.error().message());
+  const auto found = shards_.find(key_of(body));
+  if (found == shards_.end()) return {};
+  Shard& shard = found->second;
+  // Later records must not be born erased.
+  const OffsetSet added = offsets->within({.from = Offset(), .to = shard.next});
+  const auto add_if_it_fits = [&] {
+    OffsetSet all = shard.erased.with(added);
+    const std::size_t others = erased_ranges() - shard.erased.ranges().size();
+    if (others + all.ranges().size() > kErasedRangesMax) return false;
+    shard.erased = std::move(all);
+    changed_shards_.insert(found->first);
+    return true;
+  };
+  if (add_if_it_fits()) return {};
+  merge_trimmed_erasures();
+  add_if_it_fits();
+  return {};
+}
+
+std::size_t ShardState::erased_ranges() const {
+  std::size_t ranges = 0;
+  for (const auto& [key, shard] : shards_) ranges += shard.erased.ranges().size();
+  return ranges;
+}
+
+void ShardState::merge_trimmed_erasures() {
+  for (auto& [key, shard] : shards_) {
+    const OffsetSet trimmed = shard.erased.within({.from = Offset(), .to = shard.start});
+    if (trimmed.ranges().size() < 2) continue;
+    const OffsetRange all{.from = trimmed.ranges().front().from, .to = trimmed.end_offset()};
+    shard.erased = shard.erased.with(OffsetSet(std::vector{all}));
+    changed_shards_.insert(key);
+  }
 }
 
 void ShardState::note_changed(ShardKey key, const Shard& shard) {

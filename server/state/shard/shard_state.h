@@ -31,9 +31,11 @@
 #include "server/state/shard/consumer_table.h"
 #include "server/state/shard/producer_table.h"
 #include "server/state/shard/record_age_tracker.h"
+#include "storage/format/offset_set.h"
 #include "storage/node/state_store.h"
 
 namespace lignum::schema {
+class EraseRecords;
 class NoteAge;
 class SealShard;
 class ShardCommand;
@@ -76,6 +78,9 @@ struct Shard {
   // The next section, set once this one is sealed. The successor begins at `next`, unless a forced
   // recovery from a lost quorum has lost the records in between.
   std::optional<net::Section> successor{};
+  // The offsets of erased records, which readers get as placeholders (invariant E1). The set only
+  // grows. It keeps trimmed offsets, because a trim inside a batch retains the whole batch.
+  OffsetSet erased{};
   friend bool operator==(const Shard&, const Shard&) = default;
 };
 
@@ -86,6 +91,8 @@ struct Shard {
 [[nodiscard]] Payload encode_drop_shard(ShardKey shard);
 // Trims the shard, which deletes its records below `start`.
 [[nodiscard]] Payload encode_trim_shard(ShardKey shard, Offset start);
+// Erases the shard's records with these offsets, unless that exceeds ShardState::kErasedRangesMax.
+[[nodiscard]] Payload encode_erase_records(ShardKey shard, const OffsetSet& offsets);
 // Seals the section and names `to` as the group that stores the next one.
 [[nodiscard]] Payload encode_seal_shard(ShardKey shard, GroupId to);
 // Seals the section again, with the successor that the cluster metadata lists. Used after a
@@ -111,8 +118,8 @@ struct Shard {
 // Returns the lowest command version (net::kCommandVersion) that a replica needs to apply the
 // command. The version rises whenever a release adds commands.
 [[nodiscard]] std::uint32_t version_of_shard_command(Bytes payload);
-// Returns the shard that this payload trims, drops, seals or takes. Returns nullopt for other
-// commands.
+// Returns the shard that this payload trims, drops, seals, takes or erases records of. Returns
+// nullopt for other commands.
 [[nodiscard]] std::optional<ShardKey> shard_of_command(Bytes payload);
 
 // The state machine of a data group: the applied state of its shards.
@@ -135,6 +142,9 @@ class ShardState final : public StateMachine {
   // Limit for the shards of one group. Further OpenShard commands are refused before they are
   // proposed.
   static constexpr std::size_t kShardsMax = 100'000;
+  // Limit for the ranges of erased offsets in all shards of one group; each takes 16 bytes. At the
+  // limit, the trimmed ranges of each shard are merged. A command that still exceeds it is ignored.
+  static constexpr std::size_t kErasedRangesMax = 250'000;
 
   // `sessions_max` is the number of producers that each shard remembers.
   explicit ShardState(std::size_t sessions_max = ProducerTable::kSessionsMax)
@@ -175,6 +185,9 @@ class ShardState final : public StateMachine {
   void note_age(const schema::NoteAge& body);
   void open(const schema::ShardCommand& command);
   void drop(ShardKey key);
+  Result<void> erase(const schema::EraseRecords& body);
+  [[nodiscard]] std::size_t erased_ranges() const;
+  void merge_trimmed_erasures();
   void seal(const schema::SealShard& body, WallTime now);
   [[nodiscard]] Result<Shard> taken(const schema::TakeShard& body) const;
   Result<void> take(const schema::TakeShard& body);

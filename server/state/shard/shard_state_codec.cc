@@ -25,6 +25,7 @@
 #include "server/state/shard/record_age_tracker.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/byte_order.h"
+#include "storage/format/offset_set.h"
 
 namespace lignum::server {
 
@@ -84,6 +85,13 @@ Payload encode_drop_shard(ShardKey shard) {
 Payload encode_trim_shard(ShardKey shard, Offset start) {
   schema::ShardCommand command;
   name(shard, *command.mutable_trim()).set_start(start.value());
+  return encode(command);
+}
+
+Payload encode_erase_records(ShardKey shard, const OffsetSet& offsets) {
+  schema::ShardCommand command;
+  schema::EraseRecords& erase = name(shard, *command.mutable_erase());
+  for (const std::uint64_t number : offsets.encode()) erase.add_offsets(number);
   return encode(command);
 }
 
@@ -168,6 +176,8 @@ std::uint32_t version_of_shard_command(Bytes payload) {
     case schema::ShardCommand::kForgetProducers:
     case schema::ShardCommand::kCompared:
       return net::kMovesCommandVersion;
+    case schema::ShardCommand::kErase:
+      return net::kEraseCommandVersion;
     case schema::ShardCommand::kOpen:
     case schema::ShardCommand::kDrop:
     case schema::ShardCommand::kTrim:
@@ -217,6 +227,7 @@ std::string encode_shard_record(const Shard& shard) {
   record.set_before_first_us(to_micros(shard.before_first));
   record.set_event_lead_us(to_micros(shard.event_time_lead));
   if (shard.successor) encode_section(*shard.successor, *record.mutable_successor());
+  for (const std::uint64_t number : shard.erased.encode()) record.add_erased(number);
   return record.SerializeAsString();
 }
 
@@ -231,6 +242,11 @@ Result<void> decode_shard_record(std::string_view bytes, Shard& shard) {
   if (record.has_evicted_producer() && record.evicted_producer() < 0) {
     return fail(Errc::kCorrupt, "a shard's record names a negative producer");
   }
+  const auto erased = OffsetSet::decode({record.erased().begin(), record.erased().end()});
+  if (!erased || erased->end_offset().value() > record.next()) {
+    return fail(Errc::kCorrupt, "a shard's record has invalid erased offsets");
+  }
+  shard.erased = *erased;
   shard.start = Offset(record.start());
   shard.next = Offset(record.next());
   shard.chain = {.low = record.chain_low(), .high = record.chain_high()};

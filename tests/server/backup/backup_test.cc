@@ -13,6 +13,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -38,6 +39,7 @@
 #include "raft/entry.h"
 #include "tests/server/batches.h"
 #include "tests/server/cluster_fixture.h"
+#include "tests/server/move_fixture.h"
 #include "tests/server/sim_node.h"
 
 namespace lignum::server::testing {
@@ -243,6 +245,34 @@ TEST_F(BackupTest, ContainsEveryRecordOnce) {
     EXPECT_FALSE(known(shard).empty());
     EXPECT_EQ(restored(*outcome, shard), known(shard)) << "shard " << shard;
   }
+  expect_intact();
+}
+
+TEST_F(BackupTest, LaterBackupsOmitErasedRecordsAndStayVerifiable) {
+  greet(cluster);
+  const auto holds = [this](const BackupResult& outcome, std::string_view text) {
+    const std::vector<std::byte> bytes = restored(outcome);
+    return !std::ranges::search(bytes, std::as_bytes(std::span(text))).empty();
+  };
+  ASSERT_TRUE(append(3, 0, "old"));
+  ASSERT_TRUE(holds(back_up().value(), "old1"));
+  ASSERT_TRUE(append(3, 0, "new"));
+  ASSERT_FALSE(ask_any(erase_request(stream, 2, 1)).error);
+  ASSERT_FALSE(ask_any(erase_request(stream, 5, 1)).error);
+  // The nodes have not rewritten their logs yet.
+  const BackupResult second = back_up().value();
+  EXPECT_TRUE(second.complete() && second.warnings.empty());
+  EXPECT_FALSE(holds(second, "old1") || holds(second, "new1"));
+  EXPECT_TRUE(holds(second, "old2") && holds(second, "new2"));
+
+  // Now they have, which is no reason to copy a bundle again, or the whole group.
+  ASSERT_TRUE(append(3, 0, "last"));
+  ASSERT_FALSE(ask_any(erase_request(stream, 8, 1)).error);
+  cluster.advance(30 * kSecond);
+  const BackupResult third = back_up().value();
+  EXPECT_TRUE(third.complete() && third.warnings.empty());
+  EXPECT_THAT(bundles_of(third), ::testing::IsSupersetOf(bundles_of(second)));
+  EXPECT_EQ(restored(third), known());
   expect_intact();
 }
 

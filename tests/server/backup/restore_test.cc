@@ -48,6 +48,7 @@
 #include "tests/server/cluster_fixture.h"
 #include "tests/server/kafka/memory_broker.h"
 #include "tests/server/kafka/test_client.h"
+#include "tests/server/move_fixture.h"
 #include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
 
@@ -197,6 +198,24 @@ class RestoreTest : public ClusterTest {
   jepsen::MemoryStore store;
   schema::BackupRecord backup;
 };
+
+TEST_F(RestoreTest, KeepsErasedRecordsErased) {
+  greet(cluster);
+  ASSERT_FALSE(ask(cluster, erase_request(stream, 2, 5)).error);
+  back_up();
+  auto disk = std::make_shared<jepsen::SimDisk>();
+  const auto outcome = restore(*disk);
+  ASSERT_TRUE(outcome) << outcome.error().message();
+  const auto restored = serve(disk);
+  const net::CallResult before = ask(cluster, read_request(stream, 0, 0));
+  const net::CallResult after = ask(*restored, read_request(stream, 0, 0));
+  EXPECT_FALSE(after.payload.empty());
+  EXPECT_TRUE(std::ranges::equal(after.payload.bytes(), before.payload.bytes()));
+  // This includes the erased offsets.
+  for (std::uint32_t number = 1; number <= kGroups; ++number) {
+    EXPECT_EQ(shards_of(*restored, GroupId(number)), shards_of(cluster, GroupId(number)));
+  }
+}
 
 TEST_F(RestoreTest, RestoresEveryRecordUnchanged) {
   trim(5);

@@ -126,6 +126,9 @@ const std::map<Body, Kind>& kinds() {
       {Body::kTrim,
        kind(
            kManage, [](auto& r, auto&, auto id) { r.mutable_trim()->set_stream(id); }, true)},
+      {Body::kErase,
+       kind(
+           kManage, [](auto& r, auto&, auto id) { r.mutable_erase()->set_stream(id); }, true)},
       {Body::kDeleteStream,
        kind(kManage, [](auto& r, auto& name, auto) { r.mutable_delete_stream()->set_name(name); })},
       {Body::kUsers,

@@ -20,6 +20,7 @@
 #include "server/state/shard/producer_table.h"
 #include "server/state/shard/shard_state_codec.h"
 #include "storage/format/checksums.h"
+#include "storage/format/offset_set.h"
 #include "storage/format/record_batch.h"
 #include "storage/node/state_store.h"
 #include "tests/server/entries.h"
@@ -305,6 +306,47 @@ TEST_F(ShardStateTest, CorruptCommandsDoNotCrash) {
     if (!applied) EXPECT_EQ(applied.error().code(), Errc::kCorrupt);
     for (const auto& [key, shard] : state.shards()) ASSERT_LE(shard.start, shard.next);
   }
+}
+
+// Every other offset of [from, to).
+OffsetSet every_other(std::uint64_t from, std::uint64_t to) {
+  std::vector<OffsetRange> ranges;
+  for (; from < to; from += 2) ranges.push_back({.from = Offset(from), .to = Offset(from + 1)});
+  return OffsetSet(std::move(ranges));
+}
+
+TEST_F(ShardStateTest, ErasedOffsetsAreSavedAndSurviveATrim) {
+  append(10);
+  take(command_entry(at(++last), encode_erase_records(kShard, every_other(10, 30))));
+  take(command_entry(at(++last), encode_trim_shard(kShard, Offset(15))));
+  // Offsets beyond the end are ignored, or later records would be hidden.
+  EXPECT_EQ(state.find(kShard)->erased, every_other(10, 20));
+  ShardState copy;
+  ASSERT_TRUE(restore_all(copy, pairs_of(state)));
+  EXPECT_EQ(copy.shards(), state.shards());
+}
+
+TEST_F(ShardStateTest, ErasedRangesAreLimitedUntilATrim) {
+  constexpr std::uint64_t kEnd = 10 + 2 * ShardState::kErasedRangesMax;
+  append(kEnd);
+  take(command_entry(at(++last), encode_erase_records(kShard, every_other(10, kEnd))));
+  const OffsetSet more = every_other(kEnd, kEnd + 1);
+  take(command_entry(at(++last), encode_erase_records(kShard, more)));
+  EXPECT_EQ(state.find(kShard)->erased, every_other(10, kEnd));
+
+  take(command_entry(at(++last), encode_trim_shard(kShard, Offset(20))));
+  take(command_entry(at(++last), encode_erase_records(kShard, more)));
+  const OffsetSet& erased = state.find(kShard)->erased;
+  EXPECT_TRUE(erased.includes(every_other(10, kEnd + 1)));
+  EXPECT_EQ(erased.within({.from = Offset(19), .to = Offset(30)}), every_other(20, 30));
+}
+
+TEST_F(ShardStateTest, RefusesToApplyARewrittenEntry) {
+  Entry entry = batch_entry(at(++last), {.shard = kShard, .base = Offset(10)});
+  entry.header.original = EntryHeader::Original{.payload_bytes = 100, .payload_crc = 1};
+  const auto applied = state.apply(entry);
+  ASSERT_FALSE(applied);
+  EXPECT_EQ(applied.error().code(), Errc::kCorrupt);
 }
 
 }  // namespace

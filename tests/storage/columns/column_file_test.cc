@@ -32,6 +32,7 @@
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
 #include "storage/format/compression.h"
+#include "storage/format/offset_set.h"
 #include "storage/format/record_batch.h"
 #include "storage/io/file.h"
 #include "storage/log/frame_codec.h"
@@ -100,6 +101,17 @@ std::vector<TestRecord> numbered_records(std::size_t count) {
 }
 
 // ---------------------------------------------------------------- the same bytes
+
+TEST(ColumnFile, KeepsABatchWithErasedRecordsPlainAndUnsearchable) {
+  SegmentBuilder builder;
+  builder.erase(OffsetSet(std::vector<OffsetRange>{{.from = Offset(12), .to = Offset(14)}}));
+  for (int i = 0; i < 3; ++i) builder.add_records(shard_number(0), numbered_records(10));
+  const auto reader = round_trip(builder.seal());
+  EXPECT_EQ(plain_batches(*reader), 1U);
+  for (const columns::Run& run : reader->head().runs) {
+    EXPECT_EQ(run.searchable, run.first != Offset(10));
+  }
+}
 
 TEST(ColumnFile, ReturnsTheSameBytesForRandomSegments) {
   for (std::uint64_t seed = 1; seed <= (full_stress() ? 2000U : 100U); ++seed) {

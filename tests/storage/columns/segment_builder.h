@@ -26,9 +26,11 @@
 #include "storage/columns/search/filter_keys.h"
 #include "storage/format/checksums.h"
 #include "storage/format/compression.h"
+#include "storage/format/offset_set.h"
 #include "storage/format/record.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_builder.h"
+#include "storage/format/record_erasure.h"
 #include "storage/io/file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/segment_index.h"
@@ -119,6 +121,8 @@ class SegmentBuilder {
   void add_records(ShardKey shard, std::span<const TestRecord> records) {
     add_batch(shard, build_batch(records));
   }
+  // The batches added from now on are stored as the cleaner rewrites them for these offsets.
+  void erase(OffsetSet offsets) { erased_ = std::move(offsets); }
   void add_command(Bytes payload) {
     add_entry({.kind = payload.empty() ? EntryKind::kNoOp : EntryKind::kCommand},
               Payload::copy_of(payload));
@@ -173,7 +177,8 @@ class SegmentBuilder {
     header.payload_bytes = static_cast<std::uint32_t>(payload.size());
     header.payload_crc = crc32c(payload.bytes());
     chain_ = storage::chain_after(header);
-    const Entry entry{.header = header, .payload = std::move(payload)};
+    Entry entry{.header = header, .payload = std::move(payload)};
+    must(erase_records(entry, erased_));
     const storage::Envelope envelope = next_envelope(storage::FrameKind::kEntry);
     const std::size_t length =
         storage::frame_bytes(storage::kEntryHeaderBytes, entry.payload.size());
@@ -201,6 +206,7 @@ class SegmentBuilder {
   std::vector<Entry> batches_;
   storage::SegmentIndex index_;
   std::map<ShardKey, Offset> ends_;
+  OffsetSet erased_;
   Index last_{100};
   Hash128 chain_{.low = 0x9E37'79B9'7F4A'7C15, .high = 0xBF58'476D'1CE4'E5B9};
   WallTime now_ = wall_time(1'700'000'000'000'000);

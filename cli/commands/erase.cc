@@ -1,0 +1,208 @@
+// `logctl erase`: shows the records that match a filter and, with --yes, erases them.
+
+#include <fmt/format.h>
+
+#include <CLI/App.hpp>
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <map>
+#include <memory>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "cli/commands/command.h"
+#include "cli/commands/command_list.h"
+#include "cli/commands/read.h"
+#include "cli/config/session.h"
+#include "cli/output/exit_code.h"
+#include "cli/output/record_printer.h"
+#include "cli/output/terminal.h"
+#include "net/client/client.h"
+#include "net/client/tail/stream_selector.h"
+#include "net/client/tail/tail_query.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "storage/query/query.h"
+#include "storage/text/units.h"
+
+namespace lignum::cli {
+
+namespace {
+
+constexpr const char* kEraseHelp = R"(
+Shows how many records match the filters, and the first ten. With --yes, permanently erases them:
+readers no longer get them, every node removes them from its disk, and later backups omit them.
+Other records keep their offsets. The filters are the same as for 'read'; at least one is required.
+
+Examples:
+  logctl erase app -S 2d --query password           # only shows the records
+  logctl erase app -S 2d --query password --yes
+  logctl erase 'app-*' user_id=1234 --yes
+
+Needs the permissions read and manage. Earlier backups still have the records.)";
+
+constexpr const char* kRemainingCopies = R"(copies remain:
+  - on each node's disk until it has rewritten the affected segments; 'logctl stat' shows that
+  - on nodes that are down or cut off, until they have caught up
+  - in earlier backups, until they expire; restoring one brings the records back
+  - wherever a reader has stored them
+if the records held a password or a key, change it)";
+
+struct EraseOptions {
+  // Selects the records; only streams, start, until, query, event_since and skip_gaps are used.
+  ReadOptions records;
+  bool yes = false;
+};
+
+// How often an idle search checks for an interruption.
+constexpr std::chrono::milliseconds kEraseWait{200};
+constexpr std::uint64_t kExamplesMax = 10;
+// The matches are erased whenever this many have been found.
+constexpr std::size_t kPendingErasuresMax = 100'000;
+
+std::string records_text(std::uint64_t count) {
+  return fmt::format("{} record{}", grouped(count), count == 1 ? "" : "s");
+}
+
+// Collects the positions of matches, and erases them shard by shard.
+class Eraser {
+ public:
+  explicit Eraser(Session& session) : session_(session) {}
+
+  [[nodiscard]] std::uint64_t erased() const { return erased_; }
+
+  Result<void> add(const ReadRecord& record) {
+    pending_[{std::string(record.stream), record.shard}].push_back(
+        {.offset = record.offset, .append_time = record.append_time});
+    return ++pending_count_ < kPendingErasuresMax ? Result<void>() : flush();
+  }
+
+  Result<void> flush() {
+    pending_count_ = 0;
+    for (auto& [shard, records] : std::exchange(pending_, {})) {
+      const auto& [stream, number] = shard;
+      const std::size_t count = records.size();
+      if (const auto done = session_.client.erase(stream, number, std::move(records)); !done) {
+        return explain(done.error(),
+                       {.what = fmt::format("the selection in {}/{}", stream, number.value()),
+                        .done = "erased"});
+      }
+      erased_ += count;
+      session_.terminal.progress(records_text(erased_) + " erased");
+    }
+    return {};
+  }
+
+ private:
+  Session& session_;
+  std::map<std::pair<std::string, ShardNumber>, std::vector<RecordPosition>> pending_;
+  std::size_t pending_count_ = 0;
+  std::uint64_t erased_ = 0;
+};
+
+// Returns the number of matches. Passes them to `eraser` or, if that is null, prints the first.
+Result<std::uint64_t> find_matches(Session& session, const ReadOptions& records, Eraser* eraser) {
+  const std::string since = records.event_since ? since_text(*records.event_since) : "";
+  TRY_ASSIGN(wanted, query::Query::parse(records.query + " " + since));
+  TailOptions what{.start = records.start, .until = records.until, .skip_gaps = records.skip_gaps};
+  apply_query(wanted, what);
+  TRY(select_streams(session.client, records.streams, what));
+  TRY_ASSIGN(tail, session.client.tail(std::move(what)));
+  const PrintOptions print{
+      .zone = session.global.zone,
+      .escaping = session.terminal.data_is_tty() ? Escaping::kVisible : Escaping::kNone};
+  std::uint64_t matches = 0;
+  while (!session.interrupted.load()) {
+    TRY_ASSIGN(item, tail->next(kEraseWait));
+    if (std::holds_alternative<Tail::End>(item)) break;
+    if (const auto* gap = std::get_if<Gap>(&item)) session.terminal.status(gap_text(*gap));
+    const auto* const record = std::get_if<ReadRecord>(&item);
+    if (record == nullptr) continue;
+    ++matches;
+    if (eraser != nullptr) {
+      TRY(eraser->add(*record));
+    } else if (matches <= kExamplesMax) {
+      session.terminal.data(print_record(*record, print));
+    }
+  }
+  session.terminal.flush();
+  if (eraser != nullptr && !session.interrupted.load()) TRY(eraser->flush());
+  return matches;
+}
+
+Outcome run_erase(Session& session, const EraseOptions& options) {
+  Eraser eraser(session);
+  const auto matches = find_matches(session, options.records, options.yes ? &eraser : nullptr);
+  if (!matches || session.interrupted.load()) {
+    if (eraser.erased() > 0) {
+      session.terminal.error(fmt::format("stopped after erasing {}; repeat the command to continue",
+                                         records_text(eraser.erased())));
+    }
+    if (!matches) return std::unexpected(with_advice(matches.error()));
+    session.terminal.status("interrupted: not all records were searched");
+    return ExitCode::kInterrupted;
+  }
+  if (*matches == 0) {
+    session.terminal.status("nothing to erase: no record matches");
+  } else if (options.yes) {
+    session.terminal.status(fmt::format("erased {}\n{}", records_text(*matches), kRemainingCopies));
+  } else {
+    session.terminal.status(fmt::format(
+        "would permanently erase {}{}; repeat the command with --yes", records_text(*matches),
+        *matches > kExamplesMax ? fmt::format(" (the first {} are shown)", kExamplesMax) : ""));
+  }
+  return ExitCode::kOk;
+}
+
+class EraseCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override {
+    CLI::App& command = *app.add_subcommand("erase", "Erase the records that match a filter");
+    records_.accepts_pipes = false;
+    command
+        .add_option("STREAM", records_.positionals,
+                    "Streams, patterns ('app-*') or one STREAM/SHARD, then filters: host=web1")
+        ->required();
+    command.add_option("-S,--since", records_.since, "Only records from this time on");
+    command.add_option("-U,--until", records_.until, "Only records before this time");
+    records_.filters.declare(command);
+    command.add_flag("--skip-gaps", records_.options.skip_gaps,
+                     "Continue after records that are missing or unreadable");
+    command.add_flag("-y,--yes", yes_, "Erase the records instead of showing them");
+    command.footer(kEraseHelp);
+  }
+
+  Result<Action> prepare(const CLI::App& /*parsed*/, WallTime now) const override {
+    TRY_ASSIGN(records, resolve(records_, now));
+    // An unset shell variable must not select every record of the period.
+    const FilterFlags& filters = records_.filters;
+    if ((filters.query && filters.query->empty()) ||
+        std::ranges::any_of(filters.grep, [](const auto& text) { return text.empty(); })) {
+      return fail(Errc::kInvalidArgument, "a filter is empty, so it would match every record");
+    }
+    // A word without --query is the name of a stream, so a mistake would select every record.
+    if (records.query.empty() && !records_.since && !records_.until) {
+      return fail(Errc::kInvalidArgument,
+                  "erase needs a filter or a time, such as --query WORD; to delete all records, "
+                  "use 'logctl streams trim' or 'logctl streams delete'");
+    }
+    return with_client(run_erase, EraseOptions{.records = std::move(records), .yes = yes_});
+  }
+
+ private:
+  // Which records to erase.
+  ReadArguments records_;
+  bool yes_ = false;
+};
+
+}  // namespace
+
+std::unique_ptr<Command> make_erase_command() { return std::make_unique<EraseCommand>(); }
+
+}  // namespace lignum::cli

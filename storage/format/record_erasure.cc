@@ -1,0 +1,116 @@
+#include "storage/format/record_erasure.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "storage/format/checksums.h"
+#include "storage/format/compression.h"
+#include "storage/format/offset_set.h"
+#include "storage/format/record_batch.h"
+#include "storage/format/record_batch_reader.h"
+#include "storage/format/record_codec.h"
+
+namespace lignum {
+
+namespace {
+
+constexpr std::size_t kRecordsBytesMax = kBatchBytesMax - kBatchHeaderBytes;
+
+// Without a header, a placeholder is never larger than the record that it replaces.
+void append_placeholder(const RecordFields& record, std::optional<std::string_view> header,
+                        std::vector<std::byte>& out) {
+  std::vector<std::byte> body{std::byte{kPlaceholderAttribute}};
+  append_varint(body, record.timestamp_delta);
+  append_varint(body, record.offset_delta);
+  append_varint(body, -1);  // key
+  append_varint(body, -1);  // value
+  append_varint(body, header ? 1 : 0);
+  if (header) {
+    const Bytes name = std::as_bytes(std::span(*header));
+    append_varint(body, static_cast<std::int64_t>(name.size()));
+    body.insert(body.end(), name.begin(), name.end());
+    append_varint(body, 0);
+  }
+  append_varint(out, static_cast<std::int64_t>(body.size()));
+  out.insert(out.end(), body.begin(), body.end());
+}
+
+struct ReplacedRecords {
+  // Uncompressed.
+  std::vector<std::byte> bytes;
+  bool changed = false;
+};
+
+// `reader` must be at its first record.
+Result<ReplacedRecords> replace_records(const BatchReader& reader, const OffsetSet& erased,
+                                        std::optional<std::string_view> header) {
+  ReplacedRecords replaced;
+  RecordCursor records(reader.remaining());
+  for (Offset offset(static_cast<std::uint64_t>(reader.header().base_offset)); !records.at_end();
+       offset = offset.next()) {
+    const Bytes rest = records.remaining();
+    RecordFields fields;
+    if (const auto error = parse_record(records, fields)) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("the record at offset {}: {}", offset.value(), *error));
+    }
+    if (!fields.placeholder && erased.overlaps({.from = offset, .to = offset.next()})) {
+      append_placeholder(fields, header, replaced.bytes);
+      replaced.changed = true;
+    } else {
+      const Bytes record = rest.first(rest.size() - records.remaining().size());
+      replaced.bytes.insert(replaced.bytes.end(), record.begin(), record.end());
+    }
+  }
+  return replaced;
+}
+
+// Keeps the codec if the result fits, because older Kafka clients do not know zstd.
+Result<std::vector<std::byte>> assemble_batch(Bytes original, Codec original_codec, Bytes records) {
+  for (const Codec codec : {original_codec, Codec::kZstd}) {
+    TRY_ASSIGN(stored, compress(codec, records));
+    if (stored.size() <= kRecordsBytesMax) return make_erased_batch(original, codec, stored);
+  }
+  return fail(Errc::kTooLarge,
+              fmt::format("the batch at offset {} exceeds {} bytes once its records are erased; "
+                          "erase more of its records, or trim the shard",
+                          base_offset_of(original).value(), kBatchBytesMax));
+}
+
+}  // namespace
+
+Result<bool> erase_records(Entry& batch, const OffsetSet& erased) {
+  EntryHeader& header = batch.header;
+  if (!erased.overlaps(offsets_of(header))) return false;
+  TRY_ASSIGN(reader, BatchReader::open(batch.payload.bytes()));
+  TRY_ASSIGN(replaced, replace_records(reader, erased, kErasedHeader));
+  if (!replaced.changed) return false;
+  if (replaced.bytes.size() > std::max(kRecordsBytesMax, reader.remaining().size())) {
+    TRY_ASSIGN(shorter, replace_records(reader, erased, std::nullopt));
+    replaced = std::move(shorter);
+  }
+  const Codec codec = reader.header().codec().value_or(Codec::kNone);
+  TRY_ASSIGN(bytes, assemble_batch(batch.payload.bytes(), codec, replaced.bytes));
+  if (!header.original) {
+    header.original = EntryHeader::Original{.payload_bytes = header.payload_bytes,
+                                            .payload_crc = header.payload_crc};
+  }
+  header.payload_bytes = static_cast<std::uint32_t>(bytes.size());
+  header.payload_crc = crc32c(bytes);
+  batch.payload = Payload(std::move(bytes));
+  return true;
+}
+
+}  // namespace lignum

@@ -1,0 +1,37 @@
+#pragma once
+
+// Erases records from a batch (docs/design/0039-erasing.md). An erased record becomes a
+// placeholder: it keeps its offset and its timestamp, and loses its key, value and headers. A batch
+// with placeholders is marked by kBatchErasedBit. BatchReader skips placeholders. Kafka clients
+// receive them, so that their offsets stay contiguous.
+//
+// Everything here is pure and safe from any thread.
+
+#include <cstddef>
+#include <string_view>
+
+#include "raft/base/error.h"
+#include "raft/entry.h"
+#include "storage/format/offset_set.h"
+
+namespace lignum {
+
+// The only header of a placeholder, with an empty value. It is for Kafka clients, and is omitted if
+// the batch would become too large.
+inline constexpr std::string_view kErasedHeader = "erased";
+
+// Maximum number of offset ranges in one erase request.
+inline constexpr std::size_t kEraseRangesMax = 10'000;
+
+// Returns the offsets of a kBatch entry.
+[[nodiscard]] inline OffsetRange offsets_of(const EntryHeader& batch) {
+  return {.from = batch.base_offset, .to = batch.base_offset + batch.record_count};
+}
+
+// Replaces the records of a kBatch entry that have one of the offsets `erased` by placeholders, and
+// updates its header (EntryHeader::original). The other records keep their bytes. Returns false if
+// there was nothing to replace. Fails like BatchReader, or with kTooLarge if the records cannot be
+// compressed to kBatchBytesMax again; the entry is then unchanged.
+[[nodiscard]] Result<bool> erase_records(Entry& batch, const OffsetSet& erased);
+
+}  // namespace lignum

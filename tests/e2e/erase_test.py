@@ -1,0 +1,137 @@
+"""Tests `logctl erase` on three real nodes, one of them down: readers, disks, backups and a restore."""
+
+import json
+import os
+import pathlib
+import secrets
+import subprocess
+import tempfile
+import urllib.parse
+import urllib.request
+
+from node_case import NodeCase, main
+
+SECRET = "hunter2"
+LINES = [f"login {i} password={SECRET}" if i % 10 == 9 else f"request {i} done" for i in range(100)]
+KEPT = [line for line in LINES if SECRET not in line]
+
+
+class Erase(NodeCase):
+    # Compressed segments would hide the text from a search of the files.
+    flags = ("--compress-segments=false",)
+
+    @classmethod
+    def setUpClass(cls):
+        pass
+
+    def setUp(self):
+        self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.backups = self.directory / "backups"
+        self.backups.mkdir()
+        self.token = self.directory / "token"
+        self.token.write_text(secrets.token_hex(32))
+        self.hosts = [f"127.{os.getpid() % 200 + 20}.100.{number + 1}" for number in range(4)]
+        self.processes = {}
+        for number in range(3):
+            self.start(number)
+        self.wait_until(lambda: self.run_on(0, "streams", "create", "app", "--shards", "1").returncode == 0,
+                        "the cluster serves")
+
+    def start(self, number, alone=False):
+        peers = ",".join(f"{host}:7400" for host in self.hosts[:3])
+        cluster = () if alone else ("--groups", "2", "--peers", peers, "--token-file", self.token)
+        with open(self.directory / f"log{number}", "a", encoding="utf-8") as log:
+            process = subprocess.Popen(
+                [self.programs / "logd", "--data", self.directory / f"data{number}", "--listen",
+                 f"{self.hosts[number]}:7400", *self.flags, *cluster], stderr=log)
+        self.addCleanup(process.wait)
+        self.addCleanup(process.kill)
+        self.processes[number] = process
+
+    def stop(self, number):
+        process = self.processes.pop(number)
+        process.terminate()
+        process.wait()
+
+    def run_on(self, number, *words, stdin=""):
+        return subprocess.run([self.programs / "logctl", "--token-file", self.token, "--endpoints",
+                               f"{self.hosts[number]}:7400", "--timeout", "30s", *words], input=stdin,
+                              capture_output=True, text=True, timeout=90, check=False)
+
+    def on(self, number, *words, stdin=""):
+        done = self.run_on(number, *words, stdin=stdin)
+        self.assertEqual(done.returncode, 0, f"logctl {words}: {done.stderr}")
+        return done
+
+    def get(self, path, **parameters):
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        url = f"http://{self.hosts[0]}:7402/{path}?{urllib.parse.urlencode(parameters)}"
+        with opener.open(url, timeout=30) as reply:
+            return reply.read().decode()
+
+    def has_secret(self, number):
+        for path in (self.directory / f"data{number}").rglob("*"):
+            try:
+                if SECRET.encode() in path.read_bytes():
+                    return True
+            except (FileNotFoundError, IsADirectoryError):
+                pass
+        return False
+
+    def unpurged(self, number):
+        stat = json.loads(self.on(number, "stat", "-o", "json").stdout)
+        return sum(group["unpurged_segments"] for group in stat["groups"])
+
+    def expect_erased(self, number):
+        def read(*words):
+            return self.on(number, *words, "-o", "cat").stdout.splitlines()
+
+        self.assertEqual(read("read", "app"), KEPT)
+        self.assertEqual(read("read", "app", "--query", SECRET), [])
+        self.assertEqual(read("read", "app", "--reverse"), KEPT[::-1])
+        # The last record is erased.
+        self.assertEqual(read("tail", "-n", "3", "app"), KEPT[-3:])
+        self.assertEqual(self.on(number, "count", "app").stdout.strip(), str(len(KEPT)))
+        self.assertNotIn(SECRET, self.on(number, "read", "app", "| top 5 password").stdout)
+
+    def test_erased_records_leave_readers_disks_and_later_backups(self):
+        self.on(0, "append", "app", stdin="\n".join(LINES) + "\n")
+        self.on(0, "backup", "create", self.backups)
+        self.wait_until(lambda: self.has_secret(2), "node 2 has the records")
+        self.stop(2)
+
+        preview = self.on(0, "erase", "app", "--query", SECRET)
+        self.assertEqual(preview.stdout.count(SECRET), 10)
+        self.assertIn("would permanently erase 10 records", preview.stderr)
+        self.assertIn("erased 10 records", self.on(0, "erase", "app", "--query", SECRET, "--yes").stderr)
+        self.on(0, "backup", "create", self.backups)
+        self.expect_erased(0)
+        for text in (self.get("v1/streams/app/records"),
+                     self.get("loki/api/v1/query_range", query='{stream="app"}', limit=1000)):
+            self.assertIn(KEPT[-1], text)
+            self.assertNotIn(SECRET, text)
+
+        self.wait_until(lambda: not self.has_secret(0) and not self.has_secret(1), "two nodes have purged")
+        self.assertTrue(self.has_secret(2))
+        self.start(2)
+        self.wait_until(lambda: not self.has_secret(2), "node 2 has purged")
+        self.wait_until(lambda: not any(self.unpurged(number) for number in range(3)), "stat shows that")
+        self.expect_erased(2)
+        self.on(0, "verify", "--cluster")
+        self.on(0, "backup", "create", self.backups)
+        self.on(0, "backup", "verify", self.backups)
+        self.stop(2)
+        self.on(0, "verify", self.directory / "data2")
+
+        # A restore writes the batches of the backup uncompressed, so their text would be found.
+        subprocess.run([self.programs / "logd", "restore", self.backups, "--data", self.directory / "data3"],
+                       capture_output=True, timeout=60, check=True)
+        self.assertFalse(self.has_secret(3))
+        self.start(3, alone=True)
+        self.token = self.directory / "data3/token"
+        self.wait_until(lambda: self.run_on(3, "count", "app").returncode == 0, "the restored node serves")
+        self.expect_erased(3)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,411 @@
+// Tests erasing and purging on simulated nodes: readers, disks, restarts, snapshots and repair.
+
+#include <fmt/format.h>
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "jepsen/sim/env/sim_disk.h"
+#include "net/client/proto_convert.h"
+#include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "server/replica/replica.h"
+#include "server/service/call.h"
+#include "storage/columns/search/filter_keys.h"
+#include "storage/format/record.h"
+#include "storage/format/record_batch_reader.h"
+#include "tests/server/batches.h"
+#include "tests/server/move_fixture.h"
+#include "tests/server/sim_cluster.h"
+#include "tests/server/sim_node.h"
+
+namespace lignum::server::testing {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::IsEmpty;
+
+constexpr GroupId kGroup(1);
+// Far longer than a purge takes.
+constexpr Duration kPurge = 20 * kSecond;
+
+class EraseTest : public ::testing::Test {
+ protected:
+  void serve(std::uint32_t groups = 1) {
+    for (std::size_t i = 0; i < cluster.size(); ++i) cluster.cell(i).groups = groups;
+    ASSERT_TRUE(cluster.start_all());
+    wire::Request create = create_request("app");
+    create.mutable_create_stream()->set_shards(1);
+    stream = cluster.make_stream(create, GroupId(groups)).value_or(0);
+    ASSERT_NE(stream, 0U);
+    greet(cluster);
+    // The preferred leaders lead by then, and stay.
+    cluster.advance(40 * kSecond);
+    clients = std::make_unique<InternalClients>(cluster);
+  }
+  void advance(Duration duration) { clients->advance(duration); }
+  void start(std::size_t node) {
+    static_cast<void>(cluster.start(node));
+    clients = std::make_unique<InternalClients>(cluster);
+  }
+  GroupId group() {
+    return cluster.node(leader(kMetaGroup)).host().router().table()->find("app")->shards.at(0);
+  }
+  std::size_t leader(GroupId of = kGroup) { return cluster.leader(of).value_or(0); }
+  std::size_t follower() { return (leader() + 1) % cluster.size(); }
+  ServiceReply ask(wire::Request request) {
+    return clients->call(leader(group()), std::move(request));
+  }
+
+  // Appends one batch with the values "<text>0", "<text>1" ..., and returns its append time.
+  std::int64_t append(std::uint32_t records, std::string_view text) {
+    const ServiceReply reply = clients->call(leader(group()), append_request(stream, 0),
+                                             make_batch(records, std::nullopt, text));
+    EXPECT_TRUE(reply.response.has_append()) << reply.response.failure().message();
+    return reply.response.append().append_time_us();
+  }
+  // Fills several segments.
+  void fill() {
+    for (int i = 0; i < 30; ++i) append(1, std::string(10'000, 'x') + fmt::format("filler{}/", i));
+  }
+  void erase(std::uint64_t from, std::uint64_t count = 1) {
+    const ServiceReply reply = ask(erase_request(stream, from, count));
+    ASSERT_TRUE(reply.response.has_erase()) << reply.response.failure().message();
+  }
+  void trim(std::uint64_t before) {
+    wire::Request request;
+    request.mutable_trim()->set_stream(stream);
+    request.mutable_trim()->set_before_offset(before);
+    ASSERT_TRUE(ask(request).response.has_trim());
+  }
+
+  struct Found {
+    // Of the records in the returned batches, except those of fill().
+    std::vector<std::string> values;
+    std::uint64_t counted = 0;
+  };
+  // Reads to the end of the shard.
+  Found read(std::size_t node, wire::Request request) {
+    Found found;
+    request.mutable_read()->set_linearizable(true);
+    while (true) {
+      const ServiceReply answer = clients->call(node, request);
+      EXPECT_FALSE(answer.response.has_failure()) << answer.response.failure().message();
+      const wire::ReadReply& reply = answer.response.read();
+      for (const Payload& batch :
+           std::span(answer.payload).first(static_cast<std::size_t>(reply.batches_size()))) {
+        add_values(batch.bytes(), found.values);
+      }
+      if (reply.counts_bytes() > 0) {
+        const auto counts = net::counts_of(answer.payload.back().bytes());
+        for (const auto& [key, records] : counts.value().records) found.counted += records;
+      }
+      if (reply.next_offset() == reply.watermark()) return found;
+      request.mutable_read()->set_from_offset(reply.next_offset());
+    }
+  }
+  static void add_values(Bytes batch, std::vector<std::string>& values) {
+    auto reader = BatchReader::open(batch);
+    while (const RecordView* const record = reader.value().next().value()) {
+      const Bytes bytes = record->value.value_or(Bytes());
+      std::string value(bytes.size(), '\0');
+      std::ranges::copy(bytes, std::as_writable_bytes(std::span(value)).begin());
+      if (!value.contains("filler")) values.push_back(std::move(value));
+    }
+  }
+  std::vector<std::string> values(std::size_t node, const std::string& query = "",
+                                  std::uint64_t from = 0) {
+    wire::Request request = read_request(stream, 0, from);
+    request.mutable_read()->set_query(query);
+    return read(node, request).values;
+  }
+  std::uint64_t count(std::size_t node, const std::string& query = "") {
+    wire::Request request = read_request(stream, 0, 0);
+    request.mutable_read()->set_query(query);
+    request.mutable_read()->mutable_count();
+    const Found found = read(node, request);
+    return found.counted + found.values.size();
+  }
+
+  // Returns the files of a node that have `text`, with its position.
+  std::vector<std::pair<std::string, std::uint64_t>> files_with(std::size_t node,
+                                                                std::string_view text) {
+    std::vector<std::pair<std::string, std::uint64_t>> found;
+    const jepsen::SimDisk& disk = *cluster.cell(node).disk;
+    for (const auto& file : disk.files()) {
+      const std::vector<std::byte> bytes = disk.contents(file.path);
+      const auto at = std::ranges::search(bytes, std::as_bytes(std::span(text)));
+      if (at.empty()) continue;
+      found.emplace_back(file.path, static_cast<std::uint64_t>(at.begin() - bytes.begin()));
+    }
+    return found;
+  }
+  void expect_purged(std::string_view text) {
+    for (std::size_t node = 0; node < cluster.size(); ++node) {
+      EXPECT_THAT(files_with(node, text), IsEmpty()) << "node " << node;
+      const ReplicaStatus status = cluster.status_of(node, kGroup);
+      EXPECT_EQ(status.corruption, "");
+      EXPECT_EQ(status.usage.unpurged_segments, 0U);
+    }
+  }
+  void corrupt(std::size_t node, std::string_view text) {
+    for (const auto& [path, position] : files_with(node, text)) {
+      if (path.ends_with(".seg")) return cluster.cell(node).disk->flip(path, position, 1);
+    }
+    FAIL() << text << " is in no segment of node " << node;
+  }
+  // Makes the node read its whole log, and repair what is corrupt.
+  void repair(std::size_t node) {
+    static_cast<void>(clients->call(node, read_request(stream, 0, 0)));
+    advance(kPurge);
+  }
+  void expect_same_chains() {
+    wire::Request request;
+    request.mutable_describe_stream()->set_name("app");
+    const auto chain_on = [&](std::size_t node) {
+      return clients->call(node, request).response.describe_stream().shards(0).chain();
+    };
+    EXPECT_FALSE(chain_on(0).empty());
+    EXPECT_EQ(chain_on(1), chain_on(0));
+    EXPECT_EQ(chain_on(2), chain_on(0));
+  }
+
+  SimCluster cluster{3,
+                     {.segment_bytes_min = 128 << 10,
+                      .segment_bytes_max = 128 << 10,
+                      .search_keys = columns::key_extractor(),
+                      .in_memory_index_bytes = 1}};
+  std::unique_ptr<InternalClients> clients;
+  std::uint64_t stream = 0;
+};
+
+TEST_F(EraseTest, ReadsSearchesAndCountsOmitErasedRecordsBeforeAndAfterThePurge) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  append(3, "old word");
+  fill();
+  append(3, "new word");
+  // Both batches get a search index, one on disk and one in memory.
+  advance(5 * kSecond);
+  ASSERT_EQ(count(0, "word1"), 2U);
+  erase(1);
+  erase(34);
+  for (const Duration wait : {Duration::zero(), kPurge}) {
+    advance(wait);
+    EXPECT_EQ(files_with(leader(), "new word1").empty(), wait == kPurge);
+    for (std::size_t node = 0; node < cluster.size(); ++node) {
+      EXPECT_THAT(values(node), ElementsAre("old word0", "old word2", "new word0", "new word2"));
+      EXPECT_THAT(values(node, "", 35), ElementsAre("new word0", "new word2"));
+      EXPECT_THAT(values(node, "word2"),
+                  ElementsAre("old word0", "old word2", "new word0", "new word2"));
+      EXPECT_THAT(values(node, "word1"), IsEmpty());
+      EXPECT_EQ(count(node), 34U);
+      EXPECT_EQ(count(node, "word1"), 0U);
+      EXPECT_EQ(count(node, "word2"), 2U);
+    }
+  }
+  expect_purged("word1");
+}
+
+TEST_F(EraseTest, RefusesOffsetsThatAreNotTheRecordsThatWereRead) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  const std::int64_t appended = append(2, "kept");
+  EXPECT_EQ(code_of(ask(erase_request(stream, 1, 2))), Errc::kOffsetOutOfRange);
+  EXPECT_EQ(code_of(ask(erase_request(stream, 1, 0))), Errc::kInvalidArgument);
+  wire::Request request = erase_request(stream, 0, 1);
+  request.mutable_erase()->set_last_append_us(appended - 1);
+  EXPECT_EQ(code_of(ask(request)), Errc::kOtherHistory);
+  EXPECT_THAT(values(0), ElementsAre("kept0", "kept1"));
+  request.mutable_erase()->set_last_append_us(appended);
+  EXPECT_TRUE(ask(request).response.has_erase());
+  EXPECT_THAT(values(0), ElementsAre("kept1"));
+}
+
+TEST_F(EraseTest, IsRefusedWhileANodeDoesNotKnowTheCommand) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  greet(cluster, net::kEraseCommandVersion - 1);
+  append(1, "kept");
+  EXPECT_EQ(code_of(ask(erase_request(stream, 0, 1))), Errc::kUnsupported);
+}
+
+TEST_F(EraseTest, TrimInsideABatchDoesNotRevealItsErasedRecords) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  append(3, "word");
+  erase(0);
+  trim(2);
+  EXPECT_THAT(values(leader(), "", 2), ElementsAre("word1", "word2"));
+}
+
+TEST_F(EraseTest, NodeThatWasDownPurgesItsOwnCopyInAnIdleGroup) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  append(3, "word");
+  fill();
+  const std::size_t away = follower();
+  cluster.kill(away);
+  erase(1);
+  advance(kPurge);
+  ASSERT_FALSE(files_with(away, "word1").empty());
+  start(away);
+  advance(kPurge);
+  expect_purged("word1");
+  EXPECT_THAT(values(away), ElementsAre("word0", "word2"));
+}
+
+TEST_F(EraseTest, PurgeResumesAfterACrashAtAnyTime) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  for (std::uint64_t round = 0; round < 8; ++round) {
+    const std::string text = fmt::format("round{}word", round);
+    append(2, text);
+    erase(2 * round + 1);
+    advance(static_cast<std::int64_t>(round) * kSecond + 100 * kMillisecond);
+    const std::size_t node = follower();
+    cluster.kill(node);
+    advance(kPurge);
+    start(node);
+    advance(kPurge);
+    expect_purged(text + "1");
+    EXPECT_EQ(count(node), round + 1);
+  }
+}
+
+TEST_F(EraseTest, FollowerThatLacksARewrittenEntryGetsItInASnapshot) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  const std::size_t away = follower();
+  cluster.kill(away);
+  append(3, "word");
+  erase(1);
+  advance(kPurge);
+  start(away);
+  advance(kPurge);
+  append(1, "later");
+  EXPECT_THAT(values(away), ElementsAre("word0", "word2", "later0"));
+  expect_purged("word1");
+  expect_same_chains();
+}
+
+TEST_F(EraseTest, RewrittenEntryIsRepairedFromAnotherNode) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  append(3, "word");
+  fill();
+  erase(1);
+  advance(kPurge);
+  const std::size_t node = follower();
+  ASSERT_TRUE(cluster.stop(node));
+  corrupt(node, "word2");
+  start(node);
+  advance(kSecond);
+  repair(node);
+  EXPECT_THAT(values(node), ElementsAre("word0", "word2"));
+  expect_purged("word1");
+  expect_same_chains();
+}
+
+TEST_F(EraseTest, RepairDoesNotReplayARewrittenEntry) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  append(3, "word");
+  append(1, "next");
+  advance(kSecond);
+  // Without a checkpoint, the node has to apply these entries again.
+  const std::size_t node = follower();
+  cluster.kill(node);
+  corrupt(node, "word2");
+  erase(1);
+  advance(kPurge);
+  start(node);
+  advance(2 * kPurge);
+  EXPECT_THAT(values(node), ElementsAre("word0", "word2", "next0"));
+  expect_purged("word1");
+  expect_same_chains();
+}
+
+TEST_F(EraseTest, TruncatedCopyOfAnErasedRecordIsPurged) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  append(1, std::string(20'000, 'x') + "filler");
+  const std::size_t deposed = leader();
+  cluster.cut_off(deposed);
+  static_cast<void>(
+      cluster.node(deposed).send(append_request(stream, 0), make_batch(1, std::nullopt, "secret")));
+  advance(5 * kSecond);
+  ASSERT_FALSE(files_with(deposed, "secret").empty());
+  append(1, "secret");
+  cluster.heal();
+  advance(5 * kSecond);
+  erase(1);
+  advance(kPurge);
+  expect_purged("secret");
+}
+
+TEST_F(EraseTest, ErasesInAllSectionsOfAMovedShard) {
+  ASSERT_NO_FATAL_FAILURE(serve(2));
+  append(3, "old");
+  const ServiceReply moved =
+      clients->call(leader(kMetaGroup), move_request("app", 0, GroupId(3 - group().value())));
+  ASSERT_TRUE(moved.response.shards().move().moved()) << moved.response.failure().message();
+  advance(kSecond);
+  const std::int64_t appended = append(3, "new");
+  wire::Request request = erase_request(stream, 2, 2);
+  request.mutable_erase()->set_last_append_us(appended + 1);
+  EXPECT_EQ(code_of(ask(request)), Errc::kOtherHistory);
+  EXPECT_EQ(count(0), 6U);
+  request.mutable_erase()->set_last_append_us(appended);
+  ASSERT_TRUE(ask(request).response.has_erase());
+  erase(0);
+  advance(kSecond);
+  EXPECT_THAT(values(0), ElementsAre("old1", "new1", "new2"));
+  advance(kPurge);
+  for (const std::string_view text : {"old0", "old2", "new0"}) expect_purged(text);
+}
+
+// ---------------------------------------------------------------- deleted records
+
+TEST_F(EraseTest, DeletedRecordsArePurgedAfterTheInterval) {
+  for (std::size_t i = 0; i < cluster.size(); ++i) cluster.cell(i).purge_interval = kMinute;
+  ASSERT_NO_FATAL_FAILURE(serve());
+  append(1, "trimmed");
+  fill();
+  append(1, "dropped");
+  trim(1);
+  advance(kMinute - kSecond);
+  EXPECT_FALSE(files_with(0, "trimmed").empty());
+  advance(kPurge);
+  expect_purged("trimmed");
+  EXPECT_THAT(values(0, "", 1), ElementsAre("dropped0"));
+
+  wire::Request request;
+  request.mutable_delete_stream()->set_name("app");
+  ASSERT_TRUE(clients->call(leader(kMetaGroup), request).response.has_delete_stream());
+  advance(kMinute + kPurge);
+  expect_purged("dropped");
+}
+
+TEST_F(EraseTest, RestartDoesNotPostponeThePurgeOfDeletedRecords) {
+  for (std::size_t i = 0; i < cluster.size(); ++i) cluster.cell(i).purge_interval = kHour;
+  ASSERT_NO_FATAL_FAILURE(serve());
+  append(1, "trimmed");
+  append(1, "kept");
+  trim(1);
+  advance(kPurge);
+  const std::size_t node = follower();
+  ASSERT_FALSE(files_with(node, "trimmed").empty());
+  ASSERT_TRUE(cluster.stop(node));
+  start(node);
+  advance(kPurge);
+  EXPECT_THAT(files_with(node, "trimmed"), IsEmpty());
+  EXPECT_THAT(values(node, "", 1), ElementsAre("kept0"));
+}
+
+}  // namespace
+}  // namespace lignum::server::testing
