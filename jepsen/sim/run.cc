@@ -227,7 +227,40 @@ class Run final : public NodeObserver {
     if (!rest()) return;
     if (!together() || !change_permissions_phase() || !replace()) return;
     if (plan_.faults.corruption > Duration::zero() && !heal()) return;
+    if (plan_.workload.erases && !purge()) return;
     audit();
+  }
+
+  // Every node must remove the erased records from its disk (invariant E3).
+  bool purge() {
+    std::string left;
+    MonotonicTime next_check;
+    const auto purged = [&] {
+      if (world_.now() < next_check) return false;
+      next_check = world_.now() + kSecond;
+      left = unpurged();
+      return left.empty();
+    };
+    if (steps(world_.now() + kDrainMax + plan_.recovery_time_max, purged)) return true;
+    late(left);
+    return false;
+  }
+
+  // Returns what keeps purge() waiting, or an empty text.
+  std::string unpurged() {
+    if (const auto found = apart()) return found->describe();
+    for (const auto& node : nodes_) {
+      for (const server::Replica* replica : node->host()->replicas()) {
+        if (replica->log().purge_backlog().segments == 0) continue;
+        return fmt::format("node {}, group {}: a purge does not end", node->number(),
+                           replica->group().value());
+      }
+      for (const auto& file : node->disk().files()) {
+        if (!workload_->has_erased_record(node->disk().contents(file.path))) continue;
+        return fmt::format("node {}: {} still has an erased record", node->number(), file.path);
+      }
+    }
+    return {};
   }
 
   // All clients have left. Every count of pending work must fall to zero; parked reads wait for

@@ -335,6 +335,14 @@ void draw_idle_work(std::uint64_t seed, server::SegmentStoreOptions& segments) {
     segments.search_index_memory_bytes = std::size_t{64 << 10} << idle.below(4);
 }
 
+void draw_erasing(std::uint64_t seed, RunPlan& plan) {
+  Random erasing(seed, "erasing");
+  plan.workload.erases = erasing.chance(1, 4);
+  if (plan.workload.erases && erasing.chance(1, 2)) {
+    plan.node.purge_interval = draw_between(erasing, kSecond, 10 * kSecond);
+  }
+}
+
 // Backups, moves, and how long the cluster may take to recover.
 void draw_operator(std::uint64_t seed, RunPlan& plan) {
   plan.recovery_time_max = longest_recovery(plan.node);
@@ -413,6 +421,7 @@ RunPlan draw_plan(std::uint64_t seed) {
   plan.buggify_points = draw_buggify_rates(random, seed);
   draw_transfer_pace(seed, plan.node);
   draw_idle_work(seed, plan.node.segments);
+  draw_erasing(seed, plan);
   draw_corruption(seed, plan);
   draw_faulty_disks(seed, plan.faults);
   draw_blackout(seed, plan.faults);

@@ -166,6 +166,9 @@ class Shrinker {
     plan.workload.retains = false;
     attempt(plan);
     plan = best_.plan;
+    plan.workload.erases = false;
+    attempt(plan);
+    plan = best_.plan;
     plan.faults.lose_state_rate = 0;
     plan.faults.crash_in_recovery_rate = 0;
     attempt(plan);

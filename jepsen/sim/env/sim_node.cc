@@ -197,6 +197,7 @@ server::GroupHostDeps SimNode::deps(Life& life) {
           .boot_env = *life.boot_env,
           .defaults = {.shards = plan_.shards},
           .producer_sessions_max = plan_.producer_sessions_max,
+          .purge_interval = plan_.purge_interval,
           .raft = raft,
           .tick = plan_.tick,
           .repair_tick = plan_.tick,

@@ -72,6 +72,8 @@ struct NodePlan {
   std::uint64_t snapshot_bytes_per_second = server::TransferRateLimiter::kBytesPerSecond;
   // The speed of the background scan that looks for corruption in the logs.
   server::ScrubRate scrub;
+  // See server::GroupHostDeps.
+  std::optional<Duration> purge_interval{};
   // The replicas of a node that has been unresponsive for this long are rebuilt on other nodes.
   Duration replace_after = 10 * kMinute;
   // How long the offset between a node's wall clock and its group's monotonic time must be stable

@@ -1,12 +1,16 @@
 #include "jepsen/sim/workload/deletion_workload.h"
 
 #include <algorithm>
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <iterator>
 #include <map>
 #include <optional>
+#include <span>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -23,6 +27,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/format/byte_order.h"
 #include "storage/format/record.h"
 #include "storage/format/record_batch_reader.h"
 
@@ -38,6 +43,22 @@ constexpr std::uint64_t kRecreatedBytesMax = 200;
 constexpr std::size_t kRetainedBytes = 2000;
 // Upper bound on the log bytes of a single-record batch.
 constexpr std::uint64_t kEntryBytesMax = kRetainedBytes + 256;
+
+// The names of the stream and of the random streams of a kind. A new name would change what every
+// seed does.
+struct KindNames {
+  std::string_view stream;
+  const char* steps = nullptr;
+  const char* tails = nullptr;
+};
+
+KindNames names_of(DeletionWorkload::Kind kind) {
+  constexpr std::array<KindNames, 3> kNames = {
+      {{.stream = "remade", .steps = "remade stream", .tails = "remade tails"},
+       {.stream = "retained", .steps = "retained stream", .tails = "retained tails"},
+       {.stream = "erased", .steps = "erased stream", .tails = "erased tails"}}};
+  return kNames.at(static_cast<std::size_t>(kind));
+}
 
 // In offset order. Records that do not parse are unreadable.
 std::map<Offset, Value> records_of(const wire::ReadReply& reply, const Payload& payload) {
@@ -70,8 +91,8 @@ DeletionWorkload::DeletionWorkload(World& world, Kind kind, std::function<SimCli
     : world_(world),
       kind_(kind),
       client_(std::move(client)),
-      random_(world.stream(kind == Kind::kRecreated ? "remade stream" : "retained stream")),
-      follows_(world.stream(kind == Kind::kRecreated ? "remade tails" : "retained tails")),
+      random_(world.stream(names_of(kind).steps)),
+      follows_(world.stream(names_of(kind).tails)),
       writer_(kHistoryClientsMax - 2 - static_cast<std::uint32_t>(kind)),
       shards_(static_cast<std::uint32_t>(1 + random_.below(2))) {
   if (kind == Kind::kRetained) limit_ = (10'000 + random_.below(60'000)) * shards_;
@@ -110,6 +131,8 @@ void DeletionWorkload::step() {
     read(ShardNumber(static_cast<std::uint32_t>(random_.below(shards_))));
   } else if (draw < 6 && kind_ == Kind::kRecreated) {
     remove();
+  } else if (draw < 7 && kind_ == Kind::kErased) {
+    erase();
   } else {
     append();
   }
@@ -136,7 +159,7 @@ void DeletionWorkload::call(net::Call call, Use use) {
 }
 
 std::string DeletionWorkload::name() const {
-  return fmt::format("{}-{}", kind_ == Kind::kRecreated ? "remade" : "retained", names_);
+  return fmt::format("{}-{}", names_of(kind_).stream, names_);
 }
 
 void DeletionWorkload::take_another_name() {
@@ -225,12 +248,21 @@ void DeletionWorkload::on_removed(StreamId id, const net::CallResult& result) {
 }
 
 void DeletionWorkload::append() {
-  const Value value(writer_, sequence_++);
+  const std::size_t bytes =
+      kind_ == Kind::kRetained ? kRetainedBytes : random_.below(kRecreatedBytesMax + 1);
   Record record;
-  record.value = record_bytes(
-      value, kind_ == Kind::kRecreated ? random_.below(kRecreatedBytesMax + 1) : kRetainedBytes);
   record.key = to_bytes(fmt::format("k{}", random_.below(100)));
   const std::uint64_t step = start();
+  // An erased record often shares its batch with records that must stay.
+  for (std::uint64_t more = kind_ == Kind::kErased ? random_.below(5) : 0; more > 0; --more) {
+    const Value value(writer_, sequence_++);
+    record.value = record_bytes(value, bytes);
+    (void)client_().append(name(), record, [this, step, value](const Result<AppendAck>& ack) {
+      if (busy_ && step == step_ && ack) on_acked(value, *ack);
+    });
+  }
+  const Value value(writer_, sequence_++);
+  record.value = record_bytes(value, bytes);
   const auto taken =
       client_().append(name(), record, [this, step, value](const Result<AppendAck>& ack) {
         if (ended(step) && ack) on_acked(value, *ack);
@@ -245,9 +277,49 @@ void DeletionWorkload::on_acked(Value value, const AppendAck& ack) {
     return violation(fmt::format("an append was acknowledged at {}, and there were only {}",
                                  ack.offset.value(), sequence_ - first_));
   }
+  if (kind_ == Kind::kErased) append_times_.emplace(value, ack.append_time);
   if (!acked_[ack.shard].emplace(ack.offset, value).second) {
     violation(fmt::format("two appends were acknowledged at {}", ack.offset.value()));
   }
+}
+
+void DeletionWorkload::erase() {
+  const ShardNumber shard(static_cast<std::uint32_t>(random_.below(shards_)));
+  std::map<Offset, Value>& acked = acked_[shard];
+  if (!id_ || acked.empty()) return append();
+  const auto chosen = acked.extract(
+      std::next(acked.begin(), static_cast<std::ptrdiff_t>(random_.below(acked.size()))));
+  const Value value = chosen.mapped();
+  net::Call call;
+  wire::EraseRequest& request = *call.request.mutable_erase();
+  request.set_stream(id_->value());
+  request.set_shard(shard.value());
+  request.add_offsets(chosen.key().value());
+  request.add_offsets(1);
+  request.set_last_append_us(to_micros(append_times_.extract(value).mapped()));
+  call.shard = ShardKey{.stream = *id_, .shard = shard};
+  this->call(std::move(call), [this, value](const net::CallResult& result) {
+    if (!result.error) {
+      ++world_.faults["record erased"];
+      erased_.insert(value);
+    } else if (result.error->code() == Errc::kOtherHistory ||
+               result.error->code() == Errc::kOffsetOutOfRange) {
+      violation("an acknowledged record cannot be erased: " + result.error->message());
+    }
+  });
+}
+
+bool DeletionWorkload::has_erased_record(Bytes file) const {
+  // A record begins with the number of its client (record_registry.h).
+  std::array<std::byte, sizeof(writer_)> start{};
+  store_le<std::uint32_t>(start, 0, writer_);
+  while (!erased_.empty()) {
+    file = Bytes(std::ranges::search(file, start).begin(), file.end());
+    if (file.size() < kValueBytesMin) break;
+    if (erased_.contains(value_of(file.first(kValueBytesMin)))) return true;
+    file = file.subspan(1);
+  }
+  return false;
 }
 
 void DeletionWorkload::read(ShardNumber shard) {
@@ -309,6 +381,10 @@ void DeletionWorkload::verify_records(ShardNumber shard, Offset from,
   const wire::ReadReply& reply = result.response.read();
   const std::map<Offset, Value> records = records_of(reply, result.payload);
   for (const auto& [offset, value] : records) {
+    if (erased_.contains(value)) {
+      return violation(
+          fmt::format("shard {} returns the erased record at {}", shard.value(), offset.value()));
+    }
     if (value.client() == writer_ && value.sequence() >= first_ && value.sequence() < sequence_) {
       continue;
     }

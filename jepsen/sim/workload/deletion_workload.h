@@ -1,6 +1,7 @@
 #pragma once
 
-// The workload of the cluster simulator that checks stream deletion and size-based retention.
+// The workload of the cluster simulator that checks stream deletion, size-based retention and
+// erasing.
 
 #include <cstdint>
 #include <functional>
@@ -15,14 +16,15 @@
 #include "jepsen/sim/env/world.h"
 #include "net/client/call.h"
 #include "net/client/client.h"
+#include "raft/base/payload.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen {
 
-// Uses a stream whose records disappear during the run: it is deleted and created again, or its
-// size is limited.
+// Uses a stream whose records disappear during the run: it is deleted and created again, its size
+// is limited, or records are erased.
 //
 // Owned by a Workload; uses the client of its first user. Nothing else uses the stream, and the
 // operations on it (steps) run one after the other, so this class can track what the stream must
@@ -32,7 +34,8 @@ namespace lignum::jepsen {
 class DeletionWorkload {
  public:
   // kRecreated: the stream is deleted and created again. kRetained: the stream has a size limit.
-  enum class Kind : std::uint8_t { kRecreated, kRetained };
+  // kErased: records of the stream are erased.
+  enum class Kind : std::uint8_t { kRecreated, kRetained, kErased };
   // The world must outlive this object. `client` returns the client to use. It is called for every
   // step, because a killed client is replaced.
   DeletionWorkload(World& world, Kind kind, std::function<SimClient&()> client);
@@ -48,6 +51,8 @@ class DeletionWorkload {
   [[nodiscard]] bool idle() const { return !busy_ && !settle_by_; }
   // Streams whose deletion was acknowledged. No shard of them may exist at the end.
   [[nodiscard]] const std::set<StreamId>& deleted() const { return deleted_; }
+  // True if the bytes of a file contain a record whose erasure was acknowledged.
+  [[nodiscard]] bool has_erased_record(Bytes file) const;
 
  private:
   using Use = std::function<void(const net::CallResult&)>;
@@ -71,6 +76,7 @@ class DeletionWorkload {
   void on_tail_update(SimTail& tail);
   void append();
   void on_acked(Value value, const AppendAck& ack);
+  void erase();
   void read(ShardNumber shard);
   void on_read(ShardNumber shard, Offset from, const net::CallResult& result);
   void measure();
@@ -103,6 +109,10 @@ class DeletionWorkload {
   // For the current stream: the first sequence number, and the acknowledged records.
   std::uint64_t first_ = 0;
   std::map<ShardNumber, std::map<Offset, Value>> acked_;
+  // The append times of the acknowledged records. An erased record leaves this map and acked_ when
+  // the request is sent, and enters erased_ when the request is acknowledged.
+  std::map<Value, WallTime> append_times_;
+  std::set<Value> erased_;
   struct Size {
     std::uint64_t bytes = 0;
     bool deleted = false;

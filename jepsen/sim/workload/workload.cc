@@ -22,6 +22,7 @@
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/check.h"
+#include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 
@@ -87,6 +88,7 @@ void Workload::begin_trim_workloads() {
   const bool retains = world_.stream("retains").chance(1, 4);
   if (plan_.recreates.value_or(recreates)) add(DeletionWorkload::Kind::kRecreated);
   if (plan_.retains.value_or(retains)) add(DeletionWorkload::Kind::kRetained);
+  if (plan_.erases) add(DeletionWorkload::Kind::kErased);
   if (plan_.retention_time == Duration::zero()) return;
   retention_workload_ = std::make_unique<RetentionWorkload>(
       world_, plan_.retention_time, [this]() -> SimClient& { return users_.front()->client(); });
@@ -103,6 +105,11 @@ std::set<StreamId> Workload::deleted_streams() const {
     deleted.insert(stream->deleted().begin(), stream->deleted().end());
   }
   return deleted;
+}
+
+bool Workload::has_erased_record(Bytes file) const {
+  return std::ranges::any_of(
+      trim_workloads_, [file](const auto& stream) { return stream->has_erased_record(file); });
 }
 
 void Workload::quiet() {

@@ -22,6 +22,7 @@
 #include "jepsen/sim/workload/deletion_workload.h"
 #include "jepsen/sim/workload/record_registry.h"
 #include "jepsen/sim/workload/retention_workload.h"
+#include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 
@@ -62,6 +63,8 @@ struct WorkloadPlan {
   std::optional<bool> recreates{};
   // Whether the run has an extra stream with a size limit. If unset, one in four runs has it.
   std::optional<bool> retains{};
+  // Whether the run has an extra stream whose records are erased.
+  bool erases = false;
   // The retention time of an extra stream that tests expiry by age (retention_workload.h). With 0,
   // the run has no such stream. Set it only if the monotonic clocks of the run do not drift.
   Duration retention_time{};
@@ -139,6 +142,8 @@ class Workload {
   [[nodiscard]] std::uint32_t users() const { return plan_.users; }
   // Streams whose deletion was acknowledged. No shard of them may exist at the end.
   [[nodiscard]] std::set<StreamId> deleted_streams() const;
+  // True if the bytes of a file contain a record whose erasure was acknowledged.
+  [[nodiscard]] bool has_erased_record(Bytes file) const;
 
  private:
   friend class ClientWorkload;
