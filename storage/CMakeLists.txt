@@ -64,7 +64,7 @@ lignum_library(lignum_columns
     columns/index_writer.cc
     columns/integer_codec.cc
     columns/json_splitter.cc
-    columns/metadata_cache.cc
+    columns/column_cache.cc
     columns/part_codec.cc
     columns/plain_chunk.cc
     columns/run_counts.cc
@@ -91,7 +91,6 @@ lignum_library(lignum_log
     log/segment_frame_scanner.cc
     log/idle_jobs.cc
     log/log_search.cc
-    log/compressed_segment_file.cc
     log/manifest.cc
   PUBLIC lignum_columns lignum_segment_format lignum_formats
   PRIVATE fmt::fmt)

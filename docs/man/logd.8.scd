@@ -80,8 +80,13 @@ rejected.
 	Build search indexes while a core is idle, to speed up searches and counts. Default: true.
 
 *--compress-segments*=_BOOL_ (*LOGD_COMPRESS_SEGMENTS*, _compress_segments_)
-	Compress full segments while a core is idle. Once a segment is compressed, versions without
+	Compress sealed segments while a core is idle. Once a segment is compressed, versions without
 	this feature refuse the data directory. Default: true.
+
+*--seal-after* _DURATION_ (*LOGD_SEAL_AFTER*, _seal_after_)
+	End a segment that is not full, so that it can be compressed: after this long without records,
+	or once it has been in use for twice this long. With _off_, only full segments are compressed.
+	Default: 30m.
 
 *--purge-interval* _DURATION_ (*LOGD_PURGE_INTERVAL*, _purge_interval_)
 	Start to remove deleted records from the disk at most this long after retention, a trim or the

@@ -6,6 +6,7 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <string_view>
 
@@ -23,6 +24,7 @@
 #include "raft/options.h"
 #include "server/group/host/group_files.h"
 #include "server/replica/repair/log_repairer.h"
+#include "storage/columns/column_cache.h"
 #include "storage/columns/search/filter_keys.h"
 #include "storage/format/compression.h"
 #include "storage/io/data_layout.h"
@@ -333,6 +335,12 @@ void draw_idle_work(std::uint64_t seed, server::SegmentStoreOptions& segments) {
   // Little memory makes small blocks, and indexes that lack batches.
   if (idle.chance(1, 2))
     segments.search_index_memory_bytes = std::size_t{64 << 10} << idle.below(4);
+  if (idle.chance(1, 2)) segments.seal_after = draw_between(idle, kSecond, 5 * kSecond);
+  // All nodes of the run share it, which they may because it identifies files by their content.
+  if (idle.chance(2, 3)) {
+    segments.column_cache =
+        std::make_shared<columns::ColumnCache>(std::size_t{4 << 10} << idle.below(10));
+  }
 }
 
 void draw_erasing(std::uint64_t seed, RunPlan& plan) {

@@ -45,7 +45,7 @@
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"
 #include "server/state/meta/cluster_map.h"
-#include "storage/columns/metadata_cache.h"
+#include "storage/columns/column_cache.h"
 #include "storage/columns/search/filter_keys.h"
 #include "storage/format/record_batch.h"
 #include "storage/io/data_layout.h"
@@ -354,12 +354,15 @@ SegmentStoreOptions segment_options(const Options& options, const Resources& res
   SegmentStoreOptions segments{.tail_cache_bytes = resources.memory().cache,
                                .search_index_memory_bytes = resources.memory().search_index};
   if (options.search_indexes) segments.search_keys = columns::key_extractor();
-  segments.search_cache = std::make_shared<columns::MetadataCache>(resources.memory().search_cache);
+  segments.column_cache = std::make_shared<columns::ColumnCache>(resources.memory().column_cache);
   // An older build would report compressed segments as corrupt.
   const auto raise = [&storage] {
     return storage.raise_format(storage::kDataFormatVersionCompressed);
   };
-  if (options.compress_segments) segments.before_compression = raise;
+  if (options.compress_segments) {
+    segments.before_compression = raise;
+    segments.seal_after = options.seal_after;
+  }
   return segments;
 }
 

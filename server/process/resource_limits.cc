@@ -225,12 +225,12 @@ MemoryPlan plan_memory(std::optional<std::uint64_t> requested, std::uint64_t lim
   }
   const std::uint64_t caches = plan.total / 8;
   plan.cache = std::clamp<std::uint64_t>(caches / (groups + 1), kCacheMin, kCacheMax);
-  plan.search_cache = plan.total / 32;
-  plan.search_index = plan.total / 8 - plan.search_cache;
+  plan.column_cache = plan.total / 16;
+  plan.search_index = plan.total / 32 * 3;
   plan.logins = std::min<std::uint64_t>(plan.total / 16, net::LoginSlots::Options().bytes);
   const std::uint64_t scratch = std::max(plan.total / 16, kScratchMin);
   const std::uint64_t reserved = MemoryPlan::kFixed + scratch + plan.cache * (groups + 1) +
-                                 plan.search_index + plan.search_cache + plan.logins;
+                                 plan.search_index + plan.column_cache + plan.logins;
   const std::uint64_t rest = plan.total - std::min(plan.total, reserved);
   plan.internal = std::max(rest / 8, kInternalMin);
   plan.callers = std::max(rest - std::min<std::uint64_t>(rest, plan.internal), kCallersMin);

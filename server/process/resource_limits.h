@@ -63,8 +63,8 @@ inline constexpr std::size_t kReservedFiles = 4096;
 //     fixed         code, threads, the state database, tables that locate log entries
 //     scratch       batches that the I/O threads decompress for validation
 //     cache         the newest records of every group, for tailing readers
-//     search_index  the search index that is being built
-//     search_cache  the decoded metadata of recently used search indexes
+//     search_index  the column file that is being written
+//     column_cache  metadata and batches that were recently decoded from column files
 //     logins        connections that have not authenticated (net::LoginSlots)
 //     internal      requests of internal clients (net::Budgets::internal_memory)
 //     callers       the rest: requests, replies and connection buffers (net::Budgets::memory)
@@ -86,7 +86,7 @@ struct MemoryPlan {
   std::size_t internal = 0;
   std::size_t logins = 0;
   std::size_t search_index = 0;
-  std::size_t search_cache = 0;
+  std::size_t column_cache = 0;
   // The size of the record cache of each group.
   std::size_t cache = 0;
   // The limit for the stored offsets and members of consumer groups in one shard (partition).

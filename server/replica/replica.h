@@ -269,6 +269,10 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
     log_->request_roll();
     writer_.write_sync_marker();
   }
+  // The same, but only if the segment has been active for too long (Log::roll_if_stale()).
+  void seal_stale_segment(WallTime now) {
+    if (log_->roll_if_stale(now)) writer_.write_sync_marker();
+  }
 
   [[nodiscard]] GroupId group() const { return group_; }
   // Distinguishes this group from an earlier one that had the same id.

@@ -7,6 +7,7 @@
 #include <functional>
 #include <limits>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -60,6 +61,15 @@ query::BatchTraits traits_of(const EntryHeader& header) {
 bool is_in(const RecordCounter::Scope& scope, const EntryHeader& batch) {
   return batch.base_offset >= scope.from && batch.base_offset + batch.record_count <= scope.below &&
          (batch.level_mask & ~scope.level_mask) == 0;
+}
+
+columns::SearchScope scope_within(const RecordCounter::Scope& scope,
+                                  const storage::BatchCollector::RunRange& range) {
+  return {.level_mask = scope.level_mask,
+          .from = std::max(scope.from, range.from),
+          .below = std::min(scope.below, range.below),
+          .since = scope.since,
+          .until = scope.until};
 }
 
 std::size_t encoded_bytes(const RecordGroup& group) {
@@ -118,6 +128,11 @@ RecordFilter::Selection RecordFilter::select(const RunRange& range) {
   Selection selection{.offsets = index_.find(range)};
   selection.bytes = index_.take_decoded_bytes();
   matches_ = selection.offsets.value_or(std::vector<Offset>());
+  if (range.compressed && selection.offsets) {
+    selection.excerpt = [this, &run = range.run](std::span<const Offset> offsets) {
+      return index_.excerpt(run, offsets);
+    };
+  }
   return selection;
 }
 
@@ -165,12 +180,7 @@ void RecordCounter::add(RecordGroup group, std::optional<double> number, std::ui
 // ---------------------------------------------------------------- counting from the search index
 
 RecordCounter::Selection RecordCounter::select(const RunRange& range) {
-  const columns::SearchScope scope{.level_mask = scope_.level_mask,
-                                   .from = std::max(scope_.from, range.from),
-                                   .below = std::min(scope_.below, range.below),
-                                   .since = scope_.since,
-                                   .until = scope_.until};
-  const std::optional<Counts> counted = index_.count(range, scope_.by, scope);
+  const std::optional<Counts> counted = index_.count(range, scope_.by, scope_within(scope_, range));
   Selection selection{.bytes = index_.take_decoded_bytes()};
   if (counted && add_if_it_fits(*counted)) selection.offsets.emplace();
   return selection;
@@ -269,7 +279,6 @@ RecordAggregator::RecordAggregator(const query::Query& query, query::Pipeline pi
       scope_(std::move(scope)),
       memory_(std::move(memory)),
       is_overdue_(std::move(is_overdue)),
-      filter_(query),
       total_(std::move(pipeline), options()) {}
 
 query::PipelineOptions RecordAggregator::options() const {
@@ -295,22 +304,87 @@ RecordAggregator::Verdict RecordAggregator::collect(const Entry& batch) {
   return {.wanted = !bytes, .bytes = bytes.value_or(batch.payload.size())};
 }
 
+// The state for the records of one batch or run, which becomes part of the total only if all of
+// them were added.
+class RecordAggregator::Part {
+ public:
+  Part(RecordAggregator& owner, BatchMemory& memory)
+      : owner_(owner), memory_(memory), executor_(owner.total_.pipeline(), limited_options()) {}
+
+  // Fails if the state does not fit into a reply, or there is no memory for `bytes` besides it.
+  Result<void> reserve(std::size_t bytes) {
+    if (state_bytes_ <= kReplyBytesMax &&
+        memory_.has_memory_for(kCountsMemoryFactor * state_bytes_ + bytes)) {
+      return {};
+    }
+    return fail(Errc::kTooLarge, "the state of the pipeline is too large");
+  }
+
+  Result<void> add(const ReadRecord& record) {
+    if (owner_.is_overdue_ && owner_.is_overdue_()) {
+      return fail(Errc::kTimeout, "the stages take too long");
+    }
+    TRY(executor_.add(record));
+    state_bytes_ = earlier_bytes_ + executor_.bytes();
+    return {};
+  }
+
+  Result<void> commit() {
+    TRY(reserve(0));
+    // Without a budget, merging cannot fail.
+    CHECK(owner_.total_.merge(executor_).has_value());
+    return {};
+  }
+
+ private:
+  query::PipelineOptions limited_options() {
+    query::PipelineOptions options = owner_.options();
+    options.on_memory = [this](std::size_t bytes) { return reserve(bytes); };
+    return options;
+  }
+
+  RecordAggregator& owner_;
+  BatchMemory& memory_;
+  const std::size_t earlier_bytes_ = owner_.total_.bytes();
+  std::size_t state_bytes_ = earlier_bytes_;
+  query::PipelineExecutor executor_;
+};
+
+RecordAggregator::Selection RecordAggregator::select(const RunRange& range) {
+  Selection selection;
+  if (range.compressed && aggregate(range)) {
+    selection.offsets.emplace();
+  } else {
+    selection.offsets = index_.find(range);
+  }
+  selection.bytes = index_.take_decoded_bytes();
+  return selection;
+}
+
+bool RecordAggregator::aggregate(const RunRange& range) {
+  const MemoryCheck with_index = [this](std::size_t bytes) {
+    return memory_ ? memory_(index_.memory_bytes() + bytes) : Result<void>();
+  };
+  BatchMemory memory(with_index, 0);
+  Part part(*this, memory);
+  bool added = true;
+  const auto add = [&](ReadRecord record) {
+    // As in the records of a batch. The client knows the shard.
+    record.stream_id = {};
+    record.shard = {};
+    added = part.reserve(query::matching_bytes(record)) && part.add(record);
+    return added;
+  };
+  return index_.read(range, scope_within(scope_, range), add) && added && part.commit();
+}
+
 Result<std::size_t> RecordAggregator::aggregate(const Entry& batch, MatchExtent extent) {
-  BatchMemory memory(memory_, filter_.index_bytes());
+  BatchMemory memory(memory_, index_.memory_bytes());
   TRY_ASSIGN(reader, memory.open(batch));
   const std::size_t bytes = reader.remaining().size();
   query::Prefilter prefilter(query_.root(), reader.remaining());
   if (!prefilter.may_match(reader.remaining())) return bytes;
-  const std::size_t earlier_bytes = total_.bytes();
-  std::size_t state_bytes = earlier_bytes;
-  const auto reserve = [&](std::size_t more) -> Result<void> {
-    const std::size_t needed = kCountsMemoryFactor * state_bytes + more;
-    if (state_bytes <= kReplyBytesMax && memory.has_memory_for(needed)) return {};
-    return fail(Errc::kTooLarge, "the state of the pipeline is too large");
-  };
-  query::PipelineOptions limited = options();
-  limited.on_memory = reserve;
-  query::PipelineExecutor part(total_.pipeline(), limited);
+  Part part(*this, memory);
   std::vector<FieldView> fields;
   while (true) {
     reader.skip_until([&](Bytes record) { return prefilter.may_match(record); });
@@ -318,15 +392,10 @@ Result<std::size_t> RecordAggregator::aggregate(const Entry& batch, MatchExtent 
     if (next == nullptr) break;
     ReadRecord record = columns::as_read_record(*next, fields);
     record.append_time = batch.header.append_time;
-    TRY(reserve(query::matching_bytes(record)));
-    if (!is_match(query_, scope_, extent, record)) continue;
-    if (is_overdue_ && is_overdue_()) return fail(Errc::kTimeout, "the stages take too long");
-    TRY(part.add(record));
-    state_bytes = earlier_bytes + part.bytes();
+    TRY(part.reserve(query::matching_bytes(record)));
+    if (is_match(query_, scope_, extent, record)) TRY(part.add(record));
   }
-  TRY(reserve(0));
-  // Without a budget, merging cannot fail.
-  CHECK(total_.merge(part).has_value());
+  TRY(part.commit());
   return bytes;
 }
 

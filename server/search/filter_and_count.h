@@ -38,7 +38,7 @@
 namespace lignum::server {
 
 // Selects the batches that have a matching record, and those that cannot be decoded, so that the
-// client reports the error.
+// client reports the error. From a compressed segment, it rebuilds only the matching records.
 class RecordFilter final : public storage::BatchCollector {
  public:
   explicit RecordFilter(query::Query query, MemoryCheck memory = {})
@@ -50,9 +50,6 @@ class RecordFilter final : public storage::BatchCollector {
   [[nodiscard]] bool end() override { return index_.end(); }
   [[nodiscard]] Selection select(const RunRange& range) override;
   [[nodiscard]] Verdict collect(const Entry& batch) override;
-
-  // The memory that the search of the current search index may hold.
-  [[nodiscard]] std::size_t index_bytes() const { return index_.memory_bytes(); }
 
  private:
   const query::Query query_;
@@ -138,10 +135,10 @@ class RecordAggregator final : public storage::BatchCollector {
                    MemoryCheck memory = {}, std::function<bool()> is_overdue = {});
 
   [[nodiscard]] bool begin(std::shared_ptr<const columns::ColumnReader> search_index) override {
-    return filter_.begin(std::move(search_index));
+    return index_.begin(std::move(search_index), query_, memory_);
   }
-  [[nodiscard]] bool end() override { return filter_.end(); }
-  [[nodiscard]] Selection select(const RunRange& range) override { return filter_.select(range); }
+  [[nodiscard]] bool end() override { return index_.end(); }
+  [[nodiscard]] Selection select(const RunRange& range) override;
   [[nodiscard]] Verdict collect(const Entry& batch) override;
   [[nodiscard]] bool full() const override;
 
@@ -149,7 +146,11 @@ class RecordAggregator final : public storage::BatchCollector {
   [[nodiscard]] Counts counts() const;
 
  private:
+  class Part;
+
   [[nodiscard]] query::PipelineOptions options() const;
+  // Adds all matches of the range to total_ from the columns, or returns false and adds none.
+  [[nodiscard]] bool aggregate(const RunRange& range);
   // Adds all matches of the batch to total_, or fails and adds none. Returns the bytes examined.
   [[nodiscard]] Result<std::size_t> aggregate(const Entry& batch, query::MatchExtent extent);
 
@@ -157,7 +158,7 @@ class RecordAggregator final : public storage::BatchCollector {
   const RecordCounter::Scope scope_;
   const MemoryCheck memory_;
   const std::function<bool()> is_overdue_;
-  RecordFilter filter_;
+  IndexSearch index_;
   query::PipelineExecutor total_;
 };
 

@@ -4,15 +4,20 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 #include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function_ref.h"
 #include "raft/base/types.h"
 #include "storage/columns/column_reader.h"
+#include "storage/columns/file_head.h"
 #include "storage/columns/search/column_search.h"
 #include "storage/columns/search/record_counts.h"
 #include "storage/format/compression.h"
+#include "storage/format/decoded_record.h"
+#include "storage/log/log_search.h"
 #include "storage/query/count_types.h"
 #include "storage/query/query.h"
 
@@ -20,9 +25,9 @@ namespace lignum::server {
 
 namespace {
 
-// Rebuilding a record takes longer than scanning it in its batch. A count therefore reads the
-// batches if the columns leave more than half of the records undecided. A filter does so sooner,
-// because it needs only one match in each batch, and has to read such batches anyway.
+// A search reads the batches if the columns leave more than half of the records undecided. That is
+// no slower, and a slow pattern can then end its time slice after any batch. A filter reads plain
+// batches sooner, because it needs only one match in each, and has to read such batches anyway.
 constexpr std::uint64_t kCountUndecidedDivisor = 2;
 constexpr std::uint64_t kFindUndecidedDivisor = 8;
 
@@ -50,10 +55,14 @@ bool IndexSearch::end() {
 template <class T>
 std::optional<T> IndexSearch::checked(Result<T> result) {
   if (result) return std::move(*result);
-  corrupt_ = result.error().code() == Errc::kCorrupt || result.error().code() == Errc::kIo;
+  give_up(result.error());
+  return std::nullopt;
+}
+
+void IndexSearch::give_up(const Error& error) {
+  corrupt_ = error.code() == Errc::kCorrupt || error.code() == Errc::kIo;
   search_.reset();
   memory_bytes_ = 0;
-  return std::nullopt;
 }
 
 bool IndexSearch::block_decides(const RunRange& range, std::uint64_t divisor) {
@@ -66,9 +75,8 @@ std::optional<std::vector<Offset>> IndexSearch::find(const RunRange& range) {
   if (!search_) return std::nullopt;
   const query::MatchExtent extent = search_->extent_of(range.run);
   if (extent == query::MatchExtent::kNone) return std::vector<Offset>();
-  if (extent == query::MatchExtent::kAll || !block_decides(range, kFindUndecidedDivisor)) {
-    return std::nullopt;
-  }
+  const std::uint64_t divisor = range.compressed ? kCountUndecidedDivisor : kFindUndecidedDivisor;
+  if (extent == query::MatchExtent::kAll || !block_decides(range, divisor)) return std::nullopt;
   return checked(search_->find(range.run, {.from = range.from, .below = range.below}));
 }
 
@@ -83,6 +91,25 @@ std::optional<Counts> IndexSearch::count(const RunRange& range, const CountBy& b
   }
   if (!block_decides(range, kCountUndecidedDivisor)) return std::nullopt;
   return checked(search_->count(range.run, by, scope));
+}
+
+std::optional<storage::BatchCollector::Excerpt> IndexSearch::excerpt(
+    const columns::Run& run, std::span<const Offset> offsets) {
+  auto found = search_ ? checked(search_->excerpt(run, offsets)) : std::nullopt;
+  if (!found) return std::nullopt;
+  return {{.batch = std::move(found->batch), .end = found->end}};
+}
+
+bool IndexSearch::read(const RunRange& range, const columns::SearchScope& scope,
+                       FunctionRef<bool(const ReadRecord&)> visit) {
+  if (!search_) return false;
+  if (search_->extent_of(range.run, scope) == query::MatchExtent::kNone) return true;
+  if (!block_decides(range, kCountUndecidedDivisor)) return false;
+  const std::optional<std::vector<Offset>> offsets = checked(search_->find(range.run, scope));
+  if (!offsets) return false;
+  const Result<void> visited = search_->read(range.run, *offsets, visit);
+  if (!visited) give_up(visited.error());
+  return visited.has_value();
 }
 
 std::size_t IndexSearch::take_decoded_bytes() {

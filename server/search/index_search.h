@@ -8,13 +8,17 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function_ref.h"
 #include "raft/base/types.h"
 #include "storage/columns/column_reader.h"
+#include "storage/columns/file_head.h"
 #include "storage/columns/search/column_search.h"
 #include "storage/format/compression.h"
+#include "storage/format/decoded_record.h"
 #include "storage/log/log_search.h"
 #include "storage/query/count_types.h"
 #include "storage/query/query.h"
@@ -37,6 +41,13 @@ class IndexSearch {
   [[nodiscard]] std::optional<std::vector<Offset>> find(const RunRange& range);
   [[nodiscard]] std::optional<Counts> count(const RunRange& range, const CountBy& by,
                                             const columns::SearchScope& scope);
+  // Returns ColumnSearch::excerpt(), or nothing if the caller has to read the batch.
+  [[nodiscard]] std::optional<storage::BatchCollector::Excerpt> excerpt(
+      const columns::Run& run, std::span<const Offset> offsets);
+  // Passes the matching records to `visit` until it returns false. Returns false if that failed,
+  // possibly after some of them.
+  [[nodiscard]] bool read(const RunRange& range, const columns::SearchScope& scope,
+                          FunctionRef<bool(const ReadRecord&)> visit);
 
   // Returns the bytes that were decoded since the last call.
   [[nodiscard]] std::size_t take_decoded_bytes();
@@ -49,6 +60,7 @@ class IndexSearch {
   // Stops using the index if the result is an error.
   template <class T>
   [[nodiscard]] std::optional<T> checked(Result<T> result);
+  void give_up(const Error& error);
 
   std::shared_ptr<const columns::ColumnReader> search_index_;
   // Null after an error.

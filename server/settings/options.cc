@@ -188,7 +188,7 @@ Result<milliseconds> parse_max_staleness(std::string_view text) {
   return invalid(fmt::format("'{}' is not between 3s and 365d, or off", text));
 }
 
-Result<milliseconds> parse_purge_interval(std::string_view text) {
+Result<milliseconds> parse_maintenance_period(std::string_view text) {
   TRY_ASSIGN(period, parse_period(text));
   if (period >= std::chrono::seconds(1) && period <= std::chrono::days(365)) return period;
   return invalid(fmt::format("'{}' is not between 1s and 365d, or off", text));
@@ -263,8 +263,11 @@ std::vector<Setting> top_level_settings() {
        "build search indexes to speed up searches and counts (disable: --search-index=false)"},
       {"compress_segments", yes_or_no(&Options::compress_segments),
        "compress sealed segments (disable: --compress-segments=false)"},
+      {"seal_after", value_or("off", &Options::seal_after, parse_maintenance_period, exact_period),
+       "compress the newest records after this long without appends, or twice this long with (or "
+       "off)"},
       {"purge_interval",
-       value_or("off", &Options::purge_interval, parse_purge_interval, exact_period),
+       value_or("off", &Options::purge_interval, parse_maintenance_period, exact_period),
        "remove deleted records from the disk at most this long after their deletion (or off)"},
       {"port_file", text(&Options::port_file),
        "write the bound port to this file once the node is ready"},

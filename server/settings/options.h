@@ -78,6 +78,8 @@ struct Options {
   // Existing search indexes and compressed segments are used either way.
   bool search_indexes = true;
   bool compress_segments = true;
+  // The active segment is sealed, so that it can be compressed, after this long without records.
+  std::optional<std::chrono::milliseconds> seal_after = std::chrono::minutes(30);
   // The longest time until a node starts to remove deleted records from its disk. If unset, they
   // stay until less than half of their segment is live.
   std::optional<std::chrono::milliseconds> purge_interval = std::chrono::days(1);

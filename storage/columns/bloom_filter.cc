@@ -42,7 +42,7 @@ std::array<std::size_t, kFilterProbes> filter_bits_of(std::uint64_t key, std::ui
 bool BloomFilterWriter::add_block(std::span<const std::uint64_t> keys) {
   const boost::unordered_flat_set<std::uint64_t> distinct(keys.begin(), keys.end());
   blocks_.emplace_back();
-  if (distinct.size() > kKeysMax - keys_) return false;
+  if (distinct.size() > keys_max_ - keys_) return false;
   blocks_.back().assign(distinct.begin(), distinct.end());
   keys_ += distinct.size();
   return true;

@@ -28,8 +28,10 @@ class BloomFilterWriter {
   // Bounds the memory, at 8 bytes for each distinct key of each block.
   static constexpr std::size_t kKeysMax = std::size_t{4} << 20;
 
+  explicit BloomFilterWriter(std::size_t keys_max = kKeysMax) : keys_max_(keys_max) {}
+
   // Adds the keys of the next block, starting with block 0. Returns false, and leaves them out, if
-  // the filter would exceed kKeysMax.
+  // the filter would exceed `keys_max`.
   [[nodiscard]] bool add_block(std::span<const std::uint64_t> keys);
 
   // Appends the pages, of which there are none if there are no keys. With 12 bits for each key,
@@ -38,6 +40,7 @@ class BloomFilterWriter {
   [[nodiscard]] std::size_t memory_bytes() const { return keys_ * sizeof(std::uint64_t); }
 
  private:
+  const std::size_t keys_max_;
   std::vector<std::vector<std::uint64_t>> blocks_;
   std::size_t keys_ = 0;
 };

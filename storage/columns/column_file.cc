@@ -6,16 +6,21 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <limits>
+#include <memory>
 #include <span>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
-#include "raft/base/time.h"
+#include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/columns/block_header.h"
+#include "storage/columns/column_cache.h"
+#include "storage/columns/column_reader.h"
 #include "storage/columns/file_head.h"
 #include "storage/columns/frame_page.h"
 #include "storage/columns/part_codec.h"
@@ -25,6 +30,9 @@
 namespace lignum::columns {
 
 namespace {
+
+// The limit for reading ahead of a batch that does not continue an earlier read.
+constexpr std::size_t kRandomReadAheadBytes = std::size_t{128} << 10;
 
 // Turns corruption into an empty value. Other errors may be transient, and are passed on.
 template <class T>
@@ -90,7 +98,7 @@ Result<void> ColumnFile::read_frame(const StoredFrame& stored, const Request& re
   Bytes payload;
   // A read that ends within the frame's header does not need the block.
   if (stored.in_block && range.position + stored.frame.payload_at() < request.end()) {
-    TRY_ASSIGN(batch, payload_of(std::get<EntryHeader>(stored.frame.body)));
+    TRY_ASSIGN(batch, payload_of(stored));
     payload = batch;
   }
   if (range.position >= request.position && range.end() <= request.end()) {
@@ -104,47 +112,92 @@ Result<void> ColumnFile::read_frame(const StoredFrame& stored, const Request& re
   return {};
 }
 
-Result<Bytes> ColumnFile::payload_of(const EntryHeader& entry) const {
+Result<Bytes> ColumnFile::payload_of(const StoredFrame& stored) const {
+  const auto& entry = std::get<EntryHeader>(stored.frame.body);
   const std::span<const Run> runs = reader_->head().runs_of(entry.shard, entry.base_offset);
   if (runs.empty()) return Bytes();
-  const std::uint32_t number = runs.front().block;
-  const auto cached = std::ranges::find(blocks_, number, &CachedBlock::number);
-  if (cached != blocks_.end()) {
-    blocks_.splice(blocks_.begin(), blocks_, cached);
-  } else {
-    // Append times ascend in the order of the log.
-    std::size_t kept_bytes = 0;
-    blocks_.remove_if([&](const CachedBlock& block) {
-      if (!block.batches.empty() && block.last_append < entry.append_time) return true;
-      kept_bytes += block.bytes;
-      return kept_bytes > cache_bytes_max_;
-    });
-    TRY_ASSIGN(rebuilt, empty_if_corrupt(rebuild_block(number)));
-    rebuilt.number = number;
-    blocks_.push_front(std::move(rebuilt));
+  const BatchKey key{.block = runs.front().block, .shard = entry.shard, .base = entry.base_offset};
+  ColumnCache* const cache = reader_->cache();
+  if (!recent_) {
+    if (cache != nullptr)
+      window_bytes_ = std::min(window_bytes_, cache->begin_read(reader_->header()));
+    recent_ = std::make_unique<ColumnCache>(2 * window_bytes_);
   }
-  const CachedBlock& block = blocks_.front();
-  const std::size_t batch = block.header.lower_bound(entry.shard, entry.base_offset);
-  if (batch == block.batches.size() || block.batches[batch].size() != entry.payload_bytes) {
-    return Bytes();
+  if (!current_ || current_->find(key) == nullptr) current_ = recent_->find(reader_->header(), key);
+  if (!current_) {
+    if (cache != nullptr) current_ = cache->find(reader_->header(), key);
+    if (!current_) {
+      TRY_ASSIGN(rebuilt, empty_if_corrupt(rebuild(key, stored)));
+      if (!rebuilt) return Bytes();
+      current_ = std::move(rebuilt);
+    }
+    recent_->insert(reader_->header(), current_);
   }
-  return block.batches[batch];
+  const Bytes payload = current_->find(key)->payload;
+  return payload.size() == entry.payload_bytes ? payload : Bytes();
 }
 
-Result<ColumnFile::CachedBlock> ColumnFile::rebuild_block(std::uint32_t number) const {
-  // The vector of a batch, and its BlockBatch.
-  constexpr std::size_t kBatchOverheadBytes = 96;
-  TRY_ASSIGN(reader, reader_->open_block(number));
-  CachedBlock block{.header = {.batches = reader->header().batches},
-                    .last_append = WallTime::min()};
-  for (const BlockBatch& described : block.header.batches) {
-    TRY_ASSIGN(batch, reader->batch(block.batches.size()));
-    batch.shrink_to_fit();
-    block.bytes += batch.size() + kBatchOverheadBytes;
-    block.last_append = std::max(block.last_append, described.append_time);
-    block.batches.push_back(std::move(batch));
+Result<std::shared_ptr<const RebuiltBatches>> ColumnFile::rebuild(const BatchKey& wanted,
+                                                                  const StoredFrame& stored) const {
+  if (!block_ || block_number_ != wanted.block) {
+    block_.reset();
+    TRY_ASSIGN(opened, reader_->open_block(wanted.block));
+    block_ = std::move(opened);
+    block_number_ = wanted.block;
   }
-  return block;
+  const std::vector<BlockBatch>& batches = block_->header().batches;
+  const auto key_at = [&](std::size_t number) {
+    return BatchKey{
+        .block = wanted.block, .shard = batches[number].shard, .base = batches[number].base};
+  };
+  std::size_t first = block_->header().lower_bound(wanted.shard, wanted.base);
+  if (first == batches.size() || key_at(first) != wanted) return nullptr;
+  ColumnCache* const cache = reader_->cache();
+  std::size_t end = batches.size();
+  std::size_t bytes_max = std::numeric_limits<std::size_t>::max();
+  if (wanted.shard != batches.back().shard) {
+    // All shards of a block except its last one are small, so they are rebuilt together.
+    first = 0;
+    end = block_->header().lower_bound(batches.back().shard, Offset());
+  } else {
+    bool continues = false;
+    // A forward read does not need the preceding batches any more.
+    if (first != 0 && batches[first - 1].shard == wanted.shard) {
+      continues = recent_->remove(reader_->header(), key_at(first - 1));
+      if (cache != nullptr && cache->remove(reader_->header(), key_at(first - 1))) continues = true;
+    }
+    bytes_max = shard_bytes_ahead(stored);
+    if (!continues) bytes_max = std::min(bytes_max, kRandomReadAheadBytes);
+  }
+  auto rebuilt = std::make_shared<RebuiltBatches>();
+  bool intact = true;
+  for (std::size_t next = first, bytes = 0; next < end && bytes <= bytes_max; ++next) {
+    TRY_ASSIGN(payload, empty_if_corrupt(block_->batch(next)));
+    payload.shrink_to_fit();
+    intact = intact && !payload.empty();
+    bytes += payload.size();
+    rebuilt->batches.push_back({.key = key_at(next), .payload = std::move(payload)});
+  }
+  if (intact && cache != nullptr) cache->insert(reader_->header(), rebuilt);
+  return rebuilt;
+}
+
+std::size_t ColumnFile::shard_bytes_ahead(const StoredFrame& stored) const {
+  const ShardKey shard = std::get<EntryHeader>(stored.frame.body).shard;
+  // The sample is the part of the window that lies in the frame's page. Near the end of the page,
+  // it is extended backwards.
+  const std::uint64_t end =
+      std::min(stored.range().position + window_bytes_, page_.frames.back().range().end());
+  std::uint64_t all_bytes = 1;
+  std::uint64_t shard_bytes = 0;
+  for (const StoredFrame& other : page_.frames) {
+    const FileRange range = other.range();
+    if (range.position >= end || range.end() + window_bytes_ <= end) continue;
+    const auto* const entry = std::get_if<EntryHeader>(&other.frame.body);
+    all_bytes += range.bytes;
+    if (entry != nullptr && entry->shard == shard) shard_bytes += entry->payload_bytes;
+  }
+  return window_bytes_ * shard_bytes / all_bytes;
 }
 
 // ---------------------------------------------------------------- other bytes

@@ -6,7 +6,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <list>
 #include <memory>
 #include <optional>
 #include <span>
@@ -16,9 +15,8 @@
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
-#include "raft/base/time.h"
-#include "raft/entry.h"
-#include "storage/columns/block_header.h"
+#include "storage/columns/block_reader.h"
+#include "storage/columns/column_cache.h"
 #include "storage/columns/column_reader.h"
 #include "storage/columns/frame_page.h"
 #include "storage/columns/plain_chunk.h"
@@ -30,19 +28,19 @@ namespace lignum::columns {
 // What a corrupt part holds reads as zeros. The affected frames then fail their own checksums, so
 // column files need no separate repair path. Frames keep their headers if only a block is corrupt.
 //
-// The first read from a block rebuilds all its batches, so a caller should keep the object for
-// consecutive reads. Thread-safe, but reads do not run in parallel.
+// Decoding a block takes milliseconds, and a read in the order of the log alternates between the
+// blocks of all shards. So a read also rebuilds the batches of the block that lie within a window
+// of the log after it, and puts them into the reader's cache. The memory for reading a segment in
+// order is then about one window, and each block is decoded once for each window.
+//
+// Thread-safe, but reads do not run in parallel.
 class ColumnFile final : public ReadOnlyFile {
  public:
-  // A read in the order of the log alternates between the blocks of all shards. With this limit,
-  // it rebuilds each block of a segment of the maximum size only once.
-  static constexpr std::size_t kCacheBytesMax = std::size_t{72} << 20;
-
-  // The cache of rebuilt blocks exceeds `cache_bytes_max` by at most one block. Blocks that a
-  // forward read has passed are dropped, so a read of one shard keeps one or two.
+  // The reader's cache, if it has one, may reduce the window. The object keeps up to twice the
+  // window in rebuilt batches, and one decoded block.
   explicit ColumnFile(std::shared_ptr<const ColumnReader> reader,
-                      std::size_t cache_bytes_max = kCacheBytesMax)
-      : reader_(std::move(reader)), cache_bytes_max_(cache_bytes_max) {}
+                      std::size_t window_bytes_max = std::size_t{32} << 20)
+      : reader_(std::move(reader)), window_bytes_(window_bytes_max) {}
 
   // Fails only with the errors of reading the column file, never with kCorrupt.
   Result<std::size_t> read_at(std::uint64_t position, std::span<std::byte> out) const override
@@ -62,14 +60,6 @@ class ColumnFile final : public ReadOnlyFile {
     void fill(const Extent& extent) const;
   };
   // These are empty if the part is corrupt.
-  struct CachedBlock {
-    std::uint32_t number = 0;
-    BlockHeader header = {};
-    std::vector<std::vector<std::byte>> batches = {};
-    std::size_t bytes = 0;
-    // The latest append time of its batches.
-    WallTime last_append{};
-  };
   struct CachedPage {
     std::optional<std::size_t> number;
     std::vector<StoredFrame> frames;
@@ -84,16 +74,26 @@ class ColumnFile final : public ReadOnlyFile {
   [[nodiscard]] Result<void> read_frame(const StoredFrame& stored, const Request& request) const
       REQUIRES(mutex_);
   // Returns no bytes if the payload is corrupt. The result is valid until the next call.
-  [[nodiscard]] Result<Bytes> payload_of(const EntryHeader& entry) const REQUIRES(mutex_);
-  [[nodiscard]] Result<CachedBlock> rebuild_block(std::uint32_t number) const;
+  [[nodiscard]] Result<Bytes> payload_of(const StoredFrame& stored) const REQUIRES(mutex_);
+  // Rebuilds the batch, and reads ahead. Returns null if the block does not have the batch.
+  [[nodiscard]] Result<std::shared_ptr<const RebuiltBatches>> rebuild(
+      const BatchKey& wanted, const StoredFrame& stored) const REQUIRES(mutex_);
+  // Estimates the bytes of the frame's shard in the window that begins with it.
+  [[nodiscard]] std::size_t shard_bytes_ahead(const StoredFrame& stored) const REQUIRES(mutex_);
   [[nodiscard]] Result<void> read_plain_chunks(const Request& request) const REQUIRES(mutex_);
   [[nodiscard]] Result<void> read_footer(const Request& request) const REQUIRES(mutex_);
 
   const std::shared_ptr<const ColumnReader> reader_;
-  const std::size_t cache_bytes_max_;
   mutable Mutex mutex_;
-  // The most recently used one is first.
-  mutable std::list<CachedBlock> blocks_ GUARDED_BY(mutex_);
+  mutable std::size_t window_bytes_ GUARDED_BY(mutex_);
+  // What this object has rebuilt or used, which other readers cannot evict. Null until the first
+  // read of a batch.
+  mutable std::unique_ptr<ColumnCache> recent_ GUARDED_BY(mutex_);
+  // The batches that payload_of() returned one of.
+  mutable std::shared_ptr<const RebuiltBatches> current_ GUARDED_BY(mutex_);
+  // The block that was decoded last.
+  mutable std::unique_ptr<BlockReader> block_ GUARDED_BY(mutex_);
+  mutable std::uint32_t block_number_ GUARDED_BY(mutex_) = 0;
   mutable CachedPage page_ GUARDED_BY(mutex_);
   mutable CachedChunk chunk_ GUARDED_BY(mutex_);
   mutable std::optional<std::vector<std::byte>> footer_ GUARDED_BY(mutex_);

@@ -18,10 +18,10 @@
 #include "raft/base/mutex.h"
 #include "raft/entry.h"
 #include "storage/columns/block_reader.h"
+#include "storage/columns/column_cache.h"
 #include "storage/columns/dictionary.h"
 #include "storage/columns/file_head.h"
 #include "storage/columns/frame_page.h"
-#include "storage/columns/metadata_cache.h"
 #include "storage/columns/part_codec.h"
 #include "storage/columns/run_counts.h"
 #include "storage/format/checksums.h"
@@ -77,8 +77,8 @@ ColumnReader::ColumnReader(std::unique_ptr<storage::File> file, const FileHeader
       second_metadata_(*file_, header.key, header.second_metadata()),
       body_(*file_, header.key, header.body()) {}
 
-Result<std::shared_ptr<const ColumnReader>> ColumnReader::open(
-    std::unique_ptr<storage::File> file, std::shared_ptr<MetadataCache> cache) {
+Result<std::shared_ptr<const ColumnReader>> ColumnReader::open(std::unique_ptr<storage::File> file,
+                                                               std::shared_ptr<ColumnCache> cache) {
   TRY_ASSIGN(header, read_file_header(*file));
   if (!header) return corrupt("header");
   if (header->version != kColumnFileVersion) {

@@ -12,10 +12,10 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/columns/block_reader.h"
+#include "storage/columns/column_cache.h"
 #include "storage/columns/dictionary.h"
 #include "storage/columns/file_head.h"
 #include "storage/columns/frame_page.h"
-#include "storage/columns/metadata_cache.h"
 #include "storage/columns/part_codec.h"
 #include "storage/columns/run_counts.h"
 #include "storage/io/file.h"
@@ -37,7 +37,7 @@ class ColumnReader {
   // If there is a `cache`, the reader takes what it keeps in memory from there, and puts it there
   // when it is destroyed.
   [[nodiscard]] static Result<std::shared_ptr<const ColumnReader>> open(
-      std::unique_ptr<storage::File> file, std::shared_ptr<MetadataCache> cache = nullptr);
+      std::unique_ptr<storage::File> file, std::shared_ptr<ColumnCache> cache = nullptr);
   ColumnReader(const ColumnReader&) = delete;
   ColumnReader& operator=(const ColumnReader&) = delete;
   ~ColumnReader();
@@ -45,6 +45,9 @@ class ColumnReader {
   // ColumnWriterOptions::key. A caller that uses the file beside the plain segment must compare it
   // with the segment's key, because a repair may have replaced the segment.
   [[nodiscard]] const Hash128& key() const { return header_.key; }
+  [[nodiscard]] const FileHeader& header() const { return header_; }
+  // May be null.
+  [[nodiscard]] ColumnCache* cache() const { return cache_.get(); }
   [[nodiscard]] const Head& head() const { return metadata_->head; }
   // The size of the column file.
   [[nodiscard]] std::uint64_t stored_bytes() const { return header_.file_bytes(); }
@@ -80,7 +83,7 @@ class ColumnReader {
   const FileRegion second_metadata_;
   const FileRegion body_;
   std::shared_ptr<FileMetadata> metadata_;
-  std::shared_ptr<MetadataCache> cache_;
+  std::shared_ptr<ColumnCache> cache_;
 };
 
 }  // namespace lignum::columns

@@ -7,12 +7,10 @@
 #include <cstdint>
 #include <expected>
 #include <map>
-#include <optional>
 #include <utility>
 #include <variant>
 #include <vector>
 
-#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -43,15 +41,16 @@ bool is_all_zeros(Bytes bytes) {
 class FileWriter {
  public:
   FileWriter(const storage::File& segment, const SegmentLayout& layout,
-             const ColumnWriterOptions& options)
+             const ColumnWriterOptions& options, storage::File& out)
       : segment_(segment),
         layout_(layout),
         options_(options),
+        out_(out),
         builder_(options, FileContent::kSegment),
         head_(builder_.head()),
         plain_(builder_.body()) {}
 
-  Result<std::vector<std::byte>> write();
+  Result<std::uint64_t> write();
 
  private:
   // The shard's batches that go into blocks, by the ranges of their frames.
@@ -73,14 +72,17 @@ class FileWriter {
   Result<void> add_frame(const storage::Frame& frame, Bytes bytes);
   bool assign_to_block(const EntryHeader& header, FileRange frame);
   Result<void> write_frame_page();
-  Result<void> write_remainder(std::uint64_t footer_position);
+  Result<void> write_remainder();
   Result<void> add_unless_zeros(FileRange range);
   Result<void> write_blocks();
   Result<Entry> read_batch(FileRange range);
+  Result<void> spill_body();
+  Result<void> assemble(const FileHeader& header);
 
   const storage::File& segment_;
   const SegmentLayout& layout_;
   const ColumnWriterOptions& options_;
+  storage::File& out_;
   FileBuilder builder_;
   Head& head_;
   PlainChunkWriter plain_;
@@ -94,22 +96,50 @@ class FileWriter {
   std::map<ShardKey, ShardFrames> shards_;
 };
 
-Result<std::vector<std::byte>> FileWriter::write() {
+Result<std::uint64_t> FileWriter::write() {
   TRY_ASSIGN(size, segment_.size());
   head_.segment = layout_.segment;
-  head_.segment_bytes = layout_.footer_position ? size : layout_.frames.end();
+  head_.segment_bytes = size;
   if (head_.segment_bytes > kPlainSegmentBytesMax) {
     return fail(Errc::kTooLarge,
                 fmt::format("segment {:016x} is too large for a column file (limit: {} bytes)",
                             layout_.segment.value(), kPlainSegmentBytesMax));
   }
-  if (layout_.frames.end() > size) return invalid_frame(size);
+  if (layout_.frames_end > size || size < storage::kFramesStart) return invalid_frame(size);
   TRY(write_frames());
-  if (layout_.footer_position) TRY(write_remainder(*layout_.footer_position));
+  TRY(write_remainder());
   TRY_ASSIGN(plain_chunks, plain_.finish());
   head_.plain_chunks = std::move(plain_chunks);
   TRY(write_blocks());
-  return builder_.finish();
+  TRY_ASSIGN(header, builder_.finish());
+  TRY(assemble(header));
+  return header.file_bytes();
+}
+
+// The body goes to the start of the file at first, because the size of the metadata is not known.
+Result<void> FileWriter::spill_body() {
+  return builder_.body().bytes().size() < kScanBytes ? Result<void>() : builder_.body().spill(out_);
+}
+
+Result<void> FileWriter::assemble(const FileHeader& header) {
+  const Bytes unspilled = builder_.body().bytes();
+  const std::uint64_t body = header.body().position;
+  std::uint64_t spilled = header.body_bytes - unspilled.size();
+  TRY(out_.write_at(body + spilled, unspilled));
+  while (spilled != 0) {
+    const std::uint64_t length = std::min<std::uint64_t>(kScanBytes, spilled);
+    spilled -= length;
+    TRY_ASSIGN(bytes, read_range(out_, {.position = spilled, .bytes = length}));
+    TRY(out_.write_at(body + spilled, bytes.bytes()));
+  }
+  const auto encoded = encode_file_header(header);
+  const Bytes metadata = builder_.metadata().bytes();
+  std::vector<std::byte> front(encoded.begin(), encoded.end());
+  front.insert(front.end(), metadata.begin(), metadata.end());
+  front.resize(body);
+  TRY(out_.write_at(0, front));
+  TRY(out_.write_at(header.second_metadata().position, metadata));
+  return out_.write_at(header.second_metadata().end(), encoded);
 }
 
 Result<Bytes> FileWriter::scan(FileRange range) {
@@ -128,14 +158,15 @@ Result<Bytes> FileWriter::scan(FileRange range) {
 // ---------------------------------------------------------------- frames
 
 Result<void> FileWriter::write_frames() {
-  const std::uint64_t end = layout_.frames.end();
-  for (std::uint64_t position = layout_.frames.position; position < end;) {
+  const std::uint64_t end = layout_.frames_end;
+  for (std::uint64_t position = storage::kFramesStart; position < end;) {
     const std::uint64_t prefix_bytes = std::min<std::uint64_t>(kEntryPrefixBytes, end - position);
     TRY_ASSIGN(prefix, scan({.position = position, .bytes = prefix_bytes}));
     const auto frame = storage::decode_frame(prefix, layout_.segment, position);
     if (!frame || frame->bytes > end - position) return invalid_frame(position);
     TRY_ASSIGN(bytes, scan({.position = position, .bytes = frame->bytes}));
     TRY(add_frame(*frame, bytes));
+    TRY(spill_body());
     position += frame->bytes;
     if (page_.size() == kPageFramesMax || position == end) TRY(write_frame_page());
   }
@@ -192,14 +223,13 @@ Result<void> FileWriter::write_frame_page() {
 
 // ---------------------------------------------------------------- the bytes around the frames
 
-Result<void> FileWriter::write_remainder(std::uint64_t footer_position) {
-  CHECK(layout_.frames.position == storage::kFramesStart);
+Result<void> FileWriter::write_remainder() {
   TRY_ASSIGN(header, read_range(segment_, {.position = 0, .bytes = storage::kFramesStart}));
   head_.segment_header.assign(header.bytes().begin(), header.bytes().end());
   // The footer of a truncated segment also lists removed entries, so it cannot be computed.
   const std::vector<std::byte> footer = index_.encode(layout_.group, layout_.segment);
-  const FileRange range{.position = footer_position, .bytes = footer.size()};
-  std::uint64_t position = layout_.frames.end();
+  const FileRange range{.position = layout_.footer_position, .bytes = footer.size()};
+  std::uint64_t position = layout_.frames_end;
   if (index_complete_ && range.position >= position && range.position <= head_.segment_bytes &&
       range.end() <= head_.segment_bytes) {
     TRY_ASSIGN(stored, scan(range));
@@ -219,6 +249,7 @@ Result<void> FileWriter::add_unless_zeros(FileRange range) {
         std::min<std::uint64_t>(storage::kBlockBytes, range.end() - position);
     TRY_ASSIGN(bytes, scan({.position = position, .bytes = length}));
     if (!is_all_zeros(bytes)) TRY(plain_.add(position, bytes));
+    TRY(spill_body());
     position += length;
   }
   return {};
@@ -231,6 +262,7 @@ Result<void> FileWriter::write_blocks() {
     for (const FileRange& frame : shard.frames) {
       TRY_ASSIGN(batch, read_batch(frame));
       TRY(builder_.add(builder_.open_batch(std::move(batch))));
+      TRY(spill_body());
     }
   }
   return {};
@@ -249,10 +281,21 @@ Result<Entry> FileWriter::read_batch(FileRange range) {
 
 }  // namespace
 
-Result<std::vector<std::byte>> write_column_file(const storage::File& segment,
-                                                 const SegmentLayout& layout,
-                                                 const ColumnWriterOptions& options) {
-  return FileWriter(segment, layout, options).write();
+// A block gets a third of the memory, and the keys of the filter half.
+ColumnWriterOptions options_within(std::size_t memory_bytes) {
+  ColumnWriterOptions options;
+  const auto lower = [](std::size_t& limit, std::size_t to) { limit = std::min(limit, to); };
+  lower(options.block_bytes, memory_bytes / 3 / kBlockMemoryFactor);
+  lower(options.batch_bytes_max, memory_bytes / kBlockMemoryFactor);
+  lower(options.filter_keys_max, memory_bytes / 2 / sizeof(std::uint64_t));
+  lower(options.dictionary.shapes_bytes_max, memory_bytes / 16);
+  lower(options.dictionary.templates_bytes_max, memory_bytes / 16);
+  return options;
+}
+
+Result<std::uint64_t> write_column_file(const storage::File& segment, const SegmentLayout& layout,
+                                        const ColumnWriterOptions& options, storage::File& out) {
+  return FileWriter(segment, layout, options, out).write();
 }
 
 }  // namespace lignum::columns

@@ -7,28 +7,24 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <optional>
-#include <vector>
 
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/columns/bloom_filter.h"
 #include "storage/columns/dictionary_builder.h"
 #include "storage/columns/key_extractor.h"
-#include "storage/columns/part_codec.h"
+#include "storage/format/record_batch.h"
 #include "storage/io/file.h"
 
 namespace lignum::columns {
 
-// The segment to convert. The values are those of its storage::SegmentRecord.
+// The sealed segment to convert. The values are those of its storage::SegmentRecord.
 struct SegmentLayout {
   GroupIncarnation group;
   SegmentId segment;
-  // The frames that are part of the log. For a sealed segment they start at storage::kFramesStart.
-  FileRange frames;
-  // The position of the footer of a sealed segment. Without it, the file covers only `frames`, and
-  // the segment appears to end with them and to have zeros before them. That is for the active
-  // segment, whose other bytes may change meanwhile.
-  std::optional<std::uint64_t> footer_position;
+  // The end of the frames that are part of the log.
+  std::uint64_t frames_end = 0;
+  std::uint64_t footer_position = 0;
 };
 
 // Limit for ColumnWriterOptions::block_bytes.
@@ -46,22 +42,33 @@ struct ColumnWriterOptions {
   std::size_t shared_block_bytes = std::size_t{32} << 10;
   // Limit for the decompressed size of all compressed batches. Further ones are not searchable.
   std::size_t decompressed_bytes_max = std::size_t{512} << 20;
+  // The records of a larger batch, after decompression, are not stored in the columns.
+  std::size_t batch_bytes_max = kBatchBytesMax;
+  // Further blocks are left out of the Bloom filter.
+  std::size_t filter_keys_max = BloomFilterWriter::kKeysMax;
   DictionaryLimits dictionary = {};
   // Called after about every block. An error aborts the work, and is returned. May be empty.
   std::function<Result<void>()> check_cancelled = {};
 };
 
-// Returns the column file. Every frame and batch has been rebuilt from it and compared with the
-// original. The result depends only on the arguments and on the version of zstd. Safe from any
-// thread. Besides twice the result, it needs about 30 MiB for 64 MiB of typical logs.
+// Writing a block and reading it back takes about this many times the size of its batches.
+inline constexpr std::size_t kBlockMemoryFactor = 8;
+
+// Returns the limits with which a writer needs about `memory_bytes`.
+[[nodiscard]] ColumnWriterOptions options_within(std::size_t memory_bytes);
+
+// Writes the column file to the empty file `out`, without syncing it, and returns its size. Every
+// frame and batch has been rebuilt from the columns and compared with the original. The result
+// depends only on the arguments and on the version of zstd. Safe from any thread.
 //
-//   kCorrupt    a frame in `layout.frames` is invalid, or the segment is shorter than the layout
+//   kCorrupt    a frame is invalid, or the segment is shorter than the layout
 //   kTooLarge   the segment exceeds kPlainSegmentBytesMax
 //   kInternal   a record was not rebuilt correctly. The caller should keep the plain segment
 //
-// Also returns the errors of File::read_at().
-[[nodiscard]] Result<std::vector<std::byte>> write_column_file(const storage::File& segment,
-                                                               const SegmentLayout& layout,
-                                                               const ColumnWriterOptions& options);
+// Also returns the errors of the two files.
+[[nodiscard]] Result<std::uint64_t> write_column_file(const storage::File& segment,
+                                                      const SegmentLayout& layout,
+                                                      const ColumnWriterOptions& options,
+                                                      storage::File& out);
 
 }  // namespace lignum::columns

@@ -7,14 +7,12 @@
 #include <cstdint>
 #include <expected>
 #include <optional>
-#include <span>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/payload.h"
 #include "raft/entry.h"
 #include "storage/columns/block_header.h"
 #include "storage/columns/block_writer.h"
@@ -24,7 +22,6 @@
 #include "storage/columns/part_codec.h"
 #include "storage/columns/run_counts.h"
 #include "storage/columns/value_splitter.h"
-#include "storage/format/checksums.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_reader.h"
 
@@ -50,7 +47,8 @@ FileBuilder::FileBuilder(ColumnWriterOptions options, FileContent content)
       content_(content),
       metadata_(options_.key),
       body_(options_.key),
-      dictionary_(options_.dictionary) {
+      dictionary_(options_.dictionary),
+      filter_(options_.filter_keys_max) {
   CHECK(options_.block_bytes <= kBlockBytesMax);
   head_.splitter_version = kSplitterVersion;
   head_.keys_version = options_.extractor.version;
@@ -68,7 +66,8 @@ InputBatch FileBuilder::open_batch(Entry batch) {
   auto reader =
       BatchReader::open(input.payload.bytes(), {.decompressed_bytes_max = kBatchBytesMax});
   if (compressed) decompressed_bytes_ += reader ? reader->remaining().size() : kBatchBytesMax;
-  if (reader) input.reader = std::move(*reader);
+  if (reader && reader->remaining().size() <= options_.batch_bytes_max)
+    input.reader = std::move(*reader);
   return input;
 }
 
@@ -112,10 +111,15 @@ Result<void> FileBuilder::finish_block() {
   return {};
 }
 
-Result<std::vector<std::byte>> FileBuilder::finish() {
+Result<FileHeader> FileBuilder::finish() {
   TRY(finish_block());
   TRY_ASSIGN(head, write_metadata());
-  return assemble(head);
+  return FileHeader{.key = options_.key,
+                    .metadata_bytes = static_cast<std::uint32_t>(metadata_.size()),
+                    .body_bytes = body_.size(),
+                    .head = head,
+                    .metadata_crc = metadata_.crc(),
+                    .body_crc = body_.crc()};
 }
 
 Result<PartLocation> FileBuilder::write_metadata() {
@@ -133,29 +137,6 @@ Result<PartLocation> FileBuilder::write_metadata() {
   TRY_ASSIGN(head_bytes, metadata_.read(head));
   if (decode_head(head_bytes) != head_) return differs_when_read_back("the head");
   return head;
-}
-
-std::vector<std::byte> FileBuilder::assemble(const PartLocation& head) {
-  const FileHeader header{.key = options_.key,
-                          .metadata_bytes = static_cast<std::uint32_t>(metadata_.size()),
-                          .body_bytes = body_.size(),
-                          .head = head,
-                          .metadata_crc = crc32c(metadata_.bytes()),
-                          .body_crc = crc32c(body_.bytes())};
-  // The body is most of the file, so it is moved within its own buffer.
-  std::vector<std::byte> file = body_.take();
-  file.insert(file.begin(), header.body().position, std::byte{0});
-  const auto put = [&file](std::uint64_t position, Bytes bytes) {
-    std::ranges::copy(bytes, std::span(file).subspan(position).begin());
-  };
-  put(0, encode_file_header(header));
-  put(header.first_metadata().position, metadata_.bytes());
-  // A corrupt search index is rebuilt, so it needs no second copies.
-  if (content_ == FileContent::kRecords) return file;
-  file.resize(header.file_bytes());
-  put(header.second_metadata().position, metadata_.bytes());
-  put(header.second_metadata().end(), encode_file_header(header));
-  return file;
 }
 
 }  // namespace lignum::columns

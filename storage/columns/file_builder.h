@@ -31,7 +31,7 @@ class FileBuilder {
  public:
   FileBuilder(ColumnWriterOptions options, FileContent content);
 
-  // The caller may add parts of its own before the first batch.
+  // The caller may add parts of its own before the first batch, and spill the body at any time.
   [[nodiscard]] Head& head() { return head_; }
   [[nodiscard]] RegionWriter& metadata() { return metadata_; }
   [[nodiscard]] RegionWriter& body() { return body_; }
@@ -42,13 +42,12 @@ class FileBuilder {
   [[nodiscard]] Result<void> add(InputBatch batch);
   // An estimate of the memory in use, without that of the current block.
   [[nodiscard]] std::size_t memory_bytes() const;
-  // Returns the file. Called once.
-  [[nodiscard]] Result<std::vector<std::byte>> finish();
+  // Writes the last block and the metadata, and returns the header of the file. Called once.
+  [[nodiscard]] Result<FileHeader> finish();
 
  private:
   [[nodiscard]] Result<void> finish_block();
   [[nodiscard]] Result<PartLocation> write_metadata();
-  [[nodiscard]] std::vector<std::byte> assemble(const PartLocation& head);
 
   const ColumnWriterOptions options_;
   const FileContent content_;

@@ -2,7 +2,9 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <span>
 #include <utility>
+#include <vector>
 
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -10,27 +12,17 @@
 #include "raft/entry.h"
 #include "storage/columns/block_writer.h"
 #include "storage/columns/column_writer.h"
+#include "storage/columns/file_head.h"
 
 namespace lignum::columns {
 
 namespace {
 
-// Writing a block and reading it back takes about this many times the size of its batches.
-constexpr std::size_t kBlockMemoryFactor = 8;
-
-// A block may use a third of the memory.
-std::size_t block_bytes_for(std::size_t memory_bytes) {
-  return std::min(ColumnWriterOptions().block_bytes, memory_bytes / 3 / kBlockMemoryFactor);
-}
-
 ColumnWriterOptions builder_options(IndexWriter::Options options) {
-  ColumnWriterOptions result{.key = options.key,
-                             .extractor = std::move(options.extractor),
-                             .block_bytes = block_bytes_for(options.memory_bytes_max),
-                             .check_cancelled = std::move(options.check_cancelled)};
-  const std::size_t share = options.memory_bytes_max / 16;
-  result.dictionary.shapes_bytes_max = std::min(result.dictionary.shapes_bytes_max, share);
-  result.dictionary.templates_bytes_max = std::min(result.dictionary.templates_bytes_max, share);
+  ColumnWriterOptions result = options_within(options.memory_bytes_max);
+  result.key = options.key;
+  result.extractor = std::move(options.extractor);
+  result.check_cancelled = std::move(options.check_cancelled);
   return result;
 }
 
@@ -41,7 +33,8 @@ IndexWriter::IndexWriter(Options options)
       builder_(builder_options(std::move(options)), FileContent::kRecords) {}
 
 bool IndexWriter::full() const {
-  return builder_.memory_bytes() + kBlockMemoryFactor * block_bytes_for(memory_bytes_max_) >=
+  return builder_.memory_bytes() +
+             kBlockMemoryFactor * options_within(memory_bytes_max_).block_bytes >=
          memory_bytes_max_;
 }
 
@@ -62,6 +55,18 @@ Result<void> IndexWriter::add(const Entry& batch) {
   // Growing a large buffer would copy it. Pages that are never written take no memory.
   if (builder_.body().size() > memory_bytes_max_ / 16) builder_.body().reserve(memory_bytes_max_);
   return builder_.add(std::move(input));
+}
+
+// A corrupt search index is rebuilt, so it has no second copies.
+Result<std::vector<std::byte>> IndexWriter::finish() {
+  TRY_ASSIGN(header, builder_.finish());
+  // The body is most of the file, so it is moved within its own buffer.
+  std::vector<std::byte> file = builder_.body().take();
+  file.insert(file.begin(), header.body().position, std::byte{0});
+  std::ranges::copy(encode_file_header(header), file.begin());
+  std::ranges::copy(builder_.metadata().bytes(),
+                    std::span(file).subspan(header.first_metadata().position).begin());
+  return file;
 }
 
 }  // namespace lignum::columns

@@ -38,7 +38,7 @@ class IndexWriter {
   // True if there is no memory for further batches.
   [[nodiscard]] bool full() const;
   // Returns the file. Called once.
-  [[nodiscard]] Result<std::vector<std::byte>> finish() { return builder_.finish(); }
+  [[nodiscard]] Result<std::vector<std::byte>> finish();
 
  private:
   const std::size_t memory_bytes_max_;

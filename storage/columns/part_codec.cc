@@ -176,16 +176,29 @@ Result<PartLocation> RegionWriter::append(const PartEncoder& part) {
 PartLocation RegionWriter::append_uncompressed(Bytes part) {
   CHECK(!part.empty() && part.size() <= kPartBytesMax);
   const auto length = static_cast<std::uint32_t>(part.size());
-  const PartLocation location{.position = bytes_.size(), .stored_bytes = length, .bytes = length};
+  const PartLocation location{.position = size(), .stored_bytes = length, .bytes = length};
   bytes_.insert(bytes_.end(), part.begin(), part.end());
   bytes_.resize(bytes_.size() + kPartChecksumBytes);
-  store_le<std::uint32_t>(bytes_, location.position + length, checksum(location.position, part));
+  store_le<std::uint32_t>(bytes_, bytes_.size() - kPartChecksumBytes,
+                          checksum(location.position, part));
   return location;
 }
 
 Result<Payload> RegionWriter::read_stored(std::uint64_t position, std::size_t bytes) const {
-  return Payload(nullptr, Bytes(bytes_).subspan(position, bytes));
+  CHECK(position >= spilled_bytes_);
+  return Payload(nullptr, Bytes(bytes_).subspan(position - spilled_bytes_, bytes));
 }
+
+Result<void> RegionWriter::spill(storage::File& file) {
+  if (bytes_.empty()) return {};
+  TRY(file.write_at(spilled_bytes_, bytes_));
+  spilled_crc_ = crc();
+  spilled_bytes_ = size();
+  bytes_.clear();
+  return {};
+}
+
+std::uint32_t RegionWriter::crc() const { return crc32c(bytes_, spilled_crc_); }
 
 Result<Payload> read_range(const storage::File& file, FileRange range) {
   // The caller may keep many small ranges, so the result is not an aligned buffer. Direct files

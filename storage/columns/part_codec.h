@@ -135,7 +135,7 @@ class PartSource {
   const Hash128 key_;
 };
 
-// A region that is being written, in memory. Not thread-safe.
+// A region that is being written. Its parts are in memory until spill(). Not thread-safe.
 class RegionWriter final : public PartSource {
  public:
   using PartSource::PartSource;
@@ -146,18 +146,26 @@ class RegionWriter final : public PartSource {
   // Adds a part of at most kPartBytesMax without compressing it.
   PartLocation append_uncompressed(Bytes part);
   // Removes the parts that were added since size() returned `bytes`.
-  void truncate(std::uint64_t bytes) { bytes_.resize(bytes); }
+  void truncate(std::uint64_t bytes) { bytes_.resize(bytes - spilled_bytes_); }
   void reserve(std::size_t bytes) { bytes_.reserve(bytes); }
-  // Returns the region, and leaves it empty.
+  // Returns the parts that are in memory, and removes them.
   [[nodiscard]] std::vector<std::byte> take() { return std::exchange(bytes_, {}); }
+  // Moves the parts that are in memory to `file`, at their positions in the region. They can then
+  // be neither read nor truncated. Fails with the errors of File::write_at().
+  [[nodiscard]] Result<void> spill(storage::File& file);
 
+  // The parts that are in memory.
   [[nodiscard]] Bytes bytes() const { return bytes_; }
-  [[nodiscard]] std::uint64_t size() const override { return bytes_.size(); }
+  [[nodiscard]] std::uint64_t size() const override { return spilled_bytes_ + bytes_.size(); }
+  // The CRC-32C of the whole region.
+  [[nodiscard]] std::uint32_t crc() const;
 
  private:
   [[nodiscard]] Result<Payload> read_stored(std::uint64_t position,
                                             std::size_t bytes) const override;
 
+  std::uint64_t spilled_bytes_ = 0;
+  std::uint32_t spilled_crc_ = 0;
   std::vector<std::byte> bytes_;
 };
 

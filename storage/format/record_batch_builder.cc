@@ -109,6 +109,16 @@ Result<void> BatchBuilder::add(const RecordInput& record) {
   return {};
 }
 
+Result<void> BatchBuilder::add_placeholder() {
+  CHECK(!empty());
+  // The attributes follow the length, which is one byte for so short a record.
+  const std::size_t attributes_at = batch_.size() + 1;
+  TRY(add({.timestamp = base_timestamp_, .key = {}, .value = {}, .headers = {}}));
+  batch_[attributes_at] = std::byte{kPlaceholderAttribute};
+  has_placeholders_ = true;
+  return {};
+}
+
 Result<std::vector<std::byte>> BatchBuilder::build(const std::optional<ProducerInfo>& producer,
                                                    Codec codec) {
   CHECK(!empty());
@@ -129,7 +139,8 @@ Result<std::vector<std::byte>> BatchBuilder::build(const std::optional<ProducerI
   store_be<std::int32_t>(batch, 8, static_cast<std::int32_t>(batch.size() - 12));
   store_be<std::int32_t>(batch, 12, -1);
   store_be<std::int8_t>(batch, 16, 2);
-  store_be<std::uint16_t>(batch, 21, static_cast<std::uint16_t>(codec));
+  store_be<std::uint16_t>(
+      batch, 21, static_cast<std::uint16_t>(codec) | (has_placeholders_ ? kBatchErasedBit : 0));
   store_be<std::int32_t>(batch, 23, static_cast<std::int32_t>(record_count_ - 1));
   store_be<std::int64_t>(batch, 27, base_timestamp_);
   store_be<std::int64_t>(batch, 35, max_timestamp_);
@@ -145,6 +156,7 @@ Result<std::vector<std::byte>> BatchBuilder::build(const std::optional<ProducerI
 void BatchBuilder::clear() {
   batch_.resize(kBatchHeaderBytes);
   record_count_ = 0;
+  has_placeholders_ = false;
 }
 
 HeaderView level_header(Level level) {

@@ -32,6 +32,9 @@ class BatchBuilder {
   // there are more headers than kRecordHeadersMax, or if the timestamp is too far from the first
   // one. After an error the batch is unchanged.
   [[nodiscard]] Result<void> add(const RecordInput& record);
+  // Appends a placeholder (record_erasure.h), which skips one offset. The builder must not be empty
+  // (CHECKed). Fails as add().
+  [[nodiscard]] Result<void> add_placeholder();
 
   [[nodiscard]] std::uint32_t record_count() const { return record_count_; }
   [[nodiscard]] bool empty() const { return record_count_ == 0; }
@@ -61,6 +64,7 @@ class BatchBuilder {
   // The size of the last batch: the next one probably needs as much.
   std::size_t expected_bytes_ = 0;
   std::uint32_t record_count_ = 0;
+  bool has_placeholders_ = false;
   TimeMs base_timestamp_ = 0;
   TimeMs max_timestamp_ = 0;
 };

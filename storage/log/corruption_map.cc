@@ -16,7 +16,6 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/io/file.h"
-#include "storage/log/compressed_segment_file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/log_position.h"
 #include "storage/log/manifest.h"
@@ -272,14 +271,21 @@ Result<std::vector<RetainedItem>> read_run(const ScannedSegment& segment, Index 
                                            std::size_t bytes_max) {
   std::vector<RetainedItem> items;
   std::size_t bytes = 0;
+  // A compressed segment reads ahead only while it is open.
+  std::shared_ptr<const File> file;
   for (const IntactFrame* frame : run_of(segment, after, to)) {
     if (!items.empty() && bytes >= bytes_max) break;
     if (frame->kind == IntactFrame::Kind::kSkip) {
       items.push_back({.skip_to = frame->after, .entry = {}});
       continue;
     }
-    TRY_ASSIGN(entries, segment.segment->read_intact({&frame->location, 1}, 1));
-    items.push_back({.skip_to = std::nullopt, .entry = std::move(entries.front())});
+    if (file == nullptr) {
+      TRY_ASSIGN(opened, segment.segment->open());
+      file = std::move(opened);
+    }
+    Segment::Reading reading = segment.segment->read(*file, {&frame->location, 1}, 1);
+    if (reading.error) return std::unexpected(std::move(*reading.error));
+    items.push_back({.skip_to = std::nullopt, .entry = std::move(reading.entries.front())});
     bytes += frame->location.bytes;
   }
   return items;

@@ -20,9 +20,13 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/columns/column_file.h"
+#include "storage/columns/column_reader.h"
+#include "storage/columns/column_writer.h"
 #include "storage/columns/index_writer.h"
+#include "storage/columns/part_codec.h"
+#include "storage/format/compression.h"
 #include "storage/io/file.h"
-#include "storage/log/compressed_segment_file.h"
 #include "storage/log/log.h"
 #include "storage/log/log_search.h"
 #include "storage/log/manifest.h"
@@ -37,13 +41,21 @@ namespace {
 constexpr std::size_t kStepBytes = std::size_t{1} << 20;
 constexpr std::size_t kInMemoryIndexesFew = 64;
 
-std::vector<Location> locations_of(std::span<const IndexEntry> entries) {
-  std::vector<Location> all;
-  all.reserve(entries.size());
-  for (const IndexEntry& entry : entries) {
-    all.push_back({.position = entry.position, .bytes = entry.bytes});
+// Estimates the size of the file after compression with zstd, from samples.
+Result<std::uint64_t> estimate_compressed_bytes(const File& file, std::uint64_t size) {
+  constexpr std::uint64_t kSampleBytes = std::uint64_t{64} << 10;
+  constexpr std::uint64_t kSamplesMax = 32;
+  const std::uint64_t stride = (size / kSampleBytes / kSamplesMax + 1) * kSampleBytes;
+  std::uint64_t sampled = 1;
+  std::uint64_t stored = 0;
+  for (std::uint64_t at = 0; at < size; at += stride) {
+    TRY_ASSIGN(sample, columns::read_range(
+                           file, {.position = at, .bytes = std::min(kSampleBytes, size - at)}));
+    TRY_ASSIGN(compressed, compress_fast(sample.bytes()));
+    sampled += sample.size();
+    stored += compressed.size();
   }
-  return all;
+  return size * stored / sampled;
 }
 
 // Returns the batches that begin in [begin, end) of the segment, for each shard that has some.
@@ -189,76 +201,77 @@ class InMemoryIndexJob final : public SegmentJob {
   Payload search_index_;
 };
 
-// Replaces a sealed segment with a compressed copy, unless that would save less than 20%.
+// Replaces a sealed segment with a column file, unless that would save less than 20%. A segment
+// that is already compressed is written again, which renews the parts that only searches use.
 class CompressJob final : public SegmentJob {
  public:
-  using SegmentJob::SegmentJob;
+  CompressJob(const LogFiles& files, const Segment& segment)
+      : SegmentJob(files, segment), key_(search_index_key(segment)) {}
 
   Result<void> run() override {
     TRY(check_cancelled());
-    TRY_ASSIGN(plain, segment_->open());
-    if (const CompressedSegmentFile* const compressed = as_compressed(*plain)) {
-      compressed_bytes_ = compressed->stored_bytes();
-      return {};
-    }
-    TRY_ASSIGN(size, plain->size());
-    TRY_ASSIGN(estimate, CompressedSegmentFile::estimate(*plain));
-    if (estimate > size - size / 5) return {};
-    TRY_ASSIGN(index, segment_->load_index());
-    // A corrupt segment is not compressed, because one more bad byte would then cost an entire
-    // chunk.
-    TRY(read(*plain, locations_of(index->entries()),
-             [](const Entry& /*entry*/) { return Result<void>(); }));
+    TRY_ASSIGN(source, segment_->open());
+    TRY_ASSIGN(size, source->size());
+    const std::uint64_t bytes_max = size - size / 5;
+    TRY_ASSIGN(estimate, estimate_compressed_bytes(*source, size));
+    if (estimate > bytes_max) return {};
     TRY(write_unfinished(estimate, [&](File& file) -> Result<void> {
-      TRY(CompressedSegmentFile::compress_segment(*plain, *index, file,
-                                                  [this] { return check_cancelled(); }));
+      TRY_ASSIGN(bytes, write_columns(*source, file));
+      if (bytes > bytes_max) return {};
       TRY(file.sync());
-      return compare(*plain, size);
+      TRY(compare(*source));
+      compressed_bytes_ = bytes;
+      return {};
     }));
-    written_ = true;
+    if (!compressed_bytes_) (void)directory_.remove(unfinished_name());
     return {};
   }
 
   Result<void> publish() override {
-    if (!written_) return {};
+    if (!compressed_bytes_) return {};
     Result<void> prepared = options_.before_compression();
-    // The new file must be durable before it replaces the old one. It does not matter whether the
-    // rename survives a crash.
-    if (prepared) prepared = directory_.sync();
+    if (prepared) {
+      (void)directory_.remove(search_index_file_name(segment_->id()));
+      // The new file must be durable before it replaces the old one. It does not matter whether the
+      // rename survives a crash.
+      prepared = directory_.sync();
+    }
     return rename_unfinished(std::move(prepared), segment_file_name(segment_->id()));
   }
 
   void complete(Segment& segment) override {
-    segment.extras().compressed_bytes = compressed_bytes_;
-    segment.extras().compression_tried = true;
+    if (compressed_bytes_) return segment.set_compressed(*compressed_bytes_, options_.column_cache);
+    segment.extras().incompressible = true;
   }
 
  private:
-  // Reads the compressed file back, bypassing the page cache.
-  Result<void> compare(const File& plain, std::uint64_t size) {
-    TRY_ASSIGN(stored, directory_.open(unfinished_name(), OpenMode::kWriteDirect));
-    TRY_ASSIGN(decompressed, CompressedSegmentFile::wrap_if_compressed(std::move(stored)));
-    const CompressedSegmentFile* const compressed = as_compressed(*decompressed);
-    bool same = compressed != nullptr && compressed->size() == size;
-    std::vector<std::byte> before(std::min<std::uint64_t>(kStepBytes, size));
-    std::vector<std::byte> after(before.size());
-    for (std::uint64_t at = 0; same && at < size; at += kStepBytes) {
-      TRY(check_cancelled());
-      TRY(plain.read_at(at, before));
-      TRY(compressed->read_at(at, after));
-      same = before == after;
-    }
-    if (!same) {
-      return fail(Errc::kIo,
-                  fmt::format("{}: the compressed copy does not match the original segment",
-                              segment_->path()));
-    }
-    compressed_bytes_ = compressed->stored_bytes();
-    return {};
+  // Verifies every frame, so a corrupt segment is not compressed.
+  Result<std::uint64_t> write_columns(const File& source, File& out) const {
+    columns::ColumnWriterOptions writer =
+        columns::options_within(options_.search_index_memory_bytes);
+    writer.key = key_;
+    writer.extractor = options_.search_keys;
+    writer.check_cancelled = [this] { return check_cancelled(); };
+    const SegmentRecord& record = segment_->record();
+    return columns::write_column_file(source,
+                                      {.group = segment_->owner().group,
+                                       .segment = record.id,
+                                       .frames_end = record.frames_end,
+                                       .footer_position = record.footer_at},
+                                      writer, out);
   }
 
+  // Reads the column file back, bypassing the page cache, and compares every byte.
+  Result<void> compare(const File& source) const {
+    TRY_ASSIGN(stored, directory_.open(unfinished_name(), OpenMode::kWriteDirect));
+    TRY_ASSIGN(reader, columns::ColumnReader::open(std::move(stored)));
+    const columns::ColumnFile file(std::move(reader), options_.search_index_memory_bytes / 3);
+    return columns::verify_column_file(file, source, [this] { return check_cancelled(); });
+  }
+
+  const Hash128 key_;
+  // Set once the column file is ready to replace the segment.
   std::optional<std::uint64_t> compressed_bytes_;
-  bool written_ = false;
 };
 
 // The manifest lists it as sealed, and no truncation can reach it.
@@ -271,28 +284,27 @@ bool is_settled(const Segment& segment, Index applied) {
 
 bool IdleJobs::wants_search_index(const Segment& segment) const {
   return files_.options.search_keys.extract && segment.record().sealed &&
-         !segment.extras().job_failed && !segment.shards().empty() && !segment.has_search_index();
+         !segment.extras().job_failed && !segment.extras().compressed_bytes &&
+         !segment.shards().empty() && !segment.has_search_index();
 }
 
 bool IdleJobs::wants_compression(const Segment& segment) const {
   const Segment::Extras& extras = segment.extras();
+  const bool outdated = files_.options.search_keys.extract && !segment.has_search_index();
   return files_.options.before_compression && segment.record().sealed && !extras.job_failed &&
-         !extras.compression_tried;
+         !extras.incompressible && (!extras.compressed_bytes || outdated);
 }
 
 std::unique_ptr<IdleJob> IdleJobs::take_idle(Index applied) {
   for (const SegmentPtr& segment : std::views::reverse(contents_.segments)) {
+    if (wants_compression(*segment) && is_settled(*segment, applied)) {
+      return std::make_unique<CompressJob>(files_, *segment);
+    }
     if (wants_search_index(*segment) && is_settled(*segment, applied)) {
       return std::make_unique<SearchIndexJob>(files_, *segment);
     }
   }
-  if (auto job = take_in_memory_index_job(applied)) return job;
-  for (const SegmentPtr& segment : contents_.segments) {
-    if (wants_compression(*segment) && is_settled(*segment, applied)) {
-      return std::make_unique<CompressJob>(files_, *segment);
-    }
-  }
-  return nullptr;
+  return take_in_memory_index_job(applied);
 }
 
 std::unique_ptr<IdleJob> IdleJobs::take_in_memory_index_job(Index applied) {

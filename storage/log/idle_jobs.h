@@ -4,9 +4,9 @@
 // and compressing segments. The active segment is the file that is being appended to; all earlier
 // ones are sealed. In order of priority:
 //
-//   1. Build on-disk search indexes for sealed segments, newest first.
+//   1. Compress sealed segments, newest first. A compressed segment is its own search index.
+//      Segments that do not compress get a separate one.
 //   2. Build in-memory search indexes for the active segment, each covering the latest entries.
-//   3. Compress sealed segments, oldest first.
 //
 // A job writes to a temporary name, and publish() renames the file. Search indexes are optional,
 // and compression does not change a segment's logical bytes. A job therefore needs no coordination

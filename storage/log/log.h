@@ -28,6 +28,7 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
@@ -100,6 +101,13 @@ struct ShardReadOptions {
 // hole. A LogPosition identifies a point in the log by the entry before it and the hash chain
 // there.
 using RetainedRead = std::move_only_function<Result<std::vector<RetainedItem>>()>;
+// The same for Log::scrub().
+struct Scrubbed {
+  // The last index that was verified, and the bytes that were read for it.
+  Index last;
+  std::uint64_t bytes = 0;
+};
+using ScrubStep = std::move_only_function<Result<Scrubbed>()>;
 using PositionSearch = std::move_only_function<Result<std::optional<LogPosition>>()>;
 
 // The result of a search (log_search.h).
@@ -136,6 +144,19 @@ class IdleJob {
  private:
   std::atomic<bool> cancelled_ = false;
 };
+
+// Returns a step that verifies entries by reading them.
+[[nodiscard]] inline ScrubStep scrub_by_reading(RetainedRead read, Index after) {
+  return [read = std::move(read), after]() mutable -> Result<Scrubbed> {
+    TRY_ASSIGN(items, read());
+    Scrubbed done{.last = after};
+    for (const RetainedItem& item : items) {
+      done.last = item.skip_to ? item.skip_to->id.index : item.entry.header.index;
+      done.bytes += item.entry.payload.size();
+    }
+    return done;
+  };
+}
 
 class BatchCollector;
 class StagedLog;
@@ -266,6 +287,9 @@ class Log {
   // Starts preallocating a segment. Once it is ready, the next append() or stage_sync_marker()
   // seals the active segment.
   virtual void request_roll() {}
+  // Takes a step toward sealing an active segment that has been large and plain for too long.
+  // Returns true if the caller should call stage_sync_marker() now. Call about once a second.
+  [[nodiscard]] virtual bool roll_if_stale(WallTime /*now*/) { return false; }
 
   // Returns the next IdleJob for a segment with entries up to the index `applied`, or null if there
   // is nothing to do now. At most one job is outstanding.
@@ -290,6 +314,11 @@ class Log {
   // other. `to` must be durable, above `after`, and not inside a hole.
   [[nodiscard]] virtual RetainedRead read_retained(Index after, Index to,
                                                    std::size_t bytes_max) = 0;
+  // Verifies the start of the range (after, to] as it is on the disk. The arguments are those of
+  // read_retained(), but a compressed segment is always verified whole.
+  [[nodiscard]] virtual ScrubStep scrub(Index after, Index to, std::size_t bytes_max) {
+    return scrub_by_reading(read_retained(after, to, bytes_max), after);
+  }
   // Begins a replacement log (StagedLog, unrelated to the staged changes of append()): segments
   // that are written beside the current ones, continue this log at `after` (one of boundaries(), or
   // index 0), and later replace everything after that position. This log is unchanged until

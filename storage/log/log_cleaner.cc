@@ -104,35 +104,28 @@ Result<bool> holds_erased_records(const Segment& segment, const ErasedOffsets& e
 }
 
 // Reads the live entries of one segment and writes the copy, with placeholders for erased records.
+// Holds only about one read in memory.
 class Copier {
  public:
   Copier(const Segment& source, SegmentId id, const std::map<ShardKey, Offset>& starts,
          const ErasedOffsets& erased, NodeIncarnation node)
       : source_(source), id_(id), starts_(starts), erased_(erased), node_(node) {}
 
-  Result<void> gather() {
+  // Finds the live entries, and returns the approximate size of the copy.
+  Result<std::uint64_t> plan() {
     TRY_ASSIGN(index, source_.load_index());
     source_index_ = std::move(index);
-    std::vector<Location> alive;
+    std::uint64_t bytes = kFramesStart;
     for (const auto& [key, batches] : source_index_->shards()) {
       const auto start = starts_.find(key);
       for (const ShardEntry& batch : batches) {
         if (start != starts_.end() && batch.base + batch.count <= start->second) continue;
-        alive.push_back({.position = batch.position, .bytes = batch.bytes});
+        alive_.push_back({.position = batch.position, .bytes = batch.bytes});
+        bytes += batch.bytes + frame_bytes(kSkipBytes, 0);
       }
     }
-    std::sort(alive.begin(), alive.end(),
-              [](const Location& a, const Location& b) { return a.position < b.position; });
-    log_position_ = source_.record().before;
-    for (std::span<const Location> rest = alive; !rest.empty();) {
-      TRY_ASSIGN(entries, source_.read_intact(rest, kCleanerReadBytes));
-      for (Entry& entry : entries) TRY(add(std::move(entry)));
-      rest = rest.subspan(entries.size());
-    }
-    if (log_position_.id.index < source_.record().after.id.index) {
-      skip_to(source_.record().after);
-    }
-    return {};
+    std::ranges::sort(alive_, {}, &Location::position);
+    return round_up_to_block(bytes) + round_up_to_block(source_.record().footer_bytes);
   }
 
   [[nodiscard]] SegmentRecord record() const {
@@ -140,7 +133,7 @@ class Copier {
     record.id = id_;
     record.holes = true;
     record.cut = false;
-    record.frames_end = kFramesStart + frames_.size();
+    record.frames_end = written_end_;
     record.footer_at = round_up_to_block(record.frames_end);
     record.footer_bytes = index_.encoded_bytes();
     record.file_bytes = record.footer_at + round_up_to_block(record.footer_bytes);
@@ -148,10 +141,20 @@ class Copier {
   }
   [[nodiscard]] const SegmentIndex& index() const { return index_; }
 
-  Result<void> write(File& file, const SegmentHeader& header) const {
-    const SegmentRecord record = this->record();
+  Result<void> write(File& file, const SegmentHeader& header) {
     TRY(file.write_at(0, encode_segment_header(header).bytes()));
-    TRY(file.write_at(kFramesStart, frames_));
+    log_position_ = source_.record().before;
+    for (std::span<const Location> rest = alive_; !rest.empty();) {
+      TRY(write_frames(file));
+      TRY_ASSIGN(entries, source_.read_intact(rest, kCleanerReadBytes));
+      for (Entry& entry : entries) TRY(add(std::move(entry)));
+      rest = rest.subspan(entries.size());
+    }
+    if (log_position_.id.index < source_.record().after.id.index) {
+      skip_to(source_.record().after);
+    }
+    TRY(write_frames(file));
+    const SegmentRecord record = this->record();
     AlignedBuffer footer(record.footer_bytes);
     const auto bytes = index_.encode(source_.owner().group, id_);
     std::copy(bytes.begin(), bytes.end(), footer.span().begin());
@@ -164,9 +167,17 @@ class Copier {
     return {.kind = kind,
             .node = node_,
             .segment = id_,
-            .position = kFramesStart + frames_.size(),
+            .position = written_end_ + frames_.size(),
             .truncation = 0,
             .flushed = 0};
+  }
+
+  Result<void> write_frames(File& file) {
+    if (frames_.empty()) return {};
+    TRY(file.write_at(written_end_, frames_));
+    written_end_ += frames_.size();
+    frames_.clear();
+    return {};
   }
 
   std::span<std::byte> grow(std::size_t bytes) {
@@ -212,6 +223,9 @@ class Copier {
   NodeIncarnation node_;
   std::shared_ptr<const SegmentIndex> source_index_;
   LogPosition log_position_;
+  std::vector<Location> alive_;
+  // The frames after those in the file.
+  std::uint64_t written_end_ = kFramesStart;
   std::vector<std::byte> frames_;
   SegmentIndex index_;
 };
@@ -286,9 +300,12 @@ class CleanJob final : public FlushJob {
   }
 
   Result<void> copy(const Segment& source, SegmentId id, std::uint64_t free_bytes_min) {
-    Copier copier(source, id, starts_, erased_, options_.node);
-    TRY(copier.gather());
-    TRY(check_space(copier.record().file_bytes, free_bytes_min));
+    // Opening a compressed segment again for each hole would be slow.
+    TRY_ASSIGN(opened, source.open());
+    const Segment open_source(source.owner(), source.record(), directory_, std::move(opened));
+    Copier copier(open_source, id, starts_, erased_, options_.node);
+    TRY_ASSIGN(bytes, copier.plan());
+    TRY(check_space(bytes, free_bytes_min));
     const std::string name = segment_file_name(id);
     TRY_ASSIGN(file, directory_.open(name, OpenMode::kCreate));
     auto written = copier.write(*file, {.group = options_.group,

@@ -435,6 +435,24 @@ RetainedRead LogContents::read_retained(Index after, Index to, std::size_t bytes
   };
 }
 
+ScrubStep LogContents::scrub(Index after, Index to, std::size_t bytes_max) const {
+  const auto next = std::ranges::find_if(segments, [after](const SegmentPtr& segment) {
+    return !segment->record().sealed || segment->record().after.id.index > after;
+  });
+  const auto compressed = std::find_if(next, segments.end(), [](const SegmentPtr& segment) {
+    return segment->extras().compressed_bytes.has_value();
+  });
+  if (compressed == next) {
+    return [segment = *compressed]() -> Result<Scrubbed> {
+      TRY_ASSIGN(bytes, segment->verify_compressed());
+      return Scrubbed{.last = segment->record().after.id.index, .bytes = bytes};
+    };
+  }
+  // The read stops before a compressed segment, which it could serve from the cache.
+  if (compressed != segments.end()) to = std::min(to, (*compressed)->record().before.id.index);
+  return scrub_by_reading(read_retained(after, to, bytes_max), after);
+}
+
 RetainedSource LogContents::retained_source() const {
   RetainedSource source{.sealed = segments,
                         .active = active(),

@@ -22,7 +22,7 @@
 #include "storage/log/segment_index.h"
 
 namespace lignum::columns {
-class MetadataCache;
+class ColumnCache;
 }
 
 namespace lignum::storage {
@@ -77,7 +77,7 @@ struct LogContents {
   // null. In log_search.cc.
   [[nodiscard]] SearchPlan search_shard(ShardKey shard, const ShardReadOptions& options,
                                         std::shared_ptr<BatchCollector> collector,
-                                        std::shared_ptr<columns::MetadataCache> metadata) const;
+                                        std::shared_ptr<columns::ColumnCache> metadata) const;
   // Lookups by append time, the time at which the leader accepted an entry: the shard's first
   // offset at or after `time`, the time of an offset, and the first batch after `time`.
   [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, WallTime time) const;
@@ -90,6 +90,7 @@ struct LogContents {
   [[nodiscard]] std::vector<LogPosition> boundaries(std::size_t count_max) const;
   [[nodiscard]] PositionSearch find_position(std::vector<LogPosition> known) const;
   [[nodiscard]] RetainedRead read_retained(Index after, Index to, std::size_t bytes_max) const;
+  [[nodiscard]] ScrubStep scrub(Index after, Index to, std::size_t bytes_max) const;
 
   // In log order; the last one is active.
   std::vector<SegmentPtr> segments;

@@ -20,8 +20,8 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
+#include "storage/columns/column_reader.h"
 #include "storage/io/file.h"
-#include "storage/log/compressed_segment_file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
@@ -121,7 +121,7 @@ Result<void> LogRecovery::open_segments(const Manifest& manifest) {
                                               directory_.path(), kManifestName, record.id.value()));
     }
     const std::string name = segment_file_name(record.id);
-    auto file = open_segment(directory_, name);
+    auto file = open_segment(directory_, name, options_.column_cache);
     if (!file && file.error().code() != Errc::kNotFound) return std::unexpected(file.error());
     if (!file) {
       return fail(Errc::kCorrupt, fmt::format("{}/{}: a segment of the log is missing: {}",
@@ -133,13 +133,11 @@ Result<void> LogRecovery::open_segments(const Manifest& manifest) {
                   fmt::format("{}/{}: byte {}: unexpected end of file; expected {} bytes",
                               directory_.path(), name, size, record.file_bytes));
     }
-    Segment::Extras extras;
-    if (const CompressedSegmentFile* const compressed = as_compressed(**file)) {
-      extras = {.compressed_bytes = compressed->stored_bytes(), .compression_tried = true};
-    }
+    const auto columns = columns_of(**file);
     log_->contents_.segments.push_back(
         std::make_shared<Segment>(options_.owner(), record, directory_, std::move(*file)));
-    log_->contents_.active()->extras() = std::move(extras);
+    if (columns)
+      log_->contents_.active()->set_compressed(columns->stored_bytes(), options_.column_cache);
     TRY(active ? open_active(record) : open_sealed(record));
   }
   return {};
@@ -180,6 +178,7 @@ Result<void> LogRecovery::open_sealed(const SegmentRecord& record) {
   TRY_ASSIGN(index, segment->load_index());
   segment->seal(record, index);
   segment->release();
+  if (segment->extras().compressed_bytes) return {};
   // The first search detects whether the search index is intact.
   const auto search_index = segment->open_search_index();
   if (search_index) segment->set_search_index((*search_index)->size().value_or(0));
@@ -206,6 +205,9 @@ Result<void> LogRecovery::open_active(const SegmentRecord& record) {
   log_->contents_.durable = scan.position.id.index;
   log_->sync_marker_end_ = scan.sync_marker_end;
   log_->contents_.active_index = std::move(scan.index);
+  for (const auto& [shard, batches] : log_->contents_.active_index.shards()) {
+    log_->last_batch_time_ = std::max(log_->last_batch_time_, batches.back().append_time);
+  }
   if (!decode_segment_header(Bytes(bytes).first(kBlockBytes))) {
     const AlignedBuffer header = encode_segment_header({.group = options_.group,
                                                         .incarnation = options_.incarnation,

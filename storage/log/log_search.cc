@@ -4,7 +4,6 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <expected>
 #include <iterator>
 #include <memory>
 #include <optional>
@@ -12,13 +11,14 @@
 #include <utility>
 #include <vector>
 
+#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/columns/column_cache.h"
 #include "storage/columns/column_reader.h"
 #include "storage/columns/file_head.h"
-#include "storage/columns/metadata_cache.h"
 #include "storage/columns/read_only_file.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
@@ -39,8 +39,9 @@ constexpr std::size_t kBatchedReadBytes = std::size_t{1} << 20;
 constexpr std::size_t kPassedBatchBytes = 128;
 // The cost charged for opening a search index.
 constexpr std::size_t kOpenedSearchIndexBytes = std::size_t{8} << 10;
-// A block is decoded only for a run that has at least this fraction of its records. The batches of
-// the active segment are cheaper to read, because they are neither compressed nor behind a footer.
+// Unless the segment is compressed, a block is decoded only for a run that has at least this
+// fraction of its records. The batches of the active segment are cheaper to read, because they are
+// not behind a footer.
 constexpr std::uint64_t kSealedRunDivisor = 16;
 constexpr std::uint64_t kActiveRunDivisor = 4;
 // Limits on what the reactor thread copies into one plan.
@@ -52,14 +53,18 @@ struct SearchedSegment {
   SegmentPtr segment;
   // The key of its on-disk search index, if any; otherwise its in-memory indexes.
   std::optional<Hash128> search_index;
+  bool compressed = false;
   std::vector<Payload> in_memory_indexes;
   // Active segment only: the batches to search. Sealed segments list them in their footers.
   std::optional<std::vector<ShardEntry>> batches;
 };
 
 SearchedSegment searched_of(const SegmentPtr& segment) {
-  SearchedSegment searched{
-      .segment = segment, .search_index = {}, .in_memory_indexes = {}, .batches = {}};
+  SearchedSegment searched{.segment = segment,
+                           .search_index = {},
+                           .compressed = segment->extras().compressed_bytes.has_value(),
+                           .in_memory_indexes = {},
+                           .batches = {}};
   if (segment->has_search_index()) {
     searched.search_index = search_index_key(*segment);
   } else {
@@ -95,16 +100,14 @@ class ShardSearch {
   }
 
   bool add(const SearchedSegment& searched, FooterCache& footers,
-           const std::shared_ptr<columns::MetadataCache>& metadata, ShardKey shard) {
+           const std::shared_ptr<columns::ColumnCache>& metadata, ShardKey shard) {
     searched_ = &searched;
     footers_ = &footers;
     shard_ = shard;
     index_.reset();
     file_.reset();
     if (searched.search_index) {
-      auto file = searched.segment->open_search_index();
-      const auto reader = file ? columns::ColumnReader::open(std::move(*file), metadata)
-                               : std::unexpected(std::move(file).error());
+      const auto reader = open_search_index(metadata);
       if (reader && (*reader)->key() == *searched.search_index) {
         if (!use(*reader)) return false;
       } else if (reader || !is_shortage(reader.error())) {
@@ -126,6 +129,18 @@ class ShardSearch {
     const bool few = result_.wanted.size() < kSearchBatchesMax;
     // Every search processes at least one batch.
     return !result_.last || (work_ < most && few && !collector_.full());
+  }
+
+  Result<std::shared_ptr<const columns::ColumnReader>> open_search_index(
+      const std::shared_ptr<columns::ColumnCache>& cache) {
+    if (!searched_->compressed) {
+      TRY_ASSIGN(file, searched_->segment->open_search_index());
+      return columns::ColumnReader::open(std::move(file), cache);
+    }
+    TRY_ASSIGN(file, searched_->segment->open());
+    file_ = std::move(file);
+    if (auto reader = columns_of(*file_)) return reader;
+    return fail(Errc::kCorrupt, "the segment is not a column file");
   }
 
   bool use(const std::shared_ptr<const columns::ColumnReader>& search_index) {
@@ -155,9 +170,12 @@ class ShardSearch {
           {.run = run,
            .from = next_,
            .below = last->end,
-           .may_open_block = (run.end - run.first) * divisor >= records_in_block(head, run.block)});
+           .compressed = searched_->compressed,
+           .may_open_block = searched_->compressed ||
+                             (run.end - run.first) * divisor >= records_in_block(head, run.block)});
     }
-    if (selection.offsets && selection.offsets->empty()) {
+    if (selection.excerpt && !take_excerpts(selection)) return false;
+    if (selection.offsets && (selection.offsets->empty() || selection.offsets->back() < next_)) {
       // This needs no footer, which with small batches is far larger than the columns of one shard.
       next_ = last->end;
       result_.last = last;
@@ -167,6 +185,22 @@ class ShardSearch {
     // Charged afterwards, so that it does not end the search at the first match of the run.
     work_ += kPassedBatchBytes + selection.bytes;
     return next_ >= run.end && has_capacity();
+  }
+
+  // Advances past the batches that have an excerpt.
+  bool take_excerpts(const BatchCollector::Selection& selection) {
+    CHECK(selection.offsets.has_value());
+    for (std::span<const Offset> rest = *selection.offsets; !rest.empty();) {
+      std::optional<BatchCollector::Excerpt> excerpt = selection.excerpt(rest);
+      if (!excerpt) break;
+      next_ = excerpt->end;
+      rest = {std::ranges::lower_bound(rest, next_), rest.end()};
+      result_.last = {.end = next_, .append_time = excerpt->batch.header.append_time};
+      work_ += kPassedBatchBytes + excerpt->batch.payload.size();
+      result_.wanted.push_back(std::move(excerpt->batch));
+      if (!has_capacity()) return false;
+    }
+    return true;
   }
 
   // Returns the last batch of the run that begins below the limit of the search, or nothing if that
@@ -289,7 +323,7 @@ Hash128 search_index_key(const Segment& segment) {
 
 SearchPlan LogContents::search_shard(ShardKey shard, const ShardReadOptions& options,
                                      std::shared_ptr<BatchCollector> collector,
-                                     std::shared_ptr<columns::MetadataCache> metadata) const {
+                                     std::shared_ptr<columns::ColumnCache> metadata) const {
   ShardReadOptions all_levels = options;
   all_levels.level_mask = kLevelMaskAll;
   auto cached = cache.read(shard, all_levels);

@@ -10,8 +10,10 @@
 // progress, the caller falls back to Log::read_shard, which reports the error.
 
 #include <cstddef>
+#include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <vector>
 
 #include "raft/base/types.h"
@@ -46,9 +48,17 @@ class BatchCollector {
     const columns::Run& run;
     Offset from;
     Offset below;
+    // True if reading the run's batches means rebuilding them from the same columns.
+    bool compressed = false;
     // False if the run is such a small share of its block that reading its batches costs less than
     // decoding the block.
     bool may_open_block = true;
+  };
+  // Stands in for a batch in the result: a shorter batch that has all its matching records.
+  struct Excerpt {
+    Entry batch;
+    // The end of the whole batch.
+    Offset end;
   };
   struct Selection {
     // The batches that have these ascending offsets must be read; all batches if this is not set.
@@ -56,6 +66,10 @@ class BatchCollector {
     std::optional<std::vector<Offset>> offsets = std::nullopt;
     // Number of bytes decoded.
     std::size_t bytes = 0;
+    // If set, the search calls this instead of reading a batch, with the rest of `offsets` from the
+    // batch's first one on. If it returns nothing, the batches are read. Valid until the next call
+    // of the collector.
+    std::function<std::optional<Excerpt>(std::span<const Offset>)> excerpt = nullptr;
   };
   [[nodiscard]] virtual Selection select(const RunRange& range) = 0;
 

@@ -3,11 +3,13 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
 #include <memory>
 #include <span>
+#include <string_view>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -17,9 +19,12 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/columns/column_cache.h"
+#include "storage/columns/column_file.h"
+#include "storage/columns/column_reader.h"
 #include "storage/io/file.h"
-#include "storage/log/compressed_segment_file.h"
 #include "storage/log/frame_codec.h"
+#include "storage/log/log_search.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment_index.h"
 
@@ -29,7 +34,7 @@ namespace {
 
 // A gap of up to this size between two requested frames is read rather than skipped.
 constexpr std::size_t kReadGapMax = std::size_t{16} << 10;
-// In a compressed segment, frames of other shards are in other chunks. This gap allows only for a
+// In a compressed segment, frames of other shards are in other blocks. This gap allows only for a
 // sync marker.
 constexpr std::size_t kCompressedReadGapMax = 128;
 // Maximum size of one read, unless a single frame is larger.
@@ -40,7 +45,40 @@ std::unexpected<Error> corruption(const Segment& segment, std::uint64_t position
               fmt::format("{}: byte {}: the entry fails its checksum", segment.path(), position));
 }
 
+// Builds before the column format compressed segments to files that begin with these bytes.
+bool has_obsolete_format(const File& file) {
+  std::array<char, 4> magic{};
+  return file.read_at(0, std::as_writable_bytes(std::span(magic))) &&
+         std::string_view(magic) == "PACK";
+}
+
 }  // namespace
+
+Result<std::unique_ptr<File>> open_segment(Directory& directory, std::string_view name,
+                                           std::shared_ptr<columns::ColumnCache> cache) {
+  const auto unsupported = [&](std::string_view reason) {
+    return fail(Errc::kUnsupported, fmt::format("{}/{}: {}", directory.path(), name, reason));
+  };
+  TRY_ASSIGN(file, directory.open(name, OpenMode::kRead));
+  TRY_ASSIGN(compressed, columns::is_column_file(*file));
+  if (!compressed) {
+    if (!has_obsolete_format(*file)) return std::move(file);
+    return unsupported(
+        "an earlier build has compressed this segment; make a backup with that build and restore "
+        "it");
+  }
+  const auto reader = columns::ColumnReader::open(std::move(file), std::move(cache));
+  if (reader) return std::make_unique<columns::ColumnFile>(*reader);
+  if (reader.error().code() == Errc::kUnsupported) return unsupported(reader.error().message());
+  if (reader.error().code() != Errc::kCorrupt) return std::unexpected(reader.error());
+  // Without its head, the file is treated like any other that has no valid frames.
+  return directory.open(name, OpenMode::kRead);
+}
+
+std::shared_ptr<const columns::ColumnReader> columns_of(const File& segment) {
+  const auto* const compressed = dynamic_cast<const columns::ColumnFile*>(&segment);
+  return compressed == nullptr ? nullptr : compressed->reader();
+}
 
 void Segment::seal(const SegmentRecord& record, std::shared_ptr<const SegmentIndex> index) {
   record_ = record;
@@ -67,11 +105,13 @@ void Segment::release() {
 }
 
 Result<std::shared_ptr<const File>> Segment::open() const {
+  std::shared_ptr<columns::ColumnCache> cache;
   {
     const MutexLock lock(mutex_);
     if (file_ != nullptr) return file_;
+    cache = cache_;
   }
-  auto opened = open_segment(directory_, segment_file_name(id_));
+  auto opened = open_segment(directory_, segment_file_name(id_), std::move(cache));
   if (opened) return std::shared_ptr<const File>(std::move(*opened));
   if (opened.error().code() != Errc::kNotFound) return std::unexpected(opened.error());
   return fail(Errc::kCorrupt, fmt::format("{}: a segment of the log is missing", path_));
@@ -81,6 +121,13 @@ void Segment::set_search_index(std::uint64_t bytes) {
   extras_.search_index_bytes = bytes;
   extras_.in_memory_indexes = {};
   search_index_lost_ = false;
+}
+
+void Segment::set_compressed(std::uint64_t bytes, std::shared_ptr<columns::ColumnCache> cache) {
+  set_search_index(0);
+  extras_.compressed_bytes = bytes;
+  const MutexLock lock(mutex_);
+  cache_ = std::move(cache);
 }
 
 Result<std::unique_ptr<File>> Segment::open_search_index() const {
@@ -166,7 +213,7 @@ Segment::Reading Segment::read(std::span<const Location> locations, std::size_t 
 
 Segment::Reading Segment::read(const File& file, std::span<const Location> locations,
                                std::size_t bytes_max) const {
-  const std::size_t gap_max = as_compressed(file) == nullptr ? kReadGapMax : kCompressedReadGapMax;
+  const std::size_t gap_max = columns_of(file) == nullptr ? kReadGapMax : kCompressedReadGapMax;
   Reading reading;
   std::size_t taken = 0;
   std::size_t first = 0;
@@ -214,6 +261,29 @@ Result<std::vector<Entry>> Segment::read_intact(std::span<const Location> locati
   Reading reading = read(locations, bytes_max);
   if (reading.error) return std::unexpected(std::move(*reading.error));
   return std::move(reading.entries);
+}
+
+Result<std::uint64_t> Segment::verify_compressed() {
+  auto opened = open_segment(directory_, segment_file_name(id_));
+  // A segment that was removed meanwhile is still open.
+  if (!opened && opened.error().code() == Errc::kNotFound) {
+    TRY(open());
+    return 0;
+  }
+  TRY_ASSIGN(file, std::move(opened));
+  const auto columns = columns_of(*file);
+  if (columns && columns->key() == search_index_key(*this)) {
+    TRY_ASSIGN(corrupt_ranges, columns->check());
+    if (corrupt_ranges.empty()) return columns->stored_bytes();
+  }
+  const Segment uncached(owner_, record_, directory_, std::move(file));
+  TRY_ASSIGN(index, uncached.load_index());
+  for (const IndexEntry& entry : index->entries()) {
+    const Location location{.position = entry.position, .bytes = entry.bytes};
+    TRY(uncached.read_intact({&location, 1}, 1));
+  }
+  lose_search_index();
+  return record_.file_bytes;
 }
 
 Result<std::shared_ptr<const SegmentIndex>> FooterCache::get(const Segment& segment) {

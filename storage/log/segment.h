@@ -4,7 +4,7 @@
 // it holds, and its segment index, which lists the byte position of each entry. A segment holds
 // frames (encoded entries) of many shards (Kafka's partitions). It is sealed when the log moves on
 // to the next file; the segment index is then written to the end of the file, as the footer. A
-// search index is a separate, optional file that lets text searches skip records. The reactor
+// compressed segment is its own search index; others may have one in a separate file. The reactor
 // thread is the event loop thread that owns the log.
 //
 // A Segment is shared by the log and by ReadPlans (reads in progress on other threads), so a
@@ -20,6 +20,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "raft/base/error.h"
@@ -32,7 +33,22 @@
 #include "storage/log/manifest.h"
 #include "storage/log/segment_index.h"
 
+namespace lignum::columns {
+class ColumnCache;
+class ColumnReader;
+}  // namespace lignum::columns
+
 namespace lignum::storage {
+
+// Opens a segment for reading. If it is compressed, which means that it is stored as a column file
+// (storage/columns), the result reads as the original. `cache` may be null. Fails with the errors
+// of Directory::open(), with kIo if a read error leaves the form of the file unclear, and with
+// kUnsupported if another version has compressed it.
+[[nodiscard]] Result<std::unique_ptr<File>> open_segment(
+    Directory& directory, std::string_view name,
+    std::shared_ptr<columns::ColumnCache> cache = nullptr);
+// Returns the column file behind a result of open_segment(), or null if it is not compressed.
+[[nodiscard]] std::shared_ptr<const columns::ColumnReader> columns_of(const File& segment);
 
 // Summary of one shard's batches in a sealed segment; kept in memory for every segment.
 struct ShardSummary {
@@ -64,8 +80,9 @@ class Segment {
   struct Extras {
     // The file size, if the segment is compressed.
     std::optional<std::uint64_t> compressed_bytes{};
-    bool compression_tried = false;
-    // The size of the on-disk search index; 0 if there is none.
+    // True if compression was tried, and would not save enough.
+    bool incompressible = false;
+    // The size of the separate search index file; 0 if there is none.
     std::uint64_t search_index_bytes = 0;
     // Until the on-disk index exists: in-memory search indexes, in log order, for the entries up to
     // `in_memory_indexed_until`.
@@ -99,13 +116,17 @@ class Segment {
   // The total size of the frames that hold entries; 0 until seal().
   [[nodiscard]] std::uint64_t entry_bytes() const { return entry_bytes_; }
 
-  // The next four methods are for the reactor thread only.
+  // The next five methods are for the reactor thread only.
   [[nodiscard]] Extras& extras() { return extras_; }
   [[nodiscard]] const Extras& extras() const { return extras_; }
   // Records that a search index file of this size exists, and drops the in-memory search indexes.
   void set_search_index(std::uint64_t bytes);
+  // Records that the segment is compressed to this size, and drops its other search indexes. Reads
+  // use `cache` from now on, which may be null.
+  void set_compressed(std::uint64_t bytes, std::shared_ptr<columns::ColumnCache> cache)
+      EXCLUDES(mutex_);
   [[nodiscard]] bool has_search_index() const {
-    return extras_.search_index_bytes != 0 && !search_index_lost_;
+    return (extras_.search_index_bytes != 0 || extras_.compressed_bytes) && !search_index_lost_;
   }
   // Opens the search index file for reading. Fails with the errors of Directory::open().
   [[nodiscard]] Result<std::unique_ptr<File>> open_search_index() const;
@@ -154,6 +175,10 @@ class Segment {
   // Fills `out` with the bytes of the file from `position` on. Fails with kCorrupt if the file is
   // too short.
   [[nodiscard]] Result<void> read_exactly(std::uint64_t position, std::span<std::byte> out) const;
+  // Verifies the file of a compressed segment, bypassing the cache, and returns its size. Fails
+  // like read() if an entry or the footer is affected. If only redundant parts are corrupt, it
+  // calls lose_search_index(), so that the file is written again.
+  [[nodiscard]] Result<std::uint64_t> verify_compressed();
 
  private:
   [[nodiscard]] Result<void> read_exactly(const File& file, std::uint64_t position,
@@ -173,6 +198,7 @@ class Segment {
   mutable Mutex mutex_;
   std::shared_ptr<const SegmentIndex> resident_ GUARDED_BY(mutex_);
   std::shared_ptr<const File> file_ GUARDED_BY(mutex_);
+  std::shared_ptr<columns::ColumnCache> cache_ GUARDED_BY(mutex_);
 };
 
 using SegmentPtr = std::shared_ptr<Segment>;

@@ -235,9 +235,7 @@ void SpareSegments::prepare(std::size_t needed, const Demand& demand) {
   const bool zeroed = demand.flush_bytes < options.reserve_from_bytes;
   const std::size_t minimum =
       std::max(options.segment_bytes_min, round_up_to_block(bytes_for(needed)));
-  const std::size_t grown =
-      std::min(std::max(demand.capacity, options.segment_bytes_min) * kSegmentGrowth,
-               options.segment_bytes_max);
+  const std::size_t grown = std::min(demand.capacity * kSegmentGrowth, options.segment_bytes_max);
   preparing_ = std::make_shared<SegmentPreallocator>(
       files_.directory, files_.manifest, options.background,
       SegmentPreallocator::Plan{.id = id,

@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/columns/key_extractor.h"
 #include "storage/io/file.h"
@@ -26,7 +27,7 @@
 #include "storage/log/segment.h"
 
 namespace lignum::columns {
-class MetadataCache;
+class ColumnCache;
 }
 
 namespace lignum::storage {
@@ -73,15 +74,18 @@ struct SegmentedLogOptions {
   // Extracts the keys of records for search indexes, on a background thread (idle_jobs.h). If it is
   // empty, no search indexes are built.
   columns::KeyExtractor search_keys{};
-  // Shared by the logs of a node. If it is null, each search decodes the metadata of its indexes.
-  std::shared_ptr<columns::MetadataCache> search_cache{};
+  // Shared by the logs of a node. If it is null, each read of a column file decodes it anew.
+  std::shared_ptr<columns::ColumnCache> column_cache{};
   std::size_t in_memory_index_bytes = kInMemoryIndexBytes;
-  // The memory limit for writing one search index.
+  // The memory limit for compressing one segment, or for writing one search index.
   std::size_t search_index_memory_bytes = kSearchIndexMemoryBytes;
   // Called by IdleJob::publish() before a compressed segment replaces its original; an error
   // prevents the replacement. The server raises its data format version here. If unset, no segments
   // are compressed.
   std::function<Result<void>()> before_compression{};
+  // Log::roll_if_stale() seals the active segment after this long without a batch, or after twice
+  // this long in use. If unset, a segment is sealed only when it is full.
+  std::optional<Duration> seal_after{};
 
   // Returns the IDs that mark a segment file as belonging to this log.
   [[nodiscard]] SegmentOwner owner() const { return {.group = incarnation, .node = node}; }
@@ -231,6 +235,8 @@ class SpareSegments {
   [[nodiscard]] SpaceStatus space(std::size_t needed, const Demand& demand);
   // True if a spare segment is completely preallocated.
   [[nodiscard]] bool ready() const { return spare_.has_value(); }
+  // Its size; 0 unless it is ready.
+  [[nodiscard]] std::size_t ready_bytes() const { return spare_ ? spare_->bytes : 0; }
   // Hands the spare segment to the caller, or returns nullopt if none is ready.
   [[nodiscard]] std::optional<Spare> take() { return std::exchange(spare_, std::nullopt); }
   // Deletes the file of the spare segment, if one is ready, to free its disk space.

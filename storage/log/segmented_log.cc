@@ -18,6 +18,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/io/file.h"
@@ -197,7 +198,10 @@ void SegmentedLog::append_one(const Entry& entry) {
   writer_->advance(frame);
   contents_.active_index.add(entry.header, static_cast<std::uint32_t>(position),
                              static_cast<std::uint32_t>(frame));
-  if (entry.header.kind == EntryKind::kBatch) contents_.cache.add(entry);
+  if (entry.header.kind == EntryKind::kBatch) {
+    contents_.cache.add(entry);
+    last_batch_time_ = entry.header.append_time;
+  }
   contents_.position = position_after(entry.header);
 }
 
@@ -205,8 +209,40 @@ void SegmentedLog::request_roll() {
   if (contents_.active_index.entries().empty()) return;
   roll_requested_ = true;
   // The active segment did not fill up, so the next one need not be larger than its used part.
+  prepare_spare(writer_->end());
+}
+
+bool SegmentedLog::roll_if_stale(WallTime now) {
+  // A log with an append this recent will soon put entries into the next segment.
+  constexpr Duration kRecent = 10 * kSecond;
+  const SegmentedLogOptions& options = files_.options;
+  // A follower that catches up appends batches with old times.
+  const bool paused = std::exchange(checked_batch_time_, last_batch_time_) == last_batch_time_;
+  if (!options.seal_after || capacity_ <= options.segment_bytes_min || spares_.error() ||
+      contents_.active_index.entries().empty()) {
+    return false;
+  }
+  const WallTime begin = contents_.active()->record().before.append_time;
+  const Duration quiet = now - std::max(begin, last_batch_time_);
+  const bool is_old = now - begin >= 2 * *options.seal_after && quiet < kRecent &&
+                      capacity_ > options.segment_bytes_min * kSegmentGrowth;
+  const bool is_quiet = paused && quiet >= *options.seal_after;
+  if (!is_old && !is_quiet) return false;
+  const std::size_t bytes = is_quiet ? 0 : writer_->end();
+  // A spare that was prepared for a busy log would take as much space as the active segment. It is
+  // released only once, because an entry may be waiting for a large one.
+  if (spares_.ready_bytes() > std::max(2 * bytes, options.segment_bytes_min) &&
+      !std::exchange(spare_released_, true)) {
+    spares_.release();
+  }
+  if (!spares_.ready()) prepare_spare(bytes);
+  roll_requested_ = roll_requested_ || spares_.ready();
+  return requested_roll_is_due();
+}
+
+void SegmentedLog::prepare_spare(std::size_t bytes) {
   SpareSegments::Demand urgent = demand();
-  urgent.capacity = round_up_to_block(writer_->end() / kSegmentGrowth);
+  urgent.capacity = bytes / kSegmentGrowth / kBlockBytes * kBlockBytes;
   urgent.available = 0;
   (void)spares_.space(kEntryOverhead, urgent);
 }
@@ -292,6 +328,7 @@ void SegmentedLog::activate(const SegmentRecord& record, SpareSegments::Spare fi
   flushed_end_ = kFramesStart;
   sync_marker_end_ = 0;
   roll_requested_ = false;
+  spare_released_ = false;
 }
 
 std::unique_ptr<FlushJob> SegmentedLog::take_flush() {

@@ -181,7 +181,7 @@ class SegmentedLog final : public Log {
   [[nodiscard]] SearchPlan search_shard(ShardKey shard, const ShardReadOptions& options,
                                         std::shared_ptr<BatchCollector> collector) override {
     return contents_.search_shard(shard, options, std::move(collector),
-                                  files_.options.search_cache);
+                                  files_.options.column_cache);
   }
   [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, WallTime time) const override {
     return contents_.find_time(shard, time);
@@ -201,6 +201,9 @@ class SegmentedLog final : public Log {
   [[nodiscard]] RetainedRead read_retained(Index after, Index to, std::size_t bytes_max) override {
     return contents_.read_retained(after, to, bytes_max);
   }
+  [[nodiscard]] ScrubStep scrub(Index after, Index to, std::size_t bytes_max) override {
+    return contents_.scrub(after, to, bytes_max);
+  }
 
   // Cleaning. set_shard_start() reports a trim, and take_clean() returns a job that frees the
   // space.
@@ -219,6 +222,7 @@ class SegmentedLog final : public Log {
   void purge_dead() override { cleaner_.purge_dead(); }
   [[nodiscard]] PurgeBacklog purge_backlog() const override { return cleaner_.purge_backlog(); }
   void request_roll() override;
+  [[nodiscard]] bool roll_if_stale(WallTime now) override;
   [[nodiscard]] Usage usage() const override;
   [[nodiscard]] std::optional<std::uint64_t> shard_bytes_below(ShardKey shard,
                                                                Offset offset) const override {
@@ -252,6 +256,8 @@ class SegmentedLog final : public Log {
   void append_one(const Entry& entry);
   // Returns the unreplicated part of the next frame: its position, and how far the log is flushed.
   [[nodiscard]] Envelope envelope(FrameKind kind) const;
+  // Starts preallocating a segment of about `bytes`, unless there is one.
+  void prepare_spare(std::size_t bytes);
   // True if request_roll() was called for the active segment, and the spare is ready.
   [[nodiscard]] bool requested_roll_is_due() const;
   // Stages sealing the active segment and switching to the spare.
@@ -279,6 +285,11 @@ class SegmentedLog final : public Log {
   std::uint64_t sync_marker_end_ = 0;
   // request_roll() was called for the active segment.
   bool roll_requested_ = false;
+  // roll_if_stale() has released a spare that was too large for the next segment.
+  bool spare_released_ = false;
+  // The append time of the newest batch, now and at the last roll_if_stale().
+  WallTime last_batch_time_{};
+  WallTime checked_batch_time_{};
   // The number of times that the end of the log was truncated or replaced.
   std::uint64_t truncation_ = 0;
   // Staged operations that come before the writer's own bytes, in order.

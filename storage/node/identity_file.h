@@ -38,8 +38,9 @@ inline constexpr std::uint32_t kDataFormatVersionMembers = 6;
 // net::kCommandVersion. 7: users; 9: consumer groups; 10: shard moves; 11: topic settings;
 // 12: --peers; 13: erased records.
 inline constexpr std::uint32_t kDataFormatVersionCommands = 13;
-// A node raises its version to this before it compresses its first segment.
-inline constexpr std::uint32_t kDataFormatVersionCompressed = 8;
+// A node raises its version to this before it compresses its first segment. 8 was for a format that
+// preceded column files.
+inline constexpr std::uint32_t kDataFormatVersionCompressed = 13;
 // This build reads all versions from kDataFormatVersion to this one.
 inline constexpr std::uint32_t kDataFormatVersionNewest =
     std::max({kDataFormatVersionMembers, kDataFormatVersionCommands, kDataFormatVersionCompressed});

@@ -15,9 +15,9 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/io/file.h"
-#include "storage/log/compressed_segment_file.h"
 #include "storage/log/log_position.h"
 #include "storage/log/manifest.h"
+#include "storage/log/segment.h"
 #include "storage/node/snapshot_file.h"
 #include "storage/node/snapshot_file_transfer.h"
 #include "storage/verify/verify_report.h"
@@ -170,9 +170,9 @@ class GroupLogVerifier {
       return guess;
     }
     const auto file = open_segment(directory_, name);
-    if (const CompressedSegmentFile* const compressed = file ? as_compressed(**file) : nullptr) {
+    if (const auto columns = file ? columns_of(**file) : nullptr) {
       accounting_.begin(path);
-      verify_compressed_segment(accounting_, group_, record, *compressed);
+      verify_compressed_segment(accounting_, group_, record, **file, *columns);
       return guess;
     }
     const auto bytes = begin_file(accounting_, directory_, name, path);

@@ -14,9 +14,10 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/columns/column_reader.h"
+#include "storage/columns/part_codec.h"
 #include "storage/format/record_batch.h"
 #include "storage/io/file.h"
-#include "storage/log/compressed_segment_file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment_frame_scanner.h"
@@ -279,9 +280,11 @@ class DecompressedFindings final : public VerifyVisitor {
 }  // namespace
 
 void verify_compressed_segment(ByteAccounting& accounting, const VerifiedGroup& group,
-                               const SegmentRecord& record, const CompressedSegmentFile& file) {
-  std::vector<std::byte> bytes(std::min<std::uint64_t>(file.size().value_or(0), kVerifiedFileMax));
-  const auto read = file.read_at(0, bytes);
+                               const SegmentRecord& record, const File& segment,
+                               const columns::ColumnReader& file) {
+  std::vector<std::byte> bytes(
+      std::min<std::uint64_t>(segment.size().value_or(0), kVerifiedFileMax));
+  const auto read = segment.read_at(0, bytes);
   const auto corrupt = read ? file.check() : std::unexpected(read.error());
   if (!corrupt) {
     accounting.corruption(0, file.stored_bytes(), "read error: " + corrupt.error().message(),
@@ -289,7 +292,7 @@ void verify_compressed_segment(ByteAccounting& accounting, const VerifiedGroup& 
     accounting.use_until(file.stored_bytes(), ByteUse::kCorrupt);
     return accounting.end_file();
   }
-  for (const CompressedSegmentFile::Range& range : *corrupt) {
+  for (const columns::FileRange& range : *corrupt) {
     accounting.corruption(range.position, range.bytes,
                           "part of the compressed segment fails its checksum",
                           "records are affected only if other findings for this file say so");

@@ -8,7 +8,8 @@
 
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "storage/log/compressed_segment_file.h"
+#include "storage/columns/column_reader.h"
+#include "storage/io/file.h"
 #include "storage/log/manifest.h"
 #include "storage/verify/verify_report.h"
 
@@ -39,6 +40,7 @@ struct VerifiedGroup {
 // Checks the checksums of a compressed segment, and then the segment that it contains. Ends the
 // file in `accounting`.
 void verify_compressed_segment(ByteAccounting& accounting, const VerifiedGroup& group,
-                               const SegmentRecord& record, const CompressedSegmentFile& file);
+                               const SegmentRecord& record, const File& segment,
+                               const columns::ColumnReader& file);
 
 }  // namespace lignum::storage

@@ -1,5 +1,5 @@
-// Compares a column file with a compressed segment, which is scanned: their size, the CPU time
-// to write them, and the CPU time to count the matches of queries. The counts must agree.
+// Measures a column file: its size, and the CPU time to write it, to read the segment back, and to
+// count the matches of queries. Counts are compared with a scan of the plain segment.
 //
 //     columns_bench LOG_FILE QUERY...
 //
@@ -27,6 +27,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/search/filter_and_count.h"
+#include "storage/columns/column_cache.h"
 #include "storage/columns/column_file.h"
 #include "storage/columns/column_reader.h"
 #include "storage/columns/file_head.h"
@@ -35,9 +36,6 @@
 #include "storage/columns/read_only_file.h"
 #include "storage/columns/search/column_search.h"
 #include "storage/columns/search/filter_keys.h"
-#include "storage/io/file.h"
-#include "storage/log/compressed_segment_file.h"
-#include "storage/log/segment_index.h"
 #include "storage/log/segment_preallocator.h"
 #include "storage/query/count_types.h"
 #include "storage/query/query.h"
@@ -50,31 +48,10 @@ using fixture::must;
 using fixture::PlainSegment;
 
 constexpr std::size_t kSegmentBytes = std::size_t{64} << 20;
-constexpr std::size_t kBatchRecords = 200;
+// As on a node with the default memory limit.
+constexpr std::size_t kCacheBytes = std::size_t{32} << 20;
+constexpr std::size_t kReadBytes = std::size_t{1} << 20;
 constexpr int kSearchRounds = 3;
-
-// Collects what is written to it.
-class OutputFile final : public storage::File {
- public:
-  Result<void> write_at(std::uint64_t position, Bytes data) override {
-    bytes.resize(std::max<std::size_t>(bytes.size(), position + data.size()));
-    std::ranges::copy(data, std::span(bytes).subspan(position).begin());
-    return {};
-  }
-  Result<std::size_t> read_at(std::uint64_t /*position*/,
-                              std::span<std::byte> /*out*/) const override {
-    return fail(Errc::kUnsupported, "the file is write-only");
-  }
-  Result<std::uint64_t> size() const override { return bytes.size(); }
-  Result<void> sync() override { return {}; }
-  Result<void> resize(std::uint64_t size) override {
-    bytes.resize(size);
-    return {};
-  }
-  [[nodiscard]] bool direct() const override { return false; }
-
-  std::vector<std::byte> bytes;
-};
 
 // Returns the CPU time of the fastest round.
 double cpu_ms(FunctionRef<void()> work, int rounds = 1) {
@@ -87,15 +64,21 @@ double cpu_ms(FunctionRef<void()> work, int rounds = 1) {
   return 1000.0 * static_cast<double>(best) / CLOCKS_PER_SEC;
 }
 
-PlainSegment segment_of(const char* path) {
+struct Mix {
+  std::uint32_t shards = 1;
+  std::size_t batch_records = 200;
+};
+
+PlainSegment segment_of(const char* path, const Mix& mix) {
   std::ifstream in(path);
   fixture::SegmentBuilder builder;
   std::vector<fixture::TestRecord> batch;
+  std::uint32_t batches = 0;
   TimeMs time = fixture::TestRecord().time;
   for (std::string line; builder.bytes() < kSegmentBytes && std::getline(in, line);) {
     batch.push_back({.time = ++time, .value = line});
-    if (batch.size() < kBatchRecords) continue;
-    builder.add_records(fixture::shard_number(0), std::exchange(batch, {}));
+    if (batch.size() < mix.batch_records) continue;
+    builder.add_records(fixture::shard_number(batches++ % mix.shards), std::exchange(batch, {}));
   }
   if (!batch.empty()) builder.add_records(fixture::shard_number(0), batch);
   return builder.seal();
@@ -108,7 +91,6 @@ std::uint64_t total_of(const Counts& counts) {
 }
 
 struct Files {
-  Payload compressed;
   Payload search_index;
   Payload columns;
 };
@@ -121,12 +103,6 @@ Files write_files(const PlainSegment& segment) {
   };
   Files files;
   print("plain segment", segment.bytes, 0);
-  const double compress_ms = cpu_ms([&] {
-    OutputFile out;
-    CHECK(storage::CompressedSegmentFile::compress_segment(plain, segment.index, out, proceed));
-    files.compressed = Payload(std::move(out.bytes));
-  });
-  print("compressed segment", files.compressed, compress_ms);
   const double index_ms = cpu_ms([&] {
     IndexWriter writer({.key = {},
                         .extractor = key_extractor(),
@@ -145,25 +121,58 @@ Files write_files(const PlainSegment& segment) {
   return files;
 }
 
-std::uint64_t count_in_segment(const PlainSegment& segment, const Files& files,
-                               const query::Query& query) {
-  const ShardKey shard = fixture::shard_number(0);
-  const auto file = must(storage::CompressedSegmentFile::wrap_if_compressed(
-      std::make_unique<MemoryFile>(files.compressed)));
-  server::RecordCounter counter(query, {});
-  for (std::size_t i = 0; i < segment.batches.size(); ++i) {
-    const storage::ShardEntry& batch = segment.index.shards().at(shard)[i];
-    // The entry is already in memory; this read only adds the cost of decompressing it.
-    CHECK(read_range(*file, {.position = batch.position, .bytes = batch.bytes}));
-    CHECK(!counter.collect(segment.batches[i]).wanted);
+// Reads the frames as a node does, opening the file again for each MiB. Returns MiB per CPU second.
+double read_speed(const Payload& stored, std::span<const FileRange> frames) {
+  const auto cache = std::make_shared<ColumnCache>(kCacheBytes);
+  std::uint64_t total = 0;
+  const double ms = cpu_ms([&] {
+    for (auto frame = frames.begin(); frame != frames.end();) {
+      const ColumnFile file(must(ColumnReader::open(std::make_unique<MemoryFile>(stored), cache)));
+      for (const std::uint64_t end = total + kReadBytes; frame != frames.end() && total < end;
+           ++frame) {
+        total += must(read_range(file, *frame)).size();
+      }
+    }
+  });
+  return static_cast<double>(total) / kReadBytes / ms * 1000;
+}
+
+void print_reads(const char* path) {
+  fmt::print("\n{:>6}{:>16}{:>8}{:>16}{:>16}{:>12}\n", "shards", "records/batch", "KiB",
+             "log order MiB/s", "by shard MiB/s", "footer ms");
+  for (const Mix mix :
+       {Mix(), Mix{.shards = 50, .batch_records = 20}, Mix{.shards = 50, .batch_records = 1}}) {
+    const PlainSegment segment = segment_of(path, mix);
+    const Payload stored(fixture::convert(segment));
+    std::vector<FileRange> in_order;
+    for (const auto& entry : segment.index.entries()) {
+      in_order.push_back({.position = entry.position, .bytes = entry.bytes});
+    }
+    std::vector<FileRange> by_shard;
+    for (const auto& [shard, batches] : segment.index.shards()) {
+      for (const auto& batch : batches) {
+        by_shard.push_back({.position = batch.position, .bytes = batch.bytes});
+      }
+    }
+    const double footer_ms = cpu_ms([&] {
+      CHECK(must(ColumnReader::open(std::make_unique<MemoryFile>(stored)))->compute_footer());
+    });
+    fmt::print("{:>6}{:>16}{:>8}{:>16.0f}{:>16.0f}{:>12.1f}\n", mix.shards, mix.batch_records,
+               stored.size() >> 10U, read_speed(stored, in_order), read_speed(stored, by_shard),
+               footer_ms);
   }
+}
+
+std::uint64_t count_in_segment(const PlainSegment& segment, const query::Query& query) {
+  server::RecordCounter counter(query, {});
+  for (const Entry& batch : segment.batches) CHECK(!counter.collect(batch).wanted);
   return total_of(counter.counts());
 }
 
 void compare(const PlainSegment& segment, const Files& files, const query::Query& query) {
   std::uint64_t expected = 0;
   const double segment_ms =
-      cpu_ms([&] { expected = count_in_segment(segment, files, query); }, kSearchRounds);
+      cpu_ms([&] { expected = count_in_segment(segment, query); }, kSearchRounds);
   SearchStats stats;
   const auto count_in_columns = [&] {
     const auto reader = must(ColumnReader::open(std::make_unique<MemoryFile>(files.columns)));
@@ -185,8 +194,9 @@ int main(int argc, char** argv) {
   namespace columns = lignum::columns;
   const std::span arguments(argv, static_cast<std::size_t>(argc));
   if (arguments.size() < 2) lignum::check_failed("usage: columns_bench LOG_FILE QUERY...");
-  const auto segment = columns::segment_of(arguments[1]);
+  const auto segment = columns::segment_of(arguments[1], {});
   const auto files = columns::write_files(segment);
+  columns::print_reads(arguments[1]);
   fmt::print("\n{:<40}{:>9}{:>12}{:>12}{:>9}\n", "query", "matches", "segment ms", "columns ms",
              "rebuilt");
   for (const char* const text : arguments.subspan(2)) {

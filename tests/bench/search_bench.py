@@ -5,10 +5,12 @@
 
 Both ingest the same JSON lines and are queried alternately over HTTP. Their results must agree.
 Times are medians. As root, searches also run with an empty page cache. See
-docs/design/0020-search.md for results.
+docs/design/0037-columns.md for results.
 """
 
 import argparse
+import contextlib
+import itertools
 import json
 import os
 import pathlib
@@ -30,6 +32,8 @@ AGENTS = ["Mozilla/5.0 (X11; Linux x86_64) Firefox/128.0", "curl/8.5.0", "okhttp
 MESSAGES = ["request completed", "cache miss, loading from database", "calling upstream service",
             "request received", "query finished", "response written"]
 DAY = 86400
+# Stands for the half hour after which a node compresses its newest records.
+SEAL_SECONDS = 15
 
 
 def rfc3339(moment):
@@ -83,7 +87,9 @@ def free_port():
 
 
 def bytes_in(directory):
-    return sum(file.stat().st_size for file in pathlib.Path(directory).rglob("*") if file.is_file())
+    """Leaves out the 16 MiB that a Lignum node reserves for when its disk is full."""
+    return sum(file.stat().st_size for file in pathlib.Path(directory).rglob("*")
+               if file.is_file() and file.name != "reserve")
 
 
 class Server:
@@ -104,45 +110,46 @@ class Server:
         with urllib.request.urlopen(address) as reply:
             return reply.read().decode()
 
+    def cpu_seconds(self):
+        with open(f"/proc/{self.process.pid}/stat") as stat:
+            return sum(map(int, stat.read().split()[13:15])) / os.sysconf("SC_CLK_TCK")
+
     def peak_memory(self):
         with open(f"/proc/{self.process.pid}/status") as status:
             return next(int(line.split()[1]) >> 10 for line in status if line.startswith("VmHWM"))
 
 
 class Lignum(Server):
-    def __init__(self, name, directory, binaries):
+    def __init__(self, name, directory, binaries, streams):
         super().__init__(name, directory)
         endpoint = f"127.0.0.1:{free_port()}"
+        self.streams = streams
         self.logctl = [f"{binaries}/logctl", "--endpoints", endpoint]
         self.start([f"{binaries}/logd", "--data", self.directory, "--listen", endpoint, "--http",
-                    f"127.0.0.1:{self.port}"], "/readyz")
+                    f"127.0.0.1:{self.port}", "--seal-after", f"{SEAL_SECONDS}s"], "/readyz")
 
     def groups(self):
         return json.loads(subprocess.check_output(self.logctl + ["stat", "-o", "json"]))["groups"]
 
     def load(self, path):
-        with open(path) as lines:
-            subprocess.run(self.logctl + ["append", "--create", "--json", "app"], stdin=lines, check=True)
+        with contextlib.ExitStack() as stack, open(path, "rb") as lines:
+            writers = [stack.enter_context(subprocess.Popen(
+                self.logctl + ["-q", "append", "--create", "--json", f"app{number}"], stdin=subprocess.PIPE))
+                for number in range(self.streams)]
+            for writer, chunk in zip(itertools.cycle(writers), iter(lambda: lines.readlines(8192), [])):
+                writer.stdin.write(b"".join(chunk))
+        if any(writer.returncode for writer in writers):
+            sys.exit("logctl append has failed")
+        time.sleep(SEAL_SECONDS + 4)
         while any(group.get("waiting_segments") for group in self.groups()):
             time.sleep(0.5)
-        time.sleep(4)
 
-    def find(self, query, _, **times):
-        return len(self.get("/v1/streams/app/records", query=query, **times).splitlines())
+    def find(self, query, _, **options):
+        return len(self.get("/v1/streams/app*/records", query=query, **options).splitlines())
 
     def count(self, query, _, by):
-        lines = self.get("/v1/streams/app/counts", query=query, **({"by": by} if by else {}))
+        lines = self.get("/v1/streams/app*/counts", query=query, **({"by": by} if by else {}))
         return sorted(json.loads(line)["records"] for line in lines.splitlines())
-
-    def disk(self):
-        """Returns the bytes of sealed segments and of their search indexes, and their share of the log."""
-        sealed = [path for path in pathlib.Path(self.directory).glob("groups/*/*.seg")
-                  if path.with_suffix(".find").exists()]
-        indexes = sum(path.with_suffix(".find").stat().st_size for path in sealed)
-        compressed = sum(path.stat().st_size for path in sealed)
-        groups = self.groups()
-        saved = sum(group["log_bytes"] + group["search_index_bytes"] - group["disk_bytes"] for group in groups)
-        return compressed, indexes, min(1, (compressed + saved) / sum(group["live_bytes"] for group in groups))
 
 
 class VictoriaLogs(Server):
@@ -165,9 +172,9 @@ class VictoriaLogs(Server):
         while size != (size := bytes_in(self.directory)) or 'vl_active_force_merges 0' not in self.get("/metrics"):
             time.sleep(2)
 
-    def find(self, _, query, since=None, until=None):
+    def find(self, _, query, since=None, until=None, last=None):
         query += f" _time:[{since}, {until})" if since else ""
-        return len(self.get("/select/logsql/query", query=query).splitlines())
+        return len(self.get("/select/logsql/query", query=query, **({"limit": last} if last else {})).splitlines())
 
     def count(self, _, query, by):
         stats = f"{query} | stats {f'by ({by})' if by else ''} count() records"
@@ -192,7 +199,7 @@ def compare(servers, title, questions, cold=False):
           flush=True)
 
 
-def ask_all(servers, path, rare):
+def ask_all(servers, path, rare, word):
     samples = list(samples_of(path, 20))
     print(f"{'milliseconds':<34}" + "".join(f"{server.name:>14}" for server in servers))
     finds = [lambda server, query=f'{rare}:"{sample[rare]}"': server.find(query, query) for sample in samples]
@@ -200,13 +207,19 @@ def ask_all(servers, path, rare):
     hours = [time.time() - 3600 * hour for hour in range(2, 23, 4)]
     compare(servers, "a minute", [lambda server, at=int(at): server.find(
         "", "*", since=rfc3339(at), until=rfc3339(at + 60)) for at in hours])
-    counts = [("count by host", "", "*", "host"), ("a word nowhere", "nowhere", "nowhere", ""),
-              ("a pattern nowhere", '~"No.?wh[ae]re"', '~"No.?wh[ae]re"', "")]
+    compare(servers, "the newest 100 with a word", [lambda server: server.find(word, f"i({word})", last=100)] * 5)
+    compare(servers, "all with a frequent word", [lambda server: server.find(word, f"i({word})")] * 3)
+    counts = [("count a frequent word", word, f"i({word})", ""), ("count by host", "", "*", "host"), ("a word nowhere", "nowhere", "nowhere", ""),
+              ("a pattern nowhere", '~"No.?wh[ae]re"', '~"No.?wh[ae]re"', ""),
+              ("a pattern without fixed text", *['~"[x-z][0-9]{3}[q-r][5-6]{9}"'] * 2, "")]
     if "status" in samples[0]:
         counts += [("count by level", "", "*", "level"),
                    ("count errors by host", "level:error", "level:=error", "host"),
-                   ("count status:500 by host", "status:500", "status:500", "host"),
-                   ("count a word in every block", "timeout", "timeout", "host")]
+                   ("count status:500 by host", "status:500", "status:500", "host")]
+        for title, stages, theirs in [("top 10 users", "top 10 user_id", "top 10 by (user_id)"),
+                                      ("percentiles by path", "stats p99(duration_ms) by path",
+                                       "stats by (path) quantile(0.99, duration_ms)")]:
+            compare(servers, title, [lambda server: server.find(f"| {stages}", f"* | {theirs}")] * 3)
     for title, *question in counts:
         compare(servers, title, [lambda server, question=question: server.count(*question)] * 5)
     if os.geteuid() == 0:
@@ -221,6 +234,8 @@ def main():
     parser.add_argument("--records", type=int, default=2_000_000, help="the number of records to generate")
     parser.add_argument("--input", help="use these JSON lines instead; they must be from the last day and have a field host")
     parser.add_argument("--rare", default="trace_id", help="a field with rare values")
+    parser.add_argument("--word", default="timeout", help="a word that many messages have")
+    parser.add_argument("--streams", type=int, default=1, help="the number of Lignum streams")
     options = parser.parse_args()
     servers = []
     with tempfile.TemporaryDirectory(dir="/var/tmp") as directory:
@@ -228,20 +243,19 @@ def main():
             path = options.input or os.path.join(directory, "input")
             if not options.input:
                 write_service_log(path, options.records)
-            servers.append(Lignum("Lignum", directory, options.binaries))
+            servers.append(Lignum("Lignum", directory, options.binaries, options.streams))
             if options.before:
-                servers.append(Lignum("before", directory, options.before))
+                servers.append(Lignum("before", directory, options.before, options.streams))
             if options.victoria_logs:
                 servers.append(VictoriaLogs(directory, options.victoria_logs))
             for server in servers:
                 server.load(path)
-            ask_all(servers, path, options.rare)
+            print(f"{'CPU seconds to ingest and index':<34}" +
+                  "".join(f"{server.cpu_seconds():>14.1f}" for server in servers))
+            ask_all(servers, path, options.rare, options.word)
             print(f"{'peak memory, MiB':<34}" + "".join(f"{server.peak_memory():>14}" for server in servers))
             print(f"{f'disk for {os.path.getsize(path) >> 20} MiB, MiB':<34}" +
-                  "".join(f"{bytes_in(server.directory) >> 20:>14}" for server in servers))
-            compressed, indexes, share = servers[0].disk()
-            print(f"sealed segments hold about {share:.0%} of the log in {compressed / 2**20:.1f} MiB, "
-                  f"and have {indexes / 2**20:.1f} MiB of search indexes")
+                  "".join(f"{bytes_in(server.directory) / 2**20:>14.1f}" for server in servers))
         finally:
             for server in servers:
                 server.process.terminate()

@@ -5,13 +5,16 @@
 #include <gtest/gtest.h>
 
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <filesystem>
 #include <functional>
+#include <span>
 #include <string>
 
 #include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
+#include "storage/format/byte_order.h"
 #include "storage/io/posix_file.h"
 #include "storage/node/identity_file.h"
 
@@ -102,8 +105,10 @@ TEST(CompressingNode, RepairsCorruptSegmentFromUncompressedReplicas) {
 
   const fs::path segment = packer.data() / "groups/1/0000000000000001.seg";
   std::string bytes = read_file(segment);
-  ASSERT_TRUE(bytes.starts_with("PACK"));
-  bytes.at(4100) ^= 1;
+  ASSERT_TRUE(bytes.starts_with("LCOL"));
+  // The first part of the body, which begins with the disk block after the metadata.
+  const std::size_t metadata_bytes = load_le<std::uint32_t>(std::as_bytes(std::span(bytes)), 12);
+  bytes.at((64 + metadata_bytes + 4095) / 4096 * 4096 + 4) ^= 1;
   write_file(segment, bytes);
   EXPECT_NE(packer.logctl({"verify", packer.data().string()}).exit_code, 0);
   ASSERT_TRUE(packer.start()) << packer.errors();

@@ -127,7 +127,7 @@ class LogFixture {
     entry.header.group = options.incarnation;
     entry.header.index = log_->last().index.next();
     entry.header.term = Term(term_);
-    entry.header.append_time = log_->last_append_time() + Duration(10);
+    entry.header.append_time = log_->last_append_time() + time_step;
     entry.header.kind = shard ? EntryKind::kBatch : EntryKind::kCommand;
     if (shard) {
       entry.header.shard = *shard;
@@ -228,6 +228,8 @@ class LogFixture {
   LogEvidence evidence;
   // The number of distinct byte values in payloads. Lower values make them compressible.
   std::uint64_t byte_values = 256;
+  // The distance between the append times of two entries.
+  Duration time_step{10};
 
  private:
   std::unique_ptr<Directory> directory_;

@@ -26,11 +26,11 @@
 #include "storage/format/byte_order.h"
 #include "storage/io/data_layout.h"
 #include "storage/io/file.h"
-#include "storage/log/compressed_segment_file.h"
 #include "storage/log/corruption_map.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/log_position.h"
 #include "storage/log/manifest.h"
+#include "storage/log/segment.h"
 #include "storage/log/segment_preallocator.h"
 #include "storage/node/identity_file.h"
 #include "storage/node/snapshot_file.h"
@@ -83,7 +83,7 @@ void corrupt_search_indexes(SimNode& node, Random& random) {
 std::optional<std::vector<std::byte>> uncompressed_bytes(storage::Directory& directory,
                                                          const std::string& name) {
   const auto file = storage::open_segment(directory, name);
-  if (!file || storage::as_compressed(**file) == nullptr) return std::nullopt;
+  if (!file || storage::columns_of(**file) == nullptr) return std::nullopt;
   std::vector<std::byte> bytes((*file)->size().value_or(0));
   if (!(*file)->read_at(0, bytes)) return std::nullopt;
   return bytes;
@@ -400,7 +400,7 @@ std::string_view CorruptionInjector::corrupt_segment(SimNode& node, Target& targ
   return "segment lost";
 }
 
-// One flipped bit in the file destroys an entire chunk of the segment.
+// One flipped bit in the file destroys an entire block of batches.
 std::string_view CorruptionInjector::corrupt_compressed(SimNode& node, Target& target,
                                                         Random& random) const {
   const std::uint64_t byte = random.below(node.disk().contents(target.path).size());

@@ -14,6 +14,7 @@ void IdleLogMaintenance::on_tick(const Now& now) {
   if (stopped_ || now.monotonic < next_poll_) return;
   // Use a slightly shorter interval, or every other tick would arrive too early.
   next_poll_ = now.monotonic + kPollInterval * 9 / 10;
+  if (!replica_.halted()) replica_.seal_stale_segment(now.wall);
   if (std::exchange(unpublished_, false)) return publish();
   if (job_ == nullptr) run_next();
 }

@@ -1,7 +1,7 @@
 #pragma once
 
-// Schedules low-priority maintenance of a Raft group's log: search indexing and segment
-// compression.
+// Schedules low-priority maintenance of a Raft group's log: search indexing, and the sealing and
+// compression of segments.
 
 #include <memory>
 

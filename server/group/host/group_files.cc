@@ -76,8 +76,9 @@ OpenLog open_segmented_log(const SegmentStoreOptions& options) {
         .search_index_memory_bytes = options.search_index_memory_bytes};
     if (request.group != kMetaGroup) {
       all.search_keys = options.search_keys;
-      all.search_cache = options.search_cache;
+      all.column_cache = options.column_cache;
       all.before_compression = options.before_compression;
+      all.seal_after = options.seal_after;
     }
     TRY_ASSIGN(opened, storage::SegmentedLog::open(directory, all, request.evidence));
     OpenedLog result{.log = std::move(opened.log), .warnings = std::move(opened.report.warnings)};

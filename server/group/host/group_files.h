@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
 #include "server/base/env.h"
@@ -52,15 +53,17 @@ struct SegmentStoreOptions {
   // Extracts the keys of records for search indexes. If it is empty, no search indexes are built.
   // The log of the metadata group is neither indexed nor compressed.
   columns::KeyExtractor search_keys{};
-  // The decoded metadata of the search indexes of all groups. May be null.
-  std::shared_ptr<columns::MetadataCache> search_cache{};
+  // What was decoded from the column files of all groups. May be null.
+  std::shared_ptr<columns::ColumnCache> column_cache{};
   // An in-memory search index is built once this much of the active segment is unindexed.
   std::size_t in_memory_index_bytes = storage::kInMemoryIndexBytes;
-  // Memory for writing one search index.
+  // Memory for compressing one segment, or for writing one search index.
   std::size_t search_index_memory_bytes = storage::kSearchIndexMemoryBytes;
   // Called before a compressed segment replaces its original; an error prevents the replacement. If
   // unset, no segments are compressed.
   std::function<Result<void>()> before_compression{};
+  // See storage::SegmentedLogOptions::seal_after.
+  std::optional<Duration> seal_after{};
 };
 
 // Returns the function that creates a log with `options`.

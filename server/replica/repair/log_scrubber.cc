@@ -1,15 +1,14 @@
 #include "server/replica/repair/log_scrubber.h"
 
 #include <algorithm>
+#include <cstdint>
 #include <utility>
-#include <vector>
 
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "storage/log/log.h"
-#include "storage/log/log_position.h"
 
 namespace lignum::server {
 
@@ -26,23 +25,18 @@ void LogScrubber::tick(MonotonicTime now) {
   }
   if (at_ == Index()) pass_began_ = now;
   busy_ = true;
-  deps_.env.run<Result<Index>>(
-      Pool::kRead,
-      [read = deps_.log.read_retained(at_, to, deps_.pace.chunk_bytes),
-       from = at_]() mutable -> Result<Index> {
-        TRY_ASSIGN(items, read());
-        if (items.empty()) return from;
-        const storage::RetainedItem& last = items.back();
-        return last.skip_to ? last.skip_to->id.index : last.entry.header.index;
-      },
-      lifetime_.guard([this, now, to](const Result<Result<Index>>& reached) {
+  deps_.env.run<Result<storage::Scrubbed>>(
+      Pool::kRead, deps_.log.scrub(at_, to, deps_.pace.chunk_bytes),
+      lifetime_.guard([this, now, to](const Result<Result<storage::Scrubbed>>& outcome) {
         busy_ = false;
-        next_at_ = now + deps_.pace.chunk_interval;
-        if (reached) on_read(*reached, to);
+        const std::uint64_t bytes = outcome && *outcome ? (*outcome)->bytes : 0;
+        const auto chunks = std::max<std::uint64_t>(1, bytes / deps_.pace.chunk_bytes);
+        next_at_ = now + static_cast<std::int64_t>(chunks) * deps_.pace.chunk_interval;
+        if (outcome) on_read(*outcome, to);
       }));
 }
 
-void LogScrubber::on_read(const Result<Index>& reached, Index to) {
+void LogScrubber::on_read(const Result<storage::Scrubbed>& reached, Index to) {
   if (!reached) {
     const Errc why = reached.error().code();
     if (why == Errc::kCorrupt || (why == Errc::kIo && ++failed_ == kTriesMax)) {
@@ -52,7 +46,7 @@ void LogScrubber::on_read(const Result<Index>& reached, Index to) {
   }
   failed_ = 0;
   // No progress means that no entry in the remaining range is retained.
-  at_ = *reached > at_ ? *reached : to;
+  at_ = reached->last > at_ ? reached->last : to;
 }
 
 }  // namespace lignum::server

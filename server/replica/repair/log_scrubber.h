@@ -27,8 +27,9 @@ struct ScrubRate {
 // the affected entries (docs/design/0007-log-repair.md).
 //
 // A pass reads all retained and durable entries in rate-limited chunks on the read pool, and
-// verifies every checksum. A read error counts as corruption after kTriesMax attempts, because
-// otherwise the rest of the log would never be checked.
+// verifies every checksum; a compressed segment is verified as a file. A read error counts as
+// corruption after kTriesMax attempts, because otherwise the rest of the log would never be
+// checked.
 //
 // Part of a replica in a group with several members; called on its reactor (event-loop thread).
 class LogScrubber {
@@ -53,7 +54,7 @@ class LogScrubber {
   [[nodiscard]] std::uint64_t passes() const { return passes_; }
 
  private:
-  void on_read(const Result<Index>& reached, Index to);
+  void on_read(const Result<storage::Scrubbed>& reached, Index to);
 
   const Deps deps_;
   // Everything up to this entry was read in this pass.

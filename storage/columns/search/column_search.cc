@@ -6,6 +6,7 @@
 #include <expected>
 #include <functional>
 #include <iterator>
+#include <limits>
 #include <memory>
 #include <optional>
 #include <span>
@@ -16,7 +17,9 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/function_ref.h"
+#include "raft/base/payload.h"
 #include "raft/base/types.h"
+#include "raft/entry.h"
 #include "storage/columns/block_header.h"
 #include "storage/columns/block_reader.h"
 #include "storage/columns/column_reader.h"
@@ -26,9 +29,13 @@
 #include "storage/columns/search/filter_keys.h"
 #include "storage/columns/search/record_counts.h"
 #include "storage/columns/value_splitter.h"
+#include "storage/format/byte_order.h"
+#include "storage/format/checksums.h"
 #include "storage/format/compression.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
+#include "storage/format/record_batch.h"
+#include "storage/format/record_batch_builder.h"
 #include "storage/query/count_types.h"
 #include "storage/query/matching.h"
 #include "storage/query/query.h"
@@ -100,6 +107,41 @@ Result<void> ColumnSearch::read(const Run& run, std::span<const Offset> offsets,
     if (!visit(record)) break;
   }
   return {};
+}
+
+Result<ColumnSearch::Excerpt> ColumnSearch::excerpt(const Run& run,
+                                                    std::span<const Offset> offsets) {
+  const Offset first = offsets.front();
+  CHECK(first >= run.first && first < run.end);
+  TRY_ASSIGN(located, open(run));
+  const BlockBatch& batch =
+      *std::prev(std::ranges::upper_bound(located.batches, first, {}, &BlockBatch::base));
+  EntryHeader header{.kind = EntryKind::kBatch,
+                     .shard = run.shard,
+                     .base_offset = first,
+                     .append_time = batch.append_time,
+                     .event_time_min = std::numeric_limits<TimeMs>::max(),
+                     .event_time_max = std::numeric_limits<TimeMs>::min()};
+  BatchBuilder builder({.record_bytes_max = kBatchBytesMax});
+  for (const Offset offset : offsets) {
+    if (offset >= batch.base + batch.rows) break;
+    while (first + builder.record_count() < offset) TRY(builder.add_placeholder());
+    TRY_ASSIGN(record, with_refusal(block_->record(batch.first_row + (offset - batch.base))));
+    TRY(builder.add({.timestamp = record->timestamp,
+                     .key = record->key,
+                     .value = record->value,
+                     .headers = record->headers}));
+    header.level_mask |= level_bit(record->level());
+    header.event_time_min = std::min(header.event_time_min, record->timestamp);
+    header.event_time_max = std::max(header.event_time_max, record->timestamp);
+  }
+  header.record_count = builder.record_count();
+  TRY_ASSIGN(bytes, builder.build(std::nullopt, Codec::kNone));
+  store_be<std::uint64_t>(bytes, 0, first.value());
+  header.payload_bytes = static_cast<std::uint32_t>(bytes.size());
+  header.payload_crc = crc32c(bytes);
+  return Excerpt{.batch = {.header = header, .payload = Payload(std::move(bytes))},
+                 .end = batch.base + batch.rows};
 }
 
 Result<Counts> ColumnSearch::count(const Run& run, const CountBy& by, const SearchScope& scope) {

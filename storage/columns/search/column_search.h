@@ -92,6 +92,16 @@ class ColumnSearch {
   [[nodiscard]] Result<void> read(const Run& run, std::span<const Offset> offsets,
                                   FunctionRef<bool(const ReadRecord&)> visit);
 
+  // Returns an excerpt of the batch that has offsets.front(): those of its records that have one of
+  // the ascending `offsets`, with placeholders (storage/format/record_erasure.h) between them. Its
+  // header has only what describes the batch, and no position in the log.
+  struct Excerpt {
+    Entry batch;
+    // The end of the whole batch.
+    Offset end;
+  };
+  [[nodiscard]] Result<Excerpt> excerpt(const Run& run, std::span<const Offset> offsets);
+
   // Counts the matching records. The result has at most one group for each record of the run.
   [[nodiscard]] Result<Counts> count(const Run& run, const CountBy& by,
                                      const SearchScope& scope = {});

@@ -102,7 +102,7 @@ TEST(MemoryPlanTest, FitsIntoTheContainerAndTakesTheLargestMessage) {
     EXPECT_LE(plan.total, MemoryPlan::kDefault);
     const bool small = container == 128 * kMiB;
     EXPECT_GT(plan.callers / 8 * 7, (small ? kMessage / 2 : kMessage) * MemoryPlan::kCopies);
-    EXPECT_LE(MemoryPlan::kFixed + plan.cache * 9 + plan.search_index + plan.search_cache +
+    EXPECT_LE(MemoryPlan::kFixed + plan.cache * 9 + plan.search_index + plan.column_cache +
                   plan.logins + plan.internal + plan.callers,
               plan.planned);
     EXPECT_LE(plan.planned, small ? container : plan.total);

@@ -30,12 +30,14 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/search/filter_and_count.h"
+#include "storage/columns/bloom_filter.h"
+#include "storage/columns/column_cache.h"
 #include "storage/columns/column_reader.h"
 #include "storage/columns/dictionary.h"
 #include "storage/columns/dictionary_builder.h"
 #include "storage/columns/index_writer.h"
 #include "storage/columns/json_splitter.h"
-#include "storage/columns/metadata_cache.h"
+#include "storage/columns/part_codec.h"
 #include "storage/columns/read_only_file.h"
 #include "storage/columns/run_counts.h"
 #include "storage/columns/search/block_field.h"
@@ -52,6 +54,7 @@
 #include "storage/log/log.h"
 #include "storage/log/log_search.h"
 #include "storage/log/manifest.h"
+#include "storage/log/segment.h"
 #include "storage/query/count_aggregation.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/prefilter.h"
@@ -376,7 +379,9 @@ TEST(CollectorsTest, AggregatorReturnsWholeBatchOnceItIsOverdue) {
 template <class Judge>
 class Watched final : public storage::BatchCollector {
  public:
-  Watched(Judge check_now, std::size_t& looked) : judge(std::move(check_now)), looked_(looked) {}
+  template <class... Arguments>
+  explicit Watched(std::size_t& looked, Arguments&&... arguments)
+      : judge(std::forward<Arguments>(arguments)...), looked_(looked) {}
   bool begin(std::shared_ptr<const columns::ColumnReader> search_index) override {
     return judge.begin(std::move(search_index));
   }
@@ -424,8 +429,14 @@ class SearchedLog : public ::testing::Test {
   SearchedLog() {
     world.options.search_keys = columns::key_extractor();
     world.options.in_memory_index_bytes = 1;
-    world.options.before_compression = [] { return Result<void>(); };
     EXPECT_TRUE(world.create() && world.open());
+  }
+
+  void enable_compression() {
+    world.options.before_compression = [] { return Result<void>(); };
+    // Otherwise the batches that seal() appends would not compress.
+    world.byte_values = 4;
+    EXPECT_TRUE(world.open());
   }
 
   void append(Entry entry) {
@@ -517,10 +528,9 @@ class SearchedLog : public ::testing::Test {
     ServiceReply answer;
     for (const bool counts : {false, true}) {
       for (RecordCounter::Scope wish = question.wish; wish.from < end;) {
-        const auto filter =
-            std::make_shared<Watched<RecordFilter>>(RecordFilter(question.query, memory), looked);
-        const auto counter = std::make_shared<Watched<RecordCounter>>(
-            RecordCounter(question.query, wish, memory), looked);
+        const auto filter = std::make_shared<Watched<RecordFilter>>(looked, question.query, memory);
+        const auto counter =
+            std::make_shared<Watched<RecordCounter>>(looked, question.query, wish, memory);
         const storage::SearchResult result = world.log().search_shard(
             shard_key(0),
             {.from = wish.from,
@@ -556,7 +566,8 @@ class SearchedLog : public ::testing::Test {
 
 TEST_F(SearchedLog, ResultsAreSameWithAndWithoutSearchIndex) {
   Odd odd(2);
-  world.options.search_cache = std::make_shared<columns::MetadataCache>(1 << 20);
+  world.byte_values = 4;
+  world.options.column_cache = std::make_shared<columns::ColumnCache>(1 << 20);
   ASSERT_TRUE(world.open());
   for (int segment = 0; segment < 6; ++segment) {
     append_odd(odd, 10);
@@ -588,6 +599,10 @@ TEST_F(SearchedLog, ResultsAreSameWithAndWithoutSearchIndex) {
   EXPECT_EQ(world.log().usage().waiting_segments, 2U);
   run_idle_jobs();
   EXPECT_EQ(query_all_nodes("with rebuilt search indexes"), with);
+  enable_compression();
+  run_idle_jobs();
+  EXPECT_EQ(world.log().usage().search_index_bytes, 0U);
+  EXPECT_LE(query_all_nodes("with compressed segments"), with);
 }
 
 TEST_F(SearchedLog, FlippedSearchIndexByteDoesNotChangeResults) {
@@ -601,7 +616,6 @@ TEST_F(SearchedLog, FlippedSearchIndexByteDoesNotChangeResults) {
     append(batch_of(records, end));
   }
   seal();
-  world.options.before_compression = nullptr;
   ASSERT_TRUE(world.open());
   run_idle_jobs();
   const std::string path = storage::search_index_file_name(SegmentId(1));
@@ -620,6 +634,78 @@ TEST_F(SearchedLog, FlippedSearchIndexByteDoesNotChangeResults) {
     }
     disk.flip(path, byte, 0x04);
   }
+}
+
+TEST_F(SearchedLog, CorruptFilterOfACompressedSegmentIsWrittenAgain) {
+  enable_compression();
+  append(batch_of(std::vector(100, Made{.text = "word"}), end));
+  seal();
+  run_idle_jobs();
+  const std::string path = storage::segment_file_name(SegmentId(1));
+  const std::vector<std::byte> intact = disk.contents(path);
+  const auto reader = storage::columns_of(*storage::open_segment(*disk.root(), path).value());
+  ASSERT_NE(reader, nullptr);
+  const columns::FilterPages& filter = reader->head().filter;
+  for (std::uint64_t page = 0; page < filter.count; ++page) {
+    disk.flip(path,
+              reader->header().body().position + filter.first.position +
+                  page * (filter.first.stored_bytes + columns::kPartChecksumBytes),
+              1);
+  }
+  expect_truth("word");
+  EXPECT_EQ(world.log().usage().waiting_segments, 1U);
+  run_idle_jobs();
+  EXPECT_TRUE(disk.contents(path) == intact);
+}
+
+TEST_F(SearchedLog, CompressedSegmentReturnsOnlyTheMatchingRecordsOfABatch) {
+  enable_compression();
+  std::vector<Made> records(100, Made{.text = "hay"});
+  records[10].text = records[70].text = "needle";
+  for (int i = 0; i < 2; ++i) append(batch_of(records, end));
+  seal();
+  run_idle_jobs();
+  const storage::SearchResult result = world.log().search_shard(
+      shard_key(0), {.from = Offset(), .below = end, .bytes_max = 1},
+      std::make_shared<RecordFilter>(query::Query::parse("needle").value()))();
+  ASSERT_EQ(result.wanted.size(), 1U);
+  std::vector<Offset> offsets;
+  each_record(result.wanted[0],
+              [&](const ReadRecord& record) { offsets.push_back(record.offset); });
+  EXPECT_EQ(offsets, (std::vector{Offset(10), Offset(70)}));
+  // The next search must not return the same append time again.
+  EXPECT_EQ(result.last.value_or(storage::SearchResult::Last()).end, Offset(100));
+}
+
+TEST_F(SearchedLog, PipelineHasTheSameStateFromColumnsAndFromBatches) {
+  world.byte_values = 4;
+  Odd odd(5);
+  append_odd(odd, 30);
+  seal();
+  const auto state_of = [this](const query::Query& query, std::string_view stages) {
+    const auto aggregator = std::make_shared<Watched<RecordAggregator>>(
+        looked, query, query::Pipeline::parse(stages).value(),
+        RecordCounter::Scope{.from = Offset(3)});
+    const storage::SearchResult result =
+        world.log().search_shard(shard_key(0), {.from = Offset(3), .below = end}, aggregator)();
+    EXPECT_TRUE(result.last && result.last->end == end && result.wanted.empty());
+    return aggregator->judge.counts().state;
+  };
+  std::vector<std::tuple<query::Query, std::string_view, std::string>> all;
+  for (int i = 0; i < 50; ++i) {
+    const auto query = query::Query::parse(odd.query()).value_or(*query::Query::parse(""));
+    for (const char* const stages : {"| stats count()", "| sort -_time | limit 3"}) {
+      all.emplace_back(query, stages, state_of(query, stages));
+    }
+  }
+  enable_compression();
+  run_idle_jobs();
+  for (const auto& [query, stages, state] : all) {
+    EXPECT_TRUE(state_of(query, stages) == state) << query.text() << stages;
+  }
+  looked = 0;
+  static_cast<void>(state_of(*query::Query::parse(""), "| sort -_time | limit 3"));
+  EXPECT_EQ(looked, 0U);
 }
 
 TEST_F(SearchedLog, TypicalQueriesReadFewBatches) {
@@ -869,7 +955,6 @@ class SearchAtALimit : public SearchedLog,
 
 TEST_P(SearchAtALimit, ResultsAreSameWithAndWithoutSearchIndex) {
   world.options.segment_bytes_min = world.options.segment_bytes_max = std::size_t{2} << 20;
-  world.options.before_compression = nullptr;
   ASSERT_TRUE(world.open());
   seal();
   const auto& [limit, beyond] = GetParam();
@@ -907,7 +992,6 @@ TEST_F(SearchedLog, ResultsAreSameAtAnyIndexMemoryLimit) {
   Odd odd(3);
   append_odd(odd, 12);
   seal();
-  world.options.before_compression = nullptr;
   std::vector<std::pair<SearchCase, ServiceReply>> all;
   for (int i = 0; i < (kSanitized ? 10 : 40); ++i) {
     SearchCase question = odd_question(odd);

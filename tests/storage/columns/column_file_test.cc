@@ -22,6 +22,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/columns/block_header.h"
+#include "storage/columns/column_cache.h"
 #include "storage/columns/column_reader.h"
 #include "storage/columns/column_writer.h"
 #include "storage/columns/file_head.h"
@@ -236,16 +237,65 @@ TEST(ColumnFile, StartsARunAtAGapAndKeepsRepeatedOffsets) {
 
 TEST(ColumnFile, ConvertsASegmentWithoutFrames) { round_trip(SegmentBuilder().seal(8192)); }
 
-TEST(ColumnFile, CoversOnlyTheGivenFramesOfAnActiveSegment) {
-  PlainSegment segment = RandomRecords(1).segment(200);
-  const std::size_t begin = segment.index.entries().at(2).position;
-  const std::size_t end = segment.index.entries().back().position;
-  segment.layout.frames = {.position = begin, .bytes = end - begin};
-  segment.layout.footer_position = std::nullopt;
-  const std::string expected =
-      std::string(begin, '\0') +
-      std::string(text_of(segment.bytes.bytes()).substr(begin, end - begin));
-  EXPECT_TRUE(contents_of(ColumnFile(must(open_bytes(convert(segment))))) == expected);
+TEST(ColumnFile, ReturnsTheSameBytesIfTheBodyWasSpilled) {
+  Random random(1);
+  SegmentBuilder builder;
+  for (int batch = 0; batch < 40; ++batch) {
+    std::vector<TestRecord> records(1);
+    std::string noise(100'000, ' ');
+    for (char& byte : noise) byte = static_cast<char>(random.below(256));
+    records[0].value = noise;
+    builder.add_records(shard_number(0), records);
+  }
+  EXPECT_GT(round_trip(builder.seal())->stored_bytes(), 3U << 20U);
+}
+
+// ---------------------------------------------------------------- reading ahead
+
+// Counts the bytes that are read from it.
+class CountingFile final : public ReadOnlyFile {
+ public:
+  CountingFile(Payload content, std::uint64_t& bytes) : file_(std::move(content)), bytes_(bytes) {}
+  Result<std::size_t> read_at(std::uint64_t position, std::span<std::byte> out) const override {
+    bytes_ += out.size();
+    return file_.read_at(position, out);
+  }
+  Result<std::uint64_t> size() const override { return file_.size(); }
+
+ private:
+  MemoryFile file_;
+  std::uint64_t& bytes_;
+};
+
+// A follower reads like this: in the order of the log, and with a new object for each read.
+TEST(ColumnFile, DecodesEachBlockAboutOncePerWindowAcrossReads) {
+  constexpr std::size_t kReadBytes = 8 << 10;
+  SegmentBuilder builder;
+  for (std::uint32_t batch = 0; batch < 2000; ++batch) {
+    builder.add_records(shard_number(batch % 20), numbered_records(40));
+  }
+  const PlainSegment segment = builder.seal();
+  const Payload stored(convert(segment));
+  const auto bytes_read = [&](std::size_t cache_bytes) {
+    const auto cache = std::make_shared<ColumnCache>(cache_bytes);
+    std::uint64_t total = 0;
+    for (std::size_t at = 0; at + kReadBytes <= segment.layout.frames_end; at += kReadBytes) {
+      std::uint64_t bytes = 0;
+      const ColumnFile file(
+          must(ColumnReader::open(std::make_unique<CountingFile>(stored, bytes), cache)));
+      // Loads the frame page, which is not cached.
+      static_cast<void>(must(read_range(file, {.position = storage::kFramesStart, .bytes = 1})));
+      bytes = 0;
+      EXPECT_TRUE(text_of(must(read_range(file, {.position = at, .bytes = kReadBytes})).bytes()) ==
+                  text_of(segment.bytes.bytes()).substr(at, kReadBytes));
+      total += bytes;
+    }
+    EXPECT_LE(cache->bytes(), cache_bytes);
+    return total;
+  };
+  // With the first cache, a window is half of the segment. Without a cache, each of the 100 batches
+  // of a block would decode the block.
+  EXPECT_LT(8 * bytes_read(segment.bytes.size()), bytes_read(0));
 }
 
 TEST(ColumnWriter, StopsIndexingCompressedBatchesAtTheLimit) {
@@ -263,10 +313,12 @@ TEST(ColumnWriter, StopsIndexingCompressedBatchesAtTheLimit) {
 
 TEST(ColumnWriter, RefusesASegmentWithAnyCorruptByteInItsFrames) {
   const PlainSegment segment = segment_of(build_batch(numbered_records(2)));
-  for (std::size_t at = storage::kFramesStart; at < segment.layout.frames.end(); ++at) {
+  for (std::size_t at = storage::kFramesStart; at < segment.layout.frames_end; ++at) {
     Payload bytes = segment.bytes;
     bytes.unshare()[at] ^= std::byte{4};
-    const auto written = write_column_file(MemoryFile(bytes), segment.layout, default_options());
+    fixture::OutputFile out;
+    const auto written =
+        write_column_file(MemoryFile(bytes), segment.layout, default_options(), out);
     ASSERT_FALSE(written) << at;
     EXPECT_EQ(written.error().code(), Errc::kCorrupt);
   }
@@ -276,7 +328,8 @@ TEST(ColumnWriter, ReturnsTheErrorOfACancellation) {
   const PlainSegment segment = RandomRecords(1).segment(50);
   ColumnWriterOptions options = default_options();
   options.check_cancelled = []() -> Result<void> { return fail(Errc::kShuttingDown, "closing"); };
-  const auto written = write_column_file(MemoryFile(segment.bytes), segment.layout, options);
+  fixture::OutputFile out;
+  const auto written = write_column_file(MemoryFile(segment.bytes), segment.layout, options, out);
   ASSERT_FALSE(written);
   EXPECT_EQ(written.error().code(), Errc::kShuttingDown);
 }

@@ -15,10 +15,10 @@
 #include "raft/base/random.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/columns/column_cache.h"
 #include "storage/columns/column_reader.h"
 #include "storage/columns/file_head.h"
 #include "storage/columns/index_writer.h"
-#include "storage/columns/metadata_cache.h"
 #include "storage/columns/read_only_file.h"
 #include "storage/columns/search/filter_keys.h"
 #include "storage/format/compression.h"
@@ -49,7 +49,7 @@ Payload index_of(const fixture::PlainSegment& segment,
 }
 
 std::shared_ptr<const ColumnReader> open_index(
-    const Payload& index, const std::shared_ptr<MetadataCache>& cache = nullptr) {
+    const Payload& index, const std::shared_ptr<ColumnCache>& cache = nullptr) {
   return fixture::must(ColumnReader::open(std::make_unique<MemoryFile>(index), cache));
 }
 
@@ -88,8 +88,8 @@ TEST(IndexWriter, StopsAtTheMemoryLimit) {
   EXPECT_GT(open_index(index)->head().runs.back().end, Offset(20));
 }
 
-TEST(MetadataCache, SharesMetadataOnlyBetweenReadersOfTheSameFile) {
-  const auto cache = std::make_shared<MetadataCache>(1 << 20);
+TEST(ColumnCache, SharesMetadataOnlyBetweenReadersOfTheSameFile) {
+  const auto cache = std::make_shared<ColumnCache>(1 << 20);
   const Payload index = index_of(segment_with({"one"}));
   const auto first = open_index(index, cache);
   EXPECT_EQ(cache->bytes(), 0U);
@@ -100,12 +100,12 @@ TEST(MetadataCache, SharesMetadataOnlyBetweenReadersOfTheSameFile) {
             dictionary);
 }
 
-TEST(MetadataCache, EvictsTheLeastRecentlyUsedFile) {
+TEST(ColumnCache, EvictsTheLeastRecentlyUsedFile) {
   const auto metadata = [](std::uint64_t number) {
     return std::make_shared<FileMetadata>(FileHeader{.key = {.low = number}}, Head());
   };
   const std::size_t bytes = metadata(0)->memory_bytes();
-  MetadataCache cache(2 * bytes);
+  ColumnCache cache(2 * bytes);
   for (const std::uint64_t number : {1U, 2U, 1U, 3U}) cache.insert(metadata(number));
   EXPECT_EQ(cache.bytes(), 2 * bytes);
   EXPECT_NE(cache.find(metadata(1)->header), nullptr);

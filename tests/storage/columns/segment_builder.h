@@ -3,6 +3,7 @@
 // Builds plain segments in memory and converts them, for the tests, the fuzz target and the
 // benchmark of column files. Failures are CHECKed.
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -158,7 +159,7 @@ class SegmentBuilder {
     return {.bytes = Payload(std::move(bytes_)),
             .layout = {.group = kGroup,
                        .segment = kSegment,
-                       .frames = {.position = storage::kFramesStart, .bytes = frames_bytes},
+                       .frames_end = storage::kFramesStart + frames_bytes,
                        .footer_position = footer_position},
             .batches = std::move(batches_),
             .index = std::move(index_)};
@@ -216,9 +217,35 @@ inline ColumnWriterOptions default_options() {
   return {.key = {.low = 11, .high = 12}, .extractor = key_extractor()};
 }
 
+// A writable file in memory.
+class OutputFile final : public storage::File {
+ public:
+  Result<void> write_at(std::uint64_t position, Bytes data) override {
+    bytes.resize(std::max<std::size_t>(bytes.size(), position + data.size()));
+    std::ranges::copy(data, std::span(bytes).subspan(position).begin());
+    return {};
+  }
+  Result<std::size_t> read_at(std::uint64_t position, std::span<std::byte> out) const override {
+    return MemoryFile(Payload(nullptr, Bytes(bytes))).read_at(position, out);
+  }
+  Result<std::uint64_t> size() const override { return bytes.size(); }
+  Result<void> sync() override { return {}; }
+  Result<void> resize(std::uint64_t size) override {
+    bytes.resize(size);
+    return {};
+  }
+  [[nodiscard]] bool direct() const override { return false; }
+
+  std::vector<std::byte> bytes;
+};
+
 inline std::vector<std::byte> convert(const PlainSegment& segment,
                                       const ColumnWriterOptions& options = default_options()) {
-  return must(write_column_file(MemoryFile(segment.bytes), segment.layout, options));
+  OutputFile out;
+  const std::uint64_t size =
+      must(write_column_file(MemoryFile(segment.bytes), segment.layout, options, out));
+  CHECK(size == out.bytes.size());
+  return std::move(out.bytes);
 }
 
 inline Result<std::shared_ptr<const ColumnReader>> open_bytes(std::vector<std::byte> bytes) {

@@ -16,18 +16,22 @@
 
 #include "jepsen/sim/env/sim_disk.h"
 #include "raft/base/error.h"
+#include "raft/base/payload.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/columns/column_cache.h"
+#include "storage/columns/column_reader.h"
 #include "storage/columns/key_extractor.h"
+#include "storage/columns/read_only_file.h"
 #include "storage/format/record.h"
 #include "storage/io/file.h"
-#include "storage/log/compressed_segment_file.h"
 #include "storage/log/corruption_map.h"
 #include "storage/log/log.h"
 #include "storage/log/log_position.h"
 #include "storage/log/manifest.h"
+#include "storage/log/segment.h"
 #include "storage/log/staged_log.h"  // IWYU pragma: keep
 #include "storage/verify/verify.h"
 #include "storage/verify/verify_report.h"
@@ -70,7 +74,7 @@ std::pair<std::vector<std::byte>, bool> segment_on(SimDisk& disk, const std::str
   if (!file) return {};
   std::vector<std::byte> bytes(*(*file)->size());
   EXPECT_EQ((*file)->read_at(0, bytes), bytes.size());
-  return {bytes, as_compressed(**file) != nullptr};
+  return {bytes, columns_of(**file) != nullptr};
 }
 
 std::vector<std::string> files_ending(const SimDisk& disk, std::string_view suffix) {
@@ -96,6 +100,10 @@ struct Sealed {
     EXPECT_TRUE(world.flush());
     plain = disk.contents(kFirst);
   }
+  void disable_compression() {
+    world.options.before_compression = nullptr;
+    EXPECT_TRUE(world.open());
+  }
   // Returns an empty string if the log on `other` has all entries, or else what is wrong.
   [[nodiscard]] std::string difference_on(SimDisk& other) const {
     LogFixture after(other.root(), 1);
@@ -110,7 +118,7 @@ struct Sealed {
 };
 
 TEST(CompressedSegmentTest, PreservesBytesAndPositions) {
-  // Several windows, with many small batches of three shards in each.
+  // Several blocks, with many small batches of three shards.
   Sealed log(4, (9 << 19) + 4096, 900);
   const Log::Usage before = log.world.log().usage();
   EXPECT_EQ(before.waiting_segments, 1U);
@@ -231,8 +239,8 @@ TEST(CompressedSegmentTest, DetectsEveryFlippedByte) {
     const auto disk = log.disk.clone();
     disk->flip(kFirst, byte, 0x10);
     const auto file = open_segment(*disk->root(), kFirst);
-    ASSERT_NE(as_compressed(**file), nullptr) << byte;
-    const auto found = as_compressed(**file)->check();
+    ASSERT_NE(columns_of(**file), nullptr) << byte;
+    const auto found = columns_of(**file)->check();
     ASSERT_EQ(found->size(), 1U) << byte;
     ASSERT_LT(byte - found->front().position, found->front().bytes);
     const bool same = segment_on(*disk, kFirst).first == log.plain;
@@ -246,7 +254,7 @@ TEST(CompressedSegmentTest, DetectsEveryFlippedByte) {
   EXPECT_GT(harmless[false], 0);
 }
 
-TEST(CompressedSegmentTest, ToleratesOneUnreadableTableCopy) {
+TEST(CompressedSegmentTest, ToleratesOneUnreadableHeader) {
   Sealed log;
   ASSERT_TRUE(run_idle_jobs(log.world.log()));
   log.disk.fail({.op = DiskOp::kRead,
@@ -262,12 +270,9 @@ TEST(CompressedSegmentTest, SegmentRemovedDuringJobLeavesNoFiles) {
   for (int round = 0; round < 12; ++round) {
     SCOPED_TRACE(round);
     Sealed sealed;
+    if (round % 2 == 1) sealed.disable_compression();
     Log& log = sealed.world.log();
     auto job = log.take_idle(log.durable());
-    if (round % 2 == 1) {
-      ASSERT_TRUE(finish(log, *job, job->run()));
-      job = log.take_idle(log.durable());
-    }
     const auto remove_segment = [&](int step) {
       if (step != round / 2 % 3) return;
       if (round < 6) {
@@ -301,8 +306,125 @@ TEST(CompressedSegmentTest, SegmentRemovedDuringJobLeavesNoFiles) {
   }
 }
 
+TEST(CompressedSegmentTest, ReplacesTheSeparateSearchIndex) {
+  Sealed log;
+  log.disable_compression();
+  ASSERT_TRUE(run_idle_jobs(log.world.log()));
+  ASSERT_THAT(files_ending(log.disk, kSearchIndexSuffix),
+              ElementsAre(search_index_file_name(SegmentId(1))));
+  enable_idle_jobs(log.world);
+  ASSERT_TRUE(log.world.open() && run_idle_jobs(log.world.log()));
+  EXPECT_EQ(segment_on(log.disk, kFirst), std::pair(log.plain, true));
+  EXPECT_THAT(files_ending(log.disk, kSearchIndexSuffix), IsEmpty());
+  EXPECT_EQ(log.world.log().usage().search_index_bytes, 0U);
+}
+
+TEST(CompressedSegmentTest, ScrubFindsCorruptionThatTheCacheHides) {
+  Sealed log;
+  log.world.options.column_cache = std::make_shared<columns::ColumnCache>(16 << 20);
+  ASSERT_TRUE(log.world.open() && run_idle_jobs(log.world.log()));
+  Log& opened = log.world.log();
+  const auto scrub = [&opened] { return opened.scrub(Index(), opened.durable(), 1)(); };
+  const std::vector<std::byte> intact = log.disk.contents(kFirst);
+  EXPECT_EQ(scrub().value().bytes, intact.size());
+  // The second copy of the header.
+  log.disk.flip(kFirst, intact.size() - 1, 1);
+  EXPECT_TRUE(scrub());
+  ASSERT_TRUE(run_idle_jobs(opened));
+  EXPECT_TRUE(log.disk.contents(kFirst) == intact);
+
+  ASSERT_EQ(difference(log.world.log(), log.world.model), "");
+  const auto file = columns_of(*open_segment(*log.disk.root(), kFirst).value());
+  log.disk.flip(kFirst, file->header().body().position + file->head().blocks.at(0).header.position,
+                1);
+  EXPECT_EQ(difference(log.world.log(), log.world.model), "");
+  EXPECT_EQ(scrub().error().code(), Errc::kCorrupt);
+}
+
+// A log whose active segment has grown to 4 MiB, and is more than half full.
+struct Grown {
+  Grown() {
+    world.options.segment_bytes_min = 256 << 10;
+    world.options.segment_bytes_max = 16 << 20;
+    world.options.seal_after = kHour;
+    EXPECT_TRUE(world.create() && world.open());
+    while (world.log().usage().live_bytes < (4 << 20)) append();
+    EXPECT_EQ(world.log().usage().segments, 3U);
+  }
+  void append() { EXPECT_TRUE(world.append_to(shard_key(0), 20'000) && world.flush()); }
+  // Returns the size of the new active segment, or 0 if the old one was not sealed.
+  std::uint64_t roll_at(WallTime now) {
+    const Log::Usage before = world.log().usage();
+    for (int tick = 0; tick < 2; ++tick) {
+      if (world.log().roll_if_stale(now) && world.log().stage_sync_marker()) {
+        EXPECT_TRUE(world.flush());
+      }
+    }
+    return world.log().usage().disk_bytes - before.disk_bytes;
+  }
+
+  SimDisk disk;
+  LogFixture world{disk.root(), 1};
+};
+
+TEST(StaleSegmentTest, QuietSegmentIsFollowedByOneOfTheMinimumSize) {
+  Grown log;
+  const WallTime last = log.world.log().last_append_time();
+  EXPECT_EQ(log.roll_at(last + kHour - kSecond), 0U);
+  ASSERT_TRUE(log.world.open());
+  EXPECT_EQ(log.roll_at(last + kHour - kSecond), 0U);
+  log.append();
+  EXPECT_EQ(log.roll_at(last + kHour + kSecond), log.world.options.segment_bytes_min);
+  log.append();
+  EXPECT_EQ(log.roll_at(last + 9 * kHour), 0U);
+  EXPECT_EQ(difference(log.world.log(), log.world.model), "");
+}
+
+TEST(StaleSegmentTest, KeepsTheSpareThatALargeEntryWaitsFor) {
+  Grown log;
+  Log& opened = log.world.log();
+  const WallTime now = opened.last_append_time() + 2 * kHour;
+  const auto tick = [&] {
+    EXPECT_EQ(opened.space(3 << 20), SpaceStatus::kReady);
+    const std::uint64_t steps = opened.preparation_steps();
+    static_cast<void>(opened.roll_if_stale(now));
+    return opened.preparation_steps() - steps;
+  };
+  tick();
+  EXPECT_GT(tick(), 0U);
+  EXPECT_EQ(tick(), 0U);
+}
+
+TEST(StaleSegmentTest, FollowerThatCatchesUpKeepsItsSegment) {
+  Grown log;
+  for (int i = 0; i < 3; ++i) {
+    log.append();
+    EXPECT_FALSE(log.world.log().roll_if_stale(log.world.log().last_append_time() + 9 * kHour));
+  }
+}
+
+TEST(StaleSegmentTest, OldSegmentInUseIsFollowedByOneOfItsUsedSize) {
+  Grown log;
+  log.world.options.seal_after = 4 * kSecond;
+  ASSERT_TRUE(log.world.open());
+  // Makes the segment begin more than eight seconds before its last batch.
+  log.world.time_step = 9 * kSecond;
+  log.append();
+  const std::uint64_t bytes = log.roll_at(log.world.log().last_append_time());
+  EXPECT_GT(bytes, 2U << 20U);
+  EXPECT_LT(bytes, 4U << 20U);
+}
+
+TEST(CompressedSegmentTest, RefusesTheFormatOfEarlierBuilds) {
+  Sealed log;
+  std::ranges::copy(std::as_bytes(std::span(std::string_view("PACK"))), log.plain.begin());
+  log.disk.put(kFirst, log.plain);
+  EXPECT_THAT(log.difference_on(log.disk), testing::HasSubstr("an earlier build"));
+}
+
 TEST(CompressedSegmentTest, OpenRemovesOrphanSearchIndexes) {
   Sealed log;
+  log.disable_compression();
   ASSERT_TRUE(run_idle_jobs(log.world.log()));
   log.disk.put(search_index_file_name(SegmentId(77)), log.plain);
   ASSERT_TRUE(log.world.open());
@@ -339,14 +461,21 @@ TEST(CompressedSegmentTest, VerifyChecksCompressedSegments) {
   const VerifyTotals totals = scrub(compressed);
   EXPECT_EQ(compressed.findings.size(), before.findings.size());
   EXPECT_EQ(totals.records, records);
-  EXPECT_GT(totals.bytes_of(ByteUse::kSearchIndex), 0U);
   const std::string path = std::string(kWorldLog) + "/" + kFirst;
-  EXPECT_EQ(compressed.use_of(path, 5000), ByteUse::kCompressed);
-  world.disk().flip(path, 5000, 1);
+  const auto file = columns::ColumnReader::open(
+      std::make_unique<columns::MemoryFile>(Payload(world.disk().contents(path))));
+  ASSERT_TRUE(file);
+  const std::uint64_t byte =
+      (*file)->header().body().position + (*file)->head().blocks.at(0).header.position;
+  EXPECT_EQ(compressed.use_of(path, byte), ByteUse::kCompressed);
+  world.disk().flip(path, byte, 1);
   Seen corrupt;
-  EXPECT_LT(scrub(corrupt).records, records);
-  EXPECT_EQ(corrupt.use_of(path, 5000), ByteUse::kCorrupt);
-  EXPECT_NE(corrupt.naming(path, 5000), nullptr);
+  static_cast<void>(scrub(corrupt));
+  EXPECT_TRUE(std::ranges::any_of(corrupt.findings, [](const Finding& finding) {
+    return finding.what.starts_with("after decompression: ");
+  }));
+  EXPECT_EQ(corrupt.use_of(path, byte), ByteUse::kCorrupt);
+  EXPECT_NE(corrupt.naming(path, byte), nullptr);
 }
 
 }  // namespace
