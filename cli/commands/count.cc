@@ -4,7 +4,6 @@
 
 #include <CLI/App.hpp>
 #include <chrono>
-#include <cstdint>
 #include <expected>
 #include <memory>
 #include <optional>
@@ -19,6 +18,7 @@
 #include "cli/config/flag_value.h"
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
+#include "cli/output/search_progress.h"
 #include "cli/output/terminal.h"
 #include "net/client/client.h"
 #include "net/client/tail/count_table.h"
@@ -37,6 +37,7 @@ namespace {
 
 constexpr const char* kCountHelp = R"(
 Counts the existing records that match the filters. The filters are the same as for 'read'.
+A long count shows its progress on a terminal. Ctrl-C stops it, and no result is printed.
 
 Examples:
   logctl count app                      # one number
@@ -56,7 +57,6 @@ struct CountOptions {
 
 // How often an idle count checks for an interruption.
 constexpr std::chrono::milliseconds kCountWait{200};
-constexpr std::uint64_t kProgressEvery = 100'000;
 
 // Reports fields or numeric values that the records lack.
 void explain_counts(Session& session, const TailOptions& where, const query::Query& wanted,
@@ -92,29 +92,28 @@ Outcome run_count(Session& session, const CountOptions& options) {
   const auto named = select_streams(session.client, records.streams, what);
   if (!named) return std::unexpected(with_advice(named.error()));
   const TailOptions where{.streams = what.streams, .shard = what.shard};
+  SearchProgress progress(session, SearchProgress::Line::kShown);
   const auto opened = session.client.tail(std::move(what));
   if (!opened) return std::unexpected(with_advice(opened.error()));
-  while (!session.interrupted.load()) {
+  progress.begin(**opened, where, records.until);
+  while (true) {
+    if (session.interrupted.load()) {
+      session.terminal.status("interrupted: not all records were counted");
+      return ExitCode::kInterrupted;
+    }
     const auto item = (*opened)->next(kCountWait);
     if (!item) return std::unexpected(with_advice(item.error()));
     if (std::holds_alternative<Tail::End>(*item)) break;
     if (const auto* gap = std::get_if<Gap>(&*item)) {
       session.terminal.status(gap_text(*gap));
     }
-    const std::uint64_t before = table.total();
     TRY(table.add(counts_in(table.request(), *item)));
-    if (table.total() / kProgressEvery > before / kProgressEvery) {
-      session.terminal.progress(fmt::format("{} records counted", grouped(table.total())));
-    }
+    progress.update(**opened, table.total());
   }
   session.terminal.data(options.format == ListFormat::kJson ? table.json()
                                                             : table.chart(session.global.zone));
-  if (!session.interrupted.load()) {
-    explain_counts(session, where, wanted, options.by, table);
-    return ExitCode::kOk;
-  }
-  session.terminal.status("interrupted: not all records were counted");
-  return ExitCode::kInterrupted;
+  explain_counts(session, where, wanted, options.by, table);
+  return ExitCode::kOk;
 }
 
 class CountCommand final : public Command {

@@ -31,6 +31,7 @@
 #include "cli/config/text_file.h"
 #include "cli/output/exit_code.h"
 #include "cli/output/record_printer.h"
+#include "cli/output/search_progress.h"
 #include "net/client/client.h"
 #include "net/client/tail/event_time_tail.h"
 #include "net/client/tail/missing_field_hints.h"
@@ -83,6 +84,7 @@ Stages after a '|' process the matching records (docs/pipelines.md):
 
 --from and --to take times, or offsets with STREAM/SHARD. --from is inclusive and --to is
 exclusive. --since and --until always take times.
+A long search shows its progress on a terminal. Ctrl-C stops it, also on the nodes.
 The exit code is 5 if no data arrives within --timeout.)help";
 
 constexpr const char* kTailHelp = R"(
@@ -548,6 +550,9 @@ class Reader {
         options_(options),
         query_(std::move(wanted)),
         asked_(query_.queried_fields()),
+        is_search_(!options.follow && (!options.query.empty() || options.pipeline)),
+        progress_(session,
+                  is_search_ ? SearchProgress::Line::kShown : SearchProgress::Line::kHidden),
         context_(options.context) {
     // The client library finds the last N records. However, the last N matches with context, or the
     // last N since a time or offset, are known only at the end, so their text is buffered here.
@@ -573,12 +578,17 @@ class Reader {
     if (!opened) return std::unexpected(explain(opened.error()));
     const std::unique_ptr<Tail> tail =
         pipeline_ ? pipeline_->attach(std::move(*opened)) : std::move(*opened);
+    progress_.begin(*tail, where_, options_.until);
     Outcome outcome = follow(*tail);
-    if (keep_last_) release_kept();
+    const bool interrupted = outcome == ExitCode::kInterrupted;
+    // The last records so far are not the last ones.
+    if (keep_last_ && !interrupted) release_kept();
     if (pipeline_) pipeline_->flush();
     TRY(save_cursor(*tail));
     session_.terminal.flush();
     if (pipeline_) pipeline_->print_report();
+    if (interrupted && is_search_)
+      session_.terminal.status("interrupted: the search is incomplete");
     if (outcome == ExitCode::kOk) give_hint();
     if (options_.show_cursor) session_.terminal.status("cursor: " + cursor(*tail));
     return outcome;
@@ -691,6 +701,7 @@ class Reader {
       // Buffered output is flushed as soon as no record is waiting.
       const bool hidden = std::exchange(hidden_, false);
       auto item = tail.next(hidden ? std::chrono::milliseconds(0) : kTailWait);
+      if (!item && session_.interrupted.load()) break;
       if (!item) return std::unexpected(explain(item.error()));
       if (std::holds_alternative<Tail::End>(*item)) return ExitCode::kOk;
       if (const auto* gap = std::get_if<Gap>(&*item)) {
@@ -758,7 +769,7 @@ class Reader {
   // Prints a hint, once, if nothing matched or if the query excludes a field that does not exist.
   void give_hint() {
     std::vector<query::QueriedField> asked = std::exchange(asked_, {});
-    if (pipeline_ ? pipeline_->has_input() : shown_ > 0) {
+    if (pipeline_ ? pipeline_->records_read() > 0 : shown_ > 0) {
       std::erase_if(asked, [](const query::QueriedField& field) { return !field.excluded; });
     }
     if (pipeline_ && !options_.follow) {
@@ -772,6 +783,7 @@ class Reader {
 
   // Prints or buffers a match with its leading context.
   void take(ContextLines::Chunk match) {
+    ++matches_;
     if (!keep_last_) return print(match);
     kept_.push_back(std::move(match));
     if (kept_.size() > keep_max_) kept_.pop_front();
@@ -819,6 +831,7 @@ class Reader {
 
   Result<void> keep_up(Tail& tail) {
     if (pipeline_) pipeline_->poll();
+    progress_.update(tail, pipeline_ ? pipeline_->records_read() : matches_);
     const auto now = std::chrono::steady_clock::now();
     if (now - flushed_at_ >= kFlushEvery) {
       flushed_at_ = now;
@@ -867,6 +880,9 @@ class Reader {
   query::Query query_;
   // The fields of the query that no record had so far.
   std::vector<query::QueriedField> asked_;
+  // The read has a query or a pipeline, and an end.
+  const bool is_search_;
+  SearchProgress progress_;
   // Only the streams and the shard.
   TailOptions where_;
   std::optional<PipelineOutput> pipeline_;
@@ -884,6 +900,7 @@ class Reader {
   // The terminal has output that is not flushed.
   bool hidden_ = false;
   bool stall_told_ = false;
+  std::uint64_t matches_ = 0;
   std::uint64_t shown_ = 0;
   ContextLines context_;
   std::deque<ContextLines::Chunk> kept_;

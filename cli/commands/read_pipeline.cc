@@ -150,22 +150,11 @@ void PipelineOutput::flush() {
 }
 
 void PipelineOutput::poll() {
-  constexpr std::chrono::milliseconds kProgressInterval{500};
   // The longer rows wait for each other, the better their columns are aligned.
   const std::chrono::milliseconds wait_max{options_.follow ? 100 : 2'000};
-  const Clock::time_point now = Clock::now();
-  if (!collects_) {
-    if (!table_ || table_->is_empty() || now - buffered_at_ < wait_max) return;
-    flush();
-    session_.terminal.flush();
-    return;
-  }
-  const std::uint64_t records = tail_->records_read();
-  // Once the count stands still, the rows are being printed.
-  if (std::exchange(progress_records_, records) == records) return;
-  if (now - progress_at_ < kProgressInterval) return;
-  progress_at_ = now;
-  session_.terminal.progress(fmt::format("{} records read", grouped(records)));
+  if (collects_ || !table_ || table_->is_empty() || Clock::now() - buffered_at_ < wait_max) return;
+  flush();
+  session_.terminal.flush();
 }
 
 void PipelineOutput::print_report() {

@@ -32,7 +32,7 @@ namespace lignum::cli {
 [[nodiscard]] Result<void> resolve_pipeline(std::shared_ptr<query::Pipeline> pipeline,
                                             const ReadArguments& arguments, ReadOptions& options);
 
-// Runs the pipeline of a read, prints its rows if they form a table, and prints its progress and
+// Runs the pipeline of a read, prints its rows if they form a table, and prints its
 // warnings. Used by one thread.
 class PipelineOutput {
  public:
@@ -54,8 +54,7 @@ class PipelineOutput {
   void release_kept();
   // Passes the buffered rows to the terminal.
   void flush();
-  // Call it after each item of the tail. Flushes rows that have waited too long, and shows
-  // progress.
+  // Call it after each item of the tail. Flushes rows that have waited too long.
   void poll();
 
   // Prints why the result is approximate or truncated, even with --quiet, and any hints. Repeated
@@ -63,8 +62,8 @@ class PipelineOutput {
   void print_report();
   // Returns the fields that the stages needed and that no record had.
   [[nodiscard]] std::vector<query::QueriedField> missing_fields() const;
-  // True if a record has matched the filter.
-  [[nodiscard]] bool has_input() const { return tail_->records_read() > 0; }
+  // The number of records that have matched the filter.
+  [[nodiscard]] std::uint64_t records_read() const { return tail_->records_read(); }
 
  private:
   using Clock = std::chrono::steady_clock;
@@ -78,8 +77,6 @@ class PipelineOutput {
   std::deque<OwnedRecord> kept_;
   // When the oldest row in table_ was added.
   Clock::time_point buffered_at_;
-  Clock::time_point progress_at_ = Clock::now();
-  std::uint64_t progress_records_ = 0;
   bool has_warned_ = false;
   bool has_hinted_ = false;
 };

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 #include <sys/poll.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -46,6 +47,10 @@ void write_status(std::string_view text) {
 Terminal::Terminal(ColorChoice color)
     : data_is_tty_(::isatty(STDOUT_FILENO) != 0), status_is_tty_(::isatty(STDERR_FILENO) != 0) {
   color_ = wants_color(color, data_is_tty_);
+  struct stat output{};
+  // Some shells connect commands with sockets.
+  data_is_pipe_ = ::fstat(STDOUT_FILENO, &output) == 0 &&
+                  (S_ISFIFO(output.st_mode) || S_ISSOCK(output.st_mode));
 }
 
 Terminal::~Terminal() { flush(); }
@@ -67,7 +72,10 @@ void Terminal::data(std::string_view text) {
 
 void Terminal::flush() {
   std::string_view left = buffer_;
-  if (!left.empty() && data_is_tty_) end_progress();
+  if (!left.empty() && (data_is_tty_ || data_is_pipe_)) {
+    end_progress();
+    line_has_data_ = data_is_pipe_ || !left.ends_with('\n');
+  }
   while (!left.empty()) {
     const auto written = ::write(STDOUT_FILENO, left.data(), left.size());
     if (written < 0 && errno == EINTR) continue;
@@ -99,7 +107,7 @@ void Terminal::status(std::string_view text) {
 }
 
 void Terminal::progress(std::string_view text) {
-  if (quiet_ || !status_is_tty_) return;
+  if (quiet_ || !status_is_tty_ || line_has_data_) return;
   write_status(fmt::format("\r\x1b[K{}", text));
   in_progress_ = true;
 }

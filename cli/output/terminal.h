@@ -60,25 +60,31 @@ class Terminal {
   void sync();
   // Prints a line to stderr, unless --quiet is set.
   void status(std::string_view text);
-  // Prints a line to stderr that the next one replaces. Does nothing if stderr is not a terminal.
+  // Prints a line to stderr that the next one replaces. Does nothing if stderr is not a terminal,
+  // or if the line could overwrite data: after an incomplete line, and once data has gone to a
+  // pipe, whose reader may print it at any time.
   void progress(std::string_view text);
+  // Erases that line, if there is one.
+  void end_progress();
   // Prints "logctl: <text>" to stderr, even with --quiet.
   void error(std::string_view text);
   // Prints a question to stderr, even with --quiet. The user types the answer after it.
   void ask(std::string_view text);
 
  private:
-  void end_progress();
   // Ends the program because data could not be written. `reason` is a value of errno.
   [[noreturn]] void give_up(int reason);
 
   bool color_ = false;
   bool data_is_tty_ = false;
+  bool data_is_pipe_ = false;
   bool status_is_tty_ = false;
   bool quiet_ = false;
   bool reader_required_ = false;
   // The last line on the terminal is from progress().
   bool in_progress_ = false;
+  // The last line on the terminal may have data.
+  bool line_has_data_ = false;
   std::function<void()> exit_hook_;
   std::string buffer_;
 };

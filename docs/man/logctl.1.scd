@@ -42,6 +42,9 @@ logctl - append to, read and manage the streams of a Lignum log
 progress and errors go to standard error. Offsets are per shard, so write _STREAM/SHARD_ wherever
 you specify an offset.
 
+A search or count that takes longer than a second shows its progress if standard error is a
+terminal. Ctrl-C also stops it on the nodes; an incomplete count or aggregation is not printed.
+
 # GLOBAL FLAGS
 
 *-e*, *--endpoints* _HOST:PORT,..._ (*LOGCTL_ENDPOINTS*)

@@ -1,0 +1,58 @@
+#pragma once
+
+// The progress line of a long `logctl read` or `count`, and its response to Ctrl-C. A tail is the
+// record reader of net/client/client.h.
+
+#include <chrono>
+#include <cstdint>
+#include <optional>
+
+#include "cli/config/session.h"
+#include "net/client/client.h"
+#include "net/client/tail/tail_cursor.h"
+#include "net/client/tail/tail_open_guard.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+
+namespace lignum::cli {
+
+// Shows "searching: 42%, 1,204 matches, 3 s" after the first second, and erases it when it is
+// destroyed. While it exists, Ctrl-C makes Client::tail() fail with kCancelled. Used by one thread.
+class SearchProgress {
+ public:
+  enum class Line : std::uint8_t { kShown, kHidden };
+
+  // `session` must outlive this object.
+  SearchProgress(Session& session, Line line);
+  ~SearchProgress() { session_.terminal.end_progress(); }
+  SearchProgress(const SearchProgress&) = delete;
+  SearchProgress& operator=(const SearchProgress&) = delete;
+
+  // Call it once `tail` is open. `where` has its streams and shard. The percentage is that
+  // of the offsets behind the tail's cursor, so a tail without a cursor has none.
+  void begin(const Tail& tail, const TailOptions& where, std::optional<WallTime> until);
+  // Call it after each item of the tail.
+  void update(const Tail& tail, std::uint64_t matches);
+
+ private:
+  using Clock = std::chrono::steady_clock;
+
+  [[nodiscard]] bool is_due() const { return is_shown_ && Clock::now() >= due_at_; }
+  [[nodiscard]] Result<void> while_opening();
+  [[nodiscard]] std::optional<std::uint64_t> percent_of(const Tail& tail);
+  void show();
+
+  Session& session_;
+  const bool is_shown_;
+  const Clock::time_point started_at_ = Clock::now();
+  Clock::time_point due_at_ = started_at_ + std::chrono::seconds(1);
+  // Opens a tail at the end of the search. Short searches save that request.
+  std::optional<TailOptions> at_end_;
+  net::TailPositions begins_;
+  net::TailPositions ends_;
+  std::optional<std::uint64_t> percent_;
+  std::uint64_t matches_ = 0;
+  const TailOpenGuard guard_;
+};
+
+}  // namespace lignum::cli
