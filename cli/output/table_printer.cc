@@ -58,6 +58,11 @@ std::string single_line(std::string_view text) {
   return line;
 }
 
+// Escapes invalid text as -o json does.
+std::string as_utf8(std::string_view text) {
+  return is_utf8(text) ? std::string(text) : visible(text);
+}
+
 // "2026-11-23 10:00:00.123", or RFC 3339 for short-iso.
 std::string readable_time(std::string_view cell, Column::Type type, const PrintOptions& options) {
   const auto time = parse_calendar_time(cell);
@@ -130,9 +135,9 @@ std::string TablePrinter::unaligned_text(const ReadRecord& row) const {
     } else if (format == OutputFormat::kRaw) {
       parts.emplace_back(cell.value_or(""));
     } else if (cell && format == OutputFormat::kVerbose) {
-      parts.push_back(fmt::format("{} = {}", column.name, single_line(*cell)));
+      parts.push_back(fmt::format("{} = {}", as_utf8(column.name), as_utf8(single_line(*cell))));
     } else if (cell && format == OutputFormat::kLogfmt) {
-      net::add_logfmt_pair(column.name, *cell, parts.emplace_back());
+      net::add_logfmt_pair(column.name, as_utf8(*cell), parts.emplace_back());
       parts.back().erase(0, 1);
     }
   }

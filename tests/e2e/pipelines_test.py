@@ -69,6 +69,18 @@ class Pipelines(NodeCase):
         for name, text in expected.items():
             self.assertEqual(self.logctl("read", "app", "n=0 | top msg, x", "-o", name), text)
 
+    def test_time_columns_can_be_aggregated_again(self):
+        query = "| stats min(_time) as first, max(_time) as last by level | stats max(first), min(last)"
+        self.assertEqual(self.logctl("--utc", "read", "app", query).split(), [
+            "max_first", "min_last", "2026-01-01", "10:00:01.000", "2026-01-01", "10:24:50.000"])
+        self.assertEqual(self.values("read", "app", "| patterns | stats max(last)"), ["2026-01-01T10:24:59.000000Z"])
+        self.assert_refused("use min(last) or max(last)", "read", "app", "| patterns | stats avg(last)")
+
+    def test_invalid_utf8_in_cell_is_escaped(self):
+        self.logctl("append", "binary", "--create", "--records", stdin='{"msg":{"base64":"Yf9i"}}\n')
+        for name, text in ("verbose", "msg = a\\xffb\n\n"), ("logfmt", "msg=a\\xffb\n"):
+            self.assertEqual(self.logctl("read", "binary", "| fields msg", "-o", name), text)
+
     def test_sorted_records_keep_position_and_extracted_fields(self):
         rows = self.logctl_json("read", "one", SLOW + " | sort -ms, -n", "-n", "2")
         self.assertEqual([(r["offset"], r["fields"]["ms"]) for r in rows], [(1499, "99"), (1399, "99")])

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
+#include <iterator>
 #include <memory>
 #include <optional>
 #include <string>
@@ -12,6 +13,7 @@
 #include <variant>
 
 #include "net/client/client.h"
+#include "net/client/tail/stream_selector.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/http/api/read_records.h"
@@ -43,7 +45,7 @@ PipelineReader::PipelineReader(std::unique_ptr<Tail> source, query::Pipeline pip
       rows_(std::move(source), std::move(pipeline),
             {.stages = stage_options(std::move(zone), charge_)}) {}
 
-Result<void> PipelineReader::collect() {
+Result<void> PipelineReader::collect(Client& client, const SelectedStreams& matched) {
   constexpr std::chrono::milliseconds kCollectWait{250};
   if (!pipeline().collects()) return {};
   while (!first_) {
@@ -58,6 +60,9 @@ Result<void> PipelineReader::collect() {
     }
   }
   watchdog_.release_slot();
+  if (matched.empty()) return {};
+  TRY_ASSIGN(existing, selected_streams(client, {"*"}));
+  std::ranges::set_difference(matched, existing, std::inserter(deleted_, deleted_.end()));
   return {};
 }
 
@@ -77,6 +82,13 @@ Result<Tail::Item> PipelineReader::next(std::chrono::milliseconds wait) {
 
 query::PipelineReport PipelineReader::report() const {
   query::PipelineReport report = rows_.executor().report();
+  if (!deleted_.empty()) {
+    report.warnings.push_back(fmt::format(
+        "incomplete: stream '{}'{} was deleted during the query, so some of its records may be "
+        "missing",
+        deleted_.begin()->first,
+        deleted_.size() > 1 ? fmt::format(" (the first of {})", grouped(deleted_.size())) : ""));
+  }
   if (unreadable_ranges_ == 0) return report;
   std::string& warning = report.warnings.emplace_back("incomplete: " + unreadable_);
   if (unreadable_ranges_ > 1) {

@@ -11,6 +11,7 @@
 
 #include "net/client/client.h"
 #include "net/client/tail/pipeline_tail.h"
+#include "net/client/tail/stream_selector.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/http/query_watchdog.h"
@@ -31,7 +32,9 @@ class PipelineReader final : public Tail {
 
   // If the pipeline aggregates or sorts, reads all records. Call it before the reply begins, so
   // that limits.query_time applies and an error becomes the status of the reply.
-  [[nodiscard]] Result<void> collect();
+  // A tail skips the rest of a deleted stream, so the report warns if one of the streams in
+  // `matched` no longer exists afterwards.
+  [[nodiscard]] Result<void> collect(Client& client, const SelectedStreams& matched);
 
   // Also fails with the errors of the memory meter and of the watchdog.
   Result<Item> next(std::chrono::milliseconds wait) override;
@@ -58,6 +61,8 @@ class PipelineReader final : public Tail {
   // Describes the first range of unreadable records.
   std::string unreadable_;
   std::uint64_t unreadable_ranges_ = 0;
+  // The streams that were deleted during collect().
+  SelectedStreams deleted_;
 };
 
 }  // namespace lignum::server::http

@@ -518,10 +518,15 @@ HandlerResult send_rows(const HandlerContext& backend, Exchange& exchange,
     selection.event_order.reset();
   }
   const std::vector<std::string> names = selection.names;
+  SelectedStreams matched;
+  if (pipeline.collects() && are_all_patterns(names)) {
+    TRY_ASSIGN(streams, selected_streams(backend.client, names));
+    matched = std::move(streams);
+  }
   TRY_ASSIGN(records, open_tail(backend.client, std::move(selection), backend.memory));
   PipelineReader reader(std::move(records), std::move(pipeline), std::move(zone), backend.memory,
                         backend.client.watchdog());
-  TRY(reader.collect());
+  TRY(reader.collect(backend.client, matched));
   options.pipeline = &reader;
   if (summary && !options.events) {
     options.summary = [&] {

@@ -312,13 +312,16 @@ class StageParser {
     Column column{.name = default_column_name(name.characters, field),
                   .type = Column::Type::kNumber};
     if (field) {
-      TRY(column_of(*field));
+      TRY_ASSIGN(input, column_of(*field));
       aggregate->field = field->characters;
+      aggregate->of_time = input.is_time();
     }
     const bool counts = function == Function::kCount || function == Function::kCountUniq;
-    if (aggregate->field == kTimeName && !counts) {
+    if (aggregate->of_time && !counts) {
       if (function != Function::kMin && function != Function::kMax) {
-        return in_.refuse(name.begin, "times cannot be added up; use min(_time) or max(_time)");
+        return in_.refuse(name.begin,
+                          fmt::format("times cannot be added up; use min({0}) or max({0})",
+                                      aggregate->field.value_or("")));
       }
       column.type = Column::Type::kTime;
     }

@@ -36,6 +36,8 @@ struct Column {
   Type type = Type::kText;
   // The cells are too long for an aligned table, and are shown only in other formats.
   bool is_detail = false;
+
+  [[nodiscard]] bool is_time() const { return type == Type::kTime || type == Type::kSeconds; }
 };
 // The columns of a table. Empty if the rows are records.
 using Columns = std::vector<Column>;
@@ -75,6 +77,8 @@ struct Aggregate {
   std::optional<std::string> field = std::nullopt;
   // For kPercentile: from 0 to 100.
   double percent = 0;
+  // The field is _time or a time column.
+  bool of_time = false;
 };
 
 // `stats`, `top` and `uniq`. The output columns are _time if there is an interval, the fields of

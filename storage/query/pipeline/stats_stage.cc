@@ -40,6 +40,8 @@ namespace {
 // A field that is aggregated, and what its functions need.
 struct AggregatedField {
   std::string name;
+  // Its numbers are milliseconds since 1970.
+  bool is_time = false;
   bool needs_numbers = false;
   bool needs_histogram = false;
   bool needs_distinct = false;
@@ -54,6 +56,7 @@ std::vector<AggregatedField> aggregated_fields(const StatsSpec& spec) {
     if (!aggregate.field) continue;
     auto field = std::ranges::find(fields, *aggregate.field, &AggregatedField::name);
     if (field == fields.end()) field = fields.insert(field, {.name = *aggregate.field});
+    field->is_time = aggregate.of_time;
     if (aggregate.function == kCountUniq) {
       field->needs_distinct = true;
     } else if (aggregate.function != kCount) {
@@ -299,14 +302,22 @@ class StatsStage final : public Collector {
            std::ranges::none_of(key.cells, [](const auto& cell) { return cell.has_value(); });
   }
 
+  static std::optional<double> number_from(const std::string& value, const ReadRecord& row,
+                                           const AggregatedField& field) {
+    if (field.name == kTimeName) return static_cast<double>(to_millis(clamped(row.event_time)));
+    // A time cell is a number if RFC 3339 cannot express it.
+    const std::optional<double> number = number_in(value);
+    if (number || !field.is_time) return number;
+    const auto time = parse_calendar_time(value);
+    return time ? std::optional(static_cast<double>(to_millis(*time))) : std::nullopt;
+  }
+
   static void add_value(const std::string& value, const ReadRecord& row, AggregatedField& field,
                         FieldSummary& summary) {
     ++summary.values;
     if (field.needs_distinct) summary.distinct.add(value);
     if (!field.needs_numbers) return;
-    const std::optional<double> number =
-        field.name == kTimeName ? static_cast<double>(to_millis(clamped(row.event_time)))
-                                : number_in(value);
+    const std::optional<double> number = number_from(value, row, field);
     if (!number) {
       ++field.non_numbers;
     } else if (field.needs_histogram) {
@@ -366,7 +377,7 @@ class StatsStage final : public Collector {
     if (function == kPercentile) return statistic_json("", percentile(numbers, aggregate.percent));
     if (function == kMin || function == kMax) {
       const double extreme = function == kMin ? numbers.least : numbers.most;
-      if (aggregate.field == kTimeName)
+      if (aggregate.of_time)
         return time_cell(static_cast<TimeMs>(std::clamp(extreme, -kWholeMax, kWholeMax)));
       has_rounded_ = has_rounded_ || std::abs(extreme) >= kWholeMax;
       return statistic_json("", extreme);

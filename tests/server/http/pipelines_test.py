@@ -4,11 +4,13 @@
     tests/server/http/pipelines_test.py build/dev/bin
 """
 
+import concurrent.futures
 import http.client
 import json
+import random
 import urllib.parse
 
-from http_case import JSON, HttpCase, main
+from http_case import JSON, HttpCase, main, wait_until
 
 SLOW = '| extract "took <ms> ms" | where ms>=98'
 RECORDS = [{"time": f"2026-01-01T10:{n // 60:02}:{n % 60:02}Z", "level": "info" if n % 10 else "warn",
@@ -129,6 +131,32 @@ class Pipelines(PipelineCase):
         for stages in "top 3 host", "stats count()", "patterns", "sort n", "limit 3", "where n>1":
             query = urllib.parse.quote('{stream="app"} | ' + stages)
             self.assertEqual(self.call(f"/loki/api/v1/query_range?query={query}", key=self.admin).status, 400, stages)
+
+
+class SlowSearch(PipelineCase):
+    @classmethod
+    def flags(cls):
+        # With an index, a node would search the whole stream in one step.
+        return ["--search-index=false", "--compress-segments=false"]
+
+    def is_searching(self):
+        pools = json.loads(self.logctl("stat", "-o", "json").stdout)["pools"]
+        return any(pool["used"] for pool in pools if pool["pool"] == "searches")
+
+    def test_result_warns_if_stream_is_deleted_meanwhile(self):
+        digits = random.Random(1)
+        self.append("part-a", [{"msg": "hello"}])
+        self.logctl("append", "part-b", "--create", "--batch", "4KiB",
+                    input="\n".join(digits.randbytes(1000).hex() for _ in range(1000)))
+        query = 'hello OR ~"[a-f].{999}[0-9].{999}[a-f].{999}[^0-9a-f]" | stats count()'
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            rows = pool.submit(self.rows, query, "part-*")
+            wait_until(self.is_searching, "the search to start")
+            self.logctl("streams", "delete", "part-b", "--yes")
+        row, end = rows.result()
+        self.assertEqual(row, {"count": 1})
+        self.assertIn("incomplete: stream 'part-b' was deleted", end["warning"]["message"])
+        self.assertEqual(self.rows(query, "part-*"), [row])
 
 
 class LittleMemory(PipelineCase):
