@@ -83,6 +83,23 @@ lignum_library(lignum_search
     search/index_search.cc
   PUBLIC lignum_log lignum_column_search lignum_pipeline lignum_query)
 
+# The part of LogQL that both the HTTP front end and the searches of a node run.
+lignum_library(lignum_logql
+  SOURCES
+    http/loki/logql/filter.cc
+    http/loki/logql/ip_matcher.cc
+    http/loki/logql/labels.cc
+    http/loki/logql/lexer.cc
+    http/loki/logql/log_query.cc
+    http/loki/logql/logql.cc
+    http/loki/logql/parser_stages.cc
+    http/loki/logql/range_aggregation.cc
+    http/loki/logql/range_pushdown.cc
+    http/loki/logql/stages.cc
+    http/loki/logql/template.cc
+  PUBLIC lignum_formats lignum_pipeline lignum_wire
+  PRIVATE lignum_parse Boost::json fmt::fmt PkgConfig::RE2)
+
 # Decode, route, encode.
 lignum_library(lignum_service
   SOURCES
@@ -106,7 +123,7 @@ lignum_library(lignum_service
     service/streams.cc
     service/users.cc
   PUBLIC lignum_group lignum_search lignum_wire_schema
-  PRIVATE lignum_client lignum_text)
+  PRIVATE lignum_client lignum_logql lignum_text)
 
 # Serves Kafka clients: their messages, and what these mean to the services.
 lignum_library(lignum_kafka FRONT_END
@@ -132,25 +149,15 @@ lignum_library(lignum_http_formats
   SOURCES
     http/api/metrics_writer.cc
     http/json_body.cc
-    http/loki/logql/ip_matcher.cc
-    http/loki/logql/lexer.cc
-    http/loki/logql/labels.cc
     http/otlp/otlp_logs.cc
     http/otlp/otlp_records.cc
     http/push_batch.cc
     http/proto_reader.cc
-    http/loki/logql/logql.cc
     http/loki/logql/evaluation.cc
-    http/loki/logql/filter.cc
-    http/loki/logql/log_query.cc
-    http/loki/logql/parser_stages.cc
-    http/loki/logql/range_aggregation.cc
-    http/loki/logql/stages.cc
-    http/loki/logql/template.cc
     http/loki/push_decoder.cc
     http/loki/replies.cc
     http/otlp/otlp_value.cc
-  PUBLIC lignum_client lignum_formats lignum_wire Boost::json
+  PUBLIC lignum_client lignum_formats lignum_logql lignum_wire Boost::json
   PRIVATE lignum_query lignum_parse lignum_state protobuf::libprotobuf-lite fmt::fmt
           PkgConfig::RE2)
 

@@ -133,7 +133,8 @@ PreparedRead prepare_read(const wire::ReadRequest& wanted, const std::shared_ptr
           .level_mask = wanted.level_mask() == 0 ? kLevelMaskAll : wanted.level_mask()}};
   if (wanted.has_after_us()) read.request.after = wall_time(wanted.after_us());
   if (!search) return read;
-  read.request.search = read.step = std::make_shared<PooledSearchStep>(search, count_in(wanted));
+  read.request.search = read.step =
+      std::make_shared<PooledSearchStep>(search, read.request.shard.stream, count_in(wanted));
   return read;
 }
 

@@ -14,6 +14,8 @@
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "server/http/loki/logql/range_pushdown.h"
 #include "server/search/filter_and_count.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
@@ -64,9 +66,9 @@ std::optional<query::Pipeline> Search::pipeline(std::string_view stages) {
   return pipeline_;
 }
 
-PooledSearchStep::PooledSearchStep(std::shared_ptr<Search> search,
+PooledSearchStep::PooledSearchStep(std::shared_ptr<Search> search, StreamId stream,
                                    std::optional<RecordCounter::Scope> count)
-    : search_(std::move(search)), count_(std::move(count)) {}
+    : search_(std::move(search)), stream_(stream), count_(std::move(count)) {}
 
 bool PooledSearchStep::admit(std::move_only_function<void()> wake) {
   if (!slot_) {
@@ -106,7 +108,7 @@ Result<storage::SearchResult> PooledSearchStep::run_guarded(storage::SearchPlan&
   collector_ = &filter;
   if (count_ && count_->by.stages.empty()) {
     collector_ = &counter.emplace(*query, *count_, memory);
-  } else if (auto pipeline = count_ ? search_->pipeline(count_->by.stages) : std::nullopt) {
+  } else if (auto pipeline = count_ ? pipeline_for(count_->by.stages, meter) : std::nullopt) {
     // A request that misses its deadline is retried from the same batch, and would never finish.
     const auto now = [this] { return search_->context().router.now().monotonic; };
     const auto is_overdue = [now, end = now() + kStagesTimeMax] { return now() >= end; };
@@ -118,6 +120,16 @@ Result<storage::SearchResult> PooledSearchStep::run_guarded(storage::SearchPlan&
   if (counter) counts_ = counter->take_counts();
   if (aggregator) counts_ = aggregator->counts();
   return result;
+}
+
+std::optional<query::Pipeline> PooledSearchStep::pipeline_for(std::string_view stages,
+                                                              net::MemoryMeter& memory) const {
+  if (!http::is_range_request(stages)) return search_->pipeline(stages);
+  // LogQL needs the stream's name, and charges its memory to the step, so each step parses it.
+  const auto table = search_->context().router.table();
+  const auto* const stream = table->find(stream_);
+  if (stream == nullptr) return std::nullopt;
+  return http::range_pipeline(stages, stream->name, memory);
 }
 
 bool PooledSearchStep::full() const {

@@ -18,10 +18,12 @@
 #include <utility>
 
 #include "net/client/client.h"
+#include "net/wire/memory_meter.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
+#include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/group/data/search_step.h"
 #include "server/search/filter_and_count.h"
@@ -77,8 +79,9 @@ class PooledSearchStep final : public SearchStep {
   // client sees progress. The simulator's clock does not advance during a step.
   static constexpr Duration kSlice = 200 * kMillisecond;
 
-  // Without `count`, the step returns the batches that have a match.
-  PooledSearchStep(std::shared_ptr<Search> search, std::optional<RecordCounter::Scope> count);
+  // The step reads a shard of `stream`. Without `count`, it returns the batches that have a match.
+  PooledSearchStep(std::shared_ptr<Search> search, StreamId stream,
+                   std::optional<RecordCounter::Scope> count);
 
   // After run(): what was counted. Null if the step does not count.
   [[nodiscard]] const Counts* counts() const { return counts_ ? &*counts_ : nullptr; }
@@ -103,8 +106,12 @@ class PooledSearchStep final : public SearchStep {
 
  private:
   [[nodiscard]] Result<storage::SearchResult> run_guarded(storage::SearchPlan& plan);
+  // Returns nothing if the client must run the stages. `memory` must outlive the result.
+  [[nodiscard]] std::optional<query::Pipeline> pipeline_for(std::string_view stages,
+                                                            net::MemoryMeter& memory) const;
 
   const std::shared_ptr<Search> search_;
+  const StreamId stream_;
   const std::optional<RecordCounter::Scope> count_;
   std::optional<net::Grant> slot_;
   std::optional<Counts> counts_;

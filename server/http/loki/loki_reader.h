@@ -4,7 +4,7 @@
 //
 // The handlers of Loki's query, label and tail endpoints share it. Records are read through a Tail,
 // the client's reader over the shards of several streams. The nodes apply the query's filter
-// (LokiQuery::query); the query's pipeline stages, such as `| json`, run here.
+// (LokiQuery::query); the pipeline stages of a log query, such as `| json`, run here.
 
 #include <cstdint>
 #include <functional>

@@ -27,6 +27,7 @@
 #include "server/http/loki/logql/logql.h"
 #include "server/http/loki/logql/metric_expr.h"
 #include "server/http/loki/logql/range_aggregation.h"
+#include "server/http/loki/logql/range_pushdown.h"
 #include "server/http/loki/loki_reader.h"
 #include "server/http/loki/replies.h"
 #include "storage/query/loki_field_names.h"
@@ -75,7 +76,8 @@ Result<void> add_counts(const CountBy& by, const Counts& counts, RangeSamples& s
   return {};
 }
 
-// Reads the lines of the range aggregations of one request, or has the nodes count them.
+// Has the nodes compute the range aggregations of one request. A plain count is preferred, because
+// the search index can answer it.
 class LokiSampler {
  public:
   // The references must outlive this object.
@@ -91,14 +93,16 @@ class LokiSampler {
         .end = std::max(WallTime(), steps_.end - source.offset + Duration(1))};
     TRY_ASSIGN(query, resolved(source.lines));
     const auto by = query.stages.empty() ? count_plan(aggregation, steps_) : std::nullopt;
-    if (!by) {
-      return visit(query, range, by, [&](const Tail::Item& item) {
-        const auto* const record = std::get_if<ReadRecord>(&item);
-        return record == nullptr ? Result<void>() : samples.add(query, *record);
+    if (by) {
+      return visit(query, range, *by, [&](const Tail::Item& item) {
+        return add_counts(*by, counts_in(*by, item), samples);
       });
     }
-    return visit(query, range, by, [&](const Tail::Item& item) {
-      return add_counts(*by, counts_in(*by, item), samples);
+    const CountBy request = range_request(aggregation, steps_, existing_);
+    return visit(query, range, request, [&](const Tail::Item& item) {
+      if (const auto* counts = std::get_if<Counts>(&item)) return add_range_state(*counts, samples);
+      const auto* const record = std::get_if<ReadRecord>(&item);
+      return record == nullptr ? Result<void>() : samples.add(query, *record);
     });
   }
 
@@ -113,8 +117,7 @@ class LokiSampler {
     return query;
   }
 
-  Result<void> visit(const LokiQuery& query, const LokiRange& range,
-                     const std::optional<CountBy>& by,
+  Result<void> visit(const LokiQuery& query, const LokiRange& range, const CountBy& by,
                      const std::function<Result<void>(const Tail::Item&)>& take) {
     constexpr std::chrono::milliseconds kWait{250};
     TRY_ASSIGN(tail, open_loki_tail(client_, query, range, {.count = by}));

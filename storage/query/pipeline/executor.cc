@@ -26,6 +26,7 @@ namespace {
 std::unique_ptr<Collector> make_collector(const StageSpec& spec, const PipelineOptions& options) {
   if (std::holds_alternative<StatsSpec>(spec.operation)) return make_stats_stage(spec, options);
   if (std::holds_alternative<SortSpec>(spec.operation)) return make_sort_stage(spec, options);
+  if (const auto* external = std::get_if<ExternalSpec>(&spec.operation)) return external->make();
   return make_patterns_stage(spec, options);
 }
 

@@ -37,6 +37,12 @@ Result<Pipeline> Pipeline::parse(std::string_view text) {
   return Pipeline(std::move(filter), std::move(stages), stage_text);
 }
 
+Pipeline Pipeline::of(ExternalSpec stage) {
+  return {Query::parse("").value(),
+          {{.name = {}, .operation = std::move(stage), .input = {}, .output = {}}},
+          ""};
+}
+
 std::size_t Pipeline::memory_bound(std::string_view text) {
   text = text.substr(0, Query::kBytesMax);
   const auto count = [text](char c) {

@@ -28,6 +28,8 @@ class Pipeline {
   // Accepts every query of Query::parse(), followed by any number of stages. kInvalidArgument gives
   // the position of a syntax error and an example.
   [[nodiscard]] static Result<Pipeline> parse(std::string_view text);
+  // Returns a pipeline with only this stage. It has no filter and no text.
+  [[nodiscard]] static Pipeline of(ExternalSpec stage);
   // Returns the byte position of the '|' before the first stage, or text.size() if there is none.
   // Validates only the filter, with the errors of parse().
   [[nodiscard]] static Result<std::size_t> find_stages(std::string_view text);

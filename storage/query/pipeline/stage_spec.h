@@ -7,6 +7,7 @@
 // `top`, `uniq` or `patterns` they are the rows of a *table*, whose columns are known in advance.
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -23,6 +24,8 @@ class RE2;
 }
 
 namespace lignum::query {
+
+class Collector;
 
 // A column of a table. Every cell is text, or absent.
 struct Column {
@@ -110,9 +113,15 @@ struct PatternsSpec {
   std::string source = "msg";
 };
 
+// A collecting stage that a higher layer implements, such as a range aggregation of LogQL. It has
+// no syntax; see Pipeline::of().
+struct ExternalSpec {
+  std::function<std::unique_ptr<Collector>()> make;
+};
+
 struct StageSpec {
   using Operation = std::variant<ParseSpec, WhereSpec, KeepFieldsSpec, DropFieldsSpec, LimitSpec,
-                                 StatsSpec, SortSpec, PatternsSpec>;
+                                 StatsSpec, SortSpec, PatternsSpec, ExternalSpec>;
   // As in the query: "top".
   std::string name;
   Operation operation;
@@ -123,7 +132,8 @@ struct StageSpec {
   [[nodiscard]] bool collects() const {
     return std::holds_alternative<StatsSpec>(operation) ||
            std::holds_alternative<SortSpec>(operation) ||
-           std::holds_alternative<PatternsSpec>(operation);
+           std::holds_alternative<PatternsSpec>(operation) ||
+           std::holds_alternative<ExternalSpec>(operation);
   }
   // True if the stage's result for a row does not depend on other rows.
   [[nodiscard]] bool is_streaming() const {

@@ -5,14 +5,17 @@
 #include <gtest/gtest.h>
 
 #include <cstddef>
+#include <cstdint>
 #include <limits>
 #include <span>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -20,7 +23,10 @@
 #include "server/http/loki/logql/logql.h"
 #include "server/http/loki/logql/metric_expr.h"
 #include "server/http/loki/logql/range_aggregation.h"
+#include "server/http/loki/logql/range_pushdown.h"
 #include "server/http/loki/replies.h"
+#include "storage/query/count_types.h"
+#include "storage/query/pipeline/executor.h"
 #include "storage/query/query.h"
 #include "tests/server/http/limited_memory.h"
 
@@ -31,6 +37,7 @@ using ::testing::HasSubstr;
 
 class LogqlMetric : public ::testing::Test {
  protected:
+  enum class Where : std::uint8_t { kHandler, kNodes };
   struct Sent {
     TimeMs time = 0;
     std::string host;
@@ -38,11 +45,21 @@ class LogqlMetric : public ::testing::Test {
   };
 
   // Returns the values of each series, as in "{host=a} 2 3; {host=b} 1", or the error message.
+  // Also checks that the nodes compute the same.
   [[nodiscard]] std::string answer(std::string_view logql) const {
+    std::string result = answer(logql, Where::kHandler);
+    // A limited meter would be charged twice.
+    if (limits_.memory == &net::MemoryMeter::unlimited()) {
+      EXPECT_EQ(answer(logql, Where::kNodes), result) << logql;
+    }
+    return result;
+  }
+
+  [[nodiscard]] std::string answer(std::string_view logql, Where where) const {
     const auto query = read_logql(logql);
     if (!query) return query.error().message();
-    const auto source = [this](const RangeAggregation& aggregation, RangeSamples& samples) {
-      return feed(aggregation.source.lines, samples);
+    const auto source = [&](const RangeAggregation& aggregation, RangeSamples& samples) {
+      return feed(aggregation, where, samples);
     };
     const auto all = evaluate_metric(*query->metric, steps_, source, limits_);
     if (!all) return all.error().message();
@@ -81,19 +98,54 @@ class LogqlMetric : public ::testing::Test {
   MetricLimits limits_;
 
  private:
-  Result<void> feed(const LokiQuery& lines, RangeSamples& samples) const {
+  // With kNodes, each line is a batch.
+  Result<void> feed(const RangeAggregation& aggregation, Where where, RangeSamples& samples) const {
+    const LokiQuery& lines = aggregation.source.lines;
+    const auto pipeline = range_pipeline(range_request(aggregation, steps_, {}).stages, "app",
+                                         net::MemoryMeter::unlimited());
+    if (!pipeline) return fail(Errc::kProtocol, "the node refused the request");
+    query::PipelineExecutor node(*pipeline, {});
     TRY_ASSIGN(filter, query::Query::parse(lines.query));
     for (const Sent& sent : sent_) {
       const std::vector<FieldView> fields = {{.name = "host", .value = sent.host}};
       const ReadRecord record{.stream = "app",
+                              .offset = Offset(static_cast<std::uint64_t>(&sent - sent_.data())),
                               .event_time = sent.time,
                               .value = std::as_bytes(std::span(sent.text)),
                               .fields = fields};
-      if (filter.matches(record)) TRY(samples.add(lines, record));
+      if (!filter.matches(record)) continue;
+      query::PipelineExecutor batch(*pipeline, {});
+      TRY(where == Where::kNodes && batch.add(record) ? node.merge(batch)
+                                                      : samples.add(lines, record));
     }
-    return {};
+    Counts counts;
+    counts.state = node.encode_state();
+    return add_range_state(counts, samples);
   }
 };
+
+TEST_F(LogqlMetric, RejectsTruncatedRequestAndState) {
+  const auto parsed = read_logql("rate_counter({} | logfmt | unwrap n [1m])");
+  ASSERT_TRUE(parsed);
+  const auto& aggregation = std::get<RangeAggregation>(parsed->metric->node);
+  const std::string request = range_request(aggregation, steps_, {}).stages;
+  net::MemoryMeter& memory = net::MemoryMeter::unlimited();
+  for (std::size_t size = 0; size < request.size(); ++size) {
+    EXPECT_FALSE(range_pipeline(request.substr(0, size), "app", memory)) << size;
+  }
+  const auto pipeline = range_pipeline(request, "app", memory);
+  if (!pipeline) FAIL();
+  query::PipelineExecutor node(*pipeline, {});
+  ASSERT_TRUE(node.add({.event_time = 1, .value = std::as_bytes(std::span(sent_[0].text))}));
+  const std::string state = node.encode_state();
+  for (std::size_t size = 0; size <= state.size(); ++size) {
+    MetricArena arena(limits_);
+    RangeSamples samples(aggregation, steps_, arena);
+    Counts counts;
+    counts.state = state.substr(0, size);
+    EXPECT_EQ(add_range_state(counts, samples).has_value(), size == state.size()) << size;
+  }
+}
 
 TEST_F(LogqlMetric, OperatorsHaveLokisPrecedence) {
   expect({{"1 + 2 * 3 - 4 / 2", "{} 5"},
@@ -228,7 +280,7 @@ TEST_F(LogqlMetric, QueryOverLimitIsRejectedNotTruncated) {
     return answer(logql);
   };
   sent_.clear();
-  for (int i = 0; i < 40'000; ++i) {
+  for (int i = 0; i < 70'000; ++i) {
     sent_.push_back(
         {.time = 1000, .host = std::to_string(i % 500), .text = fmt::format("n={}", i)});
   }

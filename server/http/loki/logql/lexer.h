@@ -44,6 +44,8 @@ class LogqlLexer {
   // The request's memory accounting. Parsers charge it for the regular expressions in the text.
   [[nodiscard]] net::MemoryMeter& memory() const { return memory_; }
 
+  // The text that has not been consumed, including any leading space.
+  [[nodiscard]] std::string_view rest() const { return text_.substr(at_); }
   [[nodiscard]] bool at_end();
   // True if `symbol` is next.
   [[nodiscard]] bool sees(std::string_view symbol);

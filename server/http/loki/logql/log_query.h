@@ -17,8 +17,8 @@ namespace lignum::server::http {
 
 // Reads one log query, and decides where each filter runs. A filter that sees the unmodified record
 // is pushed down: it is translated into Lignum's own query language, and the nodes that store the
-// records apply it. Any other filter joins the pipeline, the stages that the HTTP handler runs on
-// each line that the nodes return.
+// records apply it. Any other filter joins the pipeline, the stages that then run on each
+// matching line: in the HTTP handler for a log query, and on the nodes for a metric query.
 class LogQueryParser {
  public:
   // `in` and `found` must outlive this object.

@@ -155,7 +155,11 @@ class Parser {
       return in_.refuse(fmt::format("a query has at most {} operands, nested at most {} deep",
                                     kOperandsMax, kDepthMax));
     }
+    const std::string_view text = in_.rest();
     TRY_ASSIGN(left, read_operand());
+    if (auto* const aggregation = std::get_if<RangeAggregation>(&left.node)) {
+      aggregation->text = text.substr(0, text.size() - in_.rest().size());
+    }
     while (const OperatorSyntax* const syntax = take_operator(bound)) {
       TRY_ASSIGN(both, read_operation(*syntax, std::move(left)));
       left = std::move(both);

@@ -87,6 +87,8 @@ struct RangeAggregation {
   // The function's own grouping, or that of an enclosing `sum` that the parser has moved here. If
   // nullopt, there is one series for each set of labels.
   std::optional<LokiGrouping> by;
+  // A query that consists of only this aggregation, including such a `sum`.
+  std::string text = {};
 };
 
 // A number, or vector(number).

@@ -6,6 +6,7 @@
 #include <cmath>
 #include <cstddef>
 #include <cstdint>
+#include <iterator>
 #include <limits>
 #include <span>
 #include <string>
@@ -14,6 +15,7 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -22,7 +24,9 @@
 #include "server/http/loki/logql/metric_expr.h"
 #include "server/http/loki/logql/stages.h"
 #include "storage/format/record_fields.h"
+#include "storage/query/count_types.h"
 #include "storage/query/match_cancellation.h"
+#include "storage/query/pipeline/state_codec.h"
 
 namespace lignum::server::http {
 
@@ -38,6 +42,10 @@ bool is_rate(Function function) {
          function == Function::kRateCounter;
 }
 
+bool chooses_one(Function function) {
+  return function == Function::kFirst || function == Function::kLast;
+}
+
 bool needs_fields(const RangeAggregation& aggregation) {
   const auto is_field = [](std::string_view label) {
     return label != "stream" && !is_level_label(label);
@@ -46,13 +54,14 @@ bool needs_fields(const RangeAggregation& aggregation) {
          std::ranges::any_of(aggregation.by->labels, is_field);
 }
 
-// Interpolates linearly between the two nearest ranks, as Prometheus does. `values` is not empty.
-double quantile_of(double quantile, std::vector<double> values) {
+// Interpolates linearly between the two nearest ranks, as Prometheus does. `window` is not empty.
+double quantile_of(double quantile, std::span<const double> window) {
   constexpr double kInfinity = std::numeric_limits<double>::infinity();
   if (quantile < 0 || quantile > 1) return quantile < 0 ? -kInfinity : kInfinity;
   const auto below = [](double left, double right) {
     return std::isnan(left) ? !std::isnan(right) : left < right;
   };
+  std::vector<double> values(window.begin(), window.end());
   const double rank = quantile * static_cast<double>(values.size() - 1);
   const auto lower = values.begin() + static_cast<std::ptrdiff_t>(rank);
   std::nth_element(values.begin(), lower, values.end(), below);
@@ -74,6 +83,7 @@ Result<const SeriesLabels*> MetricArena::intern(SeriesLabels labels) {
 }
 
 Result<void> MetricArena::charge_memory(std::size_t bytes) {
+  bytes_ += bytes;
   const auto added = memory().add(bytes);
   if (added) return {};
   return fail(added.error().code(),
@@ -119,7 +129,6 @@ RangeSamples::RangeSamples(const RangeAggregation& aggregation, const MetricStep
       steps_(steps),
       arena_(arena),
       divisor_(is_rate(aggregation.function) ? to_seconds(aggregation.source.range) : 1),
-      keeps_numbers_(aggregation.function >= Function::kQuantile),
       needs_fields_(needs_fields(aggregation)) {}
 
 RangeSamples::Slice RangeSamples::slice_at(WallTime time) const {
@@ -130,9 +139,7 @@ RangeSamples::Slice RangeSamples::slice_at(WallTime time) const {
         distance <= Duration::zero() ? 0 : (distance - Duration(1)) / steps_.step + 1;
     return std::min(static_cast<std::size_t>(point), steps_.points());
   };
-  return {.begin = point_from(time),
-          .end = point_from(time + aggregation_.source.range),
-          .chosen = {.time = time}};
+  return {.begin = point_from(time), .end = point_from(time + aggregation_.source.range)};
 }
 
 SeriesLabels RangeSamples::labels_of(const LokiLabels& labels) const {
@@ -165,20 +172,30 @@ Result<void> RangeSamples::check_error(const LokiLabels& labels) const {
                           error, labels.get("stream"), labels.get(kErrorDetailsLabel)));
 }
 
-Result<void> RangeSamples::insert(const LokiLabels& labels, const Slice& slice) {
+Result<void> RangeSamples::insert(const LokiLabels& labels, Slice slice) {
   TRY_ASSIGN(key, arena_.intern(labels_of(labels)));
-  Series& series = series_[key];
-  if (keeps_numbers_) {
-    // A vector's capacity is up to twice its size.
-    TRY(arena_.charge_memory(2 * sizeof(TimedNumber)));
-    series.numbers.push_back(slice.chosen);
-  }
-  const auto [at, is_new] = series.slices.try_emplace(slice.begin + slice.end, slice);
-  if (is_new) return arena_.charge_memory(kNodeBytes + sizeof(Slice));
+  return insert(series_[key], std::move(slice));
+}
+
+Result<void> RangeSamples::insert(Series& series, Slice slice) {
+  // A vector's capacity is up to twice its size.
+  const std::size_t bytes =
+      2 * (slice.values.size() * sizeof(double) + slice.numbers.size() * sizeof(TimedNumber));
+  const auto [at, is_new] = series.try_emplace(slice.begin + slice.end);
   Slice& known = at->second;
+  if (is_new) {
+    known = std::move(slice);
+    return arena_.charge_memory(kNodeBytes + sizeof(Slice) + bytes);
+  }
   known.summary.merge(slice.summary);
-  const bool is_earlier = slice.chosen.order() < known.chosen.order();
-  if (is_earlier == (aggregation_.function == Function::kFirst)) known.chosen = slice.chosen;
+  if (chooses_one(aggregation_.function)) {
+    const bool is_earlier = slice.numbers.front().order() < known.numbers.front().order();
+    if (is_earlier == (aggregation_.function == Function::kFirst)) known.numbers = slice.numbers;
+    return {};
+  }
+  if (bytes > 0) TRY(arena_.charge_memory(bytes));
+  known.values.insert(known.values.end(), slice.values.begin(), slice.values.end());
+  known.numbers.insert(known.numbers.end(), slice.numbers.begin(), slice.numbers.end());
   return {};
 }
 
@@ -186,37 +203,124 @@ Result<void> RangeSamples::add(WallTime time, const LokiLabels& labels, std::uin
   Slice slice = slice_at(time);
   if (slice.begin == slice.end || lines == 0) return {};
   slice.summary.count = slice.summary.sum = static_cast<double>(lines);
-  return insert(labels, slice);
+  return insert(labels, std::move(slice));
 }
 
-Result<void> RangeSamples::add(const LokiQuery& lines, const ReadRecord& record) {
-  Slice slice = slice_at(WallTime(record.event_time * kMillisecond));
+Result<void> RangeSamples::add(const LokiQuery& lines, const ReadRecord& record,
+                               net::MemoryMeter& scratch) {
+  // Far outside of all ranges, and of overflow.
+  constexpr TimeMs kTimeMax = TimeMs{1} << 51;
+  const WallTime time(std::clamp(record.event_time, -kTimeMax, kTimeMax) * kMillisecond);
+  Slice slice = slice_at(time);
   if (slice.begin == slice.end) return {};
   const bool has_stages = !lines.stages.empty();
   ReadRecord wanted = record;
   if (!needs_fields_ && !has_stages) wanted.fields = {};
-  LokiRow row{.line = {}, .labels = LokiLabels(wanted, arena_.memory()), .number = 1};
-  if (has_stages) {
+  LokiRow row{.line = {}, .labels = LokiLabels(wanted, scratch), .number = 1};
+  if (has_stages)
     row.line.assign(reinterpret_cast<const char*>(record.value.data()), record.value.size());
-    const bool matches = lines.run_stages(row);
-    TRY(arena_.memory().check());
-    if (!matches) return {};
-    TRY(check_error(row.labels));
-  }
+  const bool matches = lines.run_stages(row);
+  TRY(scratch.check());
+  if (!matches) return {};
+  if (has_stages) TRY(check_error(row.labels));
   if (aggregation_.function == Function::kBytes || aggregation_.function == Function::kBytesRate) {
     row.number = static_cast<double>(has_stages ? row.line.size() : record.value.size());
   }
   slice.summary = NumberSummary::of(row.number);
-  // Within a millisecond, the nanoseconds decide first.
-  slice.chosen.arrival = std::uint64_t{record.event_nanos.value_or(0)} << 40U | ++arrivals_;
-  slice.chosen.value = row.number;
-  return insert(row.labels, slice);
+  if (aggregation_.function == Function::kQuantile) slice.values = {row.number};
+  if (aggregation_.function == Function::kRateCounter || chooses_one(aggregation_.function)) {
+    slice.numbers.push_back({.time = time,
+                             .nanos = record.event_nanos.value_or(0),
+                             .shard = record.shard,
+                             .append_time = record.append_time,
+                             .stream = record.stream_id,
+                             .offset = record.offset,
+                             .value = row.number});
+  }
+  return insert(row.labels, std::move(slice));
+}
+
+void RangeSamples::write_state(query::StateWriter& out) const {
+  out.count(series_.size());
+  for (const auto& [labels, series] : series_) {
+    out.count(labels->size());
+    for (const auto& [name, value] : *labels) {
+      out.text(name);
+      out.text(value);
+    }
+    out.count(series.size());
+    for (const auto& [order, slice] : series) {
+      out.count(slice.begin);
+      out.count(slice.end);
+      const NumberSummary& all = slice.summary;
+      for (const double number : {all.count, all.sum, all.least, all.most, all.squares})
+        out.real(number);
+      out.count(slice.values.size());
+      for (const double value : slice.values) out.real(value);
+      out.count(slice.numbers.size());
+      for (const TimedNumber& number : slice.numbers) {
+        out.integer(to_micros(number.time));
+        out.count(number.nanos);
+        out.integer(to_micros(number.append_time));
+        out.count(number.offset.value());
+        out.real(number.value);
+      }
+    }
+  }
+}
+
+Result<RangeSamples::Slice> RangeSamples::read_slice(query::StateReader& in,
+                                                     const Counts& origin) const {
+  Slice slice{.begin = in.count(),
+              .end = in.count(),
+              .summary = {.count = in.real(),
+                          .sum = in.real(),
+                          .least = in.real(),
+                          .most = in.real(),
+                          .squares = in.real()}};
+  slice.values.resize(in.length());
+  for (double& value : slice.values) value = in.real();
+  for (std::size_t left = in.length(); left > 0 && in.check(); --left) {
+    slice.numbers.push_back({.time = wall_time(in.integer()),
+                             .nanos = static_cast<std::uint32_t>(in.count()),
+                             .shard = origin.shard,
+                             .append_time = wall_time(in.integer()),
+                             .stream = origin.stream_id,
+                             .offset = Offset(in.count()),
+                             .value = in.real()});
+  }
+  const Function function = aggregation_.function;
+  const double lines = slice.summary.count;
+  in.require(slice.begin < slice.end && slice.end <= steps_.points() && lines >= 1);
+  in.require(function != Function::kQuantile || static_cast<double>(slice.values.size()) == lines);
+  in.require(function != Function::kRateCounter ||
+             static_cast<double>(slice.numbers.size()) == lines);
+  in.require(!chooses_one(function) || slice.numbers.size() == 1);
+  TRY(in.check());
+  return slice;
+}
+
+Result<void> RangeSamples::merge_state(query::StateReader& in, const Counts& origin) {
+  for (std::size_t left = in.length(); left > 0; --left) {
+    SeriesLabels labels(in.length());
+    for (auto& [name, value] : labels) {
+      name = in.text().value_or("");
+      value = in.text().value_or("");
+    }
+    TRY(in.check());
+    TRY_ASSIGN(key, arena_.intern(std::move(labels)));
+    for (std::size_t slices = in.length(); slices > 0; --slices) {
+      TRY_ASSIGN(slice, read_slice(in, origin));
+      TRY(insert(series_[key], std::move(slice)));
+    }
+  }
+  return in.check();
 }
 
 double RangeSamples::value_of(std::span<const Slice> window) const {
   const Function function = aggregation_.function;
-  if (function == Function::kFirst) return window.front().chosen.value;
-  if (function == Function::kLast) return window.back().chosen.value;
+  if (function == Function::kFirst) return window.front().numbers.front().value;
+  if (function == Function::kLast) return window.back().numbers.front().value;
   NumberSummary all;
   for (const Slice& slice : window) all.merge(slice.summary);
   if (function == Function::kAverage) return all.sum / all.count;
@@ -227,14 +331,9 @@ double RangeSamples::value_of(std::span<const Slice> window) const {
   return all.sum;
 }
 
-double RangeSamples::value_of(std::span<const TimedNumber> window, std::size_t point) const {
-  if (aggregation_.function == Function::kQuantile) {
-    std::vector<double> values(window.size());
-    std::ranges::transform(window, values.begin(), &TimedNumber::value);
-    return quantile_of(aggregation_.quantile, std::move(values));
-  }
-  // The increase of a counter, as in Prometheus: a smaller value is a reset, and the increase is
-  // extended to each edge of the range, or by half a typical gap if that edge is far away.
+// The increase of a counter, as in Prometheus: a smaller value is a reset, and the increase is
+// extended to each edge of the range, or by half a typical gap if that edge is far away.
+double RangeSamples::increase_of(std::span<const TimedNumber> window, std::size_t point) const {
   const TimedNumber& first = window.front();
   const TimedNumber& last = window.back();
   const double covered = to_seconds(last.time - first.time);
@@ -257,14 +356,22 @@ double RangeSamples::value_of(std::span<const TimedNumber> window, std::size_t p
 // Slides a window over the slices of one series.
 Result<void> RangeSamples::add_points(const SeriesLabels* labels, Series series,
                                       MetricMatrix& matrix) {
-  std::ranges::sort(series.numbers, {}, &TimedNumber::order);
+  const Function function = aggregation_.function;
   std::vector<Slice> slices;
+  // The numbers of all slices, which move here.
+  std::vector<double> values;
+  std::vector<TimedNumber> numbers;
   // Before each slice, and after the last one. Sums of lines and bytes are exact.
   std::vector<NumberSummary> before(1);
-  for (const auto& [order, slice] : series.slices) {
-    slices.push_back(slice);
+  for (auto& [order, slice] : series) {
+    std::ranges::copy(std::exchange(slice.values, {}), std::back_inserter(values));
+    if (function == Function::kRateCounter) {
+      std::ranges::sort(slice.numbers, {}, &TimedNumber::order);
+      std::ranges::copy(std::exchange(slice.numbers, {}), std::back_inserter(numbers));
+    }
     before.push_back({.count = before.back().count + slice.summary.count,
                       .sum = before.back().sum + slice.summary.sum});
+    slices.push_back(std::move(slice));
   }
   std::size_t begin = 0;
   std::size_t end = 0;
@@ -274,11 +381,13 @@ Result<void> RangeSamples::add_points(const SeriesLabels* labels, Series series,
     point = std::max(point, slices[begin].begin);
     while (end < slices.size() && slices[end].begin <= point) ++end;
     double value = before[end].sum - before[begin].sum;
-    if (keeps_numbers_) {
+    if (function >= Function::kQuantile) {
       const auto first = static_cast<std::size_t>(before[begin].count);
       const std::size_t count = static_cast<std::size_t>(before[end].count) - first;
       TRY(arena_.charge_visits(count));
-      value = value_of(std::span(series.numbers).subspan(first, count), point);
+      value = function == Function::kQuantile
+                  ? quantile_of(aggregation_.quantile, std::span(values).subspan(first, count))
+                  : increase_of(std::span(numbers).subspan(first, count), point);
     } else if (!aggregation_.source.unwrap.empty()) {
       TRY(arena_.charge_visits(end - begin));
       value = value_of(std::span(slices).subspan(begin, end - begin));

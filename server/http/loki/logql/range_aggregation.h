@@ -3,9 +3,10 @@
 // Computes one range aggregation of LogQL (Grafana Loki's query language), such as rate(...[5m]),
 // from lines in any order.
 //
-// The query's handler (loki/metric_query.h) feeds in the matching lines, and evaluation.h combines
-// the results. A point is one of the times at which the query is evaluated; a series is the
-// sequence of values for one set of labels. The range of a point is the time window that ends at it
+// The nodes summarize their lines (range_pushdown.h), the query's handler (loki/metric_query.h)
+// merges these summaries, and evaluation.h combines the results. A point is one of the times at
+// which the query is evaluated; a series is the sequence of values for one set of labels. The range
+// of a point is the time window that ends at it
 // ([5m] above). A sample is the number that one log line contributes.
 
 #include <cstddef>
@@ -13,7 +14,7 @@
 #include <map>
 #include <set>
 #include <span>
-#include <utility>
+#include <tuple>
 #include <vector>
 
 #include "net/client/client.h"
@@ -23,6 +24,8 @@
 #include "raft/base/types.h"
 #include "server/http/loki/logql/labels.h"
 #include "server/http/loki/logql/metric_expr.h"
+#include "storage/query/count_types.h"
+#include "storage/query/pipeline/state_codec.h"
 
 namespace lignum::server::http {
 
@@ -78,10 +81,13 @@ class MetricArena {
   [[nodiscard]] Result<void> charge_memory(std::size_t bytes);
   [[nodiscard]] Result<void> charge_visits(std::size_t samples);
   [[nodiscard]] net::MemoryMeter& memory() const { return *limits_.memory; }
+  // The total of charge_memory().
+  [[nodiscard]] std::size_t bytes() const { return bytes_; }
 
  private:
   const MetricLimits limits_;
   std::set<SeriesLabels> labels_;
+  std::size_t bytes_ = 0;
   std::uint64_t visits_ = 0;
 };
 
@@ -116,10 +122,21 @@ class RangeSamples {
   // the resulting sample. The record must already match LokiQuery::query, the part of the query
   // that the storage nodes evaluate. Fails with kInvalidArgument if the line ends up with an
   // __error__ label that the query does not handle, or if a limit is exceeded.
-  [[nodiscard]] Result<void> add(const LokiQuery& lines, const ReadRecord& record);
+  [[nodiscard]] Result<void> add(const LokiQuery& lines, const ReadRecord& record) {
+    return add(lines, record, arena_.memory());
+  }
+  // The same, but charges the line's temporary memory to `scratch`.
+  [[nodiscard]] Result<void> add(const LokiQuery& lines, const ReadRecord& record,
+                                 net::MemoryMeter& scratch);
   // Adds `lines` lines that have this timestamp and these labels, without their text. Only for
   // functions that count lines.
   [[nodiscard]] Result<void> add(WallTime time, const LokiLabels& labels, std::uint64_t lines);
+  // Encodes the samples, as docs/wire_protocol.md describes. The result is smaller than their
+  // charge.
+  void write_state(query::StateWriter& out) const;
+  // Adds the encoded samples of the same aggregation and steps, whose lines are from the shard that
+  // `origin` names. Fails with kProtocol if they are malformed, or if a limit is exceeded.
+  [[nodiscard]] Result<void> merge_state(query::StateReader& in, const Counts& origin);
   // Computes all points. A series has no value at a point whose range has none of its lines. Call
   // it once.
   [[nodiscard]] Result<MetricMatrix> finish();
@@ -127,44 +144,49 @@ class RangeSamples {
  private:
   struct TimedNumber {
     WallTime time{};
-    // Breaks ties between lines with the same timestamp.
-    std::uint64_t arrival = 0;
+    // Lines of the same millisecond are ordered by nanoseconds, and then as in a tail.
+    std::uint32_t nanos = 0;
+    ShardNumber shard = {};
+    WallTime append_time{};
+    StreamId stream = {};
+    Offset offset = {};
     double value = 0;
 
-    [[nodiscard]] std::pair<WallTime, std::uint64_t> order() const { return {time, arrival}; }
+    [[nodiscard]] auto order() const {
+      return std::tuple(time, nanos, append_time, stream, shard, offset);
+    }
   };
   struct Slice {
     // Its lines belong to the points [begin, end).
     std::size_t begin = 0;
     std::size_t end = 0;
     NumberSummary summary = {};
-    // For first_over_time or last_over_time.
-    TimedNumber chosen = {};
+    // All numbers, for quantile_over_time.
+    std::vector<double> values = {};
+    // All numbers for rate_counter, and the chosen one for first_over_time and last_over_time.
+    std::vector<TimedNumber> numbers = {};
   };
-  struct Series {
-    // Keyed by Slice::begin + Slice::end, which grows with time.
-    std::map<std::size_t, Slice> slices;
-    std::vector<TimedNumber> numbers;
-  };
+  // Keyed by Slice::begin + Slice::end, which grows with time.
+  using Series = std::map<std::size_t, Slice>;
 
   [[nodiscard]] Slice slice_at(WallTime time) const;
   [[nodiscard]] SeriesLabels labels_of(const LokiLabels& labels) const;
   [[nodiscard]] Result<void> check_error(const LokiLabels& labels) const;
-  [[nodiscard]] Result<void> insert(const LokiLabels& labels, const Slice& slice);
+  [[nodiscard]] Result<void> insert(const LokiLabels& labels, Slice slice);
+  [[nodiscard]] Result<void> insert(Series& series, Slice slice);
+  [[nodiscard]] Result<Slice> read_slice(query::StateReader& in, const Counts& origin) const;
   [[nodiscard]] Result<void> add_points(const SeriesLabels* labels, Series series,
                                         MetricMatrix& matrix);
   [[nodiscard]] double value_of(std::span<const Slice> window) const;
-  [[nodiscard]] double value_of(std::span<const TimedNumber> window, std::size_t point) const;
+  [[nodiscard]] double increase_of(std::span<const TimedNumber> window, std::size_t point) const;
 
   const RangeAggregation& aggregation_;
   const MetricSteps steps_;
   MetricArena& arena_;
   // The range in seconds for the rates, else 1.
   const double divisor_;
-  const bool keeps_numbers_;
   const bool needs_fields_;
   std::map<const SeriesLabels*, Series> series_;
-  std::uint64_t arrivals_ = 0;
 };
 
 }  // namespace lignum::server::http
