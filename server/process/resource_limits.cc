@@ -225,7 +225,9 @@ MemoryPlan plan_memory(std::optional<std::uint64_t> requested, std::uint64_t lim
   }
   const std::uint64_t caches = plan.total / 8;
   plan.cache = std::clamp<std::uint64_t>(caches / (groups + 1), kCacheMin, kCacheMax);
-  plan.column_cache = plan.total / 16;
+  // Below this total, the minimum sizes of the pools need the memory.
+  constexpr std::uint64_t kSmallTotal = std::uint64_t{160} << 20;
+  plan.column_cache = plan.total / (plan.total < kSmallTotal ? 32 : 16);
   plan.search_index = plan.total / 32 * 3;
   plan.logins = std::min<std::uint64_t>(plan.total / 16, net::LoginSlots::Options().bytes);
   const std::uint64_t scratch = std::max(plan.total / 16, kScratchMin);
