@@ -701,8 +701,7 @@ class Reader {
       // Buffered output is flushed as soon as no record is waiting.
       const bool hidden = std::exchange(hidden_, false);
       auto item = tail.next(hidden ? std::chrono::milliseconds(0) : kTailWait);
-      if (!item && session_.interrupted.load()) break;
-      if (!item) return std::unexpected(explain(item.error()));
+      if (!item) return outcome_of(item.error());
       if (std::holds_alternative<Tail::End>(*item)) return ExitCode::kOk;
       if (const auto* gap = std::get_if<Gap>(&*item)) {
         session_.terminal.status(gap_text(*gap));
@@ -715,6 +714,12 @@ class Reader {
       TRY(keep_up(tail));
     }
     return ExitCode::kInterrupted;
+  }
+
+  // Ctrl-C makes a tail fail if it is opening another.
+  [[nodiscard]] Outcome outcome_of(const Error& error) const {
+    if (session_.interrupted.load()) return ExitCode::kInterrupted;
+    return std::unexpected(explain(error));
   }
 
   [[nodiscard]] Error explain(const Error& error) const {

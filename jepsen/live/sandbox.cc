@@ -42,6 +42,19 @@ bool in_chroot() {
          (root.stx_attributes & STATX_ATTR_MOUNT_ROOT) == 0;
 }
 
+// `ip netns` mounts sysfs, which a user namespace may not do if a container masks parts of /sys.
+bool has_usable_user_namespaces() {
+  const pid_t child = ::fork();
+  CHECK(child >= 0);
+  if (child == 0) {
+    const bool usable = ::unshare(CLONE_NEWUSER | CLONE_NEWNS | CLONE_NEWNET) == 0 &&
+                        ::mount("sysfs", kMountPoint, "sysfs", MS_RDONLY, nullptr) == 0;
+    ::_exit(usable ? 0 : 1);
+  }
+  int status = 0;
+  return ::waitpid(child, &status, 0) == child && status == 0;
+}
+
 // Unshares this process's namespaces. It then only waits; its children are in the new PID
 // namespace.
 Sandbox::Kind leave_namespaces() {
@@ -49,7 +62,9 @@ Sandbox::Kind leave_namespaces() {
   const uid_t user = ::geteuid();
   const gid_t group = ::getegid();
   if (::unshare(kOwnNamespaces) == 0) return Sandbox::Kind::kRoot;
-  if (::unshare(kOwnNamespaces | CLONE_NEWUSER) != 0) return Sandbox::Kind::kPlain;
+  if (!has_usable_user_namespaces() || ::unshare(kOwnNamespaces | CLONE_NEWUSER) != 0) {
+    return Sandbox::Kind::kPlain;
+  }
   cluster::write_file("/proc/self/setgroups", "deny");
   cluster::write_file("/proc/self/uid_map", fmt::format("0 {} 1", user));
   cluster::write_file("/proc/self/gid_map", fmt::format("0 {} 1", group));

@@ -74,7 +74,7 @@ struct SegmentedLogOptions {
   // Extracts the keys of records for search indexes, on a background thread (idle_jobs.h). If it is
   // empty, no search indexes are built.
   columns::KeyExtractor search_keys{};
-  // Shared by the logs of a node. If it is null, each read of a column file decodes it anew.
+  // Shared by the logs of a node. If it is null, each read of a column file decodes it again.
   std::shared_ptr<columns::ColumnCache> column_cache{};
   std::size_t in_memory_index_bytes = kInMemoryIndexBytes;
   // The memory limit for compressing one segment, or for writing one search index.
