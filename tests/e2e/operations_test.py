@@ -145,11 +145,13 @@ class Membership(ClusterCase):
 
     def test_a_drain_names_the_node_that_it_waits_for(self):
         self.start(1)
-        self.grow(2, 3, 4)
-        self.kill(3)
+        # Node 4 joins after the first three have become voters, so the replicas must move to it.
+        self.grow(2, 3)
+        self.grow(4)
+        self.kill(4)
         drain = self.spawn(self.command("node", "drain", 1), "drain")
-        wait_for(lambda: "node 3 is not responding" in self.text("drain"), lambda: self.text("drain"))
-        self.start(3)
+        wait_for(lambda: "node 4 is not responding" in self.text("drain"), lambda: self.text("drain"))
+        self.start(4)
         self.assertEqual(drain.wait(90), 0, self.text("drain"))
 
     def test_a_node_of_another_cluster_does_not_count_as_a_member(self):
