@@ -1,6 +1,5 @@
 #include "storage/columns/column_cache.h"
 
-#include <algorithm>
 #include <cstddef>
 #include <iterator>
 #include <memory>

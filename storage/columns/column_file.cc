@@ -20,7 +20,6 @@
 #include "raft/entry.h"
 #include "storage/columns/block_header.h"
 #include "storage/columns/column_cache.h"
-#include "storage/columns/column_reader.h"
 #include "storage/columns/file_head.h"
 #include "storage/columns/frame_page.h"
 #include "storage/columns/part_codec.h"

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <expected>
 #include <limits>
 #include <map>
 #include <memory>
@@ -411,6 +412,11 @@ bool LogCleaner::has_dead_to_purge(const Segment& segment) const {
   });
 }
 
+bool LogCleaner::needs_copy(const Segment& segment, Index durable_snapshot_file) const {
+  return truncated_.contains(segment.id()) ||
+         (purge_starts_at_ <= durable_snapshot_file && has_dead_to_purge(segment));
+}
+
 bool LogCleaner::active_needs_purge() const {
   const SegmentIndex& index = contents_.active_index;
   const auto has_dead = [&index](const Starts::value_type& start) {
@@ -505,8 +511,7 @@ std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_snapshot_file) {
     } else if (is_sparse(*segment, live)) {
       job->targets.push_back({.segment = segment, .copy = spares_.take_id()});
     } else if (purges < kPurgesPerJobMax) {
-      const bool purge = truncated_.contains(record.id) ||
-                         (purge_starts_at_ <= durable_snapshot_file && has_dead_to_purge(*segment));
+      const bool purge = needs_copy(*segment, durable_snapshot_file);
       if (!purge && !has_unchecked_erasures(*segment)) continue;
       job->targets.push_back(
           {.segment = segment,

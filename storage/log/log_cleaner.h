@@ -73,6 +73,8 @@ class LogCleaner {
   [[nodiscard]] bool has_unchecked_erasures(const Segment& segment) const;
   // True if a sealed segment has entries that were dead at the last purge_dead().
   [[nodiscard]] bool has_dead_to_purge(const Segment& segment) const;
+  // True if a sealed segment must be purged whether or not it has erased records.
+  [[nodiscard]] bool needs_copy(const Segment& segment, Index durable_snapshot_file) const;
   [[nodiscard]] bool active_needs_purge() const;
   void note_truncated_segments();
   // Discards what is known about segments that have left the log, and a finished purge_dead().

@@ -20,7 +20,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "storage/columns/column_reader.h"
+#include "storage/columns/column_reader.h"  // IWYU pragma: keep
 #include "storage/io/file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/manifest.h"

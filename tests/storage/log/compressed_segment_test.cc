@@ -20,7 +20,6 @@
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "raft/entry.h"
 #include "storage/columns/column_cache.h"
 #include "storage/columns/column_reader.h"
 #include "storage/columns/key_extractor.h"
