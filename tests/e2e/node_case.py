@@ -3,6 +3,7 @@
 Each script takes the directory of the programs, then the arguments of unittest.
 """
 
+import concurrent.futures
 import json
 import pathlib
 import subprocess
@@ -62,6 +63,16 @@ class NodeCase(unittest.TestCase):
             time.sleep(0.05)
 
 
-def main():
+class ConcurrentSuite(unittest.TestSuite):
+    """Runs its tests at the same time. They must not depend on setUpClass."""
+
+    def run(self, result, debug=False):
+        with concurrent.futures.ThreadPoolExecutor(max_workers=5) as pool:
+            list(pool.map(lambda test: test.run(result), self))
+        return result
+
+
+def main(suite=unittest.TestSuite):
     NodeCase.programs = pathlib.Path(sys.argv.pop(1)).resolve()
+    unittest.defaultTestLoader.suiteClass = suite
     unittest.main()

@@ -11,17 +11,13 @@ import threading
 import urllib.error
 import urllib.request
 
-from node_case import NodeCase, main
+from node_case import ConcurrentSuite, NodeCase, main
 
 # Each test has its own loopback addresses, so that the fixed ports are free.
 NETWORKS = itertools.count(1)
 
 
 class Peers(NodeCase):
-    @classmethod
-    def setUpClass(cls):
-        pass
-
     def setUp(self):
         self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.token = self.new_token("token")
@@ -204,4 +200,5 @@ class Peers(NodeCase):
 
 
 if __name__ == "__main__":
-    main()
+    # The tests spend most of their time waiting for elections and timeouts.
+    main(ConcurrentSuite)

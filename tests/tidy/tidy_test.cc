@@ -37,7 +37,8 @@ void expect_clean(Rule rule) {
 // Expects `message` for `path` in a copy of the repository in which that file contains `text`.
 void expect_finding(Rule rule, const std::string& path, std::string text,
                     std::string_view message) {
-  Tree tree = repository();
+  // These two rules are slow, and look at each file by itself.
+  Tree tree = rule == check_adapters || rule == check_terminology ? Tree() : repository();
   tree.write(path, std::move(text));
   const Findings findings = rule(tree);
   EXPECT_TRUE(std::ranges::any_of(findings,
@@ -110,7 +111,7 @@ TEST(Tidy, ReportsNondeterminismOutsideAdapters) {
 }
 
 TEST(Tidy, IgnoresRestrictedWordsInCommentsAndStrings) {
-  Tree tree = repository();
+  Tree tree;
   tree.write("raft/prose.cc", "// std::thread\n/* std::mutex\n */ auto s = \"steady_clock\";\n");
   EXPECT_TRUE(std::ranges::none_of(check_adapters(tree), [](const Finding& finding) {
     return finding.file == "raft/prose.cc";
