@@ -95,8 +95,12 @@ class Run final : public NodeObserver {
     clocks_ = std::make_unique<ClockSkewNemesis>(world_, all_nodes(), plan.clock_skew);
     promotions_ = std::make_unique<LeaderPromoter>(world_, all_nodes());
     auth_workload_ = std::make_unique<AuthWorkload>(world_, all_nodes(), *workload_);
-    if (plan.moves > Duration::zero())
+    if (plan.moves > Duration::zero()) {
       moves_ = std::make_unique<ShardMoveWorkload>(world_, network_, all_nodes(), plan.moves);
+    } else if (plan.workload.erases) {
+      // A follower that purges asks its leader for a new entry.
+      internal_client_ = std::make_unique<SimInternalClient>(world_, network_, all_nodes());
+    }
   }
 
   RunReport execute() {
@@ -522,6 +526,7 @@ class Run final : public NodeObserver {
   std::unique_ptr<LeaderPromoter> promotions_;
   std::unique_ptr<AuthWorkload> auth_workload_;
   std::unique_ptr<ShardMoveWorkload> moves_;
+  std::unique_ptr<SimInternalClient> internal_client_;
 };
 
 }  // namespace

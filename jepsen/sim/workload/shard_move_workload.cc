@@ -79,10 +79,12 @@ SimInternalClient::SimInternalClient(World& world, SimNetwork& network, std::vec
 SimNode& SimInternalClient::choose(const net::Call& call) {
   if (const auto named = node_of_address(call.address)) return *nodes_[*named];
   const std::size_t first = random_.below(nodes_.size());
+  const wire::Request& request = call.request;
+  const GroupId group(request.has_read_group() ? request.read_group().group() : request.group());
   // Its knowledge of the leaders may be old.
   for (std::size_t i = 0; i < nodes_.size() && (i > 0 || !random_.chance(1, 8)); ++i) {
     SimNode& node = *nodes_[(first + i) % nodes_.size()];
-    if (leads(node, GroupId(call.request.group()))) return node;
+    if (leads(node, group)) return node;
   }
   return *nodes_[first];
 }

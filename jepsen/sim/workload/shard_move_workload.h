@@ -33,7 +33,7 @@ namespace lignum::jepsen {
 // Simulates the internal client with which a node sends requests to other nodes, for example during
 // a move. Routes a request to the node that can serve it, and retries like the real client.
 // Requests and replies are lost on cut links, and some requests are delivered again much later.
-// Owned by ShardMoveWorkload or BootstrapScenario.
+// Owned by ShardMoveWorkload, BootstrapScenario or the run.
 class SimInternalClient {
  public:
   // All arguments must outlive this object.
