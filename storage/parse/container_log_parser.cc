@@ -51,7 +51,7 @@ std::optional<ContainerLine> read_cri(std::string_view line) {
 std::optional<ContainerLine> read_docker(std::string_view line) {
   // Parsing is slow, and most objects are the records of a program.
   if (!line.contains("\"log\"") || !line.contains("\"stream\"")) return std::nullopt;
-  if (!parse_object(line, {})) return std::nullopt;
+  if (!check_object(line, {})) return std::nullopt;
   ContainerLine read;
   std::optional<bool> from_stderr;
   std::optional<WallTime> time;

@@ -109,7 +109,7 @@ std::optional<int> whole_number(std::string_view text) {
 
 // The members of a value that is an object. Values of logfmt may only look like one.
 std::vector<JsonMember> parts_of(const JsonMember& member) {
-  return parse_object(member.written, {}) ? json_members(member.written)
+  return check_object(member.written, {}) ? json_members(member.written)
                                           : std::vector<JsonMember>();
 }
 

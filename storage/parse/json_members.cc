@@ -2,9 +2,12 @@
 
 #include <fmt/format.h>
 
+#include <array>
+#include <boost/json/monotonic_resource.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/parse.hpp>
 #include <boost/json/parse_options.hpp>
+#include <boost/json/storage_ptr.hpp>
 #include <boost/json/string.hpp>
 #include <boost/json/value.hpp>
 #include <boost/system/error_code.hpp>
@@ -26,8 +29,11 @@ namespace json = boost::json;
 
 // The bytes of the string at the front of `json`, with its quotes.
 std::string_view leading_string(std::string_view json) {
-  std::size_t end = 1;
-  while (json[end] != '"') end += json[end] == '\\' ? 2 : 1;
+  std::size_t end = json.find('"', 1);
+  // A quote is escaped if an odd number of backslashes precedes it.
+  while (json[end - 1] == '\\' && (end - json.find_last_not_of('\\', end - 1)) % 2 == 0) {
+    end = json.find('"', end + 1);
+  }
   return json.substr(0, end + 1);
 }
 
@@ -41,16 +47,11 @@ std::string characters_of(std::string_view quoted) {
   return {text.data(), text.size()};
 }
 
-}  // namespace
-
-std::string JsonMember::text() const {
-  return is_text() ? characters_of(written) : std::string(written);
-}
-
-Result<json::object> parse_object(std::string_view text, JsonRules rules) {
+Result<json::object> parse_object_in(json::storage_ptr memory, std::string_view text,
+                                     JsonRules rules) {
   boost::system::error_code error;
-  json::value parsed = json::parse(json::string_view(text.data(), text.size()), error, {},
-                                   {.allow_invalid_utf8 = !rules.strict});
+  json::value parsed = json::parse(json::string_view(text.data(), text.size()), error,
+                                   std::move(memory), {.allow_invalid_utf8 = !rules.strict});
   json::object* object = error ? nullptr : parsed.if_object();
   if (object == nullptr) {
     return fail(Errc::kInvalidArgument,
@@ -58,6 +59,25 @@ Result<json::object> parse_object(std::string_view text, JsonRules rules) {
   }
   if (rules.strict) TRY(check_names_once(text));
   return std::move(*object);
+}
+
+}  // namespace
+
+std::string JsonMember::text() const {
+  return is_text() ? characters_of(written) : std::string(written);
+}
+
+Result<json::object> parse_object(std::string_view text, JsonRules rules) {
+  return parse_object_in({}, text, rules);
+}
+
+Result<void> check_object(std::string_view text, JsonRules rules) {
+  // Enough for a typical log line, which then needs no allocation.
+  std::array<unsigned char, 4096> buffer;
+  json::monotonic_resource memory(buffer.data(), buffer.size());
+  // Unlike the heap, `memory` would keep the buffers that a large object has outgrown.
+  TRY(parse_object_in(text.size() <= buffer.size() ? &memory : json::storage_ptr(), text, rules));
+  return {};
 }
 
 Result<void> check_names_once(std::string_view json) {
@@ -83,7 +103,9 @@ Result<void> check_names_once(std::string_view json) {
 }
 
 std::vector<JsonMember> json_members(std::string_view object) {
+  constexpr std::size_t kUsualMembers = 16;
   std::vector<JsonMember> members;
+  members.reserve(kUsualMembers);
   std::string_view name;
   std::size_t begin = 0;
   std::size_t depth = 0;

@@ -29,6 +29,8 @@ struct JsonRules {
 };
 // kInvalidArgument if `text` is not a JSON object; the message says why.
 [[nodiscard]] Result<boost::json::object> parse_object(std::string_view text, JsonRules rules);
+// Fails like parse_object(), but takes less time.
+[[nodiscard]] Result<void> check_object(std::string_view text, JsonRules rules);
 
 // Returns kInvalidArgument naming a duplicate member, at any depth. `json` must be valid.
 [[nodiscard]] Result<void> check_names_once(std::string_view json);

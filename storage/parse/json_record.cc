@@ -89,6 +89,7 @@ JsonRecord to_json_record(std::span<const JsonMember> members, const FieldMappin
                     .time = roles.time,
                     .fields = {},
                     .mapping_warning = std::move(roles.mapping_warning)};
+  record.fields.reserve(members.size());
   for (std::size_t i = 0; i < members.size(); ++i) {
     const JsonMember& member = members[i];
     if (i == roles.message) {

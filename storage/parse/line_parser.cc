@@ -235,7 +235,7 @@ class LineReader {
 
   bool to_json_record(std::string_view line) {
     std::vector<JsonMember> members;
-    if (line.starts_with('{') && parse_object(line, {})) {
+    if (line.starts_with('{') && check_object(line, {})) {
       members = json_members(line);
     } else {
       members = logfmt_members(line);

@@ -70,7 +70,7 @@ Error explain(const storage::MappingWarning& mapping_warning) {
 }
 
 Result<ParsedRecord> parse_json(std::string_view item, const InputOptions& options, Record record) {
-  TRY(storage::parse_object(item, {.strict = options.strict}));
+  TRY(storage::check_object(item, {.strict = options.strict}));
   const std::vector<storage::JsonMember> members = storage::json_members(item);
   if (options.key_field) {
     const auto key = std::ranges::find(members, *options.key_field, &storage::JsonMember::name);
@@ -82,6 +82,7 @@ Result<ParsedRecord> parse_json(std::string_view item, const InputOptions& optio
   record.value = to_bytes(read.message ? std::string_view(*read.message) : item);
   if (read.level) record.level = read.level;
   if (read.time) record.time = whole_milliseconds(*read.time);
+  record.fields.reserve(record.fields.size() + read.fields.size());
   for (storage::JsonRecordField& field : read.fields) {
     record.fields.push_back({.name = std::move(field.name), .value = std::move(field.value)});
   }
