@@ -10,7 +10,9 @@
 #include <expected>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -23,11 +25,16 @@
 #include "cli/output/record_printer.h"
 #include "cli/output/terminal.h"
 #include "net/client/client.h"
+#include "net/client/tail/missing_field_hints.h"
 #include "net/client/tail/stream_selector.h"
 #include "net/client/tail/tail_query.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/format/decoded_record.h"
+#include "storage/query/condition.h"
+#include "storage/query/json_normalization.h"
+#include "storage/query/matching.h"
 #include "storage/query/query.h"
 #include "storage/text/units.h"
 
@@ -38,11 +45,12 @@ namespace {
 constexpr const char* kEraseHelp = R"(
 Shows how many records match the filters, and the first ten. With --yes, permanently erases them:
 readers no longer get them, every node removes them from its disk, and later backups omit them.
-Other records keep their offsets. The filters are the same as for 'read'; at least one is required.
+Other records keep their offsets. The filters are those of 'count'; at least one is required.
+For a secret, use --text: it has no syntax, and also searches keys and field names.
 
 Examples:
-  logctl erase app -S 2d --query password           # only shows the records
-  logctl erase app -S 2d --query password --yes
+  logctl erase app --text 'pa$$word'                # only shows the records
+  logctl erase app --text 'pa$$word' --yes
   logctl erase 'app-*' user_id=1234 --yes
 
 Needs the permissions read and manage. Earlier backups still have the records.)";
@@ -57,6 +65,8 @@ if the records held a password or a key, change it)";
 struct EraseOptions {
   // Selects the records; only streams, start, until, query, event_since and skip_gaps are used.
   ReadOptions records;
+  // If set, only records that contain these bytes are selected.
+  std::optional<std::string> text;
   bool yes = false;
 };
 
@@ -106,13 +116,34 @@ class Eraser {
   std::uint64_t erased_ = 0;
 };
 
+// True if a name or a value of the record contains `text`, as it is or with JSON escapes.
+bool has_text(const ReadRecord& record, std::string_view text) {
+  bool found = false;
+  std::string buffer;
+  const auto visit = [&](std::string_view each) {
+    found = found || each.contains(text) || query::unescaped(each, buffer).contains(text);
+  };
+  for (const FieldView& field : record.fields) visit(field.name);
+  query::each_value(record,
+                    [&](std::string_view /*name*/, std::string_view value) { visit(value); });
+  return found;
+}
+
 // Returns the number of matches. Passes them to `eraser` or, if that is null, prints the first.
-Result<std::uint64_t> find_matches(Session& session, const ReadOptions& records, Eraser* eraser) {
+Result<std::uint64_t> find_matches(Session& session, const EraseOptions& options, Eraser* eraser) {
+  const ReadOptions& records = options.records;
   const std::string since = records.event_since ? since_text(*records.event_since) : "";
   TRY_ASSIGN(wanted, query::Query::parse(records.query + " " + since));
   TailOptions what{.start = records.start, .until = records.until, .skip_gaps = records.skip_gaps};
   apply_query(wanted, what);
+  if (options.text) {
+    // No query covers the names of fields, so the nodes cannot skip records for the text.
+    what.filter = [text = *options.text, others = what.filter](const ReadRecord& record) {
+      return (!others || others(record)) && has_text(record, text);
+    };
+  }
   TRY(select_streams(session.client, records.streams, what));
+  const TailOptions where{.streams = what.streams, .shard = what.shard};
   TRY_ASSIGN(tail, session.client.tail(std::move(what)));
   const PrintOptions print{
       .zone = session.global.zone,
@@ -132,13 +163,17 @@ Result<std::uint64_t> find_matches(Session& session, const ReadOptions& records,
     }
   }
   session.terminal.flush();
+  if (matches == 0 && !session.interrupted.load()) {
+    const auto hint = search_hint(session.client, where, wanted.queried_fields());
+    if (hint) session.terminal.status(*hint);
+  }
   if (eraser != nullptr && !session.interrupted.load()) TRY(eraser->flush());
   return matches;
 }
 
 Outcome run_erase(Session& session, const EraseOptions& options) {
   Eraser eraser(session);
-  const auto matches = find_matches(session, options.records, options.yes ? &eraser : nullptr);
+  const auto matches = find_matches(session, options, options.yes ? &eraser : nullptr);
   if (!matches || session.interrupted.load()) {
     if (eraser.erased() > 0) {
       session.terminal.error(fmt::format("stopped after erasing {}; repeat the command to continue",
@@ -153,11 +188,20 @@ Outcome run_erase(Session& session, const EraseOptions& options) {
   } else if (options.yes) {
     session.terminal.status(fmt::format("erased {}\n{}", records_text(*matches), kRemainingCopies));
   } else {
-    session.terminal.status(fmt::format(
+    const std::string preview = fmt::format(
         "would permanently erase {}{}; repeat the command with --yes", records_text(*matches),
-        *matches > kExamplesMax ? fmt::format(" (the first {} are shown)", kExamplesMax) : ""));
+        *matches > kExamplesMax ? fmt::format(" (the first {} are shown)", kExamplesMax) : "");
+    // Without this line, a quiet preview would look like a success.
+    session.global.quiet ? session.terminal.error(preview) : session.terminal.status(preview);
   }
   return ExitCode::kOk;
+}
+
+bool only_excludes(const query::Node& node) {
+  using Kind = query::Node::Kind;
+  if (node.kind == Kind::kAny) return std::ranges::any_of(node.children, only_excludes);
+  return node.kind == Kind::kNot || (node.kind == Kind::kAll && !node.children.empty() &&
+                                     std::ranges::all_of(node.children, only_excludes));
 }
 
 class EraseCommand final : public Command {
@@ -171,6 +215,9 @@ class EraseCommand final : public Command {
         ->required();
     command.add_option("-S,--since", records_.since, "Only records from this time on");
     command.add_option("-U,--until", records_.until, "Only records before this time");
+    command.add_option("--by", records_.by,
+                       "The time that --since and --until compare: event or append [event]");
+    command.add_option("--text", text_, "Only records that contain exactly this text, anywhere");
     records_.filters.declare(command);
     command.add_flag("--skip-gaps", records_.options.skip_gaps,
                      "Continue after records that are missing or unreadable");
@@ -182,22 +229,33 @@ class EraseCommand final : public Command {
     TRY_ASSIGN(records, resolve(records_, now));
     // An unset shell variable must not select every record of the period.
     const FilterFlags& filters = records_.filters;
-    if ((filters.query && filters.query->empty()) ||
+    if ((filters.query && filters.query->empty()) || (text_ && text_->empty()) ||
         std::ranges::any_of(filters.grep, [](const auto& text) { return text.empty(); })) {
       return fail(Errc::kInvalidArgument, "a filter is empty, so it would match every record");
     }
     // A word without --query is the name of a stream, so a mistake would select every record.
-    if (records.query.empty() && !records_.since && !records_.until) {
+    if (records.query.empty() && !text_ && !records_.since && !records_.until) {
       return fail(Errc::kInvalidArgument,
-                  "erase needs a filter or a time, such as --query WORD; to delete all records, "
-                  "use 'logctl streams trim' or 'logctl streams delete'");
+                  "erase needs a filter or a time, such as --text WORD (a word by itself names a "
+                  "stream); to delete all records, use 'logctl streams trim' or 'logctl streams "
+                  "delete'");
     }
-    return with_client(run_erase, EraseOptions{.records = std::move(records), .yes = yes_});
+    // A secret that begins with a dash would select every record except those that have it.
+    TRY_ASSIGN(filter, query_of(filters));
+    TRY_ASSIGN(parsed, query::Query::parse(filter));
+    if (!text_ && only_excludes(parsed.root())) {
+      return fail(Errc::kInvalidArgument,
+                  "the filter only excludes records, so it would erase all others; to find a text "
+                  "that begins with '-', use --text, and to erase the others, add 'msg:*'");
+    }
+    return with_client(run_erase,
+                       EraseOptions{.records = std::move(records), .text = text_, .yes = yes_});
   }
 
  private:
   // Which records to erase.
   ReadArguments records_;
+  std::optional<std::string> text_;
   bool yes_ = false;
 };
 

@@ -296,6 +296,11 @@ but no pipes.
 *erase* prints the first ten matching records and their number. It accepts the same streams and
 filters as *count*, and needs at least one filter or time.
 
+*--text* _TEXT_
+	Select only records that contain exactly _TEXT_, in the message, the key, or the name or value of
+	a field. Use it for secrets.
+*--by* *event*|*append*
+	The time that *--since* and *--until* compare.
 *-y*, *--yes*
 	Permanently erase the records. Readers no longer get them, Kafka clients get placeholders, every
 	node removes them from its disk, and later backups omit them. Earlier backups still have them.

@@ -133,5 +133,22 @@ class Erase(NodeCase):
         self.expect_erased(3)
 
 
+class Selection(NodeCase):
+    def test_text_finds_a_secret_wherever_it_is(self):
+        secret = '-pa$$ "wörd'
+        places = [{"msg": f"pw%3D{secret}x"}, {"msg": "key", "key": secret}, {"msg": "name", "fields": {secret: "1"}},
+                  {"msg": "value", "fields": {"pw": secret}}, {"msg": json.dumps({"pw": secret})}]
+        others = [secret.upper(), "pa wörd"]
+        self.logctl("append", "app", "--create", "--records",
+                    stdin="".join(json.dumps(r) + "\n" for r in places + [{"msg": text} for text in others]))
+        self.assertIn("would permanently erase 5", self.run_logctl("-q", "erase", "app", f"--text={secret}").stderr)
+        self.assertIn("'hots'", self.run_logctl("erase", "app", "hots=web1").stderr)
+        refused = self.run_logctl("erase", "app", "--query=-pa", "--yes")
+        self.assertEqual(refused.returncode, 2)
+        self.assertIn("only excludes", refused.stderr)
+        self.logctl("erase", "app", f"--text={secret}", "--yes")
+        self.assertEqual(self.logctl("read", "app", "-o", "cat").splitlines(), others)
+
+
 if __name__ == "__main__":
     main()
