@@ -99,8 +99,8 @@ lignum_library(lignum_client
     client/tail/tail_cursor.cc
     client/tail/tail_group_reads.cc
     client/tail/tail_merge.cc
-    client/tail/tail_open_guard.cc
     client/tail/tail_reader.cc
+    client/tail/tail_read_ahead.cc
     client/tail/tail_shard.cc
     client/tail/tail_start.cc
   PUBLIC lignum_base

@@ -86,17 +86,17 @@ lignum_library(lignum_search
 # The part of LogQL that both the HTTP front end and the searches of a node run.
 lignum_library(lignum_logql
   SOURCES
-    http/loki/logql/filter.cc
-    http/loki/logql/ip_matcher.cc
-    http/loki/logql/labels.cc
-    http/loki/logql/lexer.cc
-    http/loki/logql/log_query.cc
-    http/loki/logql/logql.cc
-    http/loki/logql/parser_stages.cc
-    http/loki/logql/range_aggregation.cc
-    http/loki/logql/range_pushdown.cc
-    http/loki/logql/stages.cc
-    http/loki/logql/template.cc
+    logql/filter.cc
+    logql/ip_matcher.cc
+    logql/labels.cc
+    logql/lexer.cc
+    logql/log_query.cc
+    logql/logql.cc
+    logql/parser_stages.cc
+    logql/range_aggregation.cc
+    logql/range_pushdown.cc
+    logql/stages.cc
+    logql/template.cc
   PUBLIC lignum_formats lignum_pipeline lignum_wire
   PRIVATE lignum_parse Boost::json fmt::fmt PkgConfig::RE2)
 
@@ -153,7 +153,7 @@ lignum_library(lignum_http_formats
     http/otlp/otlp_records.cc
     http/push_batch.cc
     http/proto_reader.cc
-    http/loki/logql/evaluation.cc
+    http/loki/metric_evaluation.cc
     http/loki/push_decoder.cc
     http/loki/replies.cc
     http/otlp/otlp_value.cc

@@ -93,6 +93,7 @@ Outcome run_count(Session& session, const CountOptions& options) {
   if (!named) return std::unexpected(with_advice(named.error()));
   const TailOptions where{.streams = what.streams, .shard = what.shard};
   SearchProgress progress(session, SearchProgress::Line::kShown);
+  progress.watch_opening(what);
   const auto opened = session.client.tail(std::move(what));
   if (!opened) return std::unexpected(with_advice(opened.error()));
   progress.begin(**opened, where, records.until);

@@ -600,6 +600,7 @@ class Reader {
                        .follow = options_.follow,
                        .until = options_.until,
                        .skip_gaps = options_.skip_gaps};
+    progress_.watch_opening(wanted);
     SelectedStreams chosen;
     if (has_pattern(options_.streams)) {
       auto found = selected_streams(session_.client, options_.streams);

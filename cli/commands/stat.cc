@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <CLI/App.hpp>
+#include <algorithm>
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
@@ -95,7 +96,8 @@ std::string disk_line(const NodeStat& stat) {
   std::string line = fmt::format("logs: {} on disk", human_bytes(all.disk_bytes));
   if (all.search_index_bytes > 0)
     line += fmt::format(", {} of it search indexes", human_bytes(all.search_index_bytes));
-  const std::uint64_t saved = all.log_bytes + all.search_index_bytes - all.disk_bytes;
+  const std::uint64_t saved =
+      all.log_bytes - std::min(all.log_bytes, all.disk_bytes - all.search_index_bytes);
   if (saved > 0) {
     line +=
         fmt::format("; compression saves {} of {}", human_bytes(saved), human_bytes(all.log_bytes));

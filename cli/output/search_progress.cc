@@ -26,9 +26,11 @@ net::TailPositions positions_of(const Tail& tail) {
 }  // namespace
 
 SearchProgress::SearchProgress(Session& session, Line line)
-    : session_(session),
-      is_shown_(line == Line::kShown && session.terminal.status_is_tty()),
-      guard_([this] { return while_opening(); }) {}
+    : session_(session), is_shown_(line == Line::kShown && session.terminal.status_is_tty()) {}
+
+void SearchProgress::watch_opening(TailOptions& options) {
+  options.while_opening = [this] { return while_opening(); };
+}
 
 void SearchProgress::begin(const Tail& tail, const TailOptions& where,
                            std::optional<WallTime> until) {

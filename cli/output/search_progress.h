@@ -10,14 +10,13 @@
 #include "cli/config/session.h"
 #include "net/client/client.h"
 #include "net/client/tail/tail_cursor.h"
-#include "net/client/tail/tail_open_guard.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 
 namespace lignum::cli {
 
 // Shows "searching: 42%, 1,204 matches, 3 s" after the first second, and erases it when it is
-// destroyed. While it exists, Ctrl-C makes Client::tail() fail with kCancelled. Used by one thread.
+// destroyed. Used by one thread.
 class SearchProgress {
  public:
   enum class Line : std::uint8_t { kShown, kHidden };
@@ -28,6 +27,9 @@ class SearchProgress {
   SearchProgress(const SearchProgress&) = delete;
   SearchProgress& operator=(const SearchProgress&) = delete;
 
+  // Makes Client::tail() with these options show the line, and fail with kCancelled on Ctrl-C. This
+  // object must outlive their use.
+  void watch_opening(TailOptions& options);
   // Call it once `tail` is open. `where` has its streams and shard. The percentage is that
   // of the offsets behind the tail's cursor, so a tail without a cursor has none.
   void begin(const Tail& tail, const TailOptions& where, std::optional<WallTime> until);
@@ -52,7 +54,6 @@ class SearchProgress {
   net::TailPositions ends_;
   std::optional<std::uint64_t> percent_;
   std::uint64_t matches_ = 0;
-  const TailOpenGuard guard_;
 };
 
 }  // namespace lignum::cli

@@ -82,12 +82,9 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
   // within `time_limit`. The callback is dropped if the client is closed before the request starts.
   void start_call(Call call, Duration time_limit);
   // Like tail(), but on behalf of `user`, with searches (reads that query or count records) charged
-  // to `account`, a user name or IP address (Request.account). The call blocks until the tail knows
-  // its start offsets. If `check` is set, it is called during that wait, and an error from it
-  // aborts the call.
-  [[nodiscard]] Result<std::unique_ptr<Tail>> tail_for(
-      const std::string& user, TailOptions options, const std::string& account = {},
-      const std::function<Result<void>()>& check = {});
+  // to `account`, a user name or IP address (Request.account).
+  [[nodiscard]] Result<std::unique_ptr<Tail>> tail_for(const std::string& user, TailOptions options,
+                                                       const std::string& account = {});
 
   // The time that the client passes to its cores.
   [[nodiscard]] static MonotonicTime monotonic_now();

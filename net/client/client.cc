@@ -176,9 +176,9 @@ Result<std::unique_ptr<Tail>> AsioClient::tail(TailOptions options) {
 }
 
 Result<std::unique_ptr<Tail>> AsioClient::tail_for(const std::string& user, TailOptions options,
-                                                   const std::string& account,
-                                                   const std::function<Result<void>()>& check) {
+                                                   const std::string& account) {
   CHECK(std::this_thread::get_id() != thread_.get_id());
+  const auto check = std::exchange(options.while_opening, nullptr);
   TailReader::Options reader{.tail = std::move(options),
                              .request_timeout = options_.request_timeout,
                              .backoff = {},

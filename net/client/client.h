@@ -283,6 +283,10 @@ struct TailOptions {
   // changes. An error ends the tail. Runs under the same rules as `filter`, possibly after the tail
   // has been destroyed.
   std::function<Result<void>(std::size_t bytes)> on_memory = {};
+  // Client::tail() blocks until it has found the start position, which with TailStart::kLast and a
+  // query may take a search of all records. Meanwhile it calls this at least ten times a second, on
+  // the caller's thread, and fails if this does.
+  std::function<Result<void>()> while_opening = {};
 };
 
 // A merged reader over several streams. Records are ordered by (append time, stream, shard,

@@ -32,8 +32,9 @@ namespace lignum::net {
 // The party that is charged. Reads and writes are separate accounts, so a user's waiting appends do
 // not block the same user's queries.
 struct Account {
-  // kConnection is for the buffers of open connections, which outlast requests.
-  enum class Direction : std::uint8_t { kRead, kWrite, kConnection };
+  // kConnection is for the buffers of open connections, which outlast requests. kSearch is for the
+  // working memory of searches.
+  enum class Direction : std::uint8_t { kRead, kWrite, kConnection, kSearch };
 
   // The user's name. In a cluster without users, the client's IP address.
   std::string name;

@@ -151,6 +151,8 @@ struct ReadRequest {
   std::uint32_t level_mask = kLevelMaskAll;
   // A search that selects the batches to return. Null for a plain read.
   std::shared_ptr<SearchStep> search = {};
+  // A search ends before the first batch that begins at or after this offset.
+  std::optional<Offset> stop = std::nullopt;
   // If set, a waiting read also ends, even without records, once the group's closed time has
   // reached this time.
   std::optional<WallTime> close;
@@ -177,6 +179,12 @@ struct ReadOutcome {
   WallTime closed_time{};
 };
 
+// A read that has not been answered yet.
+struct PendingRead {
+  ReadRequest request;
+  Reply<ReadOutcome> reply;
+};
+
 // Asks for the bounds of a shard and, optionally, for one offset in it.
 struct OffsetsRequest {
   ShardKey shard;
@@ -190,6 +198,15 @@ struct OffsetsRequest {
   std::optional<Offset> from = std::nullopt;
   // If true, the reply includes the size of the shard (OffsetsOutcome::bytes).
   bool with_bytes = false;
+  // If true, the reply includes OffsetsOutcome::splits.
+  bool with_splits = false;
+};
+
+// An offset at which a batch begins, so that one search can end there and another one begin.
+struct SearchSplit {
+  Offset offset;
+  // The value for ReadRequest::after.
+  WallTime after{};
 };
 
 struct OffsetsOutcome {
@@ -201,6 +218,8 @@ struct OffsetsOutcome {
   std::optional<WallTime> offset_time = std::nullopt;
   // The size of the shard. 0 if it was not requested or is currently unknown.
   std::uint64_t bytes = 0;
+  // Divide the records from `offset`, or from the start, into ranges of similar size. Ascending.
+  std::vector<SearchSplit> splits = {};
 };
 
 // The reply to a trim: `start` is the first offset that the shard now keeps.

@@ -90,10 +90,11 @@ class UserTail final : public Tail {
     filters_inside_ = filter_ && options.start.kind == TailStart::Kind::kLast;
     if (filters_inside_)
       options.filter = [this](const ReadRecord& record) { return passes(record); };
-    TRY_ASSIGN(tail, client.tail_for(user, std::move(options), watchdog_.account(), [this] {
+    options.while_opening = [this] {
       watchdog_.release_slot();
       return memory_status_ ? watchdog_.poll() : memory_status_;
-    }));
+    };
+    TRY_ASSIGN(tail, client.tail_for(user, std::move(options), watchdog_.account()));
     tail_ = std::move(tail);
     return {};
   }
@@ -228,10 +229,12 @@ Result<std::unique_ptr<Tail>> AuthorizedClient::tail(TailOptions options) {
                              Freshness::kNewest));
   }
   TRY(restrict_to(tail_condition_, options));
-  // Many readers share the pool, and few streams need little read-ahead.
-  constexpr std::size_t kStreamBufferBytes = std::size_t{2} << 20;
+  // Many readers share the pool, and few streams need little read-ahead. A search needs more, to
+  // keep the results of the ranges that it reads concurrently.
+  const bool is_search = !options.follow && (options.count || !options.query.empty());
+  const std::size_t stream_buffer_bytes = std::size_t{is_search ? 16U : 2U} << 20;
   options.buffer_bytes_max = std::min({options.buffer_bytes_max, listing_.meter().limit() / 16,
-                                       options.streams.size() * kStreamBufferBytes});
+                                       options.streams.size() * stream_buffer_bytes});
   auto tail = std::make_unique<UserTail>(authenticator_, caller_, listing_, watchdog_);
   TRY(tail->open(*client_, user_, std::move(options)));
   return tail;

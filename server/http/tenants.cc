@@ -12,8 +12,8 @@
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
-#include "server/http/loki/logql/filter.h"
 #include "server/http/request.h"
+#include "server/logql/filter.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/query.h"
 

@@ -18,6 +18,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "server/search/index_search.h"
 #include "storage/columns/search/block_field.h"
 #include "storage/columns/search/column_search.h"
 #include "storage/format/compression.h"
@@ -30,7 +31,9 @@
 #include "storage/query/count_types.h"
 #include "storage/query/matching.h"
 #include "storage/query/pipeline/executor.h"
+#include "storage/query/pipeline/field_reader.h"
 #include "storage/query/pipeline/pipeline.h"
+#include "storage/query/pipeline/pushdown.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/prefilter.h"
 #include "storage/query/query.h"
@@ -274,12 +277,14 @@ RecordCounter::Verdict RecordCounter::collect(const Entry& batch) {
 
 RecordAggregator::RecordAggregator(const query::Query& query, query::Pipeline pipeline,
                                    RecordCounter::Scope scope, MemoryCheck memory,
-                                   std::function<bool()> is_overdue)
+                                   std::function<bool()> is_overdue, IdleSearches* idle)
     : query_(query),
       scope_(std::move(scope)),
       memory_(std::move(memory)),
       is_overdue_(std::move(is_overdue)),
-      total_(std::move(pipeline), options()) {}
+      index_(idle),
+      total_(std::move(pipeline), options()),
+      plain_count_(query::plain_count_of(total_.pipeline(), scope_.by.interval)) {}
 
 query::PipelineOptions RecordAggregator::options() const {
   // The stages never drop groups. Instead, aggregate() limits their state.
@@ -321,10 +326,26 @@ class RecordAggregator::Part {
   }
 
   Result<void> add(const ReadRecord& record) {
-    if (owner_.is_overdue_ && owner_.is_overdue_()) {
-      return fail(Errc::kTimeout, "the stages take too long");
-    }
+    TRY(check_time());
     TRY(executor_.add(record));
+    state_bytes_ = earlier_bytes_ + executor_.bytes();
+    return {};
+  }
+
+  // As PipelineExecutor::add_projected(), which reports the memory of large values itself.
+  Result<bool> add_projected(const ReadRecord& attributes, query::CellViews values) {
+    // Reading the clock takes as long as adding a record, unless a stage parses it first.
+    constexpr std::uint64_t kRecordsPerCheck = 256;
+    const bool parses = !executor_.pipeline().stages().front().collects();
+    if (parses || executor_.records() % kRecordsPerCheck == 0) TRY(check_time());
+    TRY(reserve(0));
+    TRY_ASSIGN(added, executor_.add_projected(attributes, values));
+    state_bytes_ = earlier_bytes_ + executor_.bytes();
+    return added;
+  }
+
+  Result<void> add_counts(const Counts& counts) {
+    TRY(executor_.add_counts(counts));
     state_bytes_ = earlier_bytes_ + executor_.bytes();
     return {};
   }
@@ -337,6 +358,11 @@ class RecordAggregator::Part {
   }
 
  private:
+  [[nodiscard]] Result<void> check_time() const {
+    if (!owner_.is_overdue_ || !owner_.is_overdue_()) return {};
+    return fail(Errc::kTimeout, "the stages take too long");
+  }
+
   query::PipelineOptions limited_options() {
     query::PipelineOptions options = owner_.options();
     options.on_memory = [this](std::size_t bytes) { return reserve(bytes); };
@@ -352,13 +378,24 @@ class RecordAggregator::Part {
 
 RecordAggregator::Selection RecordAggregator::select(const RunRange& range) {
   Selection selection;
-  if (range.compressed && aggregate(range)) {
+  // Reading plain batches is faster than rebuilding whole records.
+  if (count(range) || ((range.compressed || total_.projection()) && aggregate(range))) {
     selection.offsets.emplace();
   } else {
     selection.offsets = index_.find(range);
   }
   selection.bytes = index_.take_decoded_bytes();
   return selection;
+}
+
+bool RecordAggregator::count(const RunRange& range) {
+  if (!plain_count_) return false;
+  const std::optional<Counts> counts =
+      index_.count_from_directory(range, *plain_count_, scope_within(scope_, range));
+  if (!counts) return false;
+  BatchMemory memory(memory_, index_.memory_bytes());
+  Part part(*this, memory);
+  return part.add_counts(*counts) && part.commit();
 }
 
 bool RecordAggregator::aggregate(const RunRange& range) {
@@ -372,10 +409,20 @@ bool RecordAggregator::aggregate(const RunRange& range) {
     // As in the records of a batch. The client knows the shard.
     record.stream_id = {};
     record.shard = {};
-    added = part.reserve(query::matching_bytes(record)) && part.add(record);
+    added = added && part.reserve(query::matching_bytes(record)) && part.add(record);
     return added;
   };
-  return index_.read(range, scope_within(scope_, range), add) && added && part.commit();
+  // After an error, `add` receives the record and ends the read.
+  const auto add_projected = [&](const ReadRecord& attributes, query::CellViews values) {
+    const Result<bool> accepted = part.add_projected(attributes, values);
+    added = accepted.has_value();
+    return added && *accepted;
+  };
+  const auto names = total_.projection();
+  const columns::ColumnSearch::Projection projection{
+      .names = names.value_or(std::span<const std::string>()), .accept = add_projected};
+  return index_.read(range, scope_within(scope_, range), names ? &projection : nullptr, add) &&
+         added && part.commit();
 }
 
 Result<std::size_t> RecordAggregator::aggregate(const Entry& batch, MatchExtent extent) {

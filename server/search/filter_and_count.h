@@ -8,7 +8,8 @@
 // remaining batches, and passes them to collect().
 //
 // A collector reports the memory that it needs for a batch to its MemoryCheck. If the check
-// refuses, the batch is returned unexamined, and the client filters or counts it.
+// refuses, the batch is returned unexamined, and the client filters or counts it. Collectors that
+// one thread uses for several shards may share IdleSearches, which must outlive them.
 
 #include <cstddef>
 #include <cstdint>
@@ -41,8 +42,8 @@ namespace lignum::server {
 // client reports the error. From a compressed segment, it rebuilds only the matching records.
 class RecordFilter final : public storage::BatchCollector {
  public:
-  explicit RecordFilter(query::Query query, MemoryCheck memory = {})
-      : query_(std::move(query)), memory_(std::move(memory)) {}
+  explicit RecordFilter(query::Query query, MemoryCheck memory = {}, IdleSearches* idle = nullptr)
+      : query_(std::move(query)), memory_(std::move(memory)), index_(idle) {}
 
   [[nodiscard]] bool begin(std::shared_ptr<const columns::ColumnReader> search_index) override {
     return index_.begin(std::move(search_index), query_, memory_);
@@ -83,8 +84,12 @@ class RecordCounter final : public storage::BatchCollector {
              (level_bit(record.level) & level_mask) != 0;
     }
   };
-  RecordCounter(query::Query query, Scope scope, MemoryCheck memory = {})
-      : query_(std::move(query)), scope_(std::move(scope)), memory_(std::move(memory)) {}
+  RecordCounter(query::Query query, Scope scope, MemoryCheck memory = {},
+                IdleSearches* idle = nullptr)
+      : query_(std::move(query)),
+        scope_(std::move(scope)),
+        memory_(std::move(memory)),
+        index_(idle) {}
 
   [[nodiscard]] bool begin(std::shared_ptr<const columns::ColumnReader> search_index) override {
     return index_.begin(std::move(search_index), query_, memory_);
@@ -97,7 +102,6 @@ class RecordCounter final : public storage::BatchCollector {
 
   // Valid after the search.
   [[nodiscard]] const Counts& counts() const { return counts_; }
-  [[nodiscard]] Counts take_counts() { return std::move(counts_); }
 
  private:
   // A matching record found by collect().
@@ -132,7 +136,8 @@ class RecordAggregator final : public storage::BatchCollector {
   // `pipeline` must be mergeable. Of `scope.by`, only the interval is used. `is_overdue` may be
   // null; once it returns true, batches are left to the client.
   RecordAggregator(const query::Query& query, query::Pipeline pipeline, RecordCounter::Scope scope,
-                   MemoryCheck memory = {}, std::function<bool()> is_overdue = {});
+                   MemoryCheck memory = {}, std::function<bool()> is_overdue = {},
+                   IdleSearches* idle = nullptr);
 
   [[nodiscard]] bool begin(std::shared_ptr<const columns::ColumnReader> search_index) override {
     return index_.begin(std::move(search_index), query_, memory_);
@@ -149,7 +154,9 @@ class RecordAggregator final : public storage::BatchCollector {
   class Part;
 
   [[nodiscard]] query::PipelineOptions options() const;
-  // Adds all matches of the range to total_ from the columns, or returns false and adds none.
+  // These add all matches of the range to total_, from the counts in the index or from its columns.
+  // If they return false, they have added none.
+  [[nodiscard]] bool count(const RunRange& range);
   [[nodiscard]] bool aggregate(const RunRange& range);
   // Adds all matches of the batch to total_, or fails and adds none. Returns the bytes examined.
   [[nodiscard]] Result<std::size_t> aggregate(const Entry& batch, query::MatchExtent extent);
@@ -160,6 +167,7 @@ class RecordAggregator final : public storage::BatchCollector {
   const std::function<bool()> is_overdue_;
   IndexSearch index_;
   query::PipelineExecutor total_;
+  const std::optional<CountBy> plain_count_;
 };
 
 }  // namespace lignum::server

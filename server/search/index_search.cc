@@ -1,5 +1,6 @@
 #include "server/search/index_search.h"
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -19,6 +20,7 @@
 #include "storage/format/decoded_record.h"
 #include "storage/log/log_search.h"
 #include "storage/query/count_types.h"
+#include "storage/query/match_cancellation.h"
 #include "storage/query/query.h"
 
 namespace lignum::server {
@@ -33,22 +35,50 @@ constexpr std::uint64_t kFindUndecidedDivisor = 8;
 
 }  // namespace
 
+std::unique_ptr<columns::ColumnSearch> IdleSearches::take(const columns::ColumnReader& index) {
+  const auto found = std::ranges::find_if(
+      searches_, [&index](const auto& search) { return &search->reader() == &index; });
+  if (found == searches_.end()) return nullptr;
+  std::unique_ptr<columns::ColumnSearch> search = std::move(*found);
+  searches_.erase(found);
+  return search;
+}
+
+void IdleSearches::put(std::unique_ptr<columns::ColumnSearch> search) {
+  using Limits = storage::OpenSearchIndexes;
+  search->restart({});
+  std::size_t bytes = search->retained_bytes();
+  for (const auto& kept : searches_) bytes += kept->retained_bytes();
+  if (searches_.size() < Limits::kIndexesMax && bytes <= Limits::kBytesMax && memory_(bytes)) {
+    searches_.push_back(std::move(search));
+  }
+}
+
 bool IndexSearch::begin(std::shared_ptr<const columns::ColumnReader> search_index,
                         const query::Query& query, const MemoryCheck& memory) {
   if (!columns::has_current_rules(search_index->head())) return false;
   search_index_ = std::move(search_index);
-  search_ = std::make_unique<columns::ColumnSearch>(
-      search_index_, query, [this, &memory](std::size_t bytes) -> Result<void> {
-        if (memory) TRY(memory(bytes));
-        memory_bytes_ = bytes;
-        return {};
-      });
+  MemoryCheck check = [this, &memory](std::size_t bytes) -> Result<void> {
+    if (memory) TRY(memory(bytes));
+    memory_bytes_ = bytes;
+    return {};
+  };
+  if (idle_ != nullptr) search_ = idle_->take(*search_index_);
+  if (search_) {
+    search_->restart(std::move(check));
+  } else {
+    search_ = std::make_unique<columns::ColumnSearch>(search_index_, query, std::move(check));
+  }
   return true;
 }
 
 bool IndexSearch::end() {
   const bool intact = !corrupt_ && !(search_ && search_->stats().skipped_corruption);
-  *this = IndexSearch();
+  // What a search has computed after its MatchGuard failed is arbitrary.
+  if (idle_ != nullptr && search_ && intact && query::may_continue(0)) {
+    idle_->put(std::move(search_));
+  }
+  *this = IndexSearch(idle_);
   return intact;
 }
 
@@ -86,11 +116,19 @@ std::optional<Counts> IndexSearch::count(const RunRange& range, const CountBy& b
   const query::MatchExtent extent = search_->extent_of(range.run, scope);
   if (extent == query::MatchExtent::kNone) return Counts();
   if (extent == query::MatchExtent::kAll && !range.may_open_block) {
-    return checked(columns::count_from_directory(*search_index_, range.run, by))
-        .value_or(std::nullopt);
+    return count_from_directory(range, by, scope);
   }
   if (!block_decides(range, kCountUndecidedDivisor)) return std::nullopt;
   return checked(search_->count(range.run, by, scope));
+}
+
+std::optional<Counts> IndexSearch::count_from_directory(const RunRange& range, const CountBy& by,
+                                                        const columns::SearchScope& scope) {
+  if (!search_ || search_->extent_of(range.run, scope) != query::MatchExtent::kAll) {
+    return std::nullopt;
+  }
+  return checked(columns::count_from_directory(*search_index_, range.run, by))
+      .value_or(std::nullopt);
 }
 
 std::optional<storage::BatchCollector::Excerpt> IndexSearch::excerpt(
@@ -101,13 +139,16 @@ std::optional<storage::BatchCollector::Excerpt> IndexSearch::excerpt(
 }
 
 bool IndexSearch::read(const RunRange& range, const columns::SearchScope& scope,
+                       const columns::ColumnSearch::Projection* projection,
                        FunctionRef<bool(const ReadRecord&)> visit) {
   if (!search_) return false;
   if (search_->extent_of(range.run, scope) == query::MatchExtent::kNone) return true;
   if (!block_decides(range, kCountUndecidedDivisor)) return false;
   const std::optional<std::vector<Offset>> offsets = checked(search_->find(range.run, scope));
   if (!offsets) return false;
-  const Result<void> visited = search_->read(range.run, *offsets, visit);
+  const Result<void> visited = projection == nullptr
+                                   ? search_->read(range.run, *offsets, visit)
+                                   : search_->read(range.run, *offsets, *projection, visit);
   if (!visited) give_up(visited.error());
   return visited.has_value();
 }

@@ -37,6 +37,7 @@
 #include "server/service/dispatch.h"
 #include "server/service/read_helpers.h"
 #include "server/service/request_handlers.h"
+#include "server/service/search.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/checksums.h"
 
@@ -44,8 +45,12 @@ namespace lignum::server {
 
 namespace {
 
-// The reads of a request run in waves. A wave is twice as large as the one before, up to this.
+// The reads of a request run in waves. A wave of plain reads is twice as large as the one before,
+// up to this.
 constexpr std::size_t kWaveMax = 32;
+// A wave of searches has up to this many jobs, each with up to this many shards.
+constexpr std::size_t kJobsMax = 8;
+constexpr std::size_t kJobShardsMax = 64;
 // No wave starts after this time, so that slow searches do not run into the deadline.
 constexpr Duration kBulkRead = 100 * kMillisecond;
 // Limits for all results of a reply but the first, well below those of a message.
@@ -160,13 +165,13 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
     const std::size_t budget = std::min<std::size_t>(request_.bytes_max(), kBulkPayloadBytesMax);
     while (next_ < unread_.size()) {
       const bool late = context_.router.now().monotonic >= stop_at_;
-      if (next_ > 0 && (full_ || late || payload_bytes_ >= budget)) break;
-      const std::size_t count = std::min(wave_size_, unread_.size() - next_);
-      wave_size_ = std::min(2 * wave_size_, kWaveMax);
-      wave_.assign(count, {});
+      if (next_ > 0 && (full_ || postponed_ || late || payload_bytes_ >= budget)) break;
+      const std::size_t shards_max = call_.search ? jobs_per_wave() * kJobShardsMax : wave_size_;
+      wave_.assign(std::min(shards_max, unread_.size() - next_), {});
       // One more than the reads, so that none of them continues while this loop runs.
-      open_reads_ = count + 1;
-      for (std::size_t slot = 0; slot < count; ++slot) start_read(group, slot);
+      open_reads_ = wave_.size() + 1;
+      call_.search ? start_searches(group, budget - std::min(budget, payload_bytes_))
+                   : start_reads(group);
       if (--open_reads_ > 0) return;
       if (!collect_wave()) return;
     }
@@ -174,7 +179,35 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
     finish();
   }
 
-  void start_read(DataGroup& group, std::size_t slot) {
+  void start_reads(DataGroup& group) {
+    wave_size_ = std::min(2 * wave_size_, kWaveMax);
+    for (std::size_t slot = 0; slot < wave_.size(); ++slot) {
+      PendingRead read = read_of(group, slot, nullptr);
+      group.read(read.request, std::move(read.reply));
+    }
+  }
+
+  // The client asks all groups at once, so together they use every slot. More jobs would only
+  // repeat the work on the search indexes.
+  [[nodiscard]] std::size_t jobs_per_wave() const {
+    const std::size_t groups = std::max<std::size_t>(table_->groups().size(), 1);
+    return std::clamp<std::size_t>(context_.budgets.searches.options().units / groups, 1, kJobsMax);
+  }
+
+  void start_searches(DataGroup& group, std::size_t reply_bytes) {
+    const std::size_t jobs = std::min(jobs_per_wave(), wave_.size());
+    for (std::size_t first = 0; first < jobs; ++first) {
+      const auto job = std::make_shared<PooledSearchJob>(call_.search, reply_bytes / jobs);
+      std::vector<PendingRead> reads;
+      for (std::size_t slot = first; slot < wave_.size(); slot += jobs) {
+        reads.push_back(read_of(group, slot, job));
+      }
+      group.search(std::move(reads));
+    }
+  }
+
+  PendingRead read_of(DataGroup& group, std::size_t slot,
+                      const std::shared_ptr<PooledSearchJob>& job) {
     const Unread& unread = unread_[next_ + slot];
     const wire::BulkShard& shard = request_.shards(unread.index);
     wire::ReadRequest& read = *call_.request.mutable_bulk()->mutable_read();
@@ -182,15 +215,17 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
     read.set_shard(unread.stored.shard.value());
     read.set_from_offset(shard.from_offset());
     read.clear_after_us();
+    read.clear_stop_offset();
     if (shard.has_after_us()) read.set_after_us(shard.after_us());
     if (read.has_count()) read.mutable_count()->set_below_offset(shard.below_offset());
     if (read.has_count_more()) read.mutable_count_more()->set_below_offset(shard.below_offset());
     if (read.has_aggregate()) read.mutable_aggregate()->set_below_offset(shard.below_offset());
-    read_now(group, read, call_.search, call_.memory,
-             [self = shared_from_this(), &group, slot](ServiceReply response) {
-               self->wave_[slot] = std::move(response);
-               if (--self->open_reads_ == 0 && self->collect_wave()) self->run_waves(group);
-             });
+    return prepare_read(read, job, call_.memory,
+                        [self = shared_from_this(), &group, slot](ServiceReply response) {
+                          self->wave_[slot] = std::move(response);
+                          if (--self->open_reads_ == 0 && self->collect_wave())
+                            self->run_waves(group);
+                        });
   }
 
   // Adds the results of a wave to the reply. Returns false if it has failed the request instead,
@@ -204,9 +239,15 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
       return false;
     }
     for (ServiceReply& response : wave_) {
-      wire::BulkResult& result = *reply_.mutable_results(unread_[next_++].index);
+      const int index = unread_[next_++].index;
+      wire::BulkResult& result = *reply_.mutable_results(index);
       if (response.response.has_failure()) {
         result.clear_outcome();
+        continue;
+      }
+      if (call_.search &&
+          response.response.read().next_offset() == request_.shards(index).from_offset()) {
+        postponed_ = true;
         continue;
       }
       std::size_t bytes = 0;
@@ -277,6 +318,8 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
   std::size_t header_bytes_ = 0;
   std::size_t payload_bytes_ = 0;
   bool full_ = false;
+  // True if a job has not searched all its shards.
+  bool postponed_ = false;
 };
 
 ServiceReply encode_watch(const WatchOutcome& outcome, std::uint32_t access) {

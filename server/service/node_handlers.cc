@@ -68,6 +68,7 @@ struct Stat {
 const char* use_of(const net::Account& account) {
   using Direction = net::Account::Direction;
   if (account.direction == Direction::kConnection) return "connections";
+  if (account.direction == Direction::kSearch) return "search";
   return account.direction == Direction::kWrite ? "write" : "read";
 }
 

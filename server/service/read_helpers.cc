@@ -12,7 +12,6 @@
 
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
-#include "net/proto/counts.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/wire/resource_budget.h"
 #include "net/wire/search_request_detection.h"
@@ -61,34 +60,6 @@ std::optional<RecordCounter::Scope> count_in(const wire::ReadRequest& request) {
   return params;
 }
 
-void encode(const Numbers& numbers, wire::Counts::Numbers& out) {
-  out.set_sum(numbers.sum);
-  out.set_least(numbers.least);
-  out.set_most(numbers.most);
-  for (const auto& [number, times] : numbers.rounded) {
-    out.add_rounded(number);
-    out.add_times(times);
-  }
-}
-
-Payload encode(const Counts& counts) {
-  wire::Counts message;
-  for (const auto& [key, records] : counts.records) {
-    wire::Counts::Group& group = *message.add_groups();
-    group.set_time_us(to_micros(key.time));
-    if (key.level) group.set_level(static_cast<std::uint32_t>(*key.level));
-    if (key.value) group.set_value(*key.value);
-    if (key.second_value) group.set_second_value(*key.second_value);
-    group.set_records(records);
-    const auto numbers = counts.numbers.find(key);
-    if (numbers != counts.numbers.end()) encode(numbers->second, *group.mutable_numbers());
-  }
-  for (const std::string& name : counts.other_fields) message.add_other_fields(name);
-  message.set_state(counts.state);
-  const std::string text = message.SerializeAsString();
-  return Payload::copy_of(std::as_bytes(std::span(text)));
-}
-
 ServiceReply encode(ReadOutcome outcome) {
   ServiceReply result;
   wire::ReadReply& reply = *result.response.mutable_read();
@@ -110,42 +81,10 @@ ServiceReply encode(ReadOutcome outcome) {
   return result;
 }
 
-void add_counts(const Counts& counts, ServiceReply& result) {
-  Payload message = encode(counts);
+void add_counts(Payload message, ServiceReply& result) {
   if (message.empty()) return;
   result.response.mutable_read()->set_counts_bytes(static_cast<std::uint32_t>(message.size()));
   result.payload.push_back(std::move(message));
-}
-
-// A read for a group. It does not wait until the caller sets its deadlines.
-struct PreparedRead {
-  ReadRequest request;
-  // Null unless the request is a search.
-  std::shared_ptr<PooledSearchStep> step;
-};
-
-PreparedRead prepare_read(const wire::ReadRequest& wanted, const std::shared_ptr<Search>& search) {
-  PreparedRead read{
-      .request = {
-          .shard = {.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())},
-          .from = Offset(wanted.from_offset()),
-          .bytes_max = wanted.bytes_max(),
-          .level_mask = wanted.level_mask() == 0 ? kLevelMaskAll : wanted.level_mask()}};
-  if (wanted.has_after_us()) read.request.after = wall_time(wanted.after_us());
-  if (!search) return read;
-  read.request.search = read.step =
-      std::make_shared<PooledSearchStep>(search, read.request.shard.stream, count_in(wanted));
-  return read;
-}
-
-void run_read(DataGroup& group, const PreparedRead& read, Respond respond) {
-  group.read(read.request, [step = read.step, respond = std::move(respond)](
-                               std::expected<ReadOutcome, Refusal> outcome) mutable {
-    if (!outcome) return respond(failure(outcome.error()));
-    ServiceReply result = encode(std::move(*outcome));
-    if (step && step->counts() != nullptr) add_counts(*step->counts(), result);
-    respond(std::move(result));
-  });
 }
 
 ServiceReply encode(const OffsetsOutcome& outcome, WallTime now) {
@@ -168,31 +107,53 @@ void encode_offsets(const OffsetsOutcome& outcome, WallTime now, wire::OffsetsRe
   reply.set_sealed(outcome.bounds.successor.has_value());
   reply.set_bytes(outcome.bytes);
   reply.set_event_lead_us(to_micros(outcome.bounds.event_time_lead));
+  for (const SearchSplit& split : outcome.splits) {
+    wire::OffsetsReply::Split& encoded = *reply.add_splits();
+    encoded.set_offset(split.offset.value());
+    encoded.set_after_us(to_micros(split.after));
+  }
 }
 
-void read_now(DataGroup& group, const wire::ReadRequest& wanted,
-              const std::shared_ptr<Search>& search, const std::shared_ptr<net::Grant>& memory,
-              Respond respond) {
-  PreparedRead read = prepare_read(wanted, search);
-  read.request.memory = memory;
-  run_read(group, read, std::move(respond));
+PendingRead prepare_read(const wire::ReadRequest& wanted,
+                         const std::shared_ptr<PooledSearchJob>& job,
+                         const std::shared_ptr<net::Grant>& memory, Respond respond) {
+  ReadRequest request{
+      .shard = {.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())},
+      .from = Offset(wanted.from_offset()),
+      .bytes_max = wanted.bytes_max(),
+      .level_mask = wanted.level_mask() == 0 ? kLevelMaskAll : wanted.level_mask(),
+      .memory = memory};
+  if (wanted.has_after_us()) request.after = wall_time(wanted.after_us());
+  if (wanted.has_stop_offset()) request.stop = Offset(wanted.stop_offset());
+  std::shared_ptr<PooledSearchStep> step;
+  if (job) step = std::make_shared<PooledSearchStep>(job, request.shard.stream, count_in(wanted));
+  request.search = step;
+  return {.request = std::move(request),
+          .reply = [step, respond = std::move(respond)](
+                       std::expected<ReadOutcome, Refusal> outcome) mutable {
+            if (!outcome) return respond(failure(outcome.error()));
+            ServiceReply result = encode(std::move(*outcome));
+            if (step) add_counts(step->counts(), result);
+            respond(std::move(result));
+          }};
 }
 
 void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wanted,
                 const std::shared_ptr<Search>& search, MonotonicTime deadline,
                 const std::shared_ptr<net::Grant>& memory, Respond respond) {
-  PreparedRead read = prepare_read(wanted, search);
-  read.request.memory = memory;
+  const auto job = search ? std::make_shared<PooledSearchJob>(search) : nullptr;
+  const auto read =
+      std::make_shared<PendingRead>(prepare_read(wanted, job, memory, std::move(respond)));
+  ReadRequest& request = read->request;
   const MonotonicTime waits_until = router.now().monotonic + wanted.wait_ms() * kMillisecond;
-  read.request.deadline = std::min(waits_until, deadline);
-  read.request.linearizable = wanted.linearizable();
-  read.request.confirm_by = deadline;
-  if (wanted.has_close_us()) read.request.close = wall_time(wanted.close_us());
-  auto back = std::make_shared<Respond>(std::move(respond));
-  const auto sent = router.on_group(group, [read = std::move(read), back](DataGroup& data_group) {
-    run_read(data_group, read, std::move(*back));
+  request.deadline = std::min(waits_until, deadline);
+  request.linearizable = wanted.linearizable();
+  request.confirm_by = deadline;
+  if (wanted.has_close_us()) request.close = wall_time(wanted.close_us());
+  const auto sent = router.on_group(group, [read](DataGroup& data_group) {
+    data_group.read(read->request, std::move(read->reply));
   });
-  if (!sent) (*back)(failure(sent.error()));
+  if (!sent) read->reply(std::unexpected(sent.error()));
 }
 
 void serve_offsets(const Router& router, GroupId group, const wire::OffsetsRequest& wanted,
@@ -205,6 +166,7 @@ void serve_offsets(const Router& router, GroupId group, const wire::OffsetsReque
   if (wanted.has_at_us()) request.at = wall_time(wanted.at_us());
   if (wanted.has_from_offset()) request.from = Offset(wanted.from_offset());
   request.with_bytes = wanted.with_bytes();
+  request.with_splits = wanted.with_splits();
   auto back = std::make_shared<Respond>(std::move(respond));
   const auto sent = router.on_group(group, [&router, request, back](DataGroup& data_group) {
     data_group.offsets(

@@ -12,19 +12,20 @@
 #include "net/wire/resource_budget.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "server/group/data/data_group.h"
 #include "server/group/requests.h"
 #include "server/service/call.h"
 
 namespace lignum::server {
 
-// Reads the section that `wanted` names from the applied state, without waiting for records.
-// `search` holds the query that filters or counts the records; it is null for a plain read.
-// `memory`, unless null, is the request's memory reservation, which is enlarged to cover the reply.
-// Must be called on the group's reactor (event-loop thread); `respond` also runs there.
-void read_now(DataGroup& group, const wire::ReadRequest& wanted,
-              const std::shared_ptr<Search>& search, const std::shared_ptr<net::Grant>& memory,
-              Respond respond);
+class PooledSearchJob;
+
+// Returns a read of the section that `wanted` names, which does not wait for records. `job` belongs
+// to the search that filters or counts the records; it is null for a plain read. `memory`, unless
+// null, is the request's memory reservation, which is enlarged to cover the reply. `respond` runs
+// on the group's reactor (event-loop thread).
+[[nodiscard]] PendingRead prepare_read(const wire::ReadRequest& wanted,
+                                       const std::shared_ptr<PooledSearchJob>& job,
+                                       const std::shared_ptr<net::Grant>& memory, Respond respond);
 
 // Fills in the reply to a request for a shard's first and next offsets. `now` is the node's wall
 // clock.

@@ -1,26 +1,36 @@
 #include "server/service/search.h"
 
+#include <algorithm>
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
+#include <string>
 #include <string_view>
 #include <utility>
 
+#include "net/proto/counts.pb.h"
 #include "net/wire/memory_meter.h"
 #include "net/wire/resource_budget.h"
 #include "net/wire/search_request_detection.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function_ref.h"
 #include "raft/base/mutex.h"
+#include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "server/http/loki/logql/range_pushdown.h"
+#include "raft/entry.h"
+#include "server/logql/range_pushdown.h"
 #include "server/search/filter_and_count.h"
+#include "server/search/index_search.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "server/service/quota.h"
 #include "storage/log/log.h"
+#include "storage/query/count_types.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/pushdown.h"
@@ -32,6 +42,44 @@ namespace {
 
 // After this time in one step, the client gets the current batch and runs the stages on it.
 constexpr Duration kStagesTimeMax = 2 * kSecond;
+// An upper bound for the bytes that describe a batch in a reply, scaled from the limit for those
+// bytes to the limit for the batches (bulk.cc).
+constexpr std::size_t kBatchInfoWeight = 2048;
+
+void encode(const Numbers& numbers, wire::Counts::Numbers& out) {
+  out.set_sum(numbers.sum);
+  out.set_least(numbers.least);
+  out.set_most(numbers.most);
+  for (const auto& [number, times] : numbers.rounded) {
+    out.add_rounded(number);
+    out.add_times(times);
+  }
+}
+
+Payload encode(const Counts& counts) {
+  wire::Counts message;
+  for (const auto& [key, records] : counts.records) {
+    wire::Counts::Group& group = *message.add_groups();
+    group.set_time_us(to_micros(key.time));
+    if (key.level) group.set_level(static_cast<std::uint32_t>(*key.level));
+    if (key.value) group.set_value(*key.value);
+    if (key.second_value) group.set_second_value(*key.second_value);
+    group.set_records(records);
+    const auto numbers = counts.numbers.find(key);
+    if (numbers != counts.numbers.end()) encode(numbers->second, *group.mutable_numbers());
+  }
+  for (const std::string& name : counts.other_fields) message.add_other_fields(name);
+  message.set_state(counts.state);
+  const std::string text = message.SerializeAsString();
+  return Payload::copy_of(std::as_bytes(std::span(text)));
+}
+
+// The working memory of a search has an account of its own. Otherwise it would take the share of
+// the request that collects the results, which could then fail although nothing else is running.
+Result<net::Grant> working_memory(const Search& search) {
+  return search.context().budgets.memory.try_acquire(
+      {.name = search.account().name, .direction = net::Account::Direction::kSearch}, 0);
+}
 
 }  // namespace
 
@@ -66,11 +114,7 @@ std::optional<query::Pipeline> Search::pipeline(std::string_view stages) {
   return pipeline_;
 }
 
-PooledSearchStep::PooledSearchStep(std::shared_ptr<Search> search, StreamId stream,
-                                   std::optional<RecordCounter::Scope> count)
-    : search_(std::move(search)), stream_(stream), count_(std::move(count)) {}
-
-bool PooledSearchStep::admit(std::move_only_function<void()> wake) {
+bool PooledSearchJob::admit(std::move_only_function<void()> wake) {
   if (!slot_) {
     auto grant =
         search_->context().budgets.searches.acquire(search_->account(), 1, std::move(wake));
@@ -81,62 +125,87 @@ bool PooledSearchStep::admit(std::move_only_function<void()> wake) {
   return slot_->ready();
 }
 
-Result<storage::SearchResult> PooledSearchStep::run(storage::SearchPlan& plan) {
+void PooledSearchJob::run(FunctionRef<void()> steps) {
   const auto slot = std::exchange(slot_, std::nullopt);
   const ServiceContext& context = search_->context();
-  // Steps that were queued before their user ran out of CPU time do as little as they can.
+  // Jobs that were queued before their user ran out of CPU time do as little as they can.
   const Duration wait = charge_search_cpu(context, search_->account().name, Duration::zero());
   slice_ = wait > Duration::zero() ? Duration::zero() : kSlice;
   const Duration cpu_before = context.thread_cpu_time();
-  auto result = run_guarded(plan);
+  if (auto grant = working_memory(*search_); grant && reply_bytes_max_) {
+    net::MemoryMeter meter(*grant, {});
+    IdleSearches idle([&meter](std::size_t bytes) { return meter.scratch(bytes); });
+    idle_searches_ = &idle;
+    steps();
+    idle_searches_ = nullptr;
+  } else {
+    steps();
+  }
   charge_search_cpu(context, search_->account().name, context.thread_cpu_time() - cpu_before);
-  return result;
 }
 
-Result<storage::SearchResult> PooledSearchStep::run_guarded(storage::SearchPlan& plan) {
-  query::MatchGuard guard([this] { return search_->check(); });
+bool PooledSearchJob::is_exhausted() const {
+  return reply_bytes_ >= reply_bytes_max_.value_or(0) || is_slice_over();
+}
+
+bool PooledSearchJob::is_slice_over() const {
+  const MonotonicTime now = search_->context().router.now().monotonic;
+  if (!slice_end_) slice_end_ = now + slice_;
+  return now >= *slice_end_;
+}
+
+PooledSearchStep::PooledSearchStep(std::shared_ptr<PooledSearchJob> job, StreamId stream,
+                                   std::optional<RecordCounter::Scope> count)
+    : job_(std::move(job)), stream_(stream), count_(std::move(count)) {}
+
+Result<storage::SearchResult> PooledSearchStep::run(storage::SearchPlan& plan) {
+  Search& search = job_->search();
+  query::MatchGuard guard([&search] { return search.check(); });
   TRY(guard.poll());
-  const std::optional<query::Query> query = search_->query();
+  const std::optional<query::Query> query = search.query();
   // The client applies the query anyway.
   if (!query) return storage::SearchResult();
-  TRY_ASSIGN(grant, search_->context().budgets.memory.try_acquire(search_->account(), 0));
+  TRY_ASSIGN(grant, working_memory(search));
   net::MemoryMeter meter(grant, {});
   const auto memory = [&meter](std::size_t bytes) { return meter.scratch(bytes); };
-  RecordFilter filter(*query, memory);
+  IdleSearches* const idle = job_->idle_searches();
+  RecordFilter filter(*query, memory, idle);
   std::optional<RecordCounter> counter;
   std::optional<RecordAggregator> aggregator;
   collector_ = &filter;
   if (count_ && count_->by.stages.empty()) {
-    collector_ = &counter.emplace(*query, *count_, memory);
+    collector_ = &counter.emplace(*query, *count_, memory, idle);
   } else if (auto pipeline = count_ ? pipeline_for(count_->by.stages, meter) : std::nullopt) {
     // A request that misses its deadline is retried from the same batch, and would never finish.
-    const auto now = [this] { return search_->context().router.now().monotonic; };
+    const auto now = [&search] { return search.context().router.now().monotonic; };
     const auto is_overdue = [now, end = now() + kStagesTimeMax] { return now() >= end; };
-    collector_ = &aggregator.emplace(*query, *std::move(pipeline), *count_, memory, is_overdue);
+    collector_ =
+        &aggregator.emplace(*query, *std::move(pipeline), *count_, memory, is_overdue, idle);
   }
   storage::SearchResult result = plan();
   collector_ = nullptr;
   TRY(guard.status());
-  if (counter) counts_ = counter->take_counts();
-  if (aggregator) counts_ = aggregator->counts();
+  if (counter) counts_ = encode(counter->counts());
+  if (aggregator) counts_ = encode(aggregator->counts());
+  job_->add_reply_bytes(counts_.size());
+  for (const Entry& batch : result.wanted) {
+    job_->add_reply_bytes(std::max(batch.payload.size(), kBatchInfoWeight));
+  }
   return result;
 }
 
 std::optional<query::Pipeline> PooledSearchStep::pipeline_for(std::string_view stages,
                                                               net::MemoryMeter& memory) const {
-  if (!http::is_range_request(stages)) return search_->pipeline(stages);
+  if (!http::is_range_request(stages)) return job_->search().pipeline(stages);
   // LogQL needs the stream's name, and charges its memory to the step, so each step parses it.
-  const auto table = search_->context().router.table();
+  const auto table = job_->search().context().router.table();
   const auto* const stream = table->find(stream_);
   if (stream == nullptr) return std::nullopt;
   return http::range_pipeline(stages, stream->name, memory);
 }
 
 bool PooledSearchStep::full() const {
-  if (!query::may_continue(0)) return true;
-  const MonotonicTime now = search_->context().router.now().monotonic;
-  if (!slice_end_) slice_end_ = now + slice_;
-  return now >= *slice_end_ || collector_->full();
+  return !query::may_continue(0) || job_->is_slice_over() || collector_->full();
 }
 
 }  // namespace lignum::server

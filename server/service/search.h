@@ -2,14 +2,15 @@
 
 // Runs searches, which are reads with a query or a count (docs/design/0031-budgets.md).
 //
-// dispatch() creates a Search for such a request, and the read handlers execute it in steps. A step
-// is one time-limited scan of part of one shard, on a thread pool. Each step takes one of the
-// node's slots for concurrent searches (net::Budgets::searches), is charged to its user's CPU quota
-// (--search-cpu), and stops when its request is cancelled or its deadline passes. The query is also
-// parsed in the pool, because compiling patterns can be slow and must not block a reactor
-// (event-loop thread).
+// dispatch() creates a Search for such a request, and the read handlers execute it in jobs. A job
+// is one time-limited scan of parts of one or more shards, on a thread pool; its part for one shard
+// is a step. Each job takes one of the node's slots for concurrent searches
+// (net::Budgets::searches), is charged to its user's CPU quota (--search-cpu), and stops when its
+// request is cancelled or its deadline passes. The query is also parsed in the pool, because
+// compiling patterns can be slow and must not block a reactor (event-loop thread).
 
 #include <atomic>
+#include <cstddef>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -21,12 +22,15 @@
 #include "net/wire/memory_meter.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function_ref.h"
 #include "raft/base/mutex.h"
+#include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/group/data/search_step.h"
 #include "server/search/filter_and_count.h"
+#include "server/search/index_search.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "storage/log/log.h"
@@ -71,25 +75,54 @@ class Search {
   std::optional<query::Pipeline> pipeline_ GUARDED_BY(mutex_);
 };
 
-// One step of a Search. It wraps a collector of filter_and_count.h and adds the slot, the time
-// limit and the CPU accounting.
-class PooledSearchStep final : public SearchStep {
+// One job of a Search: its slot, its time limit and its CPU accounting.
+class PooledSearchJob final : public SearchJob {
  public:
-  // A step ends with the first batch after this time slice, so that other steps can run and the
-  // client sees progress. The simulator's clock does not advance during a step.
+  // A job ends with the first batch after this time slice, so that other jobs can run and the
+  // client sees progress. The simulator's clock does not advance during a job.
   static constexpr Duration kSlice = 200 * kMillisecond;
 
+  // A job for one step.
+  explicit PooledSearchJob(std::shared_ptr<Search> search) : search_(std::move(search)) {}
+  // A job for several steps, which starts no further one once they have `reply_bytes_max` of
+  // results.
+  PooledSearchJob(std::shared_ptr<Search> search, std::size_t reply_bytes_max)
+      : search_(std::move(search)), reply_bytes_max_(reply_bytes_max) {}
+
+  [[nodiscard]] bool admit(std::move_only_function<void()> wake) override;
+  void run(FunctionRef<void()> steps) override;
+  [[nodiscard]] bool is_exhausted() const override;
+
+  // The remaining methods serve the steps, during run().
+  [[nodiscard]] Search& search() const { return *search_; }
+  // Null if the job has only one step.
+  [[nodiscard]] IdleSearches* idle_searches() const { return idle_searches_; }
+  [[nodiscard]] bool is_slice_over() const;
+  void add_reply_bytes(std::size_t bytes) { reply_bytes_ += bytes; }
+
+ private:
+  const std::shared_ptr<Search> search_;
+  const std::optional<std::size_t> reply_bytes_max_;
+  std::size_t reply_bytes_ = 0;
+  std::optional<net::Grant> slot_;
+  IdleSearches* idle_searches_ = nullptr;
+  Duration slice_{};
+  // Set by the first is_slice_over(), so that a job that starts slowly still makes progress.
+  mutable std::optional<MonotonicTime> slice_end_;
+};
+
+// One step of a job. It wraps a collector of filter_and_count.h.
+class PooledSearchStep final : public SearchStep {
+ public:
   // The step reads a shard of `stream`. Without `count`, it returns the batches that have a match.
-  PooledSearchStep(std::shared_ptr<Search> search, StreamId stream,
+  PooledSearchStep(std::shared_ptr<PooledSearchJob> job, StreamId stream,
                    std::optional<RecordCounter::Scope> count);
 
-  // After run(): what was counted. Null if the step does not count.
-  [[nodiscard]] const Counts* counts() const { return counts_ ? &*counts_ : nullptr; }
+  // After run(): what was counted, as a wire::Counts. Empty if that is nothing.
+  [[nodiscard]] const Payload& counts() const { return counts_; }
 
-  // Tries to take a search slot. If it returns false, `wake` is called once the step has got a
-  // slot.
-  [[nodiscard]] bool admit(std::move_only_function<void()> wake) override;
-  // Scans the batches that `plan` describes. Runs on the thread pool, after admit().
+  [[nodiscard]] SearchJob& job() override { return *job_; }
+  // Scans the batches that `plan` describes.
   [[nodiscard]] Result<storage::SearchResult> run(storage::SearchPlan& plan) override;
 
   // The storage::BatchCollector interface, which the scan calls during run(). These methods forward
@@ -105,21 +138,16 @@ class PooledSearchStep final : public SearchStep {
   [[nodiscard]] bool full() const override;
 
  private:
-  [[nodiscard]] Result<storage::SearchResult> run_guarded(storage::SearchPlan& plan);
   // Returns nothing if the client must run the stages. `memory` must outlive the result.
   [[nodiscard]] std::optional<query::Pipeline> pipeline_for(std::string_view stages,
                                                             net::MemoryMeter& memory) const;
 
-  const std::shared_ptr<Search> search_;
+  const std::shared_ptr<PooledSearchJob> job_;
   const StreamId stream_;
   const std::optional<RecordCounter::Scope> count_;
-  std::optional<net::Grant> slot_;
-  std::optional<Counts> counts_;
+  Payload counts_;
   // Only valid during run().
   storage::BatchCollector* collector_ = nullptr;
-  Duration slice_{};
-  // Set by the first full(), so that a step that starts slowly still makes progress.
-  mutable std::optional<MonotonicTime> slice_end_;
 };
 
 }  // namespace lignum::server

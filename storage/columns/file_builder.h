@@ -58,7 +58,7 @@ class FileBuilder {
   Head head_;
   std::vector<RunCounts> counts_;
   std::optional<BlockWriter> block_;
-  // Of the last batch.
+  // The shard of the last batch.
   ShardKey shard_;
   std::size_t decompressed_bytes_ = 0;
 };

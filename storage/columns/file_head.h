@@ -38,7 +38,7 @@ struct FileHeader {
   std::uint64_t body_bytes = 0;
   // In the metadata region.
   PartLocation head;
-  // Of the whole regions, for ColumnReader::check().
+  // The checksums of the whole regions, for ColumnReader::check().
   std::uint32_t metadata_crc = 0;
   std::uint32_t body_crc = 0;
 

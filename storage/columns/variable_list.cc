@@ -4,6 +4,7 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 #include <optional>
 #include <span>
 #include <string>
@@ -129,9 +130,20 @@ void encode_hex_digits(Texts entries, PartEncoder& out) {
   std::ranges::copy(packed, out.extend_section(packed.size()).begin());
 }
 
-char hex_digit_at(Bytes packed, std::size_t number) {
-  const auto byte = std::to_integer<unsigned>(packed[number / 2]);
-  return kHexDigits[number % 2 == 0 ? byte >> 4U : byte & 0xFU];
+// Writes the first `count` digits of `packed`.
+void unpack_hex_digits(Bytes packed, std::size_t count, char* out) {
+  static constexpr auto kPairs = [] {
+    std::array<std::array<char, 2>, 256> pairs{};
+    for (std::size_t byte = 0; byte < pairs.size(); ++byte) {
+      pairs[byte] = {kHexDigits[byte >> 4U], kHexDigits[byte & 0xFU]};
+    }
+    return pairs;
+  }();
+  const auto pair_at = [&](std::size_t at) {
+    return kPairs[std::to_integer<std::size_t>(packed[at])].data();
+  };
+  for (std::size_t at = 0; at < count / 2; ++at) std::memcpy(out + 2 * at, pair_at(at), 2);
+  if (count % 2 != 0) out[count - 1] = *pair_at(count / 2);
 }
 
 void encode_entries(VariableKind kind, Texts entries, PartEncoder& out) {
@@ -221,10 +233,17 @@ void VariableList::decode_numbers(PartDecoder& in, std::size_t count, DecodeBudg
   starts_.reserve(count + 1);
   std::array<char, kNumberTextBytesMax + 1> buffer{};
   buffer.back() = kSeparator;
+  constexpr std::size_t kNumbersPerReservation = 256;
+  std::size_t reserved = 0;
   for (std::size_t i = 0; i < count; ++i) {
     const char* const begin = format_number(formats[codes[i]], integers[i], &buffer.back());
     const auto length = static_cast<std::size_t>(buffer.data() + buffer.size() - begin);
-    if (!in.require(budget.reserve(length))) return;
+    // Asking the budget for each number would take longer than formatting it.
+    if (text_.size() + length > reserved) {
+      const std::size_t more = length * std::min(count - i, kNumbersPerReservation);
+      if (!in.require(budget.reserve(more))) return;
+      reserved += more;
+    }
     text_.append(begin, length);
     starts_.push_back(static_cast<std::uint32_t>(text_.size()));
   }
@@ -236,8 +255,7 @@ void VariableList::decode_hex(PartDecoder& in, std::size_t count, DecodeBudget& 
   for (std::size_t i = 0; i < count; ++i) {
     const Bytes packed = in.raw((lengths[i] + 1) / 2);
     if (!in.ok()) return;
-    char* const entry = &text_[starts_[i]];
-    for (std::size_t at = 0; at < lengths[i]; ++at) entry[at] = hex_digit_at(packed, at);
+    unpack_hex_digits(packed, lengths[i], &text_[starts_[i]]);
   }
 }
 
@@ -246,9 +264,11 @@ void VariableList::decode_uuids(PartDecoder& in, std::size_t count, DecodeBudget
   for (std::size_t i = 0; i < count; ++i) {
     const Bytes packed = in.raw(kUuidDigits / 2);
     if (!in.ok()) return;
+    std::array<char, kUuidDigits> digits{};
+    unpack_hex_digits(packed, digits.size(), digits.data());
     char* const entry = &text_[starts_[i]];
     for (std::size_t at = 0, digit = 0; at < kUuidBytes; ++at) {
-      entry[at] = is_uuid_dash(at) ? '-' : hex_digit_at(packed, digit++);
+      entry[at] = is_uuid_dash(at) ? '-' : digits[digit++];
     }
   }
 }
@@ -263,9 +283,14 @@ void VariableList::decode_texts(PartDecoder& in, std::size_t count, DecodeBudget
 
 bool VariableList::allocate(std::span<const std::uint64_t> lengths, PartDecoder& in,
                             DecodeBudget& budget) {
+  std::uint64_t total = 0;
+  for (const std::uint64_t length : lengths) {
+    if (!in.require(length <= kPartBytesMax)) return false;
+    total += length + 1;
+  }
+  if (!in.require(budget.reserve(total))) return false;
   starts_.reserve(lengths.size() + 1);
   for (const std::uint64_t length : lengths) {
-    if (!in.require(length <= kPartBytesMax && budget.reserve(length + 1))) return false;
     starts_.push_back(static_cast<std::uint32_t>(starts_.back() + length + 1));
   }
   text_.assign(starts_.back(), kSeparator);

@@ -83,6 +83,8 @@ enum class SpaceStatus : std::uint8_t {
   kFailed,     // preallocation failed for another reason; handle it as kNoSpace
 };
 
+class OpenSearchIndexes;
+
 struct ShardReadOptions {
   Offset from;
   // Entries that begin at or above this offset are not returned. Callers pass the watermark, the
@@ -93,6 +95,16 @@ struct ShardReadOptions {
   // One bit for each record severity, such as info or error (level_bit()). Entries without a record
   // of these levels are skipped.
   std::uint32_t level_mask = kLevelMaskAll;
+  // For Log::search_shard(). Set if one thread searches several shards, one after the other.
+  std::shared_ptr<OpenSearchIndexes> open_indexes = nullptr;
+};
+
+// The part of a shard that one sealed segment has.
+struct ShardSegment {
+  // The offset after its last batch, and the append time of that batch.
+  Offset end;
+  WallTime last_append{};
+  std::uint64_t bytes = 0;
 };
 
 // The deferred reads that Log::read_retained() and Log::find_position() return. Such a function
@@ -239,6 +251,8 @@ class Log {
   // decides which batches are read and returned (log_search.h).
   [[nodiscard]] virtual SearchPlan search_shard(ShardKey shard, const ShardReadOptions& options,
                                                 std::shared_ptr<BatchCollector> collector) = 0;
+  // Returns the parts of the shard in sealed segments, oldest first. Reads no file.
+  [[nodiscard]] virtual std::vector<ShardSegment> segments_of(ShardKey shard) const = 0;
   // Returns the first offset of the first entry of the shard whose append time is at or after
   // `time`, or nullopt if there is no such entry.
   [[nodiscard]] virtual std::optional<Offset> find_time(ShardKey shard, WallTime time) const = 0;

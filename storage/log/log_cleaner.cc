@@ -575,8 +575,10 @@ void LogCleaner::forget_dropped_shards() {
 Log::Usage LogCleaner::usage() const {
   Log::Usage usage{.bytes = 0, .live_bytes = 0, .segments = contents_.segments.size()};
   for (const SegmentPtr& segment : contents_.segments) {
-    usage.bytes += segment->record().file_bytes;
-    if (!segment->record().sealed) continue;
+    const SegmentRecord& record = segment->record();
+    // A segment that was sealed early has an unused end, which compression must not claim to save.
+    usage.bytes += record.sealed ? record.footer_at + record.footer_bytes : record.file_bytes;
+    if (!record.sealed) continue;
     const std::uint64_t live = live_bytes(*segment, starts_);
     usage.live_bytes += live;
     if (live == 0 || is_sparse(*segment, live)) ++usage.wasteful_segments;

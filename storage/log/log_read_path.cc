@@ -367,10 +367,23 @@ std::optional<WallTime> LogContents::append_time_at(ShardKey shard, Offset offse
         offset < summary->second.first || offset >= summary->second.end) {
       continue;
     }
+    // Searches often continue here, and then need no footer.
+    if (offset.next() == summary->second.end) return summary->second.last_time;
     const auto index = index_of(segment);
     return index == nullptr ? std::nullopt : time_in(index->find(shard));
   }
   return time_in(active_index.find(shard));
+}
+
+std::vector<ShardSegment> LogContents::segments_of(ShardKey shard) const {
+  std::vector<ShardSegment> parts;
+  for (const SegmentPtr& segment : segments) {
+    const auto found = segment->shards().find(shard);
+    if (!segment->record().sealed || found == segment->shards().end()) continue;
+    const ShardSummary& summary = found->second;
+    parts.push_back({.end = summary.end, .last_append = summary.last_time, .bytes = summary.bytes});
+  }
+  return parts;
 }
 
 Index LogContents::index_at(WallTime time) const {

@@ -82,6 +82,7 @@ struct LogContents {
   // offset at or after `time`, the time of an offset, and the first batch after `time`.
   [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, WallTime time) const;
   [[nodiscard]] std::optional<WallTime> append_time_at(ShardKey shard, Offset offset) const;
+  [[nodiscard]] std::vector<ShardSegment> segments_of(ShardKey shard) const;
   [[nodiscard]] Index index_at(WallTime time) const;
   // Every shard that has entries in the log.
   [[nodiscard]] std::vector<ShardKey> shards() const;

@@ -13,6 +13,7 @@
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function_ref.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -107,7 +108,8 @@ class ShardSearch {
     index_.reset();
     file_.reset();
     if (searched.search_index) {
-      const auto reader = open_search_index(metadata);
+      const auto reader =
+          open_once(*searched.search_index, [&] { return open_search_index(metadata); });
       if (reader && (*reader)->key() == *searched.search_index) {
         if (!use(*reader)) return false;
       } else if (reader || !is_shortage(reader.error())) {
@@ -115,8 +117,10 @@ class ShardSearch {
       }
     }
     for (const Payload& in_memory : searched.in_memory_indexes) {
-      const auto reader =
-          columns::ColumnReader::open(std::make_unique<columns::MemoryFile>(in_memory), metadata);
+      const auto reader = open_once(in_memory.bytes().data(), [&] {
+        return columns::ColumnReader::open(std::make_unique<columns::MemoryFile>(in_memory),
+                                           metadata);
+      });
       if (reader && !use(*reader)) return false;
     }
     const Offset end = searched.batches ? options_.below : searched.segment->shards().at(shard).end;
@@ -131,8 +135,17 @@ class ShardSearch {
     return !result_.last || (work_ < most && few && !collector_.full());
   }
 
-  Result<std::shared_ptr<const columns::ColumnReader>> open_search_index(
-      const std::shared_ptr<columns::ColumnCache>& cache) {
+  using OpenedIndex = Result<std::shared_ptr<const columns::ColumnReader>>;
+
+  OpenedIndex open_once(const OpenSearchIndexes::Id& id, FunctionRef<OpenedIndex()> open) const {
+    if (options_.open_indexes == nullptr) return open();
+    if (auto kept = options_.open_indexes->find(id)) return kept;
+    TRY_ASSIGN(reader, open());
+    options_.open_indexes->add(id, reader);
+    return reader;
+  }
+
+  OpenedIndex open_search_index(const std::shared_ptr<columns::ColumnCache>& cache) {
     if (!searched_->compressed) {
       TRY_ASSIGN(file, searched_->segment->open_search_index());
       return columns::ColumnReader::open(std::move(file), cache);
@@ -309,6 +322,19 @@ class ShardSearch {
 
 }  // namespace
 
+std::shared_ptr<const columns::ColumnReader> OpenSearchIndexes::find(const Id& id) const {
+  const auto found = std::ranges::find(readers_, id, [](const auto& each) { return each.first; });
+  return found == readers_.end() ? nullptr : found->second;
+}
+
+void OpenSearchIndexes::add(const Id& id, std::shared_ptr<const columns::ColumnReader> reader) {
+  std::size_t bytes = reader->memory_bytes();
+  for (const auto& [other, kept] : readers_) bytes += kept->memory_bytes();
+  if (readers_.size() < kIndexesMax && bytes <= kBytesMax) {
+    readers_.emplace_back(id, std::move(reader));
+  }
+}
+
 Hash128 search_index_key(const Segment& segment) {
   const SegmentRecord& record = segment.record();
   const std::array<std::uint64_t, 7> traits = {
@@ -328,15 +354,18 @@ SearchPlan LogContents::search_shard(ShardKey shard, const ShardReadOptions& opt
   all_levels.level_mask = kLevelMaskAll;
   auto cached = cache.read(shard, all_levels);
   // Querying a search index is faster than scanning records, even in memory.
-  if (cached && (cached->empty() ||
-                 cached->front().header.index > active()->extras().in_memory_indexed_until)) {
+  const Index indexed_until =
+      std::max(active()->record().before.id.index, active()->extras().in_memory_indexed_until);
+  if (cached && (cached->empty() || cached->front().header.index > indexed_until)) {
     return [entries = std::move(*cached), options, collector = std::move(collector)]() mutable {
       return search_entries(std::move(entries), options, *collector);
     };
   }
+  const std::size_t segments_max =
+      options.open_indexes ? OpenSearchIndexes::kIndexesMax : kPlannedSegmentsMax;
   std::vector<SearchedSegment> searched;
   for (const SegmentPtr& segment : segments) {
-    if (searched.size() == kPlannedSegmentsMax || !segment->record().sealed) break;
+    if (searched.size() == segments_max || !segment->record().sealed) break;
     const auto found = segment->shards().find(shard);
     if (found != segment->shards().end() && options.from < found->second.end &&
         found->second.first < options.below) {

@@ -14,6 +14,8 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <utility>
+#include <variant>
 #include <vector>
 
 #include "raft/base/types.h"
@@ -83,6 +85,27 @@ class BatchCollector {
   [[nodiscard]] virtual Verdict collect(const Entry& batch) = 0;
   // True if the search should stop.
   [[nodiscard]] virtual bool full() const { return false; }
+};
+
+// The search indexes that one thread keeps open while it searches several shards. With many small
+// shards, opening an index for each of them would take longer than searching it. Not thread-safe.
+class OpenSearchIndexes {
+ public:
+  // Limits for what is kept. Each of the searches covers at most kIndexesMax segments, so that the
+  // next shard finds the same ones.
+  static constexpr std::size_t kIndexesMax = 16;
+  static constexpr std::size_t kBytesMax = std::size_t{8} << 20;
+
+  // The key of an index on disk, or the address of one in memory, which its reader keeps alive.
+  using Id = std::variant<Hash128, const std::byte*>;
+
+  // Returns null if the index is not kept.
+  [[nodiscard]] std::shared_ptr<const columns::ColumnReader> find(const Id& id) const;
+  // Keeps the index, unless a limit is reached.
+  void add(const Id& id, std::shared_ptr<const columns::ColumnReader> reader);
+
+ private:
+  std::vector<std::pair<Id, std::shared_ptr<const columns::ColumnReader>>> readers_;
 };
 
 // A search stops after it has read and examined this many bytes, even if it has found nothing. Once

@@ -183,6 +183,9 @@ class SegmentedLog final : public Log {
     return contents_.search_shard(shard, options, std::move(collector),
                                   files_.options.column_cache);
   }
+  [[nodiscard]] std::vector<ShardSegment> segments_of(ShardKey shard) const override {
+    return contents_.segments_of(shard);
+  }
   [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, WallTime time) const override {
     return contents_.find_time(shard, time);
   }

@@ -61,7 +61,8 @@ RecordGroup group_of(const CountBy& by, const ReadRecord& record) {
 
 std::optional<double> number_in(std::string_view value) {
   Number number;
-  return read_number(value, number) ? std::optional(number.rounded) : std::nullopt;
+  // Adding zero turns -0 into 0, so that a minimum does not depend on the order of the records.
+  return read_number(value, number) ? std::optional(number.rounded + 0.0) : std::nullopt;
 }
 
 std::optional<double> number_of(const CountBy& by, const ReadRecord& record) {

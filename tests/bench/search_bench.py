@@ -131,7 +131,14 @@ class Lignum(Server):
     def groups(self):
         return json.loads(subprocess.check_output(self.logctl + ["stat", "-o", "json"]))["groups"]
 
-    def load(self, path):
+    def append_over_http(self, path):
+        with open(path, "rb") as lines:
+            for chunk in iter(lambda: lines.readlines(1 << 20), []):
+                urllib.request.urlopen(urllib.request.Request(
+                    f"http://127.0.0.1:{self.port}/v1/streams/app/records", b"".join(chunk),
+                    {"Content-Type": "application/x-ndjson"})).read()
+
+    def append_with_logctl(self, path):
         with contextlib.ExitStack() as stack, open(path, "rb") as lines:
             writers = [stack.enter_context(subprocess.Popen(
                 self.logctl + ["-q", "append", "--create", "--json", f"app{number}"], stdin=subprocess.PIPE))
@@ -140,6 +147,10 @@ class Lignum(Server):
                 writer.stdin.write(b"".join(chunk))
         if any(writer.returncode for writer in writers):
             sys.exit("logctl append has failed")
+
+    def load(self, path):
+        """With many streams, logctl parses the JSON, which the node's CPU time then lacks."""
+        (self.append_over_http if self.streams == 1 else self.append_with_logctl)(path)
         time.sleep(SEAL_SECONDS + 4)
         while any(group.get("waiting_segments") for group in self.groups()):
             time.sleep(0.5)
@@ -218,7 +229,13 @@ def ask_all(servers, path, rare, word):
                    ("count status:500 by host", "status:500", "status:500", "host")]
         for title, stages, theirs in [("top 10 users", "top 10 user_id", "top 10 by (user_id)"),
                                       ("percentiles by path", "stats p99(duration_ms) by path",
-                                       "stats by (path) quantile(0.99, duration_ms)")]:
+                                       "stats by (path) quantile(0.99, duration_ms)"),
+                                      ("distinct users by service", "stats count_uniq(user_id) by service",
+                                       "stats by (service) count_uniq(user_id)"),
+                                      ("extract and average", 'extract "after <ms> ms" | stats avg(ms) by host',
+                                       'extract "after <ms> ms" | stats by (host) avg(ms)'),
+                                      ("the 20 slowest", "sort -duration_ms | limit 20",
+                                       "sort by (duration_ms desc) limit 20")]:
             compare(servers, title, [lambda server: server.find(f"| {stages}", f"* | {theirs}")] * 3)
     for title, *question in counts:
         compare(servers, title, [lambda server, question=question: server.count(*question)] * 5)

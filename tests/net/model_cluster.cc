@@ -285,6 +285,7 @@ std::optional<ModelCluster::ModelReply> ModelCluster::read(Shard& shard,
     if (shard.corrupt_from <= batch.base && batch.base < shard.corrupt_to) {
       break;
     }
+    if (body.has_stop_offset() && batch.base >= Offset(body.stop_offset())) break;
     if (!bytes.empty() && bytes.size() + batch.bytes.size() > body.bytes_max()) {
       break;
     }
@@ -318,6 +319,14 @@ wire::Response ModelCluster::offsets(Shard& shard, const wire::Request& request)
   reply.set_closed_time_us(to_micros(closed_[shard.group]));
   if (const auto after = time_before(shard, shard.next))
     reply.set_watermark_after_us(to_micros(*after));
+  if (request.offsets().with_splits()) {
+    constexpr std::size_t kBatchesPerRange = 3;
+    for (std::size_t i = kBatchesPerRange; i < shard.batches.size(); i += kBatchesPerRange) {
+      wire::OffsetsReply::Split& split = *reply.add_splits();
+      split.set_offset(shard.batches[i].base.value());
+      split.set_after_us(to_micros(shard.batches[i - 1].append_time));
+    }
+  }
   if (request.offsets().has_at_us()) {
     for (const Batch& batch : shard.batches) {
       if (batch.append_time >= wall_time(request.offsets().at_us()) &&

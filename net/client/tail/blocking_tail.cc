@@ -9,7 +9,6 @@
 
 #include "net/client/asio_client.h"
 #include "net/client/client.h"
-#include "net/client/tail/tail_open_guard.h"
 #include "net/client/tail/tail_reader.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
@@ -56,7 +55,7 @@ void BlockingTail::wake_if_needed() {
 Result<void> BlockingTail::wait_for_start_position(const std::function<Result<void>()>& check) {
   constexpr std::chrono::milliseconds kCheckEvery{100};
   while (true) {
-    TRY(check ? check() : TailOpenGuard::poll());
+    if (check) TRY(check());
     const MutexLock lock(state_->mutex);
     state_->core.scan(AsioClient::monotonic_now());
     wake_if_needed();

@@ -54,14 +54,15 @@ std::string other_fields_text(std::string_view name, const Names& others) {
 // Suggests what to use in a query instead of an unknown field name. Empty if there is no
 // suggestion.
 std::string advice_for(std::string_view name, const Names& others) {
-  if (name == "stream") return "; streams are selected outside the query";
+  if (name == "stream" || name == "_stream")
+    return "; streams are selected outside the query, and a stage reads their name as _stream";
   switch (storage::role_of(name)) {
     case storage::MemberRole::kMessage:
       return "; the message is msg, as in msg:timeout";
     case storage::MemberRole::kLevel:
       return "; levels are written like level:error or level:>=warn";
     case storage::MemberRole::kTime:
-      return "; the time range is selected outside the query";
+      return "; the time range is selected outside the query, and a stage reads the time as _time";
     case storage::MemberRole::kNone:
       break;
   }

@@ -83,8 +83,10 @@ void TailReader::on_reply(std::uint64_t token, const CallResult& result, Monoton
   }
   TailShard& shard = shards_[owner - 1];
   const Offset fetched = shard.fetched();
+  const std::size_t queued_bytes = shard.queued_bytes();
   const TailShard::Effect effect = shard.on_reply(token, result, now);
-  if (shard.fetched() != fetched) {
+  // A reply that was read ahead is progress too.
+  if (shard.fetched() != fetched || shard.queued_bytes() > queued_bytes) {
     silent_since_.reset();
   }
   refresh(shard);
@@ -144,7 +146,7 @@ void TailReader::follow_up(MonotonicTime now) {
   if (groups_) {
     groups_->turn(now, requests_);
   } else {
-    for (TailShard& shard : shards_) shard.turn(now, requests_);
+    for (TailShard& shard : shards_) turn_shard(shard, now);
   }
   close_target_.reset();
   if (phase_ == Phase::kReading && options_.tail.follow && !current_) {
@@ -165,6 +167,16 @@ void TailReader::follow_up(MonotonicTime now) {
     }
   }
   check_idle_timeout(now);
+}
+
+void TailReader::turn_shard(TailShard& shard, MonotonicTime now) {
+  if (shard.reads_ahead()) {
+    const Offset fetched = shard.fetched();
+    if (shard.take_read_ahead() == TailShard::Effect::kFailed) return fail(shard.error());
+    if (shard.fetched() != fetched) silent_since_.reset();
+    refresh(shard);
+  }
+  shard.turn(now, requests_);
 }
 
 void TailReader::check_idle_timeout(MonotonicTime now) {

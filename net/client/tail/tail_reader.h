@@ -41,8 +41,8 @@ namespace lignum::net {
 //
 // Owned by a Tail (client.h) and called under its lock. Requested records that no longer exist are
 // always reported, as a Gap item or an error. The shards share TailOptions::buffer_bytes_max, but
-// each shard may always hold one batch. Starting at the last N records also needs memory for one
-// position per requested record.
+// each shard may always hold one batch, and a search may read half as much ahead. Starting at the
+// last N records also needs memory for one position per requested record.
 //
 // A narrow tail, one with few shards, sends requests per shard, which gives the lowest latency. A
 // wide tail sends requests per group (tail_group_reads.h), and uses about 700 bytes per shard.
@@ -174,6 +174,8 @@ class TailReader {
   bool allow_event_lead(Duration lead);
   void on_all_located(MonotonicTime now);
   void follow_up(MonotonicTime now);
+  // Sends the reads of one shard of a narrow tail.
+  void turn_shard(TailShard& shard, MonotonicTime now);
   // If the merge waits for a shard without batches: requests the closed time of that shard.
   void request_closed_time(MonotonicTime now);
   // Fails the tail if it must reach an end and nothing has arrived for too long.
@@ -182,6 +184,9 @@ class TailReader {
   // Fails with kNotFound if the cursor names a shard that this tail does not read.
   [[nodiscard]] Result<void> check_cursor();
   void begin_reading(const std::vector<TailPosition>& starts, const std::vector<TailBounds>& ends);
+  // True if the tail is a search that may read ahead (tail_read_ahead.h).
+  [[nodiscard]] bool wants_splits() const;
+  void begin_read_ahead();
   // Indexes and schedules the shards, which have begun.
   void begin_merge(Phase phase);
   void prepare_time_cursors(const std::vector<TailBounds>& ends);
@@ -225,6 +230,8 @@ class TailReader {
   std::optional<TailGroups> groups_;
   // The last OffsetsReply of each shard.
   std::vector<TailBounds> bounds_;
+  // Its splits, by the index of the shard, if it has some.
+  std::map<std::size_t, std::vector<TailPosition>> splits_;
   // The offsets requests in flight, by token.
   struct Locating {
     std::vector<std::uint32_t> shards;

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -13,6 +14,7 @@
 #include "net/client/client.h"
 #include "net/client/proto_convert.h"
 #include "net/client/tail/tail_cursor.h"
+#include "net/client/tail/tail_read_ahead.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
@@ -67,11 +69,47 @@ void TailShard::begin(const TailPosition& from, const std::optional<TailPosition
   queued_bytes_ = 0;
   gap_.reset();
   counts_.reset();
+  ahead_.reset();
   poll_.reset();
   close_.reset();
   poll_at_.reset();
   close_at_.reset();
   check_end();
+}
+
+void TailShard::read_ahead(std::span<const TailPosition> splits, std::size_t shards,
+                           std::size_t bytes_max) {
+  // With these, one shard begins with as many reads as a stream with the default four shards.
+  constexpr std::size_t kFirstReadsAhead = 3;
+  constexpr std::size_t kReadsAheadMax = 16;
+  CHECK(end_.has_value());
+  if (shards > kReadsAheadMax) return;
+  ahead_read_bytes_ = static_cast<std::uint32_t>(
+      std::clamp<std::size_t>(bytes_max / (kReadsAheadMax + shards), kReadBytesMin, kReadBytesMax));
+  ahead_ = std::make_unique<TailReadAhead>(
+      splits, TailReadAhead::Options{.bytes_max = bytes_max / shards,
+                                     .reply_bytes = ahead_read_bytes_,
+                                     .window_first = kFirstReadsAhead / shards,
+                                     .window_max = kReadsAheadMax / shards,
+                                     .end = *end_,
+                                     .until = settings_.until});
+}
+
+// The first reply often has all the records that the reader wants, or shows that there are none.
+bool TailShard::is_ahead_active() const {
+  return ahead_ && !finished_ && (settings_.count || fetch_ != entry_);
+}
+
+TailShard::Effect TailShard::take_read_ahead() {
+  while (ahead_ && wants_read()) {
+    const std::optional<TailReadAhead::Read> read = ahead_->take(fetch_position());
+    if (!read) break;
+    if (read->token) poll_ = Read{.token = *read->token, .from = fetch_, .sent = read->sent};
+    if (read->reply && take_reply(*read->reply, read->payload) == Effect::kFailed) {
+      return Effect::kFailed;
+    }
+  }
+  return Effect::kNone;
 }
 
 void TailShard::check_end() {
@@ -87,7 +125,7 @@ std::uint32_t TailShard::read_bytes() const {
       std::clamp<std::size_t>(settings_.buffer_bytes / 2, kReadBytesMin, kReadBytesMax));
 }
 
-TailRequest TailShard::read(MonotonicTime now, std::uint32_t wait_ms) {
+TailRequest TailShard::read(const TailPosition& from, MonotonicTime now, std::uint32_t wait_ms) {
   TailRequest request{.token = next_token_++,
                       .request = {},
                       .shard = key_,
@@ -96,9 +134,12 @@ TailRequest TailShard::read(MonotonicTime now, std::uint32_t wait_ms) {
   wire::ReadRequest& body = *request.request.mutable_read();
   body.set_stream(key_.stream.value());
   body.set_shard(key_.shard.value());
-  body.set_from_offset(fetch_.value());
-  if (fetch_after_) body.set_after_us(to_micros(*fetch_after_));
-  body.set_bytes_max(read_bytes());
+  body.set_from_offset(from.offset.value());
+  if (from.after) body.set_after_us(to_micros(*from.after));
+  body.set_bytes_max(from.offset == fetch_ ? read_bytes() : ahead_read_bytes_);
+  if (const auto stop = is_ahead_active() ? ahead_->stop_for(from.offset) : std::nullopt) {
+    body.set_stop_offset(stop->value());
+  }
   body.set_wait_ms(wait_ms);
   describe_read(body);
   return request;
@@ -176,16 +217,22 @@ void TailShard::raise_bound(WallTime time) {
 
 void TailShard::turn(MonotonicTime now, std::vector<TailRequest>& requests) {
   wakeup_ = MonotonicTime::max();
-  if (!wants_read()) {
-    return;
+  if (wants_read()) send_poll(now, requests);
+  while (is_ahead_active()) {
+    const std::optional<TailPosition> from = ahead_->start_read(fetch_, next_token_, now);
+    if (!from) break;
+    requests.push_back(read(*from, now, 0));
   }
+}
+
+void TailShard::send_poll(MonotonicTime now, std::vector<TailRequest>& requests) {
   if (poll_at_ && now < *poll_at_) {
     wakeup_ = *poll_at_;
     return;
   }
   poll_at_.reset();
   const bool waits = settings_.follow && !buggify(Buggify::kNetNoWait);
-  requests.push_back(read(now, waits ? kPollWaitMs : 0));
+  requests.push_back(read(fetch_position(), now, waits ? kPollWaitMs : 0));
   poll_ = Read{.token = requests.back().token, .from = fetch_, .sent = now};
 }
 
@@ -199,7 +246,7 @@ void TailShard::request_close(WallTime target, MonotonicTime now,
     return;
   }
   close_at_.reset();
-  requests.push_back(read(now, kPollWaitMs));
+  requests.push_back(read(fetch_position(), now, kPollWaitMs));
   requests.back().request.mutable_read()->set_close_us(to_micros(target));
   close_ = Read{.token = requests.back().token, .from = fetch_, .sent = now};
 }
@@ -209,6 +256,7 @@ TailShard::Effect TailShard::on_reply(std::uint64_t token, const CallResult& res
   if (poll_ && poll_->token == token) {
     const Read read = *poll_;
     poll_.reset();
+    if (ahead_) ahead_->adapt(result, now - read.sent);
     if (result.error) {
       return on_error(*result.error, result.response, now, poll_at_);
     }
@@ -232,6 +280,7 @@ TailShard::Effect TailShard::on_reply(std::uint64_t token, const CallResult& res
     }
     return effect;
   }
+  if (ahead_) ahead_->on_reply(token, result, now);
   return Effect::kNone;
 }
 
@@ -367,6 +416,7 @@ Result<void> TailShard::take_batches(const wire::ReadReply& reply, const Payload
 
 void TailShard::drop_batches() {
   for (Batch& batch : queue_) batch.bytes = {};
+  ahead_.reset();
   counts_.reset();
 }
 
@@ -409,14 +459,15 @@ void TailShard::finish() {
   queued_bytes_ = 0;
   gap_.reset();
   stalled_.reset();
+  ahead_.reset();
   poll_.reset();
   close_.reset();
 }
 
 TailPosition TailShard::resume_from() const {
   const bool past_end = end_ && *end_ < fetch_;
-  const TailPosition fetched = past_end ? TailPosition{.offset = *end_, .after = end_after_}
-                                        : TailPosition{.offset = fetch_, .after = fetch_after_};
+  const TailPosition fetched =
+      past_end ? TailPosition{.offset = *end_, .after = end_after_} : fetch_position();
   const bool waiting = !queue_.empty() || gap_;
   return waiting || fetched.offset < position_.offset ? position_ : fetched;
 }

@@ -13,6 +13,7 @@
 #include <list>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <unordered_map>
 #include <vector>
@@ -20,6 +21,7 @@
 #include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/tail/tail_cursor.h"
+#include "net/client/tail/tail_read_ahead.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -46,7 +48,8 @@ struct TailRequest {
 // Owned by TailReader, which merges the shards; does no I/O. At most two reads are in flight. The
 // *poll* fetches batches, and waits at the shard's committed end while following. The *close* asks
 // the group to advance its closed time, because records of other shards are waiting for it. In a
-// wide tail, TailGroups sends both for many shards at once.
+// wide tail, TailGroups sends both for many shards at once. A search that does not follow may have
+// further reads in flight (tail_read_ahead.h).
 //
 //     returned | current and queued batches | fetched up to here | not fetched
 //              position()                                fetch_  : appended later than bound()
@@ -104,6 +107,13 @@ class TailShard {
   // fetched so far, and ignores replies to earlier requests.
   void begin(const TailPosition& from, const std::optional<TailPosition>& end);
 
+  // Lets a search read ahead from `splits` on. `shards` that do so share the reads in flight, and
+  // `bytes_max` further bytes of memory. Call it after begin() with an end.
+  void read_ahead(std::span<const TailPosition> splits, std::size_t shards, std::size_t bytes_max);
+  [[nodiscard]] bool reads_ahead() const { return ahead_ != nullptr; }
+  // Continues with what was read ahead, as far as there is memory. Call it before turn().
+  [[nodiscard]] Effect take_read_ahead();
+
   // Adds the poll to `requests` if it is due and there is memory for its reply.
   void turn(MonotonicTime now, std::vector<TailRequest>& requests);
   // Adds the close to `requests`, which asks the group to advance its closed time to `target`.
@@ -150,7 +160,8 @@ class TailShard {
   [[nodiscard]] std::uint32_t index() const { return index_; }
   // The bytes of memory that the queued batches and the counts use.
   [[nodiscard]] std::size_t queued_bytes() const {
-    return queued_bytes_ + queue_.size() * kQueueNodeBytes + (counts_ ? counts_bytes_ : 0);
+    return queued_bytes_ + queue_.size() * kQueueNodeBytes + (counts_ ? counts_bytes_ : 0) +
+           (ahead_ ? ahead_->bytes() : 0);
   }
   // Frees the batches and counts of a tail that has failed. They do not count as returned, so a
   // cursor resumes before them.
@@ -219,7 +230,14 @@ class TailShard {
     MonotonicTime sent;
   };
 
-  [[nodiscard]] TailRequest read(MonotonicTime now, std::uint32_t wait_ms);
+  [[nodiscard]] TailPosition fetch_position() const {
+    return {.offset = fetch_, .after = fetch_after_};
+  }
+  [[nodiscard]] TailRequest read(const TailPosition& from, MonotonicTime now,
+                                 std::uint32_t wait_ms);
+  void send_poll(MonotonicTime now, std::vector<TailRequest>& requests);
+  // True if reads are sent ahead now.
+  [[nodiscard]] bool is_ahead_active() const;
   [[nodiscard]] std::uint32_t read_bytes() const;
   [[nodiscard]] Effect on_read(const Read& read, const CallResult& result);
   [[nodiscard]] Effect take_reply(const wire::ReadReply& reply, const Payload& payload);
@@ -265,6 +283,9 @@ class TailShard {
   std::optional<Error> gap_error_;
   std::unique_ptr<Counts> counts_;
   std::size_t counts_bytes_ = 0;
+  std::unique_ptr<TailReadAhead> ahead_;
+  // The size limit of each read ahead.
+  std::uint32_t ahead_read_bytes_ = 0;
   std::optional<Read> poll_;
   std::optional<Read> close_;
   std::optional<MonotonicTime> poll_at_;

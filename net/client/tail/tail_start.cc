@@ -322,6 +322,7 @@ void TailReader::request_offsets(std::vector<std::uint32_t> shards, RequestMode 
   if (const auto at = last_ ? last_->window_start() : start_time(first))
     body.set_at_us(to_micros(*at));
   body.set_linearizable(confirms_end(first.index()));
+  body.set_with_splits(wants_splits());
   if (request_mode == RequestMode::kSingle) {
     request.shard = first.key();
     body.set_stream(first.key().stream.value());
@@ -389,6 +390,11 @@ void TailReader::take_offsets(std::size_t shard, const wire::OffsetsReply& reply
             .event_time_lead = Duration(reply.event_lead_us())};
   if (reply.has_watermark_after_us()) bounds.last_append = wall_time(reply.watermark_after_us());
   if (reply.has_offset_time_us()) bounds.at_time = wall_time(reply.offset_time_us());
+  splits_.erase(shard);
+  for (const wire::OffsetsReply::Split& split : reply.splits()) {
+    splits_[shard].push_back(
+        {.offset = Offset(split.offset()), .after = wall_time(split.after_us())});
+  }
 }
 
 bool TailReader::allow_event_lead(Duration lead) {
@@ -515,7 +521,20 @@ void TailReader::begin_reading(const std::vector<TailPosition>& starts,
       shards_[i].raise_bound(*first - Duration(1));
   }
   if (shards_.size() > options_.offset_cursor_shards_max) prepare_time_cursors(ends);
+  if (wants_splits()) begin_read_ahead();
   begin_merge(Phase::kReading);
+}
+
+bool TailReader::wants_splits() const {
+  const TailOptions& tail = options_.tail;
+  return !groups_ && !tail.follow && tail.start.kind != TailStart::Kind::kLast &&
+         (tail.count || !tail.query.empty());
+}
+
+void TailReader::begin_read_ahead() {
+  for (const auto& [index, splits] : splits_) {
+    shards_[index].read_ahead(splits, splits_.size(), options_.tail.buffer_bytes_max / 2);
+  }
 }
 
 void TailReader::begin_merge(Phase phase) {

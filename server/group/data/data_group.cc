@@ -460,9 +460,9 @@ OffsetsOutcome DataGroup::offsets_now(const Shard& shard, const OffsetsRequest& 
     // Exclude records that are not applied yet or already trimmed.
     Offset first = std::max(found.value_or(shard.next), shard.start);
     // If the preceding record's time is unknown, it may match too. Err on the early side.
-    if (found && first > shard.start &&
-        !replica_.log().append_time_at(request.shard, Offset(first.value() - 1))) {
-      first = shard.start;
+    if (found && first > shard.start) {
+      const auto before = replica_.log().append_time_at(request.shard, Offset(first.value() - 1));
+      if (!before || *before >= *request.at) first = shard.start;
     }
     if (first < shard.next) outcome.offset = first;
   } else if (request.from && std::max(*request.from, shard.start) < shard.next) {
@@ -470,6 +470,11 @@ OffsetsOutcome DataGroup::offsets_now(const Shard& shard, const OffsetsRequest& 
   }
   if (outcome.offset) {
     outcome.offset_time = replica_.log().append_time_at(request.shard, *outcome.offset);
+  }
+  if (request.with_splits && (outcome.offset || !request.at)) {
+    outcome.splits =
+        search_splits(replica_.log().segments_of(request.shard),
+                      {.from = outcome.offset.value_or(shard.start), .to = shard.next});
   }
   return outcome;
 }

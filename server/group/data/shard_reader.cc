@@ -9,11 +9,12 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <ranges>
+#include <span>
 #include <utility>
 #include <vector>
 
 #include "net/routing/shard_moves.h"
-#include "net/wire/resource_budget.h"
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -126,6 +127,29 @@ ShardBounds bounds_of(const Shard& shard) {
     bounds.before_start = shard.before_first;
   }
   return bounds;
+}
+
+std::vector<SearchSplit> search_splits(std::span<const storage::ShardSegment> segments,
+                                       const OffsetRange& range) {
+  // A smaller range would not repay its request.
+  constexpr std::uint64_t kRangeBytesMin = std::uint64_t{4} << 20;
+  constexpr std::uint64_t kSplitsMax = 256;
+  auto inside = segments | std::views::filter([&range](const storage::ShardSegment& segment) {
+                  return segment.end > range.from && segment.end < range.to;
+                });
+  std::uint64_t total_bytes = 0;
+  for (const storage::ShardSegment& segment : inside) total_bytes += segment.bytes;
+  const std::uint64_t range_bytes = std::max(
+      buggify(Buggify::kServerShortRead) ? 0 : kRangeBytesMin, total_bytes / kSplitsMax + 1);
+  std::vector<SearchSplit> splits;
+  std::uint64_t bytes = 0;
+  for (const storage::ShardSegment& segment : inside) {
+    bytes += segment.bytes;
+    if (bytes < range_bytes) continue;
+    splits.push_back({.offset = segment.end, .after = segment.last_append});
+    bytes = 0;
+  }
+  return splits;
 }
 
 WallTime closed_time_request_max(const Replica& replica, const Now& now) {
@@ -252,7 +276,11 @@ void ShardReader::park(const ReadRequest& request, Reply<ReadOutcome> reply) {
 
 void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
                         Reply<ReadOutcome> reply) {
-  if (request.search) return search(request, bounds, std::move(reply));
+  if (request.search) {
+    std::vector<PendingRead> alone;
+    alone.push_back({.request = request, .reply = std::move(reply)});
+    return search(std::move(alone));
+  }
   storage::ShardReadOptions options = read_options(request, bounds);
   std::size_t reserved = 0;
   std::unique_ptr<storage::ReadPlan> plan = replica_.log().read_shard(request.shard, options);
@@ -289,50 +317,108 @@ void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
       });
 }
 
-void ShardReader::search(const ReadRequest& request, const ShardBounds& bounds,
-                         Reply<ReadOutcome> reply) {
-  if (stopping_) return reply(shutting_down());
+void ShardReader::search(std::vector<PendingRead> reads) {
+  if (stopping_) {
+    for (PendingRead& read : reads) read.reply(shutting_down());
+    return;
+  }
   const std::uint64_t ticket = next_search_ticket_++;
-  const bool admitted =
-      request.search->admit([this, &env = env_, alive = lifetime_.flag(), ticket] {
+  const bool admitted = reads.front().request.search->job().admit(
+      [this, &env = env_, alive = lifetime_.flag(), ticket] {
         env.post([this, alive, ticket] {
           if (*alive) resume_search(ticket);
         });
       });
   if (!admitted) {
-    queued_searches_.emplace(ticket, Parked{.request = request, .reply = std::move(reply)});
+    queued_searches_.emplace(ticket, std::move(reads));
     return;
   }
-  auto found = std::make_shared<storage::SearchResult>();
+  const auto steps = std::make_shared<std::vector<PlannedSearch>>(plan_job(std::move(reads)));
+  if (steps->empty()) return;
   env_.run(
       Pool::kSearch,
-      [plan = replica_.log().search_shard(request.shard, read_options(request, bounds),
-                                          without_erased(request.search, bounds.erased)),
-       step = request.search, erased = bounds.erased, found]() mutable -> Result<void> {
-        TRY_ASSIGN(result, step->run(plan));
-        for (Entry& batch : result.wanted) TRY(erase_records(batch, erased));
-        *found = std::move(result);
+      [steps]() -> Result<void> {
+        run_job(*steps);
         return {};
       },
-      [this, alive = lifetime_.flag(), request, bounds, found,
-       reply = std::move(reply)](const Result<void>& outcome) mutable {
-        if (!outcome) return reply(refuse(outcome.error()));
-        if (!*alive || (stopping_ && !found->last)) return reply(shutting_down());
-        if (found->last) {
-          return finish(request, bounds, {.entries = std::move(found->wanted), .last = found->last},
-                        std::move(reply));
+      [this, alive = lifetime_.flag(), steps](const Result<void>& outcome) {
+        for (PlannedSearch& step : *steps) {
+          if (!outcome) {
+            step.read.reply(refuse(outcome.error()));
+          } else if (!*alive) {
+            step.read.reply(shutting_down());
+          } else {
+            finish_search(step);
+          }
         }
-        // A batch is missing or unreadable. A plain read identifies it.
-        ReadRequest plain = request;
-        plain.search = nullptr;
-        read(plain, std::move(reply));
+        // The pool's thread may hold the last reference to the vector.
+        steps->clear();
       });
 }
 
+std::vector<ShardReader::PlannedSearch> ShardReader::plan_job(std::vector<PendingRead> reads) {
+  const auto open_indexes =
+      reads.size() > 1 ? std::make_shared<storage::OpenSearchIndexes>() : nullptr;
+  std::vector<PlannedSearch> steps;
+  for (PendingRead& each : reads) {
+    ReadRequest& request = each.request;
+    const auto bounds = bounds_of_(request.shard);
+    // The shard may have changed while the job was waiting.
+    if (!bounds || request.from < bounds->start || request.from >= bounds->next ||
+        !continues(request, *bounds)) {
+      request.search = nullptr;
+      read(request, std::move(each.reply));
+      continue;
+    }
+    storage::ShardReadOptions options = read_options(request, *bounds);
+    if (request.stop && *request.stop > request.from)
+      options.below = std::min(options.below, *request.stop);
+    options.open_indexes = open_indexes;
+    storage::SearchPlan plan = replica_.log().search_shard(
+        request.shard, options, without_erased(request.search, bounds->erased));
+    steps.push_back({.read = std::move(each), .bounds = *bounds, .plan = std::move(plan)});
+  }
+  return steps;
+}
+
+void ShardReader::run_job(std::span<PlannedSearch> steps) {
+  const auto run_step = [](PlannedSearch& step) -> Result<storage::SearchResult> {
+    TRY_ASSIGN(result, step.read.request.search->run(step.plan));
+    for (Entry& batch : result.wanted) TRY(erase_records(batch, step.bounds.erased));
+    return std::move(result);
+  };
+  SearchJob& job = steps.front().read.request.search->job();
+  job.run([&] {
+    for (PlannedSearch& step : steps) {
+      step.result = run_step(step);
+      if (job.is_exhausted()) break;
+    }
+  });
+  // This may close and delete files, which must not delay the reactor.
+  for (PlannedSearch& step : steps) step.plan = nullptr;
+}
+
+void ShardReader::finish_search(PlannedSearch& step) {
+  auto& [request, reply] = step.read;
+  if (!step.result) {
+    return reply(ReadOutcome{
+        .batches = {}, .next = request.from, .next_after = request.after, .bounds = step.bounds});
+  }
+  if (!*step.result) return reply(refuse(step.result->error()));
+  storage::SearchResult& found = **step.result;
+  if (found.last) {
+    return finish(request, step.bounds, {.entries = std::move(found.wanted), .last = found.last},
+                  std::move(reply));
+  }
+  if (stopping_) return reply(shutting_down());
+  // A batch is missing or unreadable. A plain read identifies it.
+  ReadRequest plain = request;
+  plain.search = nullptr;
+  read(plain, std::move(reply));
+}
+
 void ShardReader::resume_search(std::uint64_t ticket) {
-  auto queued = queued_searches_.extract(ticket);
-  // The shard may have changed meanwhile.
-  if (queued) read(queued.mapped().request, std::move(queued.mapped().reply));
+  if (auto queued = queued_searches_.extract(ticket)) search(std::move(queued.mapped()));
 }
 
 ShardReader::Fetched ShardReader::run(storage::ReadPlan& plan, const ReadRequest& request,
@@ -493,10 +579,10 @@ void ShardReader::wake_ready() {
 void ShardReader::wake(ShardKey shard) {
   const auto found = parked_.find(shard);
   if (found == parked_.end()) return;
-  std::vector<Parked> all = std::move(found->second);
+  std::vector<PendingRead> all = std::move(found->second);
   parked_.erase(found);
   parked_count_ -= all.size();
-  for (Parked& parked : all) read(parked.request, std::move(parked.reply));
+  for (PendingRead& parked : all) read(parked.request, std::move(parked.reply));
 }
 
 std::optional<MonotonicTime> ShardReader::on_timer(const Now& now) {
@@ -547,7 +633,7 @@ void ShardReader::try_advance_closed_time(const Now& now) {
 
 void ShardReader::stop() {
   stopping_ = true;
-  for (auto& [ticket, queued] : std::exchange(queued_searches_, {})) queued.reply(shutting_down());
+  for (auto& [ticket, reads] : std::exchange(queued_searches_, {})) search(std::move(reads));
   for (const ShardKey shard : parked_shards()) wake(shard);
 }
 

@@ -17,6 +17,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <unordered_map>
 #include <vector>
 
@@ -35,6 +36,11 @@ namespace lignum::server {
 
 // Returns the range of offsets that `shard` holds.
 [[nodiscard]] ShardBounds bounds_of(const Shard& shard);
+
+// Divides the offsets `range` of a shard for concurrent searches. Splits only between its
+// `segments`, so that no two searches examine the same search index.
+[[nodiscard]] std::vector<SearchSplit> search_splits(
+    std::span<const storage::ShardSegment> segments, const OffsetRange& range);
 
 // A reader that merges shards by time can ask to wait until the closed time reaches a given value
 // (ReadRequest::close). Returns the latest value that it may request: the clock plus
@@ -85,6 +91,9 @@ class ShardReader {
   // (it accepts no more entries), but its other records are still served. Erased records are
   // returned as placeholders, and searches do not see them (invariant E1).
   void read(const ReadRequest& request, Reply<ReadOutcome> reply);
+  // Like read() for each of the searches, which belong to one SearchJob and do not wait for
+  // records. If the job postpones one, its ReadOutcome::next is the offset at which it began.
+  void search(std::vector<PendingRead> reads);
   // Waits until this replica has applied everything committed before the call, then reads.
   void read_when_confirmed(ReadRequest request, Reply<ReadOutcome> reply);
 
@@ -116,17 +125,23 @@ class ShardReader {
   // Replies to a read that has caught up with its shard, or parks it until something changes.
   void read_at_watermark(const ReadRequest& request, const ShardBounds& bounds,
                          Reply<ReadOutcome> reply);
-  struct Parked {
-    ReadRequest request;
-    Reply<ReadOutcome> reply;
-  };
   // Returns false if the record before `from` is not the one that the reader knows.
   [[nodiscard]] bool continues(const ReadRequest& request, const ShardBounds& bounds) const;
   void park(const ReadRequest& request, Reply<ReadOutcome> reply);
   void fetch(const ReadRequest& request, const ShardBounds& bounds, Reply<ReadOutcome> reply);
-  // Like fetch(), for a request with a search. It first waits for a slot in the search pool.
-  void search(const ReadRequest& request, const ShardBounds& bounds, Reply<ReadOutcome> reply);
-  // The search with this key in queued_searches_ has got its slot.
+  // One step of a job. `result` is not set if the step was postponed.
+  struct PlannedSearch {
+    PendingRead read;
+    ShardBounds bounds;
+    storage::SearchPlan plan;
+    std::optional<Result<storage::SearchResult>> result = std::nullopt;
+  };
+  // Answers the reads that have nothing to search, and returns the steps for the others.
+  [[nodiscard]] std::vector<PlannedSearch> plan_job(std::vector<PendingRead> reads);
+  // Runs the steps of a job. Called on a search thread.
+  static void run_job(std::span<PlannedSearch> steps);
+  void finish_search(PlannedSearch& step);
+  // The job with this key in queued_searches_ has got its slot.
   void resume_search(std::uint64_t ticket);
   // The result of a read or a search.
   struct Fetched {
@@ -164,10 +179,10 @@ class ShardReader {
   Replica& replica_;
   Env& env_;
   BoundsOf bounds_of_;
-  std::unordered_map<ShardKey, std::vector<Parked>> parked_;
+  std::unordered_map<ShardKey, std::vector<PendingRead>> parked_;
   std::size_t parked_count_ = 0;
-  // Searches that wait for the search pool. The limits of the connections bound their number.
-  std::map<std::uint64_t, Parked> queued_searches_;
+  // Jobs that wait for the search pool. The limits of the connections bound their number.
+  std::map<std::uint64_t, std::vector<PendingRead>> queued_searches_;
   std::uint64_t next_search_ticket_ = 0;
   // Lower bounds for all parked reads. Recomputed when reached.
   MonotonicTime earliest_deadline_;

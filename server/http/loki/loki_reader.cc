@@ -24,11 +24,11 @@
 #include "raft/base/types.h"
 #include "server/http/api/read_records.h"
 #include "server/http/exchange.h"
-#include "server/http/loki/logql/labels.h"
-#include "server/http/loki/logql/logql.h"
-#include "server/http/loki/logql/stages.h"
 #include "server/http/loki/parameters.h"
 #include "server/http/loki/replies.h"
+#include "server/logql/labels.h"
+#include "server/logql/logql.h"
+#include "server/logql/stages.h"
 #include "storage/query/query.h"
 
 namespace lignum::server::http {

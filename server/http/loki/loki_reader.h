@@ -21,9 +21,9 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/http/exchange.h"
-#include "server/http/loki/logql/logql.h"
 #include "server/http/loki/parameters.h"
 #include "server/http/loki/replies.h"
+#include "server/logql/logql.h"
 
 namespace lignum::server::http {
 

@@ -12,9 +12,9 @@
 #include "raft/base/types.h"
 #include "server/http/exchange.h"
 #include "server/http/handler_context.h"
-#include "server/http/loki/logql/logql.h"
 #include "server/http/loki/loki_reader.h"
 #include "server/http/loki/replies.h"
+#include "server/logql/logql.h"
 
 namespace lignum::server::http {
 

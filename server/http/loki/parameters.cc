@@ -21,9 +21,9 @@
 #include "raft/base/time.h"
 #include "server/http/api/read_records.h"
 #include "server/http/http_server.h"
-#include "server/http/loki/logql/lexer.h"
 #include "server/http/loki/replies.h"
 #include "server/http/request.h"
+#include "server/logql/lexer.h"
 #include "storage/text/encoding.h"
 #include "storage/text/units.h"
 

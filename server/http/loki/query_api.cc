@@ -9,13 +9,13 @@
 #include "raft/base/time.h"
 #include "server/http/exchange.h"
 #include "server/http/handler_context.h"
-#include "server/http/loki/logql/metric_expr.h"
 #include "server/http/loki/loki_reader.h"
 #include "server/http/loki/metric_query.h"
 #include "server/http/loki/parameters.h"
 #include "server/http/loki/replies.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
+#include "server/logql/metric_expr.h"
 
 namespace lignum::server::http {
 

@@ -21,7 +21,7 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "server/http/loki/logql/stages.h"
+#include "server/logql/stages.h"
 
 namespace lignum::server::http {
 

@@ -26,13 +26,13 @@
 #include "server/http/api/read_records.h"
 #include "server/http/exchange.h"
 #include "server/http/handler_context.h"
-#include "server/http/loki/logql/logql.h"
 #include "server/http/loki/loki_reader.h"
 #include "server/http/loki/parameters.h"
 #include "server/http/loki/replies.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
 #include "server/http/web_socket.h"
+#include "server/logql/logql.h"
 #include "storage/query/query.h"
 
 namespace lignum::server::http {

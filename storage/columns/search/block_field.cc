@@ -13,6 +13,7 @@
 #include "raft/base/payload.h"
 #include "storage/columns/block_reader.h"
 #include "storage/columns/dictionary.h"
+#include "storage/columns/part_codec.h"
 #include "storage/columns/value_splitter.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
@@ -157,6 +158,9 @@ Result<void> BlockField::load(Input& input) {
       if (slot.has_column() && block_->chunk_of(slot) == input.chunk) ++values_by_shape[shape];
     }
   }
+  if (!block_->budget().reserve(row_shapes_.size() * sizeof(std::uint32_t))) {
+    return corrupt("size of a block");
+  }
   input.first_values.reserve(row_shapes_.size());
   std::uint32_t values = 0;
   for (const std::uint32_t shape : row_shapes_) {
@@ -169,13 +173,25 @@ Result<void> BlockField::load(Input& input) {
 BlockField::Value BlockField::value(std::size_t row, std::size_t source) const {
   const Position& position = positions_[row_shapes_[row]][source];
   const Input& input = inputs_[position.input];
-  Value value{.kind = input.kind,
-              .chunk = input.chunk,
-              .number = input.first_values[row] + position.earlier,
-              .listed = std::nullopt};
-  const std::uint32_t code = input.codes[value.number];
-  if (input.templates[code].variables.empty()) value.listed = input.first_listed + code;
-  return value;
+  const std::size_t number = input.first_values[row] + position.earlier;
+  const std::uint32_t code = input.codes[number];
+  const Template& used = input.templates[code];
+  return {
+      .kind = input.kind,
+      .chunk = input.chunk,
+      .number = number,
+      .listed = used.variables.empty() ? std::optional(input.first_listed + code) : std::nullopt,
+      .fixed_text = used.text};
+}
+
+BlockField::FirstValue BlockField::first_value(std::size_t row) {
+  const FieldSources& sources = sources_[row_shapes_[row]];
+  if (sources.starts_with_slot()) return {.is_known = true, .value = value(row, 0)};
+  // With pairs, the message is one value, whose position follows those of the slots.
+  if (sources.message && sources.pairs) {
+    return {.is_known = true, .value = value(row, sources.slots.size())};
+  }
+  return {.is_known = sources.absent() || (sources.only_pairs() && !may_have_pair(row))};
 }
 
 bool BlockField::may_have_pair(std::size_t row) {
@@ -194,6 +210,7 @@ bool BlockField::may_have_pair(std::size_t row) {
 }
 
 Result<std::optional<std::string_view>> BlockField::text(const Value& value) {
+  if (value.listed) return compared_text(value.kind, value.fixed_text, buffer_);
   TRY(block_->load_values(value.chunk));
   stored_.clear();
   TRY(block_->chunk(value.chunk).append_value(value.number, stored_));

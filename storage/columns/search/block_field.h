@@ -79,12 +79,18 @@ class BlockField {
     // Set if its template has no variables. Less than listed_values(), and equal for two values
     // only if they have the same text and kind.
     std::optional<std::size_t> listed;
+    // The text of its template.
+    std::string_view fixed_text;
   };
   // Returns the row's value for FieldSources::slots[source].
   [[nodiscard]] Value value(std::size_t row, std::size_t source) const;
-  // False if the template of the row's message has no logfmt pair of the name. Requires
-  // FieldSources::pairs.
-  [[nodiscard]] bool may_have_pair(std::size_t row);
+  // The first value of a row, as query::value_of() returns it.
+  struct FirstValue {
+    // False if only the rebuilt record can tell.
+    bool is_known = false;
+    std::optional<Value> value = std::nullopt;
+  };
+  [[nodiscard]] FirstValue first_value(std::size_t row);
   [[nodiscard]] std::size_t listed_values() const { return listed_values_; }
   // As compared_text(). The result is valid until the next call.
   [[nodiscard]] Result<std::optional<std::string_view>> text(const Value& value);
@@ -111,6 +117,9 @@ class BlockField {
       : block_(&block), pair_start_(std::string(name) + '=') {}
   void add_shape(std::string_view name, const Shape& shape);
   [[nodiscard]] Result<void> load(Input& input);
+  // False if the template of the row's message has no logfmt pair of the name. Requires
+  // FieldSources::pairs.
+  [[nodiscard]] bool may_have_pair(std::size_t row);
 
   BlockReader* block_;
   std::string pair_start_;

@@ -129,6 +129,12 @@ MatchExtent extent_of_other_sources(const Node& node, const FieldSources& source
 
 }  // namespace
 
+std::size_t BlockFilter::memory_bytes() const {
+  // A matcher for a regular expression has a compiled copy of it.
+  constexpr std::size_t kMatcherBytes = std::size_t{64} << 10;
+  return terms_.size() * kMatcherBytes + template_terms_ * sizeof(TermSet);
+}
+
 // ---------------------------------------------------------------- runs
 
 MatchExtent BlockFilter::extent_of(const Run& run) { return extent_of(query_.root(), run); }
@@ -331,10 +337,10 @@ Result<std::vector<TermSet>> BlockFilter::row_terms(const Node& leaf, LeafTerms&
 Result<std::vector<TermSet>> BlockFilter::value_terms(std::size_t chunk, LeafTerms& terms) {
   ChunkReader& reader = block_->chunk(chunk);
   const std::vector<Template>& templates = reader.column().templates;
-  // A small block uses few of the templates of its file.
+  // A small block uses few of the templates of its file, but many small blocks use them all.
   const std::uint16_t column = reader.location().column;
-  const bool only_used =
-      templates.size() > block_->header().rows() && !terms.templates.contains(column);
+  const bool only_used = !terms.templates.contains(column) &&
+                         templates.size() > (terms.examined[column] += block_->header().rows());
   TRY_ASSIGN(of_used, only_used ? used_template_terms(*block_, chunk, terms.matcher)
                                 : std::vector<TermSet>());
   if (!only_used && !terms.templates.contains(column)) {

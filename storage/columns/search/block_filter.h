@@ -36,6 +36,9 @@ class BlockFilter {
 
   [[nodiscard]] const KeyFilter& keys() const { return keys_; }
 
+  // An estimate of the memory that the filter keeps between blocks.
+  [[nodiscard]] std::size_t memory_bytes() const;
+
   // Returns the result for a searchable run as a whole, from the directory and the Bloom filter.
   [[nodiscard]] query::MatchExtent extent_of(const Run& run);
   // Returns the result for each row of the block with this number. Fails as BlockReader does.
@@ -51,6 +54,8 @@ class BlockFilter {
     TermMatcher matcher;
     // By column and code. Empty if no template of the column has a term.
     std::map<std::uint16_t, std::vector<TermSet>> templates;
+    // By column: the rows of the blocks that were searched without `templates`.
+    std::map<std::uint16_t, std::size_t> examined;
     std::map<std::uint32_t, TermSet> shapes;
   };
 

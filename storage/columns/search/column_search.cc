@@ -10,6 +10,8 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <string>
+#include <string_view>
 #include <tuple>
 #include <utility>
 #include <vector>
@@ -52,6 +54,53 @@ bool same_grouping(const CountBy& left, const CountBy& right) {
   };
   return members(left) == members(right);
 }
+
+// The columns of some fields in one block.
+class ProjectedColumns {
+ public:
+  // Methods fail as those of BlockReader. The block must outlive the result.
+  static Result<ProjectedColumns> open(BlockReader& block, std::span<const std::string> names) {
+    ProjectedColumns columns;
+    for (const std::string& name : names) {
+      TRY_ASSIGN(field, BlockField::open(block, name));
+      columns.fields_.push_back(std::move(field));
+    }
+    columns.values_.resize(names.size());
+    for (std::size_t shape = 0; shape < block.header().shapes.size(); ++shape) {
+      columns.levels_.push_back(block.shape(shape).level());
+    }
+    TRY_ASSIGN(shapes, block.row_shapes());
+    TRY_ASSIGN(times, block.row_times());
+    columns.shapes_ = shapes;
+    columns.times_ = times;
+    return columns;
+  }
+
+  // Sets values() and the attributes. Returns false if only the rebuilt record can tell a value.
+  Result<bool> read(std::size_t row, ReadRecord& attributes) {
+    for (std::size_t i = 0; i < fields_.size(); ++i) {
+      const BlockField::FirstValue first = fields_[i].first_value(row);
+      if (!first.is_known) return false;
+      values_[i].reset();
+      if (!first.value) continue;
+      TRY_ASSIGN(text, fields_[i].text(*first.value));
+      if (!text) return false;
+      values_[i] = text;
+    }
+    attributes.event_time = times_[row];
+    attributes.level = levels_[shapes_[row]];
+    return true;
+  }
+  [[nodiscard]] std::span<const std::optional<std::string_view>> values() const { return values_; }
+
+ private:
+  std::vector<BlockField> fields_;
+  std::vector<std::optional<std::string_view>> values_;
+  // By shape.
+  std::vector<std::optional<Level>> levels_;
+  std::span<const std::uint32_t> shapes_;
+  std::span<const TimeMs> times_;
+};
 
 }  // namespace
 
@@ -96,17 +145,42 @@ Result<void> ColumnSearch::read(const Run& run, std::span<const Offset> offsets,
   if (offsets.empty()) return {};
   TRY_ASSIGN(located, open(run));
   for (const Offset offset : offsets) {
-    CHECK(offset >= run.first && offset < run.end);
-    TRY_ASSIGN(rebuilt, with_refusal(block_->record(located.first_row + (offset - run.first))));
-    ReadRecord record = as_read_record(*rebuilt, fields_);
-    record.stream_id = run.shard.stream;
-    record.shard = run.shard.shard;
-    record.offset = offset;
-    const auto after = std::ranges::upper_bound(located.batches, offset, {}, &BlockBatch::base);
-    record.append_time = std::prev(after)->append_time;
+    TRY_ASSIGN(record, record_at(run, located, offset));
     if (!visit(record)) break;
   }
   return {};
+}
+
+Result<void> ColumnSearch::read(const Run& run, std::span<const Offset> offsets,
+                                const Projection& projection,
+                                FunctionRef<bool(const ReadRecord&)> visit) {
+  if (offsets.empty() || reader_->head().splitter_version != kSplitterVersion) {
+    return read(run, offsets, visit);
+  }
+  TRY_ASSIGN(located, open(run));
+  TRY_ASSIGN(columns, with_refusal(ProjectedColumns::open(*block_, projection.names)));
+  ReadRecord attributes;
+  for (const Offset offset : offsets) {
+    CHECK(offset >= run.first && offset < run.end);
+    Result<bool> known = columns.read(located.first_row + (offset - run.first), attributes);
+    if (!known) return std::unexpected(with_refusal(std::move(known)).error());
+    if (*known && projection.accept(attributes, columns.values())) continue;
+    TRY_ASSIGN(record, record_at(run, located, offset));
+    if (!visit(record)) break;
+  }
+  return {};
+}
+
+Result<ReadRecord> ColumnSearch::record_at(const Run& run, const RunRows& located, Offset offset) {
+  CHECK(offset >= run.first && offset < run.end);
+  TRY_ASSIGN(rebuilt, with_refusal(block_->record(located.first_row + (offset - run.first))));
+  ReadRecord record = as_read_record(*rebuilt, fields_);
+  record.stream_id = run.shard.stream;
+  record.shard = run.shard.shard;
+  record.offset = offset;
+  const auto after = std::ranges::upper_bound(located.batches, offset, {}, &BlockBatch::base);
+  record.append_time = std::prev(after)->append_time;
+  return record;
 }
 
 Result<ColumnSearch::Excerpt> ColumnSearch::excerpt(const Run& run,
@@ -167,6 +241,24 @@ SearchStats ColumnSearch::stats() const {
   return stats;
 }
 
+void ColumnSearch::restart(MemoryCheck memory) {
+  close_block();
+  stats_ = {};
+  memory_ = std::move(memory);
+  memory_granted_ = 0;
+}
+
+std::size_t ColumnSearch::retained_bytes() const {
+  return sizeof *this + reader_->memory_bytes() + filter_.memory_bytes();
+}
+
+void ColumnSearch::close_block() {
+  stats_ = stats();
+  counter_.reset();
+  extents_ = {};
+  block_.reset();
+}
+
 MatchExtent ColumnSearch::extent_of(const Run& run, const SearchScope& scope) {
   const std::vector<Run>& runs = reader_->head().runs;
   CHECK(std::greater_equal()(&run, runs.data()) && std::less()(&run, runs.data() + runs.size()));
@@ -183,10 +275,7 @@ MatchExtent ColumnSearch::extent_of(const Run& run, const SearchScope& scope) {
 
 Result<ColumnSearch::RunRows> ColumnSearch::open(const Run& run) {
   if (!block_ || block_number_ != run.block) {
-    stats_ = stats();
-    counter_.reset();
-    extents_.clear();
-    block_.reset();
+    close_block();
     TRY_ASSIGN(opened, reader_->open_block(run.block));
     block_ = std::move(opened);
     block_number_ = run.block;

@@ -19,6 +19,8 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <string>
+#include <string_view>
 #include <vector>
 
 #include "raft/base/error.h"
@@ -92,6 +94,19 @@ class ColumnSearch {
   [[nodiscard]] Result<void> read(const Run& run, std::span<const Offset> offsets,
                                   FunctionRef<bool(const ReadRecord&)> visit);
 
+  // Spares read() the rebuilding of records of which the caller needs only some fields.
+  struct Projection {
+    // As in a query.
+    std::span<const std::string> names;
+    // Receives a record with only its event time and level, and its first value of each name.
+    // Returns false if it needs the whole record.
+    FunctionRef<bool(const ReadRecord&, std::span<const std::optional<std::string_view>>)> accept;
+  };
+  // Like read(), but first offers each record to `projection`, if its columns tell the values.
+  [[nodiscard]] Result<void> read(const Run& run, std::span<const Offset> offsets,
+                                  const Projection& projection,
+                                  FunctionRef<bool(const ReadRecord&)> visit);
+
   // Returns an excerpt of the batch that has offsets.front(): those of its records that have one of
   // the ascending `offsets`, with placeholders (storage/format/record_erasure.h) between them. Its
   // header has only what describes the batch, and no position in the log.
@@ -107,6 +122,13 @@ class ColumnSearch {
                                      const SearchScope& scope = {});
 
   [[nodiscard]] SearchStats stats() const;
+  [[nodiscard]] const ColumnReader& reader() const { return *reader_; }
+
+  // Frees the open block, resets stats() and replaces the memory check. What the search knows about
+  // the templates and the Bloom filter remains, and speeds up the search of the next shard.
+  void restart(MemoryCheck memory);
+  // An estimate of the memory that remains after restart(), including the reader's.
+  [[nodiscard]] std::size_t retained_bytes() const;
 
  private:
   // The batches of a run in the open block, and the row of the run's first record.
@@ -116,6 +138,9 @@ class ColumnSearch {
   };
 
   [[nodiscard]] Result<RunRows> open(const Run& run);
+  void close_block();
+  // The run is open. Rebuilds one of its records.
+  [[nodiscard]] Result<ReadRecord> record_at(const Run& run, const RunRows& located, Offset offset);
   // Sets extents_ for the open block.
   [[nodiscard]] Result<void> evaluate();
   // The run is open.
@@ -130,7 +155,7 @@ class ColumnSearch {
 
   const std::shared_ptr<const ColumnReader> reader_;
   const query::Query query_;
-  const MemoryCheck memory_;
+  MemoryCheck memory_;
   std::size_t memory_granted_ = 0;
   // The cache may evict the reader's metadata, so the search pays for it too.
   std::size_t metadata_bytes_ = 0;
@@ -142,7 +167,7 @@ class ColumnSearch {
 
   std::uint32_t block_number_ = 0;
   std::unique_ptr<BlockReader> block_;
-  // Of the open block; computed on first use.
+  // The filter's result for each row of the open block; computed on first use.
   std::vector<query::MatchExtent> extents_;
   std::optional<BlockCounter> counter_;
 };

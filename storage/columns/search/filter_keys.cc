@@ -105,7 +105,7 @@ void each_candidate(std::string_view text, const Visit& visit) {
   std::size_t previous_end = 0;
   for (std::size_t at = 0; at < text.size(); ++at) {
     if (!is_in_word(text, at)) continue;
-    const Span word = word_around(text, at);
+    const Span word = word_at(text, at);
     const std::size_t length = word.end - word.begin;
     visit(word);
     if (word.begin != previous_end + 1 || text[previous_end] != '.') octets = 0;

@@ -214,21 +214,20 @@ Result<std::vector<std::uint32_t>> BlockCounter::values_of(Dimension& dimension,
     dimension.listed.resize(opened.listed_values());
     dimension.field = std::move(opened);
   }
-  TRY_ASSIGN(shapes, block_.row_shapes());
   for (std::size_t i = 0; i < rows.size(); ++i) {
-    TRY_ASSIGN(value, value_of(dimension, *dimension.field, rows[i], shapes[rows[i]]));
+    TRY_ASSIGN(value, value_of(dimension, *dimension.field, rows[i]));
     values[i] = value;
   }
   return values;
 }
 
 Result<std::uint32_t> BlockCounter::value_of(Dimension& dimension, BlockField& field,
-                                             std::size_t row, std::size_t shape) {
-  const FieldSources& sources = field.sources(shape);
-  if (shapes_usable_ && sources.absent()) return 0;
-  if (shapes_usable_ && sources.only_pairs() && !field.may_have_pair(row)) return 0;
-  if (shapes_usable_ && sources.starts_with_slot()) {
-    const BlockField::Value value = field.value(row, 0);
+                                             std::size_t row) {
+  const BlockField::FirstValue first =
+      shapes_usable_ ? field.first_value(row) : BlockField::FirstValue();
+  if (first.is_known && !first.value) return 0;
+  if (first.value) {
+    const BlockField::Value& value = *first.value;
     if (value.listed && dimension.listed[*value.listed] != 0) {
       return dimension.listed[*value.listed];
     }

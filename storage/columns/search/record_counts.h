@@ -72,7 +72,7 @@ class BlockCounter {
   [[nodiscard]] Result<std::vector<std::uint32_t>> values_of(Dimension& dimension,
                                                              std::span<const std::uint32_t> rows);
   [[nodiscard]] Result<std::uint32_t> value_of(Dimension& dimension, BlockField& field,
-                                               std::size_t row, std::size_t shape);
+                                               std::size_t row);
 
   BlockReader& block_;
   const CountBy by_;

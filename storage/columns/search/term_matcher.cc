@@ -91,7 +91,7 @@ TermSet TermMatcher::add_terms(const std::vector<query::Fragment>& fragments) {
     for (std::size_t at = 0; at < text.size();) {
       const std::size_t begin = at++;
       if (is_in_word(text, begin)) {
-        const query::Span word = word_around(text, begin);
+        const query::Span word = word_at(text, begin);
         at = word.end;
         added |= add_term({.text = ascii_lowercase(text.substr(begin, at - begin)),
                            .open_start = has_open_start(fragment, word),

@@ -4,6 +4,7 @@
 // run of ASCII letters and digits, as in value_splitter.h, except that the T of 2026-12-22T07:23
 // separates two words. Every word boundary of a query (docs/query.md) is a boundary here too.
 
+#include <array>
 #include <cstddef>
 #include <string_view>
 
@@ -19,12 +20,22 @@ namespace lignum::columns {
   return at == 0 || at + 1 == text.size() || !is_digit(text[at - 1]) || !is_digit(text[at + 1]);
 }
 
-// Returns the word that has the byte at `at`.
-[[nodiscard]] inline query::Span word_around(std::string_view text, std::size_t at) {
-  query::Span word{.begin = at, .end = at + 1};
-  while (word.begin > 0 && is_in_word(text, word.begin - 1)) --word.begin;
-  while (word.end < text.size() && is_in_word(text, word.end)) ++word.end;
-  return word;
+// Returns the word that begins at `at`.
+[[nodiscard]] inline query::Span word_at(std::string_view text, std::size_t at) {
+  // A table avoids branches, which the digits and letters of a random ID would mispredict.
+  static constexpr auto kAlwaysInWord = [] {
+    std::array<bool, 256> table{};
+    for (char c = 0; c < 'z' + 1; ++c) {
+      table[static_cast<unsigned char>(c)] = is_alphanumeric(c) && (c | 0x20) != 't';
+    }
+    return table;
+  }();
+  std::size_t end = at + 1;
+  while (end < text.size() &&
+         (kAlwaysInWord[static_cast<unsigned char>(text[end])] || is_in_word(text, end))) {
+    ++end;
+  }
+  return {.begin = at, .end = end};
 }
 
 [[nodiscard]] inline bool is_ascii_byte(char c) { return static_cast<unsigned char>(c) < 0x80; }

@@ -9,9 +9,9 @@
 #include <numbers>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "raft/base/random.h"
-#include "storage/query/pipeline/frequent_items.h"
 
 namespace lignum::query {
 
@@ -19,6 +19,12 @@ namespace {
 
 constexpr int kIndexBits = std::countr_zero(DistinctCounter::kSketchBytes);
 constexpr int kRankMax = 64 - kIndexBits + 1;
+
+std::size_t set_bytes_of(const std::string& value) {
+  // The node with its hash, and two buckets.
+  constexpr std::size_t kOverheadBytes = 48;
+  return kOverheadBytes + sizeof(std::string) + value.size();
+}
 
 // Ertl's function sigma, which accounts for the empty registers. `share` is below 1.
 double sigma(double share) {
@@ -36,10 +42,7 @@ double sigma(double share) {
 
 void DistinctCounter::add(std::string_view value) {
   if (is_exact()) {
-    const auto next = values_.lower_bound(value);
-    if (next != values_.end() && *next == value) return;
-    values_.emplace_hint(next, value);
-    value_bytes_ += kTreeNodeBytes + sizeof(std::string) + value.size();
+    if (!values_.contains(value)) value_bytes_ += set_bytes_of(*values_.emplace(value).first);
     return;
   }
   // Unlike std::hash, this is the same on every node.
@@ -54,13 +57,20 @@ void DistinctCounter::merge(DistinctCounter& other) {
   for (std::size_t i = 0; i < other.registers_.size(); ++i) {
     registers_[i] = std::max(registers_[i], other.registers_[i]);
   }
-  while (!other.values_.empty()) add(other.values_.extract(other.values_.begin()).value());
+  while (!other.values_.empty()) {
+    Values::node_type value = other.values_.extract(other.values_.begin());
+    if (!is_exact()) {
+      add(value.value());
+    } else if (const auto added = values_.insert(std::move(value)); added.inserted) {
+      value_bytes_ += set_bytes_of(*added.position);
+    }
+  }
 }
 
 void DistinctCounter::convert_to_sketch() {
   registers_.resize(kSketchBytes);
   for (const std::string& value : values_) add(value);
-  values_.clear();
+  values_ = Values();
   value_bytes_ = 0;
 }
 

@@ -7,16 +7,21 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <set>
 #include <string>
 #include <string_view>
+#include <unordered_set>
 #include <vector>
 
 namespace lignum::query {
 
-// The state depends only on the set of values, on every platform. Used by one thread.
+// The count depends only on the set of values, on every platform. Used by one thread.
 class DistinctCounter {
  public:
+  struct Hash : std::hash<std::string_view> {
+    using is_transparent = void;  // NOLINT(readability-identifier-naming)
+  };
+  using Values = std::unordered_set<std::string, Hash, std::equal_to<>>;
+
   // The size of a sketch, which has one byte for each register.
   static constexpr std::size_t kSketchBytes = std::size_t{1} << 14;
   // The standard error of a sketch: 1.04 / sqrt(kSketchBytes).
@@ -29,14 +34,14 @@ class DistinctCounter {
   void convert_to_sketch();
 
   [[nodiscard]] bool is_exact() const { return registers_.empty(); }
-  // The values, if is_exact().
-  [[nodiscard]] const std::set<std::string, std::less<>>& values() const { return values_; }
+  // The values in no particular order, if is_exact().
+  [[nodiscard]] const Values& values() const { return values_; }
   [[nodiscard]] std::uint64_t count() const;
   // An estimate of the memory that the counter owns.
   [[nodiscard]] std::size_t bytes() const { return value_bytes_ + registers_.size(); }
 
  private:
-  std::set<std::string, std::less<>> values_;
+  Values values_;
   std::size_t value_bytes_ = 0;
   std::vector<std::uint8_t> registers_;
 };

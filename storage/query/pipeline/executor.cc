@@ -2,11 +2,15 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <iterator>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <variant>
+#include <vector>
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -14,6 +18,7 @@
 #include "storage/query/count_types.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/matching.h"
+#include "storage/query/pipeline/field_reader.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
@@ -22,6 +27,15 @@
 namespace lignum::query {
 
 namespace {
+
+// The temporary memory for a row of up to this size is not reported.
+constexpr std::size_t kSmallRowBytes = 1024;
+
+// True if a field of exactly this name can stand in for whatever the name refers to in a record.
+bool names_only_field(const std::string& name) {
+  return is_listed(name) && !name.contains('.') && name != "key" && name != kLevelName &&
+         name != kTimeName && name != kStreamName;
+}
 
 std::unique_ptr<Collector> make_collector(const StageSpec& spec, const PipelineOptions& options) {
   if (std::holds_alternative<StatsSpec>(spec.operation)) return make_stats_stage(spec, options);
@@ -46,6 +60,7 @@ PipelineExecutor::PipelineExecutor(Pipeline pipeline, const PipelineOptions& opt
       phases_.back().stages.push_back(make_row_stage(spec));
     }
   }
+  projection_ = find_projection();
 }
 
 Result<std::optional<ReadRecord>> PipelineExecutor::add(const ReadRecord& record) {
@@ -58,6 +73,57 @@ Result<std::optional<ReadRecord>> PipelineExecutor::add(const ReadRecord& record
   if (!first.collector) return row;
   TRY(collect(*first.collector, row));
   return std::nullopt;
+}
+
+std::optional<std::vector<std::string>> PipelineExecutor::find_projection() const {
+  const Phase& first = phases_.front();
+  const FieldReader* const reader = first.collector ? first.collector->projection() : nullptr;
+  if (reader == nullptr) return std::nullopt;
+  const std::span<const std::string> collected = reader->ordinary_names();
+  if (first.stages.empty()) return std::vector(collected.begin(), collected.end());
+  // Stages that extract fields receive a record with only the message and the fields that are read.
+  const std::span<const StageSpec> stages = pipeline_.stages();
+  if (std::holds_alternative<SortSpec>(stages[first.stages.size()].operation)) return std::nullopt;
+  std::vector<std::string> names = {"msg"};
+  for (const StageSpec& stage : stages.first(first.stages.size())) {
+    const auto* const parse = std::get_if<ParseSpec>(&stage.operation);
+    if (parse == nullptr) return std::nullopt;
+    if (parse->source != names.front()) names.push_back(parse->source);
+  }
+  std::ranges::remove_copy(collected, std::back_inserter(names), "msg");
+  if (!std::all_of(names.begin() + 1, names.end(), names_only_field)) return std::nullopt;
+  return names;
+}
+
+std::optional<std::span<const std::string>> PipelineExecutor::projection() const {
+  return projection_;
+}
+
+Result<bool> PipelineExecutor::add_projected(const ReadRecord& attributes, CellViews values) {
+  CHECK(!finished_ && projection_ && values.size() == projection_->size());
+  if (!phases_.front().stages.empty()) {
+    projected_fields_.clear();
+    for (std::size_t i = 1; i < values.size(); ++i) {
+      const std::optional<std::string_view>& value = values[i];
+      if (value) projected_fields_.push_back({.name = (*projection_)[i], .value = *value});
+    }
+    ReadRecord row = attributes;
+    const std::string_view message = values.front().value_or("");
+    row.value = std::as_bytes(std::span(message));
+    row.fields = projected_fields_;
+    TRY(add(row));
+    return true;
+  }
+  Collector& collector = *phases_.front().collector;
+  std::size_t value_bytes = sizeof attributes;
+  for (const auto& value : values) value_bytes += value.value_or("").size();
+  // A stage may copy the values twice.
+  if (!may_continue(2 * value_bytes)) return fail(Errc::kCancelled, "the pipeline was canceled");
+  if (on_memory_) TRY(report_memory(value_bytes <= kSmallRowBytes ? 0 : 2 * value_bytes));
+  TRY_ASSIGN(added,
+             collector.add_projected(attributes, collector.projection()->read(attributes, values)));
+  if (added) ++records_;
+  return added;
 }
 
 Result<bool> PipelineExecutor::apply(Phase& phase, ReadRecord& row) {
@@ -82,7 +148,6 @@ Result<void> PipelineExecutor::admit(const Stage& stage, const ReadRecord& row) 
   const std::size_t copied_bytes = row_bytes * (stage.values_read() + 1);
   if (!may_continue(copied_bytes)) return fail(Errc::kCancelled, "the pipeline was canceled");
   if (!on_memory_) return {};
-  constexpr std::size_t kSmallRowBytes = 1024;
   return report_memory(row_bytes <= kSmallRowBytes ? 0 : copied_bytes + matching_bytes(row));
 }
 
@@ -110,7 +175,7 @@ std::string PipelineExecutor::encode_state() const {
   out.count(records_);
   for (const auto& stage : phases_.front().stages) stage->write_state(out);
   phases_.front().collector->write_state(out);
-  return out.result();
+  return std::string(out.result());
 }
 
 Result<void> PipelineExecutor::add_counts(const Counts& counts) {

@@ -22,12 +22,14 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
 #include "raft/base/error.h"
 #include "storage/format/decoded_record.h"
 #include "storage/query/count_types.h"
+#include "storage/query/pipeline/field_reader.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/stage.h"
 
@@ -53,6 +55,13 @@ class PipelineExecutor {
   // kTooLarge if a single group exceeds PipelineOptions::bytes_max, and with the errors of
   // PipelineOptions::on_memory.
   [[nodiscard]] Result<std::optional<ReadRecord>> add(const ReadRecord& record);
+  // If the stages up to the first one that collects look only at some fields, returns their names.
+  // The caller may then use add_projected(). The result is valid as long as this object.
+  [[nodiscard]] std::optional<std::span<const std::string>> projection() const;
+  // Like add(), for a stored record of which the caller has only the first `values` of projection()
+  // and the attributes: its event time and level. Returns false if the record must be
+  // passed to add() instead.
+  [[nodiscard]] Result<bool> add_projected(const ReadRecord& attributes, CellViews values);
   // Takes the state of `other`, as if its records had been added here. Both must be unfinished, and
   // have the same mergeable pipeline and the same zone. `other` must not be used again. Fails like
   // add().
@@ -87,6 +96,7 @@ class PipelineExecutor {
     [[nodiscard]] bool is_done() const;
   };
 
+  [[nodiscard]] std::optional<std::vector<std::string>> find_projection() const;
   // Runs the row stages of `phase`. Returns false if one of them drops the row.
   [[nodiscard]] Result<bool> apply(Phase& phase, ReadRecord& row);
   [[nodiscard]] Result<void> collect(Collector& collector, const ReadRecord& row);
@@ -102,6 +112,9 @@ class PipelineExecutor {
   const std::function<Result<void>(std::size_t)> on_memory_;
   std::size_t reported_bytes_ = 0;
   std::vector<Phase> phases_;
+  std::optional<std::vector<std::string>> projection_;
+  // The fields of the record that add_projected() builds for row stages.
+  std::vector<FieldView> projected_fields_;
   std::uint64_t records_ = 0;
   bool finished_ = false;
 };

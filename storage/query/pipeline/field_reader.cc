@@ -36,15 +36,6 @@ std::optional<std::string> record_attribute(std::string_view name, const ReadRec
 
 }  // namespace
 
-std::size_t heap_bytes(const Cells& cells) {
-  constexpr std::size_t kAllocationBytes = 16;
-  std::size_t bytes = kAllocationBytes + cells.capacity() * sizeof(Cells::value_type);
-  for (const auto& cell : cells) {
-    if (cell && cell->size() > std::string().capacity()) bytes += kAllocationBytes + cell->size();
-  }
-  return bytes;
-}
-
 std::string time_cell(TimeMs time) {
   return has_rfc3339(time) ? rfc3339(WallTime(time * kMillisecond), Zone::kUtc)
                            : std::to_string(time);
@@ -72,11 +63,39 @@ Cells FieldReader::read(const ReadRecord& row) {
                    record_attribute(names_[i], row));
     }
   }
-  note(cells);
+  note(view(cells));
   return cells;
 }
 
-void FieldReader::note(const Cells& cells) {
+CellViews FieldReader::view(const Cells& cells) {
+  views_.assign(cells.begin(), cells.end());
+  return views_;
+}
+
+CellViews FieldReader::read(const ReadRecord& attributes, CellViews values) {
+  CHECK(!is_table_ && values.size() == ordinary_names_.size());
+  if (values.size() < names_.size()) {
+    if (std::ranges::count(names_, kTimeName) > 0) time_cell_ = time_cell(attributes.event_time);
+    views_.clear();
+    auto value = values.begin();
+    for (const std::string& name : names_) {
+      if (name == kTimeName) {
+        views_.emplace_back(time_cell_);
+      } else if (name == kStreamName) {
+        views_.emplace_back(attributes.stream);
+      } else if (name == kLevelName) {
+        views_.emplace_back(attributes.level.transform(level_name));
+      } else {
+        views_.push_back(*value++);
+      }
+    }
+    values = views_;
+  }
+  note(values);
+  return values;
+}
+
+void FieldReader::note(CellViews cells) {
   CHECK(cells.size() == seen_.size());
   has_read_ = true;
   for (std::size_t i = 0; i < cells.size(); ++i) {

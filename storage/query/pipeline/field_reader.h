@@ -9,6 +9,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -28,8 +29,7 @@ inline constexpr std::string_view kLevelName = "level";
 // The values of some fields of one row. A missing field has none.
 using Cells = std::vector<std::optional<std::string>>;
 
-// An estimate of the memory that the cells own.
-[[nodiscard]] std::size_t heap_bytes(const Cells& cells);
+using CellViews = std::span<const std::optional<std::string_view>>;
 
 // Returns RFC 3339 in UTC, or milliseconds since 1970 for years before 0 and after 9999.
 [[nodiscard]] std::string time_cell(TimeMs time);
@@ -46,6 +46,14 @@ class FieldReader {
 
   // Returns the first value of each field. Names in a record are resolved as in a query.
   [[nodiscard]] Cells read(const ReadRecord& row);
+  // Returns views of the result of read(), which are valid until the next call.
+  [[nodiscard]] CellViews view(const Cells& cells);
+
+  // The names that the query language resolves: all but _time, _stream and level.
+  [[nodiscard]] std::span<const std::string> ordinary_names() const { return ordinary_names_; }
+  // Like read(), for a stored record of which the caller has only the attributes and the `values`
+  // of ordinary_names(). The result is valid until the next call, and as long as `values`.
+  [[nodiscard]] CellViews read(const ReadRecord& attributes, CellViews values);
 
   // The number of fields.
   [[nodiscard]] std::size_t size() const { return names_.size(); }
@@ -57,13 +65,14 @@ class FieldReader {
   void write_state(StateWriter& out) const;
   void merge_state(StateReader& in);
   // Remembers which fields a row has, as read() does.
-  void note(const Cells& cells);
+  void note(CellViews cells);
 
  private:
   std::vector<std::string> names_;
   bool is_table_;
-  // The names that the query language resolves.
   std::vector<std::string> ordinary_names_;
+  std::vector<std::optional<std::string_view>> views_;
+  std::string time_cell_;
   bool has_read_ = false;
   std::vector<bool> seen_;
 };

@@ -1,13 +1,18 @@
 #pragma once
 
-// A map from the keys of rows to their count and an aggregate, which evicts the rarest keys when it
-// is too large. It is a Misra-Gries summary that keeps each key's own error, as in lossy counting
-// (Manku and Motwani, VLDB 2002). Errors add up in a merge (Agarwal et al., PODS 2012).
+// A hash map from the keys of rows to their count and an aggregate, which evicts the rarest keys
+// when it is too large. It is a Misra-Gries summary that keeps each key's own error, as in lossy
+// counting (Manku and Motwani, VLDB 2002). Errors add up in a merge (Agarwal et al., PODS 2012).
 
 #include <algorithm>
+#include <boost/unordered/unordered_flat_set.hpp>
 #include <cstddef>
 #include <cstdint>
-#include <map>
+#include <deque>
+#include <functional>
+#include <numeric>
+#include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -16,91 +21,90 @@ namespace lignum::query {
 // The overhead of a node of std::map or std::set, including the allocator's header.
 inline constexpr std::size_t kTreeNodeBytes = 48;
 
-// Key and Value have `size_t bytes() const`, the memory that they own. Value also has a default
-// constructor and `void merge(Value& other)`. Used by one thread.
-template <class Key, class Value>
+// Value has a default constructor, `void merge(Value& other)`, and `size_t bytes() const`, the
+// memory that it owns. The items are kept in the order of their insertion, so no result depends on
+// the hash function. Used by one thread.
+template <class Value>
 class FrequentItems {
  public:
   struct Item {
+    std::string key;
     // The key occurred between `count` and `count + error_max` times. `value` covers `count` rows.
     std::uint64_t count = 0;
     std::uint64_t error_max = 0;
     Value value = {};
   };
-  using Map = std::map<Key, Item>;
-  // Owns a key() and its mapped() Item.
-  using Entry = Map::node_type;
+  using Items = std::deque<Item>;
 
   // Counts `count` occurrences of `key`, and calls `update` with its value.
   template <class Update>
-  void add(Key key, std::uint64_t count, const Update& update) {
-    const auto [entry, is_new] = items_.try_emplace(std::move(key));
-    Item& item = entry->second;
-    if (is_new) {
-      item.error_max = error_max_;
-      bytes_ += bytes_of(*entry);
-    }
-    item.count += count;
-    update_value(item, update);
+  void add(std::string_view key, std::uint64_t count, const Update& update) {
+    const Lookup lookup = lookup_of(key);
+    Item* item = find(lookup);
+    if (item == nullptr) item = &append(lookup, {.key = std::string(key), .error_max = error_max_});
+    item->count += count;
+    update_value(*item, update);
   }
 
   // Calls `update` with every value.
   template <class Update>
   void update_all(const Update& update) {
-    for (auto& [key, item] : items_) update_value(item, update);
+    for (Item& item : items_) update_value(item, update);
   }
 
   // Moves the items of `other` into this summary.
   void merge(FrequentItems& other) {
+    if (items_.empty() && error_max_ == 0) return std::swap(*this, other);
     if (other.error_max_ > 0) {
-      for (auto& [key, item] : items_) {
-        if (!other.items_.contains(key)) item.error_max += other.error_max_;
+      for (Item& item : items_) {
+        if (other.find(other.lookup_of(item.key)) == nullptr) item.error_max += other.error_max_;
       }
     }
-    while (!other.items_.empty()) {
-      auto inserted = items_.insert(other.items_.extract(other.items_.begin()));
-      Item& item = inserted.position->second;
-      if (inserted.inserted) {
-        item.error_max += error_max_;
-        bytes_ += bytes_of(*inserted.position);
-        continue;
+    for (Items rest = other.take_all(); !rest.empty(); rest.pop_front()) {
+      Item& more = rest.front();
+      const Lookup lookup = lookup_of(more.key);
+      if (Item* const item = find(lookup)) {
+        item->count += more.count;
+        item->error_max += more.error_max;
+        update_value(*item, [&](Value& value) { value.merge(more.value); });
+      } else {
+        append(lookup, std::move(more)).error_max += error_max_;
       }
-      Item& more = inserted.node.mapped();
-      item.count += more.count;
-      item.error_max += more.error_max;
-      update_value(item, [&](Value& value) { value.merge(more.value); });
     }
     error_max_ += other.error_max_;
-    other.bytes_ = 0;
   }
 
   // Evicts the rarest keys until bytes() is at most `bytes_max`, or only one key remains.
   void shrink_to(std::size_t bytes_max) {
     if (bytes_ <= bytes_max) return;
-    using Position = Map::iterator;
-    const auto upper_bound = [](Position at) { return at->second.count + at->second.error_max; };
-    std::vector<Position> rarest;
-    rarest.reserve(items_.size());
-    for (auto at = items_.begin(); at != items_.end(); ++at) rarest.push_back(at);
-    std::ranges::sort(rarest, {}, upper_bound);
-    for (const Position at : rarest) {
-      if (bytes_ <= bytes_max || items_.size() == 1) break;
-      error_max_ = std::max(error_max_, upper_bound(at));
-      bytes_ -= bytes_of(*at);
-      items_.erase(at);
+    const auto upper_bound = [this](std::uint32_t at) {
+      return items_[at].count + items_[at].error_max;
+    };
+    std::vector<std::uint32_t> rarest(items_.size());
+    std::iota(rarest.begin(), rarest.end(), 0U);
+    std::ranges::sort(rarest, {}, [&](std::uint32_t at) { return std::pair(upper_bound(at), at); });
+    std::vector<bool> evicted(items_.size());
+    for (std::size_t i = 0; i + 1 < rarest.size() && bytes_ > bytes_max; ++i) {
+      error_max_ = std::max(error_max_, upper_bound(rarest[i]));
+      bytes_ -= bytes_of(items_[rarest[i]]);
+      evicted[rarest[i]] = true;
+    }
+    Items rest = take_all();
+    for (std::size_t at = 0; !rest.empty(); ++at, rest.pop_front()) {
+      if (evicted[at]) continue;
+      const Lookup lookup = lookup_of(rest.front().key);
+      append(lookup, std::move(rest.front()));
     }
   }
 
-  // Removes and returns all items, ordered by key. bytes() becomes 0.
-  [[nodiscard]] std::vector<Entry> take_all() {
-    std::vector<Entry> entries;
-    entries.reserve(items_.size());
-    while (!items_.empty()) entries.push_back(items_.extract(items_.begin()));
+  // Removes and returns all items. bytes() becomes 0.
+  [[nodiscard]] Items take_all() {
+    index_ = Index();
     bytes_ = 0;
-    return entries;
+    return std::exchange(items_, {});
   }
 
-  [[nodiscard]] const Map& items() const { return items_; }
+  [[nodiscard]] const Items& items() const { return items_; }
   // An upper bound for the occurrences of an absent key, and for the error of every item. 0 if
   // nothing was evicted.
   [[nodiscard]] std::uint64_t error_max() const { return error_max_; }
@@ -108,8 +112,55 @@ class FrequentItems {
   [[nodiscard]] std::size_t bytes() const { return bytes_; }
 
  private:
-  static std::size_t bytes_of(const Map::value_type& entry) {
-    return kTreeNodeBytes + sizeof entry + entry.first.bytes() + entry.second.value.bytes();
+  // An element of the index. With the hash in it, the index grows without reading the items.
+  struct Slot {
+    std::uint32_t hash = 0;
+    std::uint32_t position = 0;
+  };
+  struct Lookup {
+    std::uint32_t hash = 0;
+    std::string_view key;
+    const Items* items = nullptr;
+  };
+  struct Hash {
+    using is_transparent = void;  // NOLINT(readability-identifier-naming)
+    std::size_t operator()(const auto& hashed) const { return hashed.hash; }
+  };
+  struct Equal {
+    using is_transparent = void;  // NOLINT(readability-identifier-naming)
+    bool operator()(const Slot& left, const Slot& right) const {
+      return left.position == right.position;
+    }
+    bool operator()(const Lookup& lookup, const Slot& slot) const {
+      return lookup.hash == slot.hash && lookup.key == (*lookup.items)[slot.position].key;
+    }
+  };
+  using Index = boost::unordered_flat_set<Slot, Hash, Equal>;
+
+  static std::size_t bytes_of(const Item& item) {
+    // The index is between 44% and 88% full, and has two arrays while it grows.
+    constexpr std::size_t kIndexBytes = 4 * sizeof(Slot);
+    constexpr std::size_t kAllocationBytes = 16;
+    const bool is_inline = item.key.size() <= std::string().capacity();
+    return kIndexBytes + sizeof item + (is_inline ? 0 : kAllocationBytes + item.key.size()) +
+           item.value.bytes();
+  }
+
+  [[nodiscard]] Lookup lookup_of(std::string_view key) const {
+    return {.hash = static_cast<std::uint32_t>(std::hash<std::string_view>()(key)),
+            .key = key,
+            .items = &items_};
+  }
+
+  [[nodiscard]] Item* find(const Lookup& lookup) {
+    const auto slot = index_.find(lookup);
+    return slot == index_.end() ? nullptr : &items_[slot->position];
+  }
+
+  Item& append(const Lookup& lookup, Item item) {
+    index_.insert({.hash = lookup.hash, .position = static_cast<std::uint32_t>(items_.size())});
+    bytes_ += bytes_of(item);
+    return items_.emplace_back(std::move(item));
   }
 
   template <class Update>
@@ -119,7 +170,8 @@ class FrequentItems {
     bytes_ += item.value.bytes();
   }
 
-  Map items_;
+  Items items_;
+  Index index_;
   std::size_t bytes_ = 0;
   std::uint64_t error_max_ = 0;
 };

@@ -12,8 +12,8 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <tuple>
-#include <utility>
 #include <vector>
 
 #include "raft/base/check.h"
@@ -36,13 +36,6 @@
 namespace lignum::query {
 
 namespace {
-
-struct TemplateKey {
-  std::string encoded;
-
-  friend auto operator<=>(const TemplateKey&, const TemplateKey&) = default;
-  [[nodiscard]] std::size_t bytes() const { return encoded.capacity(); }
-};
 
 // Describes the messages of a template or a pattern.
 struct Occurrences {
@@ -68,16 +61,24 @@ class PatternsStage final : public Collector {
         builder_(stage.output) {}
 
   Result<void> add(const ReadRecord& row) override {
-    std::optional<std::string> text = std::move(reader_.read(row).front());
-    if (!text) return {};
-    const bool has_colors = storage::may_have_colors(*text);
-    if (has_colors) text = storage::without_colors(*text);
-    templates_.add({.encoded = message_template(*text)}, 1, [&](Occurrences& occurrences) {
-      occurrences.merge(
-          {.first = row.event_time, .last = row.event_time, .has_colors = has_colors});
-    });
-    enforce_budget();
+    const Cells cells = reader_.read(row);
+    TRY(add_projected(row, reader_.view(cells)));
     return {};
+  }
+
+  FieldReader* projection() override { return &reader_; }
+
+  Result<bool> add_projected(const ReadRecord& attributes, CellViews cells) override {
+    const std::optional<std::string_view>& text = cells.front();
+    if (!text) return true;
+    const Occurrences more{.first = attributes.event_time,
+                           .last = attributes.event_time,
+                           .has_colors = storage::may_have_colors(*text)};
+    templates_.add(more.has_colors ? message_template(storage::without_colors(*text))
+                                   : message_template(*text),
+                   1, [&](Occurrences& known) { known.merge(more); });
+    enforce_budget();
+    return true;
   }
 
   Result<void> merge(Collector& other) override {
@@ -92,8 +93,8 @@ class PatternsStage final : public Collector {
     CHECK(templates_.error_max() == 0);
     reader_.write_state(out);
     out.count(templates_.items().size());
-    for (const auto& [key, item] : templates_.items()) {
-      out.text(key.encoded);
+    for (const Templates::Item& item : templates_.items()) {
+      out.text(item.key);
       out.count(item.count);
       out.integer(item.value.first);
       out.integer(item.value.last);
@@ -104,12 +105,12 @@ class PatternsStage final : public Collector {
   Result<void> merge_state(StateReader& in, const Counts& /*origin*/) override {
     reader_.merge_state(in);
     for (std::size_t left = in.length(); left > 0; --left) {
-      TemplateKey key{.encoded = std::string(in.text().value_or(""))};
+      const std::string_view key = in.text().value_or("");
       const std::uint64_t count = in.count();
       const Occurrences more{.first = in.integer(), .last = in.integer(), .has_colors = in.flag()};
-      in.require(is_template(key.encoded));
+      in.require(is_template(key));
       TRY(in.check());
-      templates_.add(std::move(key), count, [&](Occurrences& known) { known.merge(more); });
+      templates_.add(key, count, [&](Occurrences& known) { known.merge(more); });
       enforce_budget();
     }
     return {};
@@ -117,17 +118,17 @@ class PatternsStage final : public Collector {
 
   void finish() override {
     result_bytes_ = templates_.bytes();
-    std::vector<Templates::Entry> templates = templates_.take_all();
-    std::ranges::sort(templates, {}, [](const Templates::Entry& entry) {
-      return std::make_tuple(~entry.mapped().count, std::cref(entry.key()));
+    Templates::Items templates = templates_.take_all();
+    std::ranges::sort(templates, {}, [](const Templates::Item& item) {
+      return std::make_tuple(~item.count, std::cref(item.key));
     });
-    for (Templates::Entry& next : templates) {
-      const Templates::Entry entry = std::move(next);
-      if (!may_continue(entry.key().encoded.size() * PatternClusterer::kCandidatesMax)) break;
-      const std::size_t number = clusterer_.add(entry.key().encoded);
+    for (; !templates.empty(); templates.pop_front()) {
+      const Templates::Item& item = templates.front();
+      if (!may_continue(item.key.size() * PatternClusterer::kCandidatesMax)) break;
+      const std::size_t number = clusterer_.add(item.key);
       if (number == result_.size()) result_.push_back({.number = number});
-      result_[number].count += entry.mapped().count;
-      result_[number].occurrences.merge(entry.mapped().value);
+      result_[number].count += item.count;
+      result_[number].occurrences.merge(item.value);
     }
     std::ranges::sort(result_, {}, [](const Pattern& pattern) {
       return std::tuple(~pattern.count, pattern.number);
@@ -164,7 +165,7 @@ class PatternsStage final : public Collector {
   }
 
  private:
-  using Templates = FrequentItems<TemplateKey, Occurrences>;
+  using Templates = FrequentItems<Occurrences>;
 
   struct Pattern {
     // Its number in clusterer_.

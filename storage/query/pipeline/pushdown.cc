@@ -8,6 +8,7 @@
 #include <utility>
 #include <variant>
 
+#include "raft/base/time.h"
 #include "storage/query/count_types.h"
 #include "storage/query/pipeline/field_reader.h"
 #include "storage/query/pipeline/pipeline.h"
@@ -35,14 +36,25 @@ bool reads_stream_name(const StageSpec& stage) {
          (stats != nullptr && has_name(stats->aggregates, &Aggregate::field));
 }
 
-// CountBy::level does not qualify, because it lacks the levels that are arbitrary text.
-bool is_plain_count(const StatsSpec& stats) {
-  return stats.by.size() <= 2 && std::ranges::find(stats.by, kLevelName) == stats.by.end() &&
-         std::ranges::none_of(stats.aggregates,
-                              [](const Aggregate& each) { return each.field.has_value(); });
-}
-
 }  // namespace
+
+std::optional<CountBy> plain_count_of(const Pipeline& pipeline, Duration interval) {
+  const auto* const stats = std::get_if<StatsSpec>(&pipeline.stages().front().operation);
+  const auto has_field = [](const Aggregate& each) { return each.field.has_value(); };
+  // A count would take these names for ordinary fields.
+  const auto is_attribute = [](std::string_view name) {
+    return name == kLevelName || name == kTimeName;
+  };
+  if (stats == nullptr || stats->by.size() > 2 || std::ranges::any_of(stats->by, is_attribute) ||
+      std::ranges::any_of(stats->aggregates, has_field)) {
+    return std::nullopt;
+  }
+  CountBy by;
+  if (stats->interval) by.interval = interval;
+  if (!stats->by.empty()) by.field = stats->by.front();
+  if (stats->by.size() == 2) by.second_field = stats->by.back();
+  return by;
+}
 
 std::optional<CountBy> pushdown_request(const Pipeline& pipeline, const TimeZone& zone) {
   if (!pipeline.is_mergeable()) return std::nullopt;
@@ -54,12 +66,9 @@ std::optional<CountBy> pushdown_request(const Pipeline& pipeline, const TimeZone
   if (stats != nullptr && stats->interval) {
     by.interval = TimeBuckets(*stats->interval, zone).resolution();
   }
-  if (stats == nullptr || collector != stages.begin() || !is_plain_count(*stats)) {
-    by.stages = pipeline.stage_text();
-    return by;
-  }
-  if (!stats->by.empty()) by.field = stats->by.front();
-  if (stats->by.size() == 2) by.second_field = stats->by.back();
+  // An ordinary count of records needs only the headers of their batches.
+  const std::optional<CountBy> plain = plain_count_of(pipeline, by.interval);
+  if (!plain || !plain->field.empty()) by.stages = pipeline.stage_text();
   return by;
 }
 

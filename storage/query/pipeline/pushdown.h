@@ -6,6 +6,7 @@
 #include <optional>
 #include <string_view>
 
+#include "raft/base/time.h"
 #include "storage/query/count_types.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/text/time_zone.h"
@@ -13,7 +14,7 @@
 namespace lignum::query {
 
 // Returns the request whose results PipelineExecutor::add_counts() accepts: an ordinary count if
-// that suffices, because the search index can answer it, or else one with CountBy::stages. Returns
+// the pipeline only counts records over time, or else one with CountBy::stages. Returns
 // nothing if the stages need the records. `zone` is that of the executor.
 [[nodiscard]] std::optional<CountBy> pushdown_request(const Pipeline& pipeline,
                                                       const TimeZone& zone);
@@ -21,5 +22,9 @@ namespace lignum::query {
 // Parses CountBy::stages on a node. Returns nothing if the node cannot or should not run them; the
 // client then does.
 [[nodiscard]] std::optional<Pipeline> parse_pushed_stages(std::string_view stages);
+
+// Returns the ordinary count that gives the same groups as the first stage of a mergeable pipeline,
+// if there is one. `interval` replaces that of the stage.
+[[nodiscard]] std::optional<CountBy> plain_count_of(const Pipeline& pipeline, Duration interval);
 
 }  // namespace lignum::query

@@ -39,6 +39,16 @@ namespace lignum::query {
 
 namespace {
 
+// An estimate of the memory that the cells own.
+std::size_t heap_bytes(const Cells& cells) {
+  constexpr std::size_t kAllocationBytes = 16;
+  std::size_t bytes = kAllocationBytes + cells.capacity() * sizeof(Cells::value_type);
+  for (const auto& cell : cells) {
+    if (cell && cell->size() > std::string().capacity()) bytes += kAllocationBytes + cell->size();
+  }
+  return bytes;
+}
+
 bool names_message(std::string_view name) { return name == "msg" || name == "message"; }
 
 class ParseStage final : public RowStage {

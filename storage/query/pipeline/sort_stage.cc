@@ -161,6 +161,18 @@ class SortStage final : public Collector {
     return {};
   }
 
+  FieldReader* projection() override { return &reader_; }
+
+  // Decides only the rows whose first value alone puts them beyond the cutoff.
+  Result<bool> add_projected(const ReadRecord& /*attributes*/, CellViews cells) override {
+    if (!cutoff_ || sort_value(spec_.keys.front(), std::optional<std::string>(cells.front())) <=
+                        cutoff_->values.front()) {
+      return false;
+    }
+    ++input_rows_;
+    return true;
+  }
+
   Result<void> merge(Collector& other) override {
     auto& same = dynamic_cast<SortStage&>(other);
     reader_.merge(same.reader_);

@@ -14,6 +14,7 @@
 #include "raft/base/time.h"
 #include "storage/format/decoded_record.h"
 #include "storage/query/count_types.h"
+#include "storage/query/pipeline/field_reader.h"
 #include "storage/query/pipeline/stage_spec.h"
 #include "storage/query/pipeline/state_codec.h"
 #include "storage/text/time_zone.h"
@@ -79,6 +80,14 @@ class Collector : public Stage {
  public:
   // add() and merge() fail with kTooLarge if the state cannot be reduced to bytes_max.
   [[nodiscard]] virtual Result<void> add(const ReadRecord& row) = 0;
+  // Returns the reader of the only fields that the stage looks at, or null if it needs whole rows.
+  [[nodiscard]] virtual FieldReader* projection() { return nullptr; }
+  // Like add(), for a record of which only the attributes and the `cells` of projection() are
+  // known. Returns false, and adds nothing, if the stage needs this record as a whole.
+  [[nodiscard]] virtual Result<bool> add_projected(const ReadRecord& /*attributes*/,
+                                                   CellViews /*cells*/) {
+    return false;
+  }
   // Takes the state of `other`, which was made from the same spec and must not be used again.
   [[nodiscard]] virtual Result<void> merge(Collector& other) = 0;
   // The same for the output of write_state(), whose rows are from the shard that `origin` names.

@@ -233,8 +233,18 @@ class StageParser {
     const std::size_t begin = in_.position();
     TRY_ASSIGN(query, parse_filter(in_));
     if (!columns_.empty()) TRY(check_columns(query.root(), begin));
+    if (columns_.empty() && names_stream(query.root())) {
+      return in_.refuse(begin,
+                        "'where' sees _stream only in a table; name the streams to read, or put it "
+                        "after 'stats ... by _stream'");
+    }
     add(WhereSpec{.query = std::move(query)}, columns_);
     return {};
+  }
+
+  static bool names_stream(const Node& node) {
+    return (node.kind == Node::Kind::kField && node.name == kStreamName) ||
+           std::ranges::any_of(node.children, names_stream);
   }
 
   Result<void> check_columns(const Node& node, std::size_t begin) {

@@ -34,9 +34,17 @@ class StateWriter {
     bytes(value ? std::optional<Bytes>(std::as_bytes(std::span(*value))) : std::nullopt);
   }
 
-  [[nodiscard]] std::string result() const {
+  // Appends the result() of another writer.
+  void encoded(std::string_view values) {
+    const Bytes more = std::as_bytes(std::span(values));
+    out_.insert(out_.end(), more.begin(), more.end());
+  }
+
+  // Valid until the next change.
+  [[nodiscard]] std::string_view result() const {
     return {reinterpret_cast<const char*>(out_.data()), out_.size()};
   }
+  void clear() { out_.clear(); }
 
  private:
   std::vector<std::byte> out_;

@@ -3,15 +3,16 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <cmath>
+#include <compare>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <iterator>
 #include <memory>
 #include <optional>
 #include <string>
-#include <tuple>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -106,13 +107,17 @@ struct FieldSummary {
   }
 };
 
-struct GroupKey {
-  TimeMs time = 0;
-  Cells cells;
-
-  friend auto operator<=>(const GroupKey&, const GroupKey&) = default;
-  [[nodiscard]] std::size_t bytes() const { return heap_bytes(cells); }
-};
+// The key of a group is the start of its interval and its cells, encoded as in a state. Returns
+// true if the group with the first key and count is listed before the other one.
+bool precedes(std::string_view left_key, std::uint64_t left_count, std::string_view right_key,
+              std::uint64_t right_count) {
+  StateReader left(left_key);
+  StateReader right(right_key);
+  std::strong_ordering order = left.integer() <=> right.integer();
+  if (std::is_eq(order)) order = right_count <=> left_count;
+  while (std::is_eq(order) && !left.at_end()) order = left.text() <=> right.text();
+  return std::is_lt(order);
+}
 
 struct GroupSummary {
   // One for each aggregated field.
@@ -142,26 +147,32 @@ class StatsStage final : public Collector {
       : stage_(stage),
         spec_(std::get<StatsSpec>(stage.operation)),
         bytes_max_(options.bytes_max),
-        resolution_(options.resolution),
+        resolution_{.interval = options.resolution, .field = {}},
         buckets_(spec_.interval.value_or(Duration::zero()), options.zone),
         fields_(aggregated_fields(spec_)),
         reader_(names_to_read(), stage.input),
         builder_(stage.output) {}
 
   Result<void> add(const ReadRecord& row) override {
-    Cells cells = reader_.read(row);
-    const auto values = cells.begin() + std::ssize(spec_.by);
-    GroupKey key{.time = interval_of(row.event_time),
-                 .cells = Cells(std::move_iterator(cells.begin()), std::move_iterator(values))};
-    if (is_skipped(key)) return {};
-    groups_.add(std::move(key), 1, [&](GroupSummary& group) {
+    const Cells cells = reader_.read(row);
+    TRY(add_projected(row, reader_.view(cells)));
+    return {};
+  }
+
+  FieldReader* projection() override { return &reader_; }
+
+  Result<bool> add_projected(const ReadRecord& attributes, CellViews cells) override {
+    const CellViews by = cells.first(spec_.by.size());
+    if (is_skipped(by)) return true;
+    groups_.add(key_of(attributes.event_time, by), 1, [&](GroupSummary& group) {
       group.fields.resize(fields_.size());
       for (std::size_t i = 0; i < fields_.size(); ++i) {
-        const std::optional<std::string>& value = cells[spec_.by.size() + i];
-        if (value) add_value(*value, row, fields_[i], group.fields[i]);
+        const std::optional<std::string_view>& value = cells[by.size() + i];
+        if (value) add_value(*value, attributes, fields_[i], group.fields[i]);
       }
     });
-    return enforce_budget();
+    TRY(enforce_budget());
+    return true;
   }
 
   Result<void> merge(Collector& other) override {
@@ -179,9 +190,8 @@ class StatsStage final : public Collector {
     reader_.write_state(out);
     for (const AggregatedField& field : fields_) out.count(field.non_numbers);
     out.count(groups_.items().size());
-    for (const auto& [key, group] : groups_.items()) {
-      out.integer(key.time);
-      for (const std::optional<std::string>& cell : key.cells) out.text(cell);
+    for (const Groups::Item& group : groups_.items()) {
+      out.encoded(group.key);
       out.count(group.count);
       for (const FieldSummary& field : group.value.fields) field.write_state(out);
     }
@@ -190,10 +200,11 @@ class StatsStage final : public Collector {
   Result<void> merge_state(StateReader& in, const Counts& /*origin*/) override {
     reader_.merge_state(in);
     for (AggregatedField& field : fields_) field.non_numbers += in.count();
+    std::vector<std::optional<std::string_view>> by(spec_.by.size());
     for (std::size_t left = in.length(); left > 0; --left) {
-      GroupKey key{.time = interval_of(in.integer()), .cells = Cells(spec_.by.size())};
-      for (std::optional<std::string>& cell : key.cells) cell = in.text();
-      groups_.add(std::move(key), in.count(), [&](GroupSummary& group) {
+      const TimeMs time = in.integer();
+      for (std::optional<std::string_view>& cell : by) cell = in.text();
+      groups_.add(key_of(time, by), in.count(), [&](GroupSummary& group) {
         group.fields.resize(fields_.size());
         for (FieldSummary& field : group.fields) field.merge_state(in);
       });
@@ -206,12 +217,12 @@ class StatsStage final : public Collector {
   Result<void> add_counts(const Counts& counts) override {
     if (!fields_.empty() || spec_.by.size() > 2) return Collector::add_counts(counts);
     for (const auto& [group, records] : counts.records) {
-      GroupKey key{.time = interval_of(to_millis(group.time)), .cells = Cells(spec_.by.size())};
-      if (!key.cells.empty()) key.cells.front() = group.value;
-      if (key.cells.size() == 2) key.cells.back() = group.second_value;
-      reader_.note(key.cells);
-      if (is_skipped(key)) continue;
-      groups_.add(std::move(key), records, [](GroupSummary& /*group*/) {});
+      const std::array<std::optional<std::string_view>, 2> values = {group.value,
+                                                                     group.second_value};
+      const CellViews by = CellViews(values).first(spec_.by.size());
+      reader_.note(by);
+      if (is_skipped(by)) continue;
+      groups_.add(key_of(to_millis(group.time), by), records, [](GroupSummary& /*group*/) {});
       TRY(enforce_budget());
     }
     return {};
@@ -222,25 +233,24 @@ class StatsStage final : public Collector {
     result_ = groups_.take_all();
     // As in SQL, an aggregation without groups always has a row.
     needs_empty_row_ = result_.empty() && spec_.by.empty() && !spec_.interval;
-    // The rows are taken from the back.
-    std::ranges::sort(result_, {}, [](const Groups::Entry& entry) {
-      return std::make_tuple(entry.key().time, ~entry.mapped().count, std::cref(entry.key().cells));
-    });
-    std::ranges::reverse(result_);
+    // A heap orders only as many rows as `top` or a `limit` takes.
+    std::ranges::make_heap(result_, follows);
   }
 
   std::optional<ReadRecord> next() override {
     if (std::exchange(needs_empty_row_, false)) {
-      return build_row({}, {.value = {.fields = std::vector<FieldSummary>(fields_.size())}});
+      return build_row({.key = std::string(key_of(0, {})),
+                        .value = {.fields = std::vector<FieldSummary>(fields_.size())}});
     }
     if (result_.empty()) return std::nullopt;
-    const Groups::Entry entry = std::move(result_.back());
+    std::ranges::pop_heap(result_, follows);
+    const Groups::Item group = std::move(result_.back());
     result_.pop_back();
-    return build_row(std::move(entry.key()), entry.mapped());
+    return build_row(group);
   }
 
   void release() override {
-    result_ = std::vector<Groups::Entry>();
+    result_ = Groups::Items();
     result_bytes_ = 0;
   }
 
@@ -274,7 +284,11 @@ class StatsStage final : public Collector {
   }
 
  private:
-  using Groups = FrequentItems<GroupKey, GroupSummary>;
+  using Groups = FrequentItems<GroupSummary>;
+
+  static bool follows(const Groups::Item& later, const Groups::Item& earlier) {
+    return precedes(earlier.key, earlier.count, later.key, later.count);
+  }
 
   [[nodiscard]] std::vector<std::string> names_to_read() const {
     std::vector<std::string> names = spec_.by;
@@ -291,18 +305,25 @@ class StatsStage final : public Collector {
 
   [[nodiscard]] TimeMs interval_of(TimeMs time) const {
     if (!spec_.interval) return 0;
-    if (resolution_ <= Duration::zero()) return to_millis(buckets_.start_of(clamped(time)));
-    CountBy by;
-    by.interval = resolution_;
-    return to_millis(interval_start(time, by));
+    if (resolution_.interval > Duration::zero())
+      return to_millis(interval_start(time, resolution_));
+    return to_millis(buckets_.start_of(clamped(time)));
   }
 
-  [[nodiscard]] bool is_skipped(const GroupKey& key) const {
+  // The result is valid until the next call.
+  [[nodiscard]] std::string_view key_of(TimeMs time, CellViews by) {
+    key_.clear();
+    key_.integer(interval_of(time));
+    for (const std::optional<std::string_view>& cell : by) key_.text(cell);
+    return key_.result();
+  }
+
+  [[nodiscard]] bool is_skipped(CellViews by) const {
     return spec_.skips_missing && !spec_.interval &&
-           std::ranges::none_of(key.cells, [](const auto& cell) { return cell.has_value(); });
+           std::ranges::none_of(by, [](const auto& cell) { return cell.has_value(); });
   }
 
-  static std::optional<double> number_from(const std::string& value, const ReadRecord& row,
+  static std::optional<double> number_from(std::string_view value, const ReadRecord& row,
                                            const AggregatedField& field) {
     if (field.name == kTimeName) return static_cast<double>(to_millis(clamped(row.event_time)));
     // A time cell is a number if RFC 3339 cannot express it.
@@ -312,7 +333,7 @@ class StatsStage final : public Collector {
     return time ? std::optional(static_cast<double>(to_millis(*time))) : std::nullopt;
   }
 
-  static void add_value(const std::string& value, const ReadRecord& row, AggregatedField& field,
+  static void add_value(std::string_view value, const ReadRecord& row, AggregatedField& field,
                         FieldSummary& summary) {
     ++summary.values;
     if (field.needs_distinct) summary.distinct.add(value);
@@ -349,9 +370,12 @@ class StatsStage final : public Collector {
                             stage_.name, human_bytes(bytes_max_)));
   }
 
-  ReadRecord build_row(GroupKey key, const Groups::Item& group) {
-    Cells cells = std::move(key.cells);
-    if (spec_.interval) cells.insert(cells.begin(), time_cell(key.time));
+  ReadRecord build_row(const Groups::Item& group) {
+    StateReader key(group.key);
+    const TimeMs time = key.integer();
+    Cells cells;
+    if (spec_.interval) cells.emplace_back(time_cell(time));
+    while (!key.at_end()) cells.emplace_back(key.text());
     for (const Aggregate& aggregate : spec_.aggregates) {
       if (!aggregate.field) {
         cells.emplace_back(std::to_string(group.count));
@@ -361,7 +385,7 @@ class StatsStage final : public Collector {
       const auto index = static_cast<std::size_t>(field - fields_.begin());
       cells.push_back(result_of(aggregate, group.value.fields.at(index)));
     }
-    return builder_.build(std::move(cells), key.time);
+    return builder_.build(std::move(cells), time);
   }
 
   std::optional<std::string> result_of(const Aggregate& aggregate, const FieldSummary& summary) {
@@ -392,15 +416,16 @@ class StatsStage final : public Collector {
   const StageSpec& stage_;
   const StatsSpec& spec_;
   const std::size_t bytes_max_;
-  const Duration resolution_;
+  const CountBy resolution_;
   const TimeBuckets buckets_;
   std::vector<AggregatedField> fields_;
   // Reads the fields of `by`, then those of fields_.
   FieldReader reader_;
+  StateWriter key_;
   Groups groups_;
 
   TableRowBuilder builder_;
-  std::vector<Groups::Entry> result_;
+  Groups::Items result_;
   std::size_t result_bytes_ = 0;
   bool needs_empty_row_ = false;
   // These describe the rows that were returned.

@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -12,6 +13,7 @@
 #include "net/client/call.h"
 #include "net/client/tail/tail_cursor.h"
 #include "net/client/tail/tail_group_reads.h"
+#include "net/client/tail/tail_read_ahead.h"
 #include "net/client/tail/tail_shard.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
@@ -147,6 +149,58 @@ TEST(TailCursorTest, OffsetCursorRoundTripsAndRejectsMalformedText) {
         "v2:7:0@1=1", "v2:7:0=1@1@1"}) {
     EXPECT_FALSE(parse_cursor(bad)) << bad;
   }
+}
+
+CallResult reply_up_to(std::uint64_t next, std::size_t bytes) {
+  CallResult result;
+  result.response.mutable_read()->set_next_offset(next);
+  result.payload = Payload(std::vector<std::byte>(bytes));
+  return result;
+}
+
+class ReadAhead : public testing::Test {
+ protected:
+  static constexpr TailPosition kFirst{.offset = Offset(10), .after = WallTime(kSecond)};
+  static constexpr std::array<TailPosition, 2> kSplits = {kFirst, {.offset = Offset(20)}};
+
+  TailReadAhead ahead_{kSplits,
+                       {.bytes_max = 10'000,
+                        .reply_bytes = 100,
+                        .window_first = 1,
+                        .window_max = 1,
+                        .end = Offset(30)}};
+};
+
+TEST_F(ReadAhead, ContinuesAPartialReplyBeforeTheNextSplit) {
+  EXPECT_EQ(ahead_.start_read(Offset(0), 1, {}), kFirst);
+  EXPECT_FALSE(ahead_.start_read(Offset(0), 2, {}));
+  ahead_.on_reply(1, reply_up_to(15, 1), {});
+  EXPECT_EQ(ahead_.start_read(Offset(0), 2, {}), TailPosition{.offset = Offset(15)});
+  EXPECT_EQ(ahead_.stop_for(Offset(15)), Offset(20));
+  EXPECT_TRUE(ahead_.take(kFirst).value_or(TailReadAhead::Read()).reply);
+  EXPECT_EQ(ahead_.bytes(), 0U);
+}
+
+TEST_F(ReadAhead, DiscardsAReplyThatContinuesAnotherHistory) {
+  ASSERT_TRUE(ahead_.start_read(Offset(0), 1, {}));
+  ahead_.on_reply(1, reply_up_to(20, 1), {});
+  EXPECT_FALSE(ahead_.take({.offset = kFirst.offset, .after = WallTime(2 * kSecond)}));
+}
+
+TEST_F(ReadAhead, PausesAfterASlowReplyUntilAFastOneArrives) {
+  ASSERT_TRUE(ahead_.start_read(Offset(0), 1, {}));
+  ahead_.on_reply(1, reply_up_to(20, 1), MonotonicTime(3 * kSecond));
+  EXPECT_FALSE(ahead_.start_read(Offset(0), 2, {}));
+  ahead_.adapt(reply_up_to(5, 1), kMillisecond);
+  EXPECT_TRUE(ahead_.start_read(Offset(5), 2, {}));
+}
+
+TEST_F(ReadAhead, DiscardsAReplyThatExceedsItsMemory) {
+  ASSERT_TRUE(ahead_.start_read(Offset(0), 1, {}));
+  ahead_.on_reply(1, reply_up_to(20, 10'001), {});
+  EXPECT_EQ(ahead_.bytes(), 0U);
+  EXPECT_FALSE(ahead_.start_read(Offset(0), 2, {}));
+  EXPECT_FALSE(ahead_.take(kFirst));
 }
 
 }  // namespace

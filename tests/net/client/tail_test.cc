@@ -7,9 +7,11 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstdlib>
+#include <iterator>
 #include <memory>
 #include <optional>
 #include <random>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -834,6 +836,67 @@ TEST_P(TailTest, RunningTailFailsAfterRollback) {
     EXPECT_EQ(world.error->code(), Errc::kOtherHistory);
     EXPECT_EQ(world.lines.size(), 12U);
   }
+}
+
+// ---------------------------------------------------------------- reading ahead
+
+// The model ignores the query, but suggests splits for it.
+TailOptions search() {
+  TailOptions options = from(TailStart::Kind::kEarliest);
+  options.query = "any";
+  // A count reads ahead from the start. The model returns records for it, too.
+  options.count.emplace();
+  return options;
+}
+
+TEST_P(TailTest, SearchThatReadsAheadReturnsEachRecordOnceAndInOrder) {
+  for (int seed = 0; seed < seeds() && !HasFailure(); ++seed) {
+    SCOPED_TRACE(seed);
+    const auto number = static_cast<std::uint64_t>(seed);
+    TailFixture world(number, {.lose_connection = seed % 2 * 20, .refuse = seed % 3 * 20});
+    world.fill(200, number);
+    TailOptions options = search();
+    if (seed % 5 == 0) options.count.reset();
+    options.buffer_bytes_max >>= static_cast<unsigned>(seed % 7);
+    // A cursor must not pass the records that were only read ahead.
+    world.open(options);
+    world.read(1 + world.world.draw(300));
+    std::vector<std::string> lines = world.lines;
+    options.start = {.kind = TailStart::Kind::kCursor, .cursor = world.tail->cursor()};
+    std::ranges::move(world.read_all(options), std::back_inserter(lines));
+    EXPECT_EQ(lines, world.expected());
+  }
+}
+
+TEST_P(TailTest, SearchReadsLaterRangesWhileOneIsUnanswered) {
+  TailFixture world(1);
+  for (int i = 0; i < 12; ++i) world.append(world.app, 0, std::to_string(i));
+  std::set<std::uint64_t> requested;
+  world.world.swallows = [&requested](const wire::Request& request) {
+    requested.insert(request.read().from_offset());
+    return request.read().from_offset() == 3;
+  };
+  world.open(search());
+  world.read(SIZE_MAX, kSecond);
+  if (GetParam() == Width::kNarrow) {
+    EXPECT_THAT(requested, testing::IsSupersetOf({3, 6, 9}));
+    EXPECT_EQ(world.lines.size(), 3U);
+  }
+}
+
+TEST_P(TailTest, SearchReportsCorruptionInALaterRangeAfterTheRecordsBeforeIt) {
+  TailFixture world(1);
+  for (int i = 0; i < 12; ++i) world.append(world.app, 0, std::to_string(i));
+  world.world.cluster.shard(world.app, 0).corrupt_from = Offset(6);
+  world.world.cluster.shard(world.app, 0).corrupt_to = Offset(10);
+  TailOptions options = search();
+  world.open(options);
+  world.read();
+  EXPECT_EQ(world.error.value_or(Error(Errc::kInternal, "")).code(), Errc::kCorrupt);
+  EXPECT_EQ(world.lines.size(), 6U);
+  options.skip_gaps = true;
+  EXPECT_EQ(world.read_all(options).size(), 8U);
+  EXPECT_EQ(world.gaps.size(), 1U);
 }
 
 }  // namespace

@@ -1,6 +1,6 @@
 // Tests LogQL log queries: selectors, filters, parsers, templates and syntax errors.
 
-#include "server/http/loki/logql/logql.h"
+#include "server/logql/logql.h"
 
 #include <gtest/gtest.h>
 
@@ -15,8 +15,8 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "server/http/loki/logql/labels.h"
-#include "server/http/loki/logql/stages.h"
+#include "server/logql/labels.h"
+#include "server/logql/stages.h"
 #include "storage/format/level.h"
 #include "storage/query/query.h"
 

@@ -16,7 +16,7 @@
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "server/http/loki/logql/labels.h"
+#include "server/logql/labels.h"
 #include "storage/format/level.h"
 
 namespace lignum::server::http {

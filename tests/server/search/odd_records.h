@@ -157,6 +157,35 @@ class Odd {
             .origin = wall_time(static_cast<std::int64_t>(random_.below(3) * 1'000'001))};
   }
 
+  // Returns stages whose result does not depend on the order of the records.
+  std::string stages() {
+    const auto name = [this] {
+      return random_.chance(1, 8) ? std::string(random_.chance(1, 2) ? "level" : "_time")
+                                  : query::quoted(asked_name());
+    };
+    constexpr auto kParsers = std::to_array<std::string_view>(
+        {"| json ", "| logfmt ", "| json from a ", R"(| extract "=<id>" )",
+         R"(| extract "<msg> <host>" from id )"});
+    const std::string parser(random_.chance(1, 3) ? pick(kParsers) : "");
+    const std::string first = name();
+    const std::string second = name();
+    switch (random_.below(6)) {
+      case 0:
+        return fmt::format("{}| top 1000 {}", parser, first);
+      case 1:
+        return fmt::format("{}| stats count() by 7s, {}, {}", parser, first, second);
+      case 2:
+        return fmt::format("{0}| stats max({1}) as m, count_uniq({1}) as u by {2}", parser, first,
+                           second);
+      case 3:
+        return fmt::format("{}| stats p50({}) as p by 1m", parser, first);
+      case 4:
+        return fmt::format("{}| sort -{}, {} | limit 3", parser, first, second);
+      default:
+        return parser + "| patterns" + (random_.chance(1, 2) ? "" : " from " + first);
+    }
+  }
+
   Random& random() { return random_; }
 
  private:

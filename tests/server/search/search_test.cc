@@ -2,6 +2,7 @@
 // indexes.
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -30,6 +31,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/search/filter_and_count.h"
+#include "server/search/index_search.h"
 #include "storage/columns/bloom_filter.h"
 #include "storage/columns/column_cache.h"
 #include "storage/columns/column_reader.h"
@@ -56,7 +58,9 @@
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/query/count_aggregation.h"
+#include "storage/query/pipeline/executor.h"
 #include "storage/query/pipeline/pipeline.h"
+#include "storage/query/pipeline/stage.h"
 #include "storage/query/prefilter.h"
 #include "storage/query/query.h"
 #include "tests/server/search/odd_records.h"
@@ -342,15 +346,17 @@ class SearchedLog : public ::testing::Test {
     ServiceReply answer;
     for (const bool counts : {false, true}) {
       for (RecordCounter::Scope wish = question.wish; wish.from < end;) {
-        const auto filter = std::make_shared<Watched<RecordFilter>>(looked, question.query, memory);
-        const auto counter =
-            std::make_shared<Watched<RecordCounter>>(looked, question.query, wish, memory);
+        const auto filter =
+            std::make_shared<Watched<RecordFilter>>(looked, question.query, memory, idle.get());
+        const auto counter = std::make_shared<Watched<RecordCounter>>(looked, question.query, wish,
+                                                                      memory, idle.get());
         const storage::SearchResult result = world.log().search_shard(
             shard_key(0),
             {.from = wish.from,
              .below = end,
              .bytes_max = question.bytes_max,
-             .level_mask = wish.level_mask},
+             .level_mask = wish.level_mask,
+             .open_indexes = open_indexes},
             counts ? std::shared_ptr<storage::BatchCollector>(counter) : filter)();
         if (!result.last) return {.offsets = {Offset(UINT64_MAX), wish.from}};
         answer.add(counter->judge.counts());
@@ -376,6 +382,8 @@ class SearchedLog : public ::testing::Test {
   Offset end;
   std::size_t looked = 0;
   MemoryCheck memory;
+  std::shared_ptr<storage::OpenSearchIndexes> open_indexes;
+  std::unique_ptr<IdleSearches> idle;
 };
 
 TEST_F(SearchedLog, ResultsAreSameWithAndWithoutSearchIndex) {
@@ -491,35 +499,109 @@ TEST_F(SearchedLog, CompressedSegmentReturnsOnlyTheMatchingRecordsOfABatch) {
   EXPECT_EQ(result.last.value_or(storage::SearchResult::Last()).end, Offset(100));
 }
 
-TEST_F(SearchedLog, PipelineHasTheSameStateFromColumnsAndFromBatches) {
+// Returns the rows and the report of a pipeline.
+std::string result_of(query::PipelineExecutor& executor) {
+  EXPECT_TRUE(executor.finish());
+  std::string text;
+  while (const std::optional<ReadRecord> row = executor.next().value()) {
+    text += fmt::format("\n{} {}", row->offset.value(), columns::text_of(row->value));
+    for (const FieldView& field : row->fields)
+      text += fmt::format("|{}={}", field.name, field.value);
+  }
+  const query::PipelineReport report = executor.report();
+  return fmt::format("{}\n{} {} {}", text, report.warnings, report.hints, report.missing_fields);
+}
+
+std::string result_from_records(const query::Pipeline& pipeline, std::span<const Entry> batches,
+                                Offset from) {
+  query::PipelineExecutor executor(pipeline, {});
+  for (const Entry& batch : batches) {
+    each_record(batch, [&](const ReadRecord& record) {
+      if (record.offset < from || !pipeline.filter().matches(record)) return;
+      EXPECT_TRUE(executor.add(record));
+    });
+  }
+  return result_of(executor);
+}
+
+TEST_F(SearchedLog, PipelineHasTheSameResultFromColumnsAndFromRecords) {
   world.byte_values = 4;
   Odd odd(5);
-  append_odd(odd, 30);
-  seal();
-  const auto state_of = [this](const query::Query& query, std::string_view stages) {
+  for (int segment = 0; segment < 5; ++segment) {
+    append_odd(odd, 6);
+    seal();
+  }
+  const auto on_node = [this](const query::Pipeline& pipeline) {
     const auto aggregator = std::make_shared<Watched<RecordAggregator>>(
-        looked, query, query::Pipeline::parse(stages).value(),
-        RecordCounter::Scope{.from = Offset(3)});
+        looked, pipeline.filter(), pipeline,
+        RecordCounter::Scope{.by = {.interval = kSecond}, .from = Offset(3)});
     const storage::SearchResult result =
         world.log().search_shard(shard_key(0), {.from = Offset(3), .below = end}, aggregator)();
     EXPECT_TRUE(result.last && result.last->end == end && result.wanted.empty());
-    return aggregator->judge.counts().state;
+    query::PipelineExecutor client(pipeline, {});
+    const Counts counts = aggregator->judge.counts();
+    EXPECT_TRUE(counts.state.empty() || client.add_counts(counts));
+    return result_of(client);
   };
-  std::vector<std::tuple<query::Query, std::string_view, std::string>> all;
-  for (int i = 0; i < 50; ++i) {
-    const auto query = query::Query::parse(odd.query()).value_or(*query::Query::parse(""));
-    for (const char* const stages : {"| stats count()", "| sort -_time | limit 3"}) {
-      all.emplace_back(query, stages, state_of(query, stages));
+  std::vector<std::pair<query::Pipeline, std::string>> all;
+  while (std::ssize(all) < (full_stress() ? 10'000 : kSanitized ? 60 : 400)) {
+    const std::string filter = odd.random().chance(1, 2) ? "" : odd.query();
+    const auto pipeline = query::Pipeline::parse(filter + " " + odd.stages());
+    if (!pipeline) continue;
+    all.emplace_back(*pipeline, result_from_records(*pipeline, batches, Offset(3)));
+  }
+  for (const bool compressed : {false, true}) {
+    if (compressed) enable_compression();
+    run_idle_jobs();
+    for (const auto& [pipeline, truth] : all) {
+      ASSERT_EQ(on_node(pipeline), truth) << pipeline.filter().text() << pipeline.stage_text();
     }
   }
-  enable_compression();
-  run_idle_jobs();
-  for (const auto& [query, stages, state] : all) {
-    EXPECT_TRUE(state_of(query, stages) == state) << query.text() << stages;
-  }
   looked = 0;
-  static_cast<void>(state_of(*query::Query::parse(""), "| sort -_time | limit 3"));
+  static_cast<void>(on_node(query::Pipeline::parse("| sort -_time | limit 3").value()));
   EXPECT_EQ(looked, 0U);
+}
+
+TEST_F(SearchedLog, OverdueStagesThatParseColumnsStopAfterAnyRecord) {
+  enable_compression();
+  append(batch_of(std::vector(100, Made{.text = "a=1"}), end));
+  seal();
+  run_idle_jobs();
+  int checks = 0;
+  const auto pipeline = query::Pipeline::parse("| logfmt | top b").value();
+  const auto aggregator =
+      std::make_shared<RecordAggregator>(pipeline.filter(), pipeline, RecordCounter::Scope(),
+                                         MemoryCheck(), [&checks] { return ++checks > 10; });
+  EXPECT_EQ(world.log()
+                .search_shard(shard_key(0), {.from = {}, .below = end}, aggregator)()
+                .wanted.size(),
+            1U);
+  EXPECT_EQ(aggregator->counts().state, "");
+}
+
+TEST_F(SearchedLog, SearchesOfOneJobShareOpenIndexes) {
+  enable_compression();
+  Odd odd(6);
+  for (int segment = 0; segment < 4; ++segment) {
+    append_odd(odd, 6);
+    if (segment < 3) seal();
+  }
+  run_idle_jobs();
+  std::size_t kept_bytes = 0;
+  for (int i = 0; i < 100; ++i) {
+    // A search from another offset stands for the next shard.
+    SearchCase question = odd_question(odd);
+    open_indexes = std::make_shared<storage::OpenSearchIndexes>();
+    idle = std::make_unique<IdleSearches>([&kept_bytes](std::size_t bytes) {
+      kept_bytes = bytes;
+      return Result<void>();
+    });
+    for (int shard = 0; shard < 3; ++shard) {
+      question.wish.from = Offset(odd.random().below(end.value()));
+      ASSERT_TRUE(ask(question) == truth(question)) << question.query.text();
+    }
+  }
+  EXPECT_GT(kept_bytes, 0U);
 }
 
 TEST_F(SearchedLog, TypicalQueriesReadFewBatches) {

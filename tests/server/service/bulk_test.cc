@@ -1,8 +1,10 @@
 // Tests bulk requests and watches on one node. authorization_test.cc covers their permissions.
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -15,7 +17,11 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/data/shard_change_notifier.h"
+#include "server/group/data/shard_reader.h"
+#include "server/group/requests.h"
 #include "server/service/call.h"
+#include "storage/format/offset_set.h"
+#include "storage/log/log.h"
 #include "tests/server/batches.h"
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
@@ -35,12 +41,13 @@ class BulkTest : public testing::NodeTest {
 
   // Reads shard 0 of each stream from its offset.
   wire::BulkReply read(const std::vector<std::pair<std::uint64_t, std::uint64_t>>& from,
-                       std::uint32_t bytes_max = 1 << 20) {
+                       std::uint32_t bytes_max = 1 << 20, const std::string& query = "") {
     wire::Request request;
     wire::BulkRequest& bulk = *request.mutable_bulk();
     bulk.set_group(group_of(app, 0).value());
     bulk.set_bytes_max(bytes_max);
     bulk.mutable_read()->set_bytes_max(1 << 20);
+    bulk.mutable_read()->set_query(query);
     for (const auto& [stream, offset] : from) {
       wire::BulkShard& shard = *bulk.add_shards();
       shard.set_stream(stream);
@@ -84,6 +91,39 @@ TEST_F(BulkTest, ReadsUpToLimitAndReportsTimeOfPostponedShards) {
   EXPECT_EQ(reply.results(3).outcome_case(), wire::BulkResult::OUTCOME_NOT_SET);
   EXPECT_EQ(reply.results(4).outcome_case(), wire::BulkResult::OUTCOME_NOT_SET);
   EXPECT_EQ(read({{app, 0}, {web, 0}}).results(1).read().next_offset(), 3U);
+}
+
+TEST_F(BulkTest, SearchJobPostponesItsLaterShardsOnceTheReplyIsFull) {
+  std::vector<std::pair<std::uint64_t, std::uint64_t>> shards;
+  for (int i = 0; i < 20; ++i) {
+    shards.emplace_back(create("app" + std::to_string(i)), 0);
+    append(shards.back().first, 0, 2);
+  }
+  const auto searched = [](const wire::BulkResult& result) {
+    EXPECT_TRUE(result.postponed() || result.read().next_offset() == 2);
+    return result.has_read();
+  };
+  EXPECT_EQ(std::ranges::count_if(read(shards, 1 << 20, "-nowhere").results(), searched), 20);
+  const wire::BulkReply partial = read(shards, 1, "-nowhere");
+  EXPECT_TRUE(partial.results(0).has_read());
+  EXPECT_LT(std::ranges::count_if(partial.results(), searched), 10);
+}
+
+TEST(SearchSplits, LieInsideTheRangeAndJoinSmallSegments) {
+  const auto splits_of = [](std::uint64_t segments, std::uint64_t bytes, OffsetRange range) {
+    std::vector<storage::ShardSegment> all;
+    for (std::uint64_t i = 1; i <= segments; ++i)
+      all.push_back({.end = Offset(10 * i), .bytes = bytes});
+    std::vector<std::uint64_t> offsets;
+    for (const SearchSplit& split : search_splits(all, range))
+      offsets.push_back(split.offset.value());
+    return offsets;
+  };
+  EXPECT_THAT(splits_of(5, 64 << 20, {.from = Offset(10), .to = Offset(40)}),
+              ::testing::ElementsAre(20, 30));
+  EXPECT_THAT(splits_of(9, 1 << 20, {.from = Offset(0), .to = Offset(99)}),
+              ::testing::ElementsAre(40, 80));
+  EXPECT_EQ(splits_of(1000, 64 << 20, {.from = Offset(0), .to = Offset(10'001)}).size(), 250U);
 }
 
 TEST_F(BulkTest, TooManyShardsAreRefused) {

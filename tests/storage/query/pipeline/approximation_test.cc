@@ -27,12 +27,6 @@ using testing::StartsWith;
 
 constexpr std::size_t kSmallBudget = std::size_t{64} << 10;
 
-struct PlainKey {
-  std::uint64_t number = 0;
-  friend auto operator<=>(const PlainKey&, const PlainKey&) = default;
-  [[nodiscard]] static std::size_t bytes() { return 0; }
-};
-
 struct NoValue {
   [[nodiscard]] static std::size_t bytes() { return 0; }
   void merge(const NoValue& /*other*/) {}
@@ -44,14 +38,14 @@ TEST(FrequentItems, ErrorBoundsHoldAfterEvictionsAndMerges) {
     SCOPED_TRACE(seed);
     Random random(seed);
     std::map<std::uint64_t, std::uint64_t> truth;
-    FrequentItems<PlainKey, NoValue> all;
+    FrequentItems<NoValue> all;
     for (int parts = 0; parts < 4; ++parts) {
-      FrequentItems<PlainKey, NoValue> part;
+      FrequentItems<NoValue> part;
       const std::uint64_t shift = random.below(30);
       for (int i = 0; i < 1'000; ++i) {
         const std::uint64_t key = shift + random.below(1 + random.below(1 + random.below(400)));
         ++truth[key];
-        part.add({.number = key}, 1, [](NoValue&) {});
+        part.add(std::to_string(key), 1, [](NoValue&) {});
         if (part.bytes() > kBytes) part.shrink_to(kBytes / 4 * 3);
       }
       all.merge(part);
@@ -60,10 +54,10 @@ TEST(FrequentItems, ErrorBoundsHoldAfterEvictionsAndMerges) {
     EXPECT_GT(all.error_max(), 0U);
     EXPECT_LT(all.error_max(), 4'000U / 20);
     for (const auto& entry : all.take_all()) {
-      const std::uint64_t count = truth.extract(entry.key().number).mapped();
-      EXPECT_LE(entry.mapped().count, count);
-      EXPECT_GE(entry.mapped().count + entry.mapped().error_max, count);
-      EXPECT_LE(entry.mapped().error_max, all.error_max());
+      const std::uint64_t count = truth.extract(std::stoull(entry.key)).mapped();
+      EXPECT_LE(entry.count, count);
+      EXPECT_GE(entry.count + entry.error_max, count);
+      EXPECT_LE(entry.error_max, all.error_max());
     }
     for (const auto& [key, count] : truth) EXPECT_LE(count, all.error_max());
   }

@@ -3,6 +3,7 @@
 #include "storage/query/pipeline/pushdown.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <gtest/gtest.h>
 
 #include <cstddef>
@@ -35,15 +36,32 @@ std::string plan_of(std::string_view text, const TimeZone& zone = TimeZone::utc(
 
 TEST(Pushdown, UsesOrdinaryCountIfThatSuffices) {
   EXPECT_EQ(plan_of("a | stats count()"), "count 0 ,");
-  EXPECT_EQ(plan_of("| top 3 host | sort host"), "count 0 host,");
-  EXPECT_EQ(plan_of("| stats count() by 1h, a, b"), "count 60 a,b");
+  EXPECT_EQ(plan_of("| stats count() by 1h | sort count"), "count 60 ,");
   EXPECT_EQ(plan_of("| uniq 1h", TimeZone::named("+05:30").value()), "count 30 ,");
 }
 
 TEST(Pushdown, SendsOtherCollectingPipelinesAsStages) {
-  for (const std::string_view text : {"| top a, b, c", "| top level", "| stats count(a)",
-                                      "| json | top a", "| sort a", "| patterns"}) {
+  for (const std::string_view text :
+       {"| top a", "| top level", "| stats count(a)", "| json | top a", "| sort a", "| patterns"}) {
     EXPECT_EQ(plan_of(text), "stages") << text;
+  }
+}
+
+// Returns the fields that a node reads from columns, or "records".
+std::string projection_of(std::string_view text) {
+  const PipelineExecutor executor(Pipeline::parse(text).value(), {});
+  const auto names = executor.projection();
+  return names ? fmt::to_string(fmt::join(*names, " ")) : "records";
+}
+
+TEST(Pushdown, NodeReadsOnlyTheFieldsOfTheStages) {
+  EXPECT_EQ(projection_of("| stats p99(ms), max(_time) by a.b, level"), "a.b ms");
+  EXPECT_EQ(projection_of("| sort -ms"), "ms");
+  EXPECT_EQ(projection_of("| patterns"), "msg");
+  EXPECT_EQ(projection_of(R"(| extract "<a> " | json from b | top a, c)"), "msg b a c");
+  for (const std::string_view text :
+       {"| json | sort a", "| json | top a.b", "| json | top key", "| where a | top a", "| json"}) {
+    EXPECT_EQ(projection_of(text), "records") << text;
   }
 }
 

@@ -44,6 +44,11 @@ TEST(StageParser, SeparatesFilterFromStages) {
   EXPECT_EQ(outline("| where a OR (b c) | where d|limit 1"), "[] where where limit");
 }
 
+TEST(StageParser, WhereSeesStreamNameOnlyInATable) {
+  EXPECT_THAT(outline("| where a -_stream=app"), HasSubstr("only in a table"));
+  EXPECT_EQ(outline("| uniq _stream | where _stream=app"), "[] uniq where -> _stream");
+}
+
 TEST(StageParser, PipeInQuotesOrInWordIsText) {
   for (const std::string_view text : {R"("a | json")", "a|b", "~xml|json", "~xml|json|yaml",
                                       R"(path:~"a| top 3")", "sep = |", "a ||  json x"}) {

@@ -17,8 +17,8 @@
 #include <string>
 
 #include "raft/base/error.h"
-#include "server/http/loki/logql/labels.h"
-#include "server/http/loki/logql/lexer.h"
+#include "server/logql/labels.h"
+#include "server/logql/lexer.h"
 
 namespace lignum::server::http {
 

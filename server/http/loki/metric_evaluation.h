@@ -8,9 +8,9 @@
 #include <vector>
 
 #include "raft/base/error.h"
-#include "server/http/loki/logql/metric_expr.h"
-#include "server/http/loki/logql/range_aggregation.h"
 #include "server/http/loki/replies.h"
+#include "server/logql/metric_expr.h"
+#include "server/logql/range_aggregation.h"
 
 namespace lignum::server::http {
 

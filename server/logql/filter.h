@@ -14,9 +14,9 @@
 
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
-#include "server/http/loki/logql/ip_matcher.h"
-#include "server/http/loki/logql/labels.h"
-#include "server/http/loki/logql/lexer.h"
+#include "server/logql/ip_matcher.h"
+#include "server/logql/labels.h"
+#include "server/logql/lexer.h"
 
 namespace re2 {
 class RE2;

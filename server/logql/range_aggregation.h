@@ -22,8 +22,8 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "server/http/loki/logql/labels.h"
-#include "server/http/loki/logql/metric_expr.h"
+#include "server/logql/labels.h"
+#include "server/logql/metric_expr.h"
 #include "storage/query/count_types.h"
 #include "storage/query/pipeline/state_codec.h"
 

@@ -1,4 +1,4 @@
-#include "server/http/loki/logql/range_pushdown.h"
+#include "server/logql/range_pushdown.h"
 
 #include <algorithm>
 #include <cstddef>
@@ -16,9 +16,9 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
-#include "server/http/loki/logql/logql.h"
-#include "server/http/loki/logql/metric_expr.h"
-#include "server/http/loki/logql/range_aggregation.h"
+#include "server/logql/logql.h"
+#include "server/logql/metric_expr.h"
+#include "server/logql/range_aggregation.h"
 #include "storage/format/decoded_record.h"
 #include "storage/query/count_types.h"
 #include "storage/query/pipeline/pipeline.h"
@@ -56,7 +56,7 @@ class RangeStage final : public query::Collector {
   Result<void> merge(Collector& other) override {
     query::StateWriter out;
     other.write_state(out);
-    const std::string state = out.result();
+    const std::string state(out.result());
     query::StateReader in(state);
     return merge_state(in, {});
   }
@@ -96,7 +96,7 @@ CountBy range_request(const RangeAggregation& aggregation, const MetricSteps& st
   out.integer(to_micros(steps.step));
   out.count(named.size());
   for (const std::string_view name : named) out.text(name);
-  return {.stages = std::string(kRangeRequestPrefix) + out.result()};
+  return {.stages = std::string(kRangeRequestPrefix) + std::string(out.result())};
 }
 
 Result<void> add_range_state(const Counts& counts, RangeSamples& samples) {

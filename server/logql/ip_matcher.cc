@@ -1,4 +1,4 @@
-#include "server/http/loki/logql/ip_matcher.h"
+#include "server/logql/ip_matcher.h"
 
 #include <arpa/inet.h>
 #include <sys/socket.h>

@@ -1,4 +1,4 @@
-#include "server/http/loki/logql/evaluation.h"
+#include "server/http/loki/metric_evaluation.h"
 
 #include <fmt/format.h>
 #include <re2/re2.h>
@@ -24,10 +24,10 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
-#include "server/http/loki/logql/metric_expr.h"
-#include "server/http/loki/logql/range_aggregation.h"
-#include "server/http/loki/logql/template.h"
 #include "server/http/loki/replies.h"
+#include "server/logql/metric_expr.h"
+#include "server/logql/range_aggregation.h"
+#include "server/logql/template.h"
 #include "storage/query/match_cancellation.h"
 
 namespace lignum::server::http {

@@ -1,4 +1,4 @@
-#include "server/http/loki/logql/stages.h"
+#include "server/logql/stages.h"
 
 #include <fmt/format.h>
 #include <re2/re2.h>
@@ -14,11 +14,11 @@
 #include <vector>
 
 #include "raft/base/error.h"
-#include "server/http/loki/logql/filter.h"
-#include "server/http/loki/logql/labels.h"
-#include "server/http/loki/logql/lexer.h"
-#include "server/http/loki/logql/parser_stages.h"
-#include "server/http/loki/logql/template.h"
+#include "server/logql/filter.h"
+#include "server/logql/labels.h"
+#include "server/logql/lexer.h"
+#include "server/logql/parser_stages.h"
+#include "server/logql/template.h"
 
 namespace lignum::server::http {
 

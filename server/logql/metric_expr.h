@@ -15,7 +15,7 @@
 
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "server/http/loki/logql/logql.h"
+#include "server/logql/logql.h"
 
 namespace re2 {
 class RE2;

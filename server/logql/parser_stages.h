@@ -13,9 +13,9 @@
 
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
-#include "server/http/loki/logql/labels.h"
-#include "server/http/loki/logql/lexer.h"
-#include "server/http/loki/logql/stages.h"
+#include "server/logql/labels.h"
+#include "server/logql/lexer.h"
+#include "server/logql/stages.h"
 
 namespace lignum::server::http {
 

@@ -1,4 +1,4 @@
-#include "server/http/loki/logql/lexer.h"
+#include "server/logql/lexer.h"
 
 #include <fmt/format.h>
 

@@ -1,4 +1,4 @@
-#include "server/http/loki/logql/filter.h"
+#include "server/logql/filter.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -20,10 +20,10 @@
 
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
-#include "server/http/loki/logql/ip_matcher.h"
-#include "server/http/loki/logql/labels.h"
-#include "server/http/loki/logql/lexer.h"
-#include "server/http/loki/logql/parser_stages.h"
+#include "server/logql/ip_matcher.h"
+#include "server/logql/labels.h"
+#include "server/logql/lexer.h"
+#include "server/logql/parser_stages.h"
 #include "storage/format/level.h"
 #include "storage/parse/level_parser.h"
 #include "storage/query/capture_pattern.h"

@@ -1,4 +1,4 @@
-#include "server/http/loki/logql/parser_stages.h"
+#include "server/logql/parser_stages.h"
 
 #include <fmt/format.h>
 #include <re2/re2.h>
@@ -19,10 +19,10 @@
 
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
-#include "server/http/loki/logql/filter.h"
-#include "server/http/loki/logql/labels.h"
-#include "server/http/loki/logql/lexer.h"
-#include "server/http/loki/logql/stages.h"
+#include "server/logql/filter.h"
+#include "server/logql/labels.h"
+#include "server/logql/lexer.h"
+#include "server/logql/stages.h"
 #include "storage/format/decoded_record.h"
 #include "storage/query/capture_pattern.h"
 #include "storage/query/match_cancellation.h"

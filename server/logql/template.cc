@@ -1,4 +1,4 @@
-#include "server/http/loki/logql/template.h"
+#include "server/logql/template.h"
 
 #include <fmt/format.h>
 #include <locale.h>  // NOLINT(modernize-deprecated-headers): newlocale is not in <clocale>.
@@ -29,9 +29,9 @@
 
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
-#include "server/http/loki/logql/filter.h"
-#include "server/http/loki/logql/labels.h"
-#include "server/http/loki/logql/lexer.h"
+#include "server/logql/filter.h"
+#include "server/logql/labels.h"
+#include "server/logql/lexer.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/unicode.h"
 #include "storage/text/utf8.h"

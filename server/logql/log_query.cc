@@ -1,4 +1,4 @@
-#include "server/http/loki/logql/log_query.h"
+#include "server/logql/log_query.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -19,13 +19,13 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
-#include "server/http/loki/logql/filter.h"
-#include "server/http/loki/logql/labels.h"
-#include "server/http/loki/logql/lexer.h"
-#include "server/http/loki/logql/logql.h"
-#include "server/http/loki/logql/metric_expr.h"
-#include "server/http/loki/logql/parser_stages.h"
-#include "server/http/loki/logql/stages.h"
+#include "server/logql/filter.h"
+#include "server/logql/labels.h"
+#include "server/logql/lexer.h"
+#include "server/logql/logql.h"
+#include "server/logql/metric_expr.h"
+#include "server/logql/parser_stages.h"
+#include "server/logql/stages.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/query.h"
 

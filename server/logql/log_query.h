@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "raft/base/error.h"
-#include "server/http/loki/logql/filter.h"
-#include "server/http/loki/logql/lexer.h"
-#include "server/http/loki/logql/metric_expr.h"
+#include "server/logql/filter.h"
+#include "server/logql/lexer.h"
+#include "server/logql/metric_expr.h"
 
 namespace lignum::server::http {
 

@@ -17,7 +17,7 @@
 
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
-#include "server/http/loki/logql/stages.h"
+#include "server/logql/stages.h"
 
 namespace re2 {
 class RE2;

@@ -16,7 +16,7 @@
 
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
-#include "server/http/loki/logql/labels.h"
+#include "server/logql/labels.h"
 
 namespace lignum::server::http {
 

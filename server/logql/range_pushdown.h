@@ -14,8 +14,8 @@
 
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
-#include "server/http/loki/logql/metric_expr.h"
-#include "server/http/loki/logql/range_aggregation.h"
+#include "server/logql/metric_expr.h"
+#include "server/logql/range_aggregation.h"
 #include "storage/query/count_types.h"
 #include "storage/query/pipeline/pipeline.h"
 

@@ -1,4 +1,4 @@
-#include "server/http/loki/logql/range_aggregation.h"
+#include "server/logql/range_aggregation.h"
 
 #include <fmt/format.h>
 
@@ -19,10 +19,10 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "server/http/loki/logql/labels.h"
-#include "server/http/loki/logql/logql.h"
-#include "server/http/loki/logql/metric_expr.h"
-#include "server/http/loki/logql/stages.h"
+#include "server/logql/labels.h"
+#include "server/logql/logql.h"
+#include "server/logql/metric_expr.h"
+#include "server/logql/stages.h"
 #include "storage/format/record_fields.h"
 #include "storage/query/count_types.h"
 #include "storage/query/match_cancellation.h"

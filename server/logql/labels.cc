@@ -1,4 +1,4 @@
-#include "server/http/loki/logql/labels.h"
+#include "server/logql/labels.h"
 
 #include <algorithm>
 #include <cstddef>
