@@ -12,6 +12,7 @@
 #include <algorithm>
 #include <array>
 #include <atomic>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <cstdlib>
@@ -33,6 +34,7 @@
 #include "server/http/routes.h"
 #include "server/settings/options.h"
 #include "storage/format/compression.h"
+#include "storage/io/sleep.h"
 #include "tests/server/http/bodies.h"
 #include "tests/server/http/http_client.h"
 
@@ -329,19 +331,27 @@ class RequestMemory : public ::testing::Test {
     ASSERT_EQ(call({"", "/v1/streams/wide", 200, R"({"shards":1024})", "", "PUT"}).status, 200);
   }
 
+  // A request returns its grant after its reply, and the next one may need that memory.
+  static void wait_until_idle(const net::Budget& pool) {
+    for (int i = 0; i < 1000 && pool.usage().held > kMiB; ++i) {
+      interruptible_sleep(std::chrono::milliseconds(5));
+    }
+  }
+
   // Returns the largest number of bytes that a request has allocated.
   std::int64_t run(const std::vector<Attack>& attacks) const {
     const net::Budget& pool = app_->budgets().memory;
     std::int64_t largest = 0;
     for (const Attack& attack : attacks) {
       SCOPED_TRACE(attack.name);
+      wait_until_idle(pool);
       static_cast<void>(pool.take_peak());
       const std::int64_t before = live_bytes;
       peak_bytes = before;
       const HttpReply reply = call(attack);
       const std::int64_t allocated = peak_bytes - before;
       EXPECT_LE(allocated, static_cast<std::int64_t>(2 * pool.take_peak() + kMiB));
-      // The previous request may not have returned its grant yet; then 413 becomes 429.
+      // While a search holds a part of the pool, 413 becomes 429.
       const int status = reply.status == 429 ? 413 : reply.status;
       EXPECT_EQ(status, attack.status) << reply.body.substr(0, 300);
       EXPECT_TRUE(reply.complete);
