@@ -129,6 +129,13 @@ bool has_text(const ReadRecord& record, std::string_view text) {
   return found;
 }
 
+// No query covers the names of fields, so the nodes cannot skip records for the text.
+void require_text(const std::string& text, TailOptions& options) {
+  options.filter = [text, others = options.filter](const ReadRecord& record) {
+    return (!others || others(record)) && has_text(record, text);
+  };
+}
+
 // Returns the number of matches. Passes them to `eraser` or, if that is null, prints the first.
 Result<std::uint64_t> find_matches(Session& session, const EraseOptions& options, Eraser* eraser) {
   const ReadOptions& records = options.records;
@@ -136,12 +143,7 @@ Result<std::uint64_t> find_matches(Session& session, const EraseOptions& options
   TRY_ASSIGN(wanted, query::Query::parse(records.query + " " + since));
   TailOptions what{.start = records.start, .until = records.until, .skip_gaps = records.skip_gaps};
   apply_query(wanted, what);
-  if (options.text) {
-    // No query covers the names of fields, so the nodes cannot skip records for the text.
-    what.filter = [text = *options.text, others = what.filter](const ReadRecord& record) {
-      return (!others || others(record)) && has_text(record, text);
-    };
-  }
+  if (options.text) require_text(*options.text, what);
   TRY(select_streams(session.client, records.streams, what));
   const TailOptions where{.streams = what.streams, .shard = what.shard};
   TRY_ASSIGN(tail, session.client.tail(std::move(what)));

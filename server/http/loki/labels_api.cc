@@ -24,7 +24,6 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
-#include "raft/base/types.h"
 #include "server/http/exchange.h"
 #include "server/http/handler_context.h"
 #include "server/http/loki/loki_reader.h"
