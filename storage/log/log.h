@@ -60,6 +60,11 @@ struct ReadError {
     Offset to;
   };
   std::optional<Offsets> offsets = std::nullopt;
+  // True if the log has no batch at these offsets, as opposed to one that it cannot read.
+  bool missing = false;
+
+  // Returns the error for committed offsets that the log does not have.
+  [[nodiscard]] static ReadError of_missing(Offsets offsets);
 };
 
 // Reads entries that were located on the reactor thread. Keeps the segments that it needs open.
@@ -93,7 +98,8 @@ struct ShardReadOptions {
   // At least one entry is returned if there is one, even if it is larger.
   std::size_t bytes_max = 1 << 20;
   // One bit for each record severity, such as info or error (level_bit()). Entries without a record
-  // of these levels are skipped.
+  // of these levels are skipped. The caller then cannot tell a skipped batch from a missing one, so
+  // the read stops at the first missing offset below `below`, with ReadError::missing.
   std::uint32_t level_mask = kLevelMaskAll;
   // For Log::search_shard(). Set if one thread searches several shards, one after the other.
   std::shared_ptr<OpenSearchIndexes> open_indexes = nullptr;

@@ -1,5 +1,7 @@
 #include "storage/log/log_read_path.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstddef>
 #include <deque>
@@ -49,6 +51,10 @@ struct Found {
   // True if the segment has more matches. Then nothing from a later segment may be returned with
   // these.
   bool more = false;
+  // For a query with a level mask: the consecutive offsets that were examined, and the missing ones
+  // that follow them in this segment.
+  std::optional<ReadError::Offsets> examined;
+  std::optional<ReadError::Offsets> missing;
 };
 
 // Each returns at least one match if there is one, and then as many as fit `bytes_max`.
@@ -78,6 +84,14 @@ Found locate(const SegmentIndex& index, const ShardRange& range, std::size_t byt
       list->second.begin(), list->second.end(),
       [&](const ShardEntry& batch) { return batch.base + batch.count <= range.options.from; });
   for (; at != list->second.end() && at->base < range.options.below; ++at) {
+    if (range.options.level_mask != kLevelMaskAll) {
+      if (!found.examined) found.examined = {.from = at->base, .to = at->base};
+      if (at->base > found.examined->to) {
+        found.missing = {.from = found.examined->to, .to = at->base};
+        break;
+      }
+      found.examined->to = at->base + at->count;
+    }
     if ((at->level_mask & range.options.level_mask) == 0) continue;
     if (!found.locations.empty() && bytes >= bytes_max) {
       found.more = true;
@@ -132,7 +146,12 @@ class CachedPlan final : public ReadPlan {
 class DiskPlan final : public ReadPlan {
  public:
   DiskPlan(const Query& query, std::size_t bytes_max, std::shared_ptr<FooterCache> footers)
-      : query_(query), bytes_left_(bytes_max), footers_(std::move(footers)) {}
+      : query_(query), bytes_left_(bytes_max), footers_(std::move(footers)) {
+    const auto* const range = std::get_if<ShardRange>(&query_);
+    if (range != nullptr && range->options.level_mask != kLevelMaskAll) {
+      unexamined_ = {.from = range->options.from, .to = range->options.below};
+    }
+  }
 
   void add_sealed(SegmentPtr segment) { sealed_.push_back(std::move(segment)); }
   void set_active(SegmentPtr segment, Found found) {
@@ -166,9 +185,26 @@ class DiskPlan final : public ReadPlan {
       }
       const Found found = std::visit(
           [&](const auto& range) { return locate(**index, range, bytes_left_); }, query_);
-      if (!read(*segment, found, entries)) return;
+      if (!read_consecutive(*segment, found, entries)) return;
     }
-    if (active_ != nullptr) read(*active_, found_, entries);
+    if (active_ != nullptr && !read_consecutive(*active_, found_, entries)) return;
+    if (unexamined_ && unexamined_->from < unexamined_->to && entries.empty()) {
+      error_ = ReadError::of_missing(*unexamined_);
+    }
+  }
+
+  // Like read(), but also ends the read where a level mask would hide missing batches.
+  bool read_consecutive(const Segment& segment, const Found& found, std::vector<Entry>& entries) {
+    if (unexamined_ && found.examined) {
+      if (found.examined->from > unexamined_->from) {
+        error_ = ReadError::of_missing({.from = unexamined_->from, .to = found.examined->from});
+        return false;
+      }
+      unexamined_->from = found.examined->to;
+    }
+    if (!read(segment, found, entries)) return false;
+    if (found.missing) error_ = ReadError::of_missing(*found.missing);
+    return !found.missing;
   }
 
   // Returns false if the read must end here: it is full, or the segment has more matches.
@@ -210,6 +246,8 @@ class DiskPlan final : public ReadPlan {
   std::vector<SegmentPtr> sealed_;
   SegmentPtr active_;
   Found found_;
+  // Set for a query with a level mask.
+  std::optional<ReadError::Offsets> unexamined_;
   std::optional<ReadError> error_;
 };
 
@@ -227,6 +265,14 @@ std::unique_ptr<ReadPlan> plan_of(const Range& range, std::size_t bytes_max,
 }
 
 }  // namespace
+
+ReadError ReadError::of_missing(Offsets offsets) {
+  return {.error = Error(Errc::kCorrupt,
+                         fmt::format("the batch at offset {} is committed but missing from the log",
+                                     offsets.from.value())),
+          .offsets = offsets,
+          .missing = true};
+}
 
 void TailCache::add(const Entry& entry) {
   shards_[entry.header.shard].push_back(entry);

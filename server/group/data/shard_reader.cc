@@ -42,7 +42,7 @@ static_assert(storage::kSearchBatchesMax <= ShardReader::kReadBatchesMax);
 
 // Returns the first range of offsets at or after `from` that `entries` skips. A read of all levels
 // must have no gaps; without this check, a batch missing from the log's index would be skipped
-// silently.
+// silently. With a level mask, the log makes this check.
 std::optional<storage::ReadError::Offsets> first_missing(const std::vector<Entry>& entries,
                                                          Offset from, Offset below) {
   if (entries.empty()) return storage::ReadError::Offsets{.from = from, .to = below};
@@ -425,9 +425,7 @@ ShardReader::Fetched ShardReader::run(storage::ReadPlan& plan, const ReadRequest
                                       Offset below) {
   Fetched fetched{.entries = plan.run()};
   fetched.error = plan.error();
-  const bool read_all = !fetched.error;
   check_for_holes(request, below, fetched);
-  fetched.has_hole = read_all && fetched.error;
   return fetched;
 }
 
@@ -452,12 +450,7 @@ void ShardReader::check_for_holes(const ReadRequest& request, Offset below, Fetc
   std::vector<Entry>& entries = *fetched.entries;
   const auto missing = first_missing(entries, request.from, below);
   if (!missing) return;
-  fetched.error = storage::ReadError{
-      .error = Error(
-          Errc::kCorrupt,
-          fmt::format("the batch at offset {} is below the watermark {} but missing from the log",
-                      missing->from.value(), below.value())),
-      .offsets = missing};
+  fetched.error = storage::ReadError::of_missing(*missing);
   std::erase_if(entries,
                 [&](const Entry& entry) { return entry.header.base_offset >= missing->to; });
   if (entries.empty()) fetched.entries = std::unexpected(fetched.error->error);
@@ -483,7 +476,7 @@ Result<void> ShardReader::charge(const ReadRequest& request, Fetched& fetched) {
 
 void ShardReader::finish(const ReadRequest& request, const ShardBounds& planned, Fetched fetched,
                          Reply<ReadOutcome> reply) {
-  if (fetched.has_hole && replica_.repaired()) {
+  if (fetched.error && fetched.error->missing && replica_.repaired()) {
     // The records were trimmed on other replicas, and this one has not applied the trim yet.
     return reply(
         refuse(Errc::kUnavailable, "the records are temporarily unavailable on this node; retry"));

@@ -147,8 +147,6 @@ class ShardReader {
   struct Fetched {
     Result<std::vector<Entry>> entries;
     std::optional<storage::ReadError> error;
-    // `error` describes an entry that is missing from the log.
-    bool has_hole = false;
     // Searches only: the last batch that was examined.
     std::optional<storage::SearchResult::Last> last;
     // Bytes of memory that were reserved for the request before the read.

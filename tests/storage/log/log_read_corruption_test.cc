@@ -174,6 +174,41 @@ TEST_F(LogReadCorruption, ReadErrorIsReportedWithOffsets) {
 }
 
 // A sealed segment cannot be searched without its footer.
+// The caller cannot notice the gap itself, because it expects gaps where batches were excluded.
+TEST_F(LogReadCorruption, LevelMaskDoesNotHideMissingBatches) {
+  const auto first_error = [this](Offset from, Offset below) -> std::optional<ReadError> {
+    while (true) {
+      const auto plan =
+          world.log().read_shard(kShard, {.from = from, .below = below, .level_mask = 1U << 30U});
+      const auto entries = plan->run();
+      if (plan->error() || entries->empty()) return plan->error();
+      from = entries->back().header.base_offset + entries->back().header.record_count;
+    }
+  };
+  const auto expect_missing = [](const std::optional<ReadError>& error, Offset from, Offset to) {
+    ASSERT_TRUE(error && error->missing && error->offsets);
+    EXPECT_EQ(error->offsets->from, from);
+    EXPECT_EQ(error->offsets->to, to);
+  };
+  // One gap before each batch, so that some are inside a segment and some between two.
+  std::vector<Offset> gaps;
+  for (int i = 0; i < 20; ++i) {
+    Offset& next = world.model.next.at(kShard);
+    gaps.push_back(next);
+    next = next + 7;
+    ASSERT_TRUE(world.append_to(kShard, 9000) && world.flush());
+  }
+  const Offset end = world.model.next.at(kShard);
+  EXPECT_FALSE(first_error(Offset(0), gaps.front()));
+  Offset from(0);
+  for (const Offset gap : gaps) {
+    expect_missing(first_error(from, end), gap, gap + 7);
+    from = gap + 7;
+  }
+  EXPECT_FALSE(first_error(from, end));
+  expect_missing(first_error(end, end + 3), end, end + 3);
+}
+
 TEST_F(LogReadCorruption, CorruptFooterAffectsWholeSegment) {
   const Place place = find(0);
   std::size_t inside = 0;
