@@ -87,7 +87,6 @@ lignum_library(lignum_search
 lignum_library(lignum_logql
   SOURCES
     logql/filter.cc
-    logql/ip_matcher.cc
     logql/labels.cc
     logql/lexer.cc
     logql/log_query.cc
@@ -97,7 +96,7 @@ lignum_library(lignum_logql
     logql/range_pushdown.cc
     logql/stages.cc
     logql/template.cc
-  PUBLIC lignum_formats lignum_pipeline lignum_wire
+  PUBLIC lignum_formats lignum_pipeline lignum_text lignum_wire
   PRIVATE lignum_parse Boost::json fmt::fmt PkgConfig::RE2)
 
 # Decode, route, encode.
@@ -239,6 +238,13 @@ lignum_library(lignum_process FRONT_END
     process/work_pool.cc
   PUBLIC lignum_options Boost::headers Threads::Threads
   PRIVATE lignum_client lignum_formats lignum_service CLI11::CLI11 tomlplusplus::tomlplusplus)
+
+# HTTP requests to other systems: alert receivers and identity providers.
+lignum_library(lignum_outbound FRONT_END
+  SOURCES
+    process/outbound_http.cc
+  PUBLIC lignum_text
+  PRIVATE lignum_object fmt::fmt PkgConfig::CURL)
 
 # Scheduled backups, and restoring a backup into a new data directory.
 lignum_library(lignum_restore

@@ -108,6 +108,7 @@ lignum_library(lignum_verify
 # Parses and prints sizes, durations and times.
 lignum_library(lignum_text
   SOURCES
+    text/address_range.cc
     text/spelling.cc
     text/table_layout.cc
     text/time_buckets.cc

@@ -160,6 +160,14 @@ rejected.
 	wait and its reads return less data. Default: auto, which is 512MiB or three quarters of the
 	memory of the machine or container, whichever is less.
 
+*--outbound-allow* _NETWORKS_ (*LOGD_OUTBOUND_ALLOW*, _outbound.allow_)
+	The loopback, private and link-local networks in which the node may reach
+	alert receivers and identity providers, separated by commas, such as
+	10.0.0.0/8. Default: none.
+
+*--outbound-ca-file* _FILE_ (*LOGD_OUTBOUND_CA_FILE*, _outbound.ca_file_)
+	The CA certificates that these requests trust. Default: those of the host.
+
 *--limits-query-time* _DURATION_ (*LOGD_LIMITS_QUERY_TIME*, _limits.query_time_)
 	Time limit for non-streaming HTTP queries, such as counts and LogQL. Default: 2m.
 

@@ -52,7 +52,7 @@ struct Rule {
   Permission permission = Permission::kRead;
   std::string names;
   // Returns true if the rule grants `wanted` on the stream or consumer group named `called`. Only
-  // kAdmin covers the internal stream `__consumer_offsets`.
+  // kAdmin covers the internal streams, such as `__consumer_offsets`.
   [[nodiscard]] bool allows(Permission wanted, std::string_view called) const;
   friend bool operator==(const Rule&, const Rule&) = default;
 };

@@ -63,7 +63,9 @@ Result<void> check_new_name(std::string_view what, std::string_view name) {
 
 Result<void> check_stream_name(std::string_view name) { return check_name("stream", name); }
 
-bool is_internal_stream(std::string_view name) { return name == kConsumersStream; }
+bool is_internal_stream(std::string_view name) {
+  return name == kConsumersStream || name == kAlertsStream || name == kAuditStream;
+}
 
 Result<void> check_new_stream_name(std::string_view name) {
   if (!is_internal_stream(name)) return check_new_name("stream", name);

@@ -22,6 +22,9 @@ inline constexpr std::size_t kStreamsMax = 50'000;
 
 // The internal stream whose shards keep the consumer groups. It holds no records.
 inline constexpr std::string_view kConsumersStream = "__consumer_offsets";
+// The internal streams with the history of alerts and with the audit log. Each has one shard.
+inline constexpr std::string_view kAlertsStream = "__alerts";
+inline constexpr std::string_view kAuditStream = "__audit";
 
 // These apply the rules for stream names to the name of a user or a consumer group;
 // check_new_name() also rejects a leading '-'. `what` names the kind of object in the error
@@ -33,11 +36,11 @@ inline constexpr std::string_view kConsumersStream = "__consumer_offsets";
 // not repeat bytes that a terminal could interpret as commands.
 [[nodiscard]] Result<void> check_stream_name(std::string_view name);
 
-// True for Lignum's only internal stream, `__consumer_offsets`.
+// True for the three internal streams above.
 [[nodiscard]] bool is_internal_stream(std::string_view name);
 
 // Validates the name of a new user stream. In addition to check_stream_name(), the name must not
-// begin with '-', which command lines parse as a flag, and must not be that of the internal stream.
+// begin with '-', which command lines parse as a flag, and must not be that of an internal stream.
 [[nodiscard]] Result<void> check_new_stream_name(std::string_view name);
 
 // Valid: 1 .. kShardsPerStreamMax.

@@ -181,7 +181,7 @@ class Description {
     job_.table().visit_after({}, [&](const net::StreamRoute& stream) {
       if (visible(stream.name)) {
         job_.response.topics.push_back(
-            {.name = stream.name, .internal = stream.name == kConsumersStream});
+            {.name = stream.name, .internal = is_internal_stream(stream.name)});
       }
       return true;
     });
@@ -189,7 +189,7 @@ class Description {
 
   void choose(const std::string& name, TopicInfo& topic) {
     topic.name = name;
-    topic.internal = name == kConsumersStream;
+    topic.internal = is_internal_stream(name);
     const auto stream = job_.find_stream(name);
     if (stream) return;
     topic.error = stream.error().code;

@@ -20,7 +20,6 @@
 
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
-#include "server/logql/ip_matcher.h"
 #include "server/logql/labels.h"
 #include "server/logql/lexer.h"
 #include "server/logql/parser_stages.h"
@@ -32,6 +31,7 @@
 #include "storage/query/match_cancellation.h"
 #include "storage/query/query.h"
 #include "storage/query/unicode.h"
+#include "storage/text/address_range.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::server::http {

@@ -14,9 +14,9 @@
 
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
-#include "server/logql/ip_matcher.h"
 #include "server/logql/labels.h"
 #include "server/logql/lexer.h"
+#include "storage/text/address_range.h"
 
 namespace re2 {
 class RE2;

@@ -146,7 +146,7 @@ bool StreamsPage::add_after(const net::RoutingTable& table, std::string_view aft
                             const StreamFilter& visible) {
   bool full = false;
   table.visit_after(after, [&](const net::StreamRoute& stream) {
-    full = stream.name != kConsumersStream && visible(stream.name) && !add(stream);
+    full = !is_internal_stream(stream.name) && visible(stream.name) && !add(stream);
     return !full;
   });
   return full;

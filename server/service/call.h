@@ -117,7 +117,7 @@ class StreamsPage {
   // fits.
   [[nodiscard]] bool add(const net::StreamRoute& stream);
   // Adds the visible streams whose names sort after `after`, until the page is full. Returns true
-  // if there are more. Omits the internal stream of the consumer groups.
+  // if there are more. Omits the internal streams.
   [[nodiscard]] bool add_after(const net::RoutingTable& table, std::string_view after,
                                const StreamFilter& visible);
 

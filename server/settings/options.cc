@@ -23,6 +23,7 @@
 
 #include "raft/base/error.h"
 #include "storage/object/store_url.h"
+#include "storage/text/address_range.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
 
@@ -131,6 +132,11 @@ Result<void> check_peers(std::string_view text) {
     if (address.port == 0) return invalid(fmt::format("'{}' needs a fixed port", peer));
     if (std::ranges::count(peers, peer) > 1) return invalid(fmt::format("'{}' is repeated", peer));
   }
+  return {};
+}
+
+Result<void> check_networks(std::string_view text) {
+  TRY(AddressRange::parse_list(text));
   return {};
 }
 
@@ -314,6 +320,11 @@ std::vector<Setting> section_settings() {
        "memory limit of the process (at least 64MiB; auto: based on the container limit)"},
       {"limits.query_time", value(&Options::query_time, parse_query_time, exact_period),
        "timeout for non-streaming HTTP queries, such as counts and LogQL"},
+      {"outbound.allow", text(&Options::outbound_allow, check_networks),
+       "internal networks that alert receivers and identity providers may be in, as "
+       "10.0.0.0/8,..."},
+      {"outbound.ca_file", text(&Options::outbound_ca_file),
+       "CA certificates that outbound HTTPS requests trust (default: those of the host)"},
   };
 }
 // NOLINTEND(modernize-use-designated-initializers,readability-function-size)

@@ -113,6 +113,10 @@ struct Options {
   std::optional<std::uint64_t> memory_max;
   // Time limit of an HTTP query until its reply begins.
   std::chrono::milliseconds query_time = std::chrono::minutes(2);
+  // Internal networks that outbound HTTP requests may reach (AddressRange::parse_list()).
+  std::string outbound_allow;
+  // A file with the CA certificates for outbound HTTPS requests. Empty: those of the host.
+  std::string outbound_ca_file;
 };
 
 // Maps the name of a setting to where its value came from, such as "default",

@@ -118,7 +118,7 @@ const std::vector<Layer>& layers() {
       {.name = "server",
        .files = {"server/"},
        .project = {"raft/", "storage/", "net/", "server/"},
-       .third_parties = {"fmt/", "boost/", "google/", "CLI/", "toml++/", "openssl/"}},
+       .third_parties = {"fmt/", "boost/", "google/", "CLI/", "toml++/", "openssl/", "curl/"}},
       {.name = "cli",
        .files = {"cli/"},
        .project = kBase + Names{"raft/entry.h", "storage/", "net/", "cli/"},

@@ -1,18 +1,25 @@
-#include "server/logql/ip_matcher.h"
+#include "storage/text/address_range.h"
 
 #include <arpa/inet.h>
+#include <fmt/format.h>
 #include <sys/socket.h>
 
 #include <algorithm>
+#include <array>
 #include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <ranges>
+#include <span>
 #include <string>
 #include <string_view>
 #include <system_error>
+#include <vector>
 
-namespace lignum::server::http {
+#include "raft/base/error.h"
+
+namespace lignum {
 
 namespace {
 
@@ -71,17 +78,48 @@ std::optional<AddressRange> AddressRange::parse(std::string_view text) {
   return range;
 }
 
+Result<std::vector<AddressRange>> AddressRange::parse_list(std::string_view text) {
+  std::vector<AddressRange> ranges;
+  for (const auto part : std::views::split(text, ',')) {
+    std::string_view item(part);
+    while (item.starts_with(' ')) item.remove_prefix(1);
+    while (item.ends_with(' ')) item.remove_suffix(1);
+    const auto range = parse(item);
+    if (!range) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("'{}' is not an IP address or a network, such as 10.0.0.0/8", item));
+    }
+    ranges.push_back(*range);
+  }
+  return ranges;
+}
+
+bool AddressRange::covers(const Address& address) const {
+  return address.size == first_.size && address.bytes >= first_.bytes &&
+         address.bytes <= last_.bytes;
+}
+
+bool AddressRange::contains(std::string_view address) const {
+  constexpr std::array<std::uint8_t, 12> kMappedPrefix = {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 255, 255};
+  const auto parsed = parse_address(address);
+  if (!parsed) return false;
+  const std::span bytes(parsed->bytes);
+  if (parsed->size == 4 || !std::ranges::equal(bytes.first<12>(), kMappedPrefix)) {
+    return covers(*parsed);
+  }
+  Address mapped{.size = 4};
+  std::ranges::copy(bytes.last<4>(), mapped.bytes.begin());
+  return covers(mapped);
+}
+
 bool AddressRange::is_in(std::string_view text) const {
   while (!text.empty()) {
     const std::string_view candidate = address_candidate(text);
     const auto address = candidate.empty() ? std::nullopt : parse_address(candidate);
-    if (address && address->size == first_.size && address->bytes >= first_.bytes &&
-        address->bytes <= last_.bytes) {
-      return true;
-    }
+    if (address && covers(*address)) return true;
     text.remove_prefix(std::min(candidate.size() + 1, text.size()));
   }
   return false;
 }
 
-}  // namespace lignum::server::http
+}  // namespace lignum
