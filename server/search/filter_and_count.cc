@@ -344,6 +344,13 @@ class RecordAggregator::Part {
     return added;
   }
 
+  // Adds no group and no value, so the state does not grow.
+  Result<void> add_repeats(const ReadRecord& attributes, query::CellViews values,
+                           std::uint64_t times) {
+    if (!executor_.pipeline().stages().front().collects()) TRY(check_time());
+    return executor_.add_repeats(attributes, values, times);
+  }
+
   Result<void> add_counts(const Counts& counts) {
     TRY(executor_.add_counts(counts));
     state_bytes_ = earlier_bytes_ + executor_.bytes();
@@ -418,9 +425,15 @@ bool RecordAggregator::aggregate(const RunRange& range) {
     added = accepted.has_value();
     return added && *accepted;
   };
+  const auto repeat = [&](const ReadRecord& attributes, query::CellViews values,
+                          std::uint64_t times) {
+    added = part.add_repeats(attributes, values, times).has_value();
+    return added;
+  };
   const auto names = total_.projection();
-  const columns::ColumnSearch::Projection projection{
+  columns::ColumnSearch::Projection projection{
       .names = names.value_or(std::span<const std::string>()), .accept = add_projected};
+  if (total_.accepts_repeats()) projection.repeat = repeat;
   return index_.read(range, scope_within(scope_, range), names ? &projection : nullptr, add) &&
          added && part.commit();
 }

@@ -1,6 +1,7 @@
 #include "storage/columns/search/column_search.h"
 
 #include <algorithm>
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
@@ -93,6 +94,22 @@ class ProjectedColumns {
   }
   [[nodiscard]] std::span<const std::optional<std::string_view>> values() const { return values_; }
 
+  // Returns a number that two rows share only if they have the same level and values. Reads no
+  // value, so it returns nothing unless the dictionary lists all of them.
+  std::optional<std::uint64_t> combination(std::size_t row) {
+    std::uint64_t number = shapes_[row];
+    for (BlockField& field : fields_) {
+      const BlockField::FirstValue first = field.first_value(row);
+      if (!first.is_known || (first.value && !first.value->listed)) return std::nullopt;
+      const std::uint64_t digit = first.value ? first.value->listed.value_or(0) + 1 : 0;
+      if (__builtin_mul_overflow(number, field.listed_values() + 1, &number) ||
+          __builtin_add_overflow(number, digit, &number)) {
+        return std::nullopt;
+      }
+    }
+    return number;
+  }
+
  private:
   std::vector<BlockField> fields_;
   std::vector<std::optional<std::string_view>> values_;
@@ -100,6 +117,34 @@ class ProjectedColumns {
   std::vector<std::optional<Level>> levels_;
   std::span<const std::uint32_t> shapes_;
   std::span<const TimeMs> times_;
+};
+
+// Counts the rows that repeat the ProjectedColumns::combination() of an earlier row.
+class RepeatedRows {
+ public:
+  struct Row {
+    std::size_t row = 0;
+    std::uint64_t repeats = 0;
+  };
+
+  // Returns false if the combination is not known.
+  bool count(std::uint64_t combination) {
+    const auto found = positions_.find(combination);
+    if (found != positions_.end()) ++rows_[found->second].repeats;
+    return found != positions_.end();
+  }
+  void remember(std::uint64_t combination, std::size_t row) {
+    // About 100 KiB.
+    constexpr std::size_t kCombinationsMax = 2048;
+    if (rows_.size() == kCombinationsMax) return;
+    positions_.emplace(combination, rows_.size());
+    rows_.push_back({.row = row});
+  }
+  [[nodiscard]] const std::vector<Row>& rows() const { return rows_; }
+
+ private:
+  boost::unordered_flat_map<std::uint64_t, std::size_t> positions_;
+  std::vector<Row> rows_;
 };
 
 }  // namespace
@@ -160,13 +205,26 @@ Result<void> ColumnSearch::read(const Run& run, std::span<const Offset> offsets,
   TRY_ASSIGN(located, open(run));
   TRY_ASSIGN(columns, with_refusal(ProjectedColumns::open(*block_, projection.names)));
   ReadRecord attributes;
+  RepeatedRows repeated;
   for (const Offset offset : offsets) {
     CHECK(offset >= run.first && offset < run.end);
-    Result<bool> known = columns.read(located.first_row + (offset - run.first), attributes);
+    const std::size_t row = located.first_row + (offset - run.first);
+    const auto combination = projection.repeat ? columns.combination(row) : std::nullopt;
+    if (combination && repeated.count(*combination)) continue;
+    Result<bool> known = columns.read(row, attributes);
     if (!known) return std::unexpected(with_refusal(std::move(known)).error());
-    if (*known && projection.accept(attributes, columns.values())) continue;
+    if (*known && projection.accept(attributes, columns.values())) {
+      if (combination) repeated.remember(*combination, row);
+      continue;
+    }
     TRY_ASSIGN(record, record_at(run, located, offset));
-    if (!visit(record)) break;
+    if (!visit(record)) return {};
+  }
+  if (!projection.repeat) return {};
+  for (const auto& [row, repeats] : repeated.rows()) {
+    if (repeats == 0) continue;
+    TRY(with_refusal(columns.read(row, attributes)));
+    if (!(*projection.repeat)(attributes, columns.values(), repeats)) break;
   }
   return {};
 }

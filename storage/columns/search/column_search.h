@@ -101,6 +101,12 @@ class ColumnSearch {
     // Receives a record with only its event time and level, and its first value of each name.
     // Returns false if it needs the whole record.
     FunctionRef<bool(const ReadRecord&, std::span<const std::optional<std::string_view>>)> accept;
+    // If set, a record with the same level and values as an accepted one may be counted instead of
+    // being passed to `accept`. This then receives these values again, and the count. Returns false
+    // to end the read.
+    using Repeat = FunctionRef<bool(
+        const ReadRecord&, std::span<const std::optional<std::string_view>>, std::uint64_t)>;
+    std::optional<Repeat> repeat = std::nullopt;
   };
   // Like read(), but first offers each record to `projection`, if its columns tell the values.
   [[nodiscard]] Result<void> read(const Run& run, std::span<const Offset> offsets,

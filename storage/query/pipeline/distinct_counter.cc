@@ -6,8 +6,8 @@
 #include <cmath>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <numbers>
-#include <string>
 #include <string_view>
 #include <utility>
 
@@ -19,12 +19,6 @@ namespace {
 
 constexpr int kIndexBits = std::countr_zero(DistinctCounter::kSketchBytes);
 constexpr int kRankMax = 64 - kIndexBits + 1;
-
-std::size_t set_bytes_of(const std::string& value) {
-  // The node with its hash, and two buckets.
-  constexpr std::size_t kOverheadBytes = 48;
-  return kOverheadBytes + sizeof(std::string) + value.size();
-}
 
 // Ertl's function sigma, which accounts for the empty registers. `share` is below 1.
 double sigma(double share) {
@@ -40,9 +34,18 @@ double sigma(double share) {
 
 }  // namespace
 
+std::string_view DistinctCounter::value(std::size_t number) const {
+  const std::size_t begin = number == 0 ? 0 : ends_[number - 1];
+  return std::string_view(text_).substr(begin, ends_[number] - begin);
+}
+
 void DistinctCounter::add(std::string_view value) {
   if (is_exact()) {
-    if (!values_.contains(value)) value_bytes_ += set_bytes_of(*values_.emplace(value).first);
+    const auto hash = static_cast<std::uint32_t>(std::hash<std::string_view>()(value));
+    if (index_.contains(Lookup{.hash = hash, .value = value, .counter = this})) return;
+    index_.insert({.hash = hash, .number = static_cast<std::uint32_t>(ends_.size())});
+    text_ += value;
+    ends_.push_back(text_.size());
     return;
   }
   // Unlike std::hash, this is the same on every node.
@@ -57,25 +60,19 @@ void DistinctCounter::merge(DistinctCounter& other) {
   for (std::size_t i = 0; i < other.registers_.size(); ++i) {
     registers_[i] = std::max(registers_[i], other.registers_[i]);
   }
-  while (!other.values_.empty()) {
-    Values::node_type value = other.values_.extract(other.values_.begin());
-    if (!is_exact()) {
-      add(value.value());
-    } else if (const auto added = values_.insert(std::move(value)); added.inserted) {
-      value_bytes_ += set_bytes_of(*added.position);
-    }
-  }
+  for (std::size_t i = 0; i < other.ends_.size(); ++i) add(other.value(i));
+  const DistinctCounter freed = std::exchange(other, {});
 }
 
 void DistinctCounter::convert_to_sketch() {
+  if (!is_exact()) return;
+  const DistinctCounter exact = std::exchange(*this, {});
   registers_.resize(kSketchBytes);
-  for (const std::string& value : values_) add(value);
-  values_ = Values();
-  value_bytes_ = 0;
+  for (std::size_t i = 0; i < exact.ends_.size(); ++i) add(exact.value(i));
 }
 
 std::uint64_t DistinctCounter::count() const {
-  if (is_exact()) return values_.size();
+  if (is_exact()) return ends_.size();
   std::array<double, kRankMax + 1> histogram{};
   for (const std::uint8_t rank : registers_) ++histogram.at(rank);
   constexpr auto kRegisters = static_cast<double>(kSketchBytes);

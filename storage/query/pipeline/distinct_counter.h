@@ -4,12 +4,11 @@
 // sketch (Flajolet et al., 2007) with Ertl's estimator (arXiv:1702.01284), which needs no table of
 // bias corrections.
 
+#include <boost/unordered/unordered_flat_set.hpp>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <string>
 #include <string_view>
-#include <unordered_set>
 #include <vector>
 
 namespace lignum::query {
@@ -17,11 +16,6 @@ namespace lignum::query {
 // The count depends only on the set of values, on every platform. Used by one thread.
 class DistinctCounter {
  public:
-  struct Hash : std::hash<std::string_view> {
-    using is_transparent = void;  // NOLINT(readability-identifier-naming)
-  };
-  using Values = std::unordered_set<std::string, Hash, std::equal_to<>>;
-
   // The size of a sketch, which has one byte for each register.
   static constexpr std::size_t kSketchBytes = std::size_t{1} << 14;
   // The standard error of a sketch: 1.04 / sqrt(kSketchBytes).
@@ -34,15 +28,46 @@ class DistinctCounter {
   void convert_to_sketch();
 
   [[nodiscard]] bool is_exact() const { return registers_.empty(); }
-  // The values in no particular order, if is_exact().
-  [[nodiscard]] const Values& values() const { return values_; }
+  // If is_exact(), returns the value with this number, which is less than count(). The result is
+  // valid until the next change.
+  [[nodiscard]] std::string_view value(std::size_t number) const;
   [[nodiscard]] std::uint64_t count() const;
   // An estimate of the memory that the counter owns.
-  [[nodiscard]] std::size_t bytes() const { return value_bytes_ + registers_.size(); }
+  [[nodiscard]] std::size_t bytes() const {
+    // The end and the slot of a value. All containers may be half empty.
+    constexpr std::size_t kValueBytes = 40;
+    return 2 * text_.size() + kValueBytes * ends_.size() + registers_.size();
+  }
 
  private:
-  Values values_;
-  std::size_t value_bytes_ = 0;
+  // An element of the index. With the hash in it, the index grows without reading the values.
+  struct Slot {
+    std::uint32_t hash = 0;
+    std::uint32_t number = 0;
+  };
+  struct Lookup {
+    std::uint32_t hash = 0;
+    std::string_view value;
+    const DistinctCounter* counter = nullptr;
+  };
+  struct Hash {
+    using is_transparent = void;  // NOLINT(readability-identifier-naming)
+    std::size_t operator()(const auto& hashed) const { return hashed.hash; }
+  };
+  struct Equal {
+    using is_transparent = void;  // NOLINT(readability-identifier-naming)
+    bool operator()(const Slot& left, const Slot& right) const {
+      return left.number == right.number;
+    }
+    bool operator()(const Lookup& lookup, const Slot& slot) const {
+      return lookup.hash == slot.hash && lookup.value == lookup.counter->value(slot.number);
+    }
+  };
+
+  // The values back to back, and where each ends. Adding a value rarely allocates memory.
+  std::string text_;
+  std::vector<std::size_t> ends_;
+  boost::unordered_flat_set<Slot, Hash, Equal> index_;
   std::vector<std::uint8_t> registers_;
 };
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <cstdint>
 #include <iterator>
 #include <memory>
 #include <optional>
@@ -99,19 +100,44 @@ std::optional<std::span<const std::string>> PipelineExecutor::projection() const
   return projection_;
 }
 
+ReadRecord PipelineExecutor::projected_row(const ReadRecord& attributes, CellViews values) {
+  projected_fields_.clear();
+  for (std::size_t i = 1; i < values.size(); ++i) {
+    const std::optional<std::string_view>& value = values[i];
+    if (value) projected_fields_.push_back({.name = (*projection_)[i], .value = *value});
+  }
+  ReadRecord row = attributes;
+  const std::string_view message = values.front().value_or("");
+  row.value = std::as_bytes(std::span(message));
+  row.fields = projected_fields_;
+  return row;
+}
+
+bool PipelineExecutor::accepts_repeats() const {
+  return projection_ && phases_.front().collector->accepts_repeats();
+}
+
+Result<void> PipelineExecutor::add_repeats(const ReadRecord& attributes, CellViews values,
+                                           std::uint64_t times) {
+  CHECK(!finished_ && projection_ && values.size() == projection_->size() && times > 0);
+  Phase& first = phases_.front();
+  FieldReader& reader = *first.collector->projection();
+  records_ += times;
+  if (first.stages.empty()) {
+    return first.collector->add_repeats(attributes, reader.read(attributes, values), times);
+  }
+  // With a projection, the row stages only extract fields, and drop nothing.
+  ReadRecord row = projected_row(attributes, values);
+  TRY(apply(first, row));
+  for (const auto& stage : first.stages) stage->count_repeats(times - 1);
+  const Cells cells = reader.read(row);
+  return first.collector->add_repeats(row, reader.view(cells), times);
+}
+
 Result<bool> PipelineExecutor::add_projected(const ReadRecord& attributes, CellViews values) {
   CHECK(!finished_ && projection_ && values.size() == projection_->size());
   if (!phases_.front().stages.empty()) {
-    projected_fields_.clear();
-    for (std::size_t i = 1; i < values.size(); ++i) {
-      const std::optional<std::string_view>& value = values[i];
-      if (value) projected_fields_.push_back({.name = (*projection_)[i], .value = *value});
-    }
-    ReadRecord row = attributes;
-    const std::string_view message = values.front().value_or("");
-    row.value = std::as_bytes(std::span(message));
-    row.fields = projected_fields_;
-    TRY(add(row));
+    TRY(add(projected_row(attributes, values)));
     return true;
   }
   Collector& collector = *phases_.front().collector;

@@ -62,6 +62,12 @@ class PipelineExecutor {
   // and the attributes: its event time and level. Returns false if the record must be
   // passed to add() instead.
   [[nodiscard]] Result<bool> add_projected(const ReadRecord& attributes, CellViews values);
+  // True if there is a projection(), and the stages that receive it ignore the event time.
+  [[nodiscard]] bool accepts_repeats() const;
+  // Has the effect of `times` more calls of an earlier add_projected(), but runs the stages once.
+  // Requires accepts_repeats(). Fails like add().
+  [[nodiscard]] Result<void> add_repeats(const ReadRecord& attributes, CellViews values,
+                                         std::uint64_t times);
   // Takes the state of `other`, as if its records had been added here. Both must be unfinished, and
   // have the same mergeable pipeline and the same zone. `other` must not be used again. Fails like
   // add().
@@ -97,6 +103,8 @@ class PipelineExecutor {
   };
 
   [[nodiscard]] std::optional<std::vector<std::string>> find_projection() const;
+  // Returns the record that row stages receive for a projection. Valid until the next call.
+  [[nodiscard]] ReadRecord projected_row(const ReadRecord& attributes, CellViews values);
   // Runs the row stages of `phase`. Returns false if one of them drops the row.
   [[nodiscard]] Result<bool> apply(Phase& phase, ReadRecord& row);
   [[nodiscard]] Result<void> collect(Collector& collector, const ReadRecord& row);
@@ -113,7 +121,7 @@ class PipelineExecutor {
   std::size_t reported_bytes_ = 0;
   std::vector<Phase> phases_;
   std::optional<std::vector<std::string>> projection_;
-  // The fields of the record that add_projected() builds for row stages.
+  // The fields of the last projected_row().
   std::vector<FieldView> projected_fields_;
   std::uint64_t records_ = 0;
   bool finished_ = false;

@@ -64,17 +64,22 @@ class ParseStage final : public RowStage {
 
   bool apply(ReadRecord& row) override {
     std::optional<std::string> text = std::move(source_.read(row).front());
+    has_source_ = text.has_value();
     if (!text) return true;
     if (storage::may_have_colors(*text)) text = storage::without_colors(*text);
     found_.clear();
     found_bytes_ = 0;
     std::visit([&](const auto& format) { parse(format, *text); }, spec_.format);
-    ++rows_;
-    if (found_bytes_ > kExtractedBytesMax) ++truncated_rows_;
-    if (found_.empty()) return true;
-    ++matched_rows_;
-    assign(row);
+    count_repeats(1);
+    if (!found_.empty()) assign(row);
     return true;
+  }
+
+  void count_repeats(std::uint64_t times) override {
+    if (!has_source_) return;
+    rows_ += times;
+    if (found_bytes_ > kExtractedBytesMax) truncated_rows_ += times;
+    if (!found_.empty()) matched_rows_ += times;
   }
 
   [[nodiscard]] std::size_t bytes() const override {
@@ -193,6 +198,8 @@ class ParseStage final : public RowStage {
   const StageSpec& stage_;
   const ParseSpec& spec_;
   FieldReader source_;
+  // These three describe the last row.
+  bool has_source_ = false;
   std::vector<Found> found_;
   // Includes the fields that did not fit.
   std::size_t found_bytes_ = 0;

@@ -4,6 +4,7 @@
 // defines their rows. A stage is used by one thread at a time, and its spec must outlive it.
 
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -65,6 +66,8 @@ class RowStage : public Stage {
   // Changes `row` in place, and returns false to drop it. The changed row may point into this
   // object until the next call.
   [[nodiscard]] virtual bool apply(ReadRecord& row) = 0;
+  // Counts the row of the last apply() `times` more, for the report.
+  virtual void count_repeats(std::uint64_t /*times*/) {}
   // True if all further rows would be dropped.
   [[nodiscard]] virtual bool is_done() const { return false; }
   // Adds the counters behind the report of `other`, which was made from the same spec.
@@ -87,6 +90,13 @@ class Collector : public Stage {
   [[nodiscard]] virtual Result<bool> add_projected(const ReadRecord& /*attributes*/,
                                                    CellViews /*cells*/) {
     return false;
+  }
+  // True if the stage has a projection() and ignores the time of a row. Only then may
+  // add_repeats() be called, which has the effect of `times` calls of add_projected().
+  [[nodiscard]] virtual bool accepts_repeats() const { return false; }
+  [[nodiscard]] virtual Result<void> add_repeats(const ReadRecord& /*attributes*/,
+                                                 CellViews /*cells*/, std::uint64_t /*times*/) {
+    return fail(Errc::kInternal, "the stage does not accept repeated rows");
   }
   // Takes the state of `other`, which was made from the same spec and must not be used again.
   [[nodiscard]] virtual Result<void> merge(Collector& other) = 0;

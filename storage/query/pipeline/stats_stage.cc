@@ -84,8 +84,8 @@ struct FieldSummary {
       out.real(number);
       out.count(times);
     }
-    out.count(distinct.values().size());
-    for (const std::string& value : distinct.values()) out.text(value);
+    out.count(distinct.count());
+    for (std::size_t i = 0, end = distinct.count(); i < end; ++i) out.text(distinct.value(i));
   }
 
   void merge_state(StateReader& in) {
@@ -162,17 +162,19 @@ class StatsStage final : public Collector {
   FieldReader* projection() override { return &reader_; }
 
   Result<bool> add_projected(const ReadRecord& attributes, CellViews cells) override {
-    const CellViews by = cells.first(spec_.by.size());
-    if (is_skipped(by)) return true;
-    groups_.add(key_of(attributes.event_time, by), 1, [&](GroupSummary& group) {
-      group.fields.resize(fields_.size());
-      for (std::size_t i = 0; i < fields_.size(); ++i) {
-        const std::optional<std::string_view>& value = cells[by.size() + i];
-        if (value) add_value(*value, attributes, fields_[i], group.fields[i]);
-      }
-    });
+    add_rows(attributes, cells, 1);
     TRY(enforce_budget());
     return true;
+  }
+
+  [[nodiscard]] bool accepts_repeats() const override {
+    return !spec_.interval && std::ranges::count(names_to_read(), kTimeName) == 0;
+  }
+
+  Result<void> add_repeats(const ReadRecord& attributes, CellViews cells,
+                           std::uint64_t times) override {
+    add_rows(attributes, cells, times);
+    return enforce_budget();
   }
 
   Result<void> merge(Collector& other) override {
@@ -333,20 +335,35 @@ class StatsStage final : public Collector {
     return time ? std::optional(static_cast<double>(to_millis(*time))) : std::nullopt;
   }
 
-  static void add_value(std::string_view value, const ReadRecord& row, AggregatedField& field,
-                        FieldSummary& summary) {
-    ++summary.values;
+  static void add_value(std::string_view value, const ReadRecord& row, std::uint64_t times,
+                        AggregatedField& field, FieldSummary& summary) {
+    summary.values += times;
     if (field.needs_distinct) summary.distinct.add(value);
     if (!field.needs_numbers) return;
     const std::optional<double> number = number_from(value, row, field);
     if (!number) {
-      ++field.non_numbers;
+      field.non_numbers += times;
     } else if (field.needs_histogram) {
-      add_number(summary.numbers, *number, 1);
+      add_number(summary.numbers, *number, times);
     } else {
-      add_numbers(summary.numbers,
-                  {.count = 1, .sum = *number, .least = *number, .most = *number, .rounded = {}});
+      add_numbers(summary.numbers, {.count = times,
+                                    .sum = *number * static_cast<double>(times),
+                                    .least = *number,
+                                    .most = *number,
+                                    .rounded = {}});
     }
+  }
+
+  void add_rows(const ReadRecord& attributes, CellViews cells, std::uint64_t times) {
+    const CellViews by = cells.first(spec_.by.size());
+    if (is_skipped(by)) return;
+    groups_.add(key_of(attributes.event_time, by), times, [&](GroupSummary& group) {
+      group.fields.resize(fields_.size());
+      for (std::size_t i = 0; i < fields_.size(); ++i) {
+        const std::optional<std::string_view>& value = cells[by.size() + i];
+        if (value) add_value(*value, attributes, times, fields_[i], group.fields[i]);
+      }
+    });
   }
 
   // Frees a quarter of the budget, so that the cost is amortized. An estimated count_uniq() is a

@@ -562,9 +562,40 @@ TEST_F(SearchedLog, PipelineHasTheSameResultFromColumnsAndFromRecords) {
   EXPECT_EQ(looked, 0U);
 }
 
+TEST_F(SearchedLog, StagesRunTwiceForRepeatedValuesAndCountAllRecords) {
+  enable_compression();
+  std::vector<Made> records(600);
+  for (std::size_t i = 0; i < records.size(); ++i) {
+    records[i] = {.text = fmt::format("took {} ms", i % 3 == 0 ? "many" : std::to_string(i % 3)),
+                  .fields = {{.name = "host", .value = fmt::format("h{}", i % 2)}}};
+  }
+  append(batch_of(records, end));
+  seal();
+  run_idle_jobs();
+  for (const char* const stages :
+       {R"(| extract "took <n> ms" | stats count(), sum(n), p50(n), count_uniq(n) by host)",
+        R"(| extract "absent <n>" | stats count(n), count() by host)"}) {
+    const auto pipeline = query::Pipeline::parse(stages).value();
+    int runs = 0;
+    const auto aggregator = std::make_shared<RecordAggregator>(
+        pipeline.filter(), pipeline, RecordCounter::Scope(), MemoryCheck(), [&runs] {
+          ++runs;
+          return false;
+        });
+    static_cast<void>(
+        world.log().search_shard(shard_key(0), {.from = {}, .below = end}, aggregator)());
+    query::PipelineExecutor client(pipeline, {});
+    ASSERT_TRUE(client.add_counts(aggregator->counts()));
+    EXPECT_EQ(result_of(client), result_from_records(pipeline, batches, Offset(0))) << stages;
+    EXPECT_EQ(runs, 12) << stages;
+  }
+}
+
 TEST_F(SearchedLog, OverdueStagesThatParseColumnsStopAfterAnyRecord) {
   enable_compression();
-  append(batch_of(std::vector(100, Made{.text = "a=1"}), end));
+  std::vector<Made> records(100);
+  for (std::size_t i = 0; i < records.size(); ++i) records[i].text = fmt::format("a={}", i);
+  append(batch_of(records, end));
   seal();
   run_idle_jobs();
   int checks = 0;
