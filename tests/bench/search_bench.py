@@ -151,6 +151,9 @@ class Lignum(Server):
     def load(self, path):
         """With many streams, logctl parses the JSON, which the node's CPU time then lacks."""
         (self.append_over_http if self.streams == 1 else self.append_with_logctl)(path)
+        self.wait_until_compressed()
+
+    def wait_until_compressed(self):
         time.sleep(SEAL_SECONDS + 4)
         while any(group.get("waiting_segments") for group in self.groups()):
             time.sleep(0.5)
@@ -176,6 +179,9 @@ class VictoriaLogs(Server):
             urllib.request.urlopen(urllib.request.Request(address, lines, {
                 "Content-Type": "application/stream+json",
                 "Content-Length": str(os.path.getsize(path))})).read()
+        self.wait_until_compressed()
+
+    def wait_until_compressed(self):
         self.get("/internal/force_flush")
         time.sleep(6)
         self.get("/internal/force_merge")
