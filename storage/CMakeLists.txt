@@ -127,6 +127,7 @@ lignum_library(lignum_parse
     parse/field_mapping.cc
     parse/json_record.cc
     parse/line_parser.cc
+    parse/mask.cc
   PUBLIC lignum_base lignum_formats lignum_text Boost::json
   PRIVATE fmt::fmt PkgConfig::RE2)
 

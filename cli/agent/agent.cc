@@ -233,6 +233,7 @@ class Agent {
   std::vector<ShardOffset> unsure_;
   // True until lost positions have been recovered from the log.
   bool positions_lost_;
+  const std::string position_key_;
   FileSet files_;
   std::optional<JournalFollower> journal_;
   Delivery delivery_;
@@ -340,6 +341,7 @@ Agent::Agent(Session& session, const FollowOptions& options, const StateFile& fi
       client_(&session.client),
       unsure_(state.unsure),
       positions_lost_(!state.corruption.empty()),
+      position_key_(state.position_key),
       files_({.patterns = options.patterns,
               .excluded = options.excluded,
               .from_end = options.from_end,
@@ -653,7 +655,9 @@ Result<void> Agent::skip_sent_records() {
 }
 
 Result<void> Agent::find_lost_positions() {
-  LostAgent agent{.stream = options_.stream, .has_journal = journal_.has_value()};
+  LostAgent agent{.stream = options_.stream,
+                  .has_journal = journal_.has_value(),
+                  .position_key = position_key_};
   for (TrackedFile& tracked : files_.tracked_files([](std::uint32_t) { return std::nullopt; })) {
     agent.paths.insert(std::move(tracked.path));
   }
@@ -809,6 +813,15 @@ void Agent::tell_resumed() {
   if (std::exchange(waiting_, false)) tell("appending resumed");
 }
 
+Result<FollowState> load_agent_state(const StateFile& file, const FollowOptions& options) {
+  TRY_ASSIGN(state, file.load());
+  if (options.input.mask && state.position_key.empty()) {
+    TRY_ASSIGN(key, file.create_position_key());
+    state.position_key = std::move(key);
+  }
+  return state;
+}
+
 }  // namespace
 
 // Without --once, an outage only delays the agent.
@@ -829,14 +842,14 @@ Outcome run_follow(Session& session, const FollowOptions& options) {
   if (options.journal) TRY(check_journal(options));
   TRY_ASSIGN(path, state_path_of(options));
   TRY_ASSIGN(file, StateFile::open(std::move(path)));
-  TRY_ASSIGN(state, file.load());
+  TRY_ASSIGN(state, load_agent_state(file, options));
   return Agent(session, options, file, state, nullptr).run();
 }
 
 Outcome run_supervised_agent(const GlobalOptions& global, const FollowOptions& options,
                              const AgentShare& share, const std::atomic<bool>& stop) {
   TRY_ASSIGN(file, StateFile::open(options.state_file));
-  TRY_ASSIGN(state, file.load());
+  TRY_ASSIGN(state, load_agent_state(file, options));
   // The agent learns of a file after the supervisor, so its own scans say nothing about which files
   // are new.
   state.looked_ns = share.first_run_ns;

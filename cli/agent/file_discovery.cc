@@ -99,8 +99,8 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// A rotation renames only a few files. After this many attempts, a directory that keeps changing is
-// accepted as it is.
+// A rotation renames only a few files. In a directory that keeps changing, a file is missed only if
+// it is renamed during each of these attempts.
 constexpr int kAttemptsMax = 20;
 constexpr std::size_t kDirectoriesMax = 1000;
 // Two changes within one tick of the kernel clock leave a directory with the same modification
@@ -167,6 +167,8 @@ DirectoryWatcher::Listing& DirectoryWatcher::list(const fs::path& path) {
   if (directories_.size() >= kDirectoriesMax) directories_.clear();
   Listing& directory = directories_[path];
   std::error_code error;
+  // Read first, because any change after this time must give the directory another timestamp.
+  const auto now = fs::file_time_type::clock::now();
   const auto changed_at = fs::last_write_time(path, error);
   if (!directory.stale && directory.changed_at == changed_at) return directory;
   directory = {.changed_at = changed_at, .names = {}, .numbers = {}, .stale = false};
@@ -175,7 +177,7 @@ DirectoryWatcher::Listing& DirectoryWatcher::list(const fs::path& path) {
     directory.names.push_back(at->path().filename());
   }
   std::ranges::sort(directory.names);
-  directory.stale = fs::file_time_type::clock::now() - changed_at < kTick;
+  directory.stale = error || now - changed_at < kTick;
   return directory;
 }
 
@@ -188,7 +190,7 @@ bool DirectoryWatcher::open_rotated(const fs::path& path, const IsWanted& is_wan
                                     std::vector<Found>& found) {
   const Listing& directory = list(path.parent_path());
   const std::string stem = path.stem();
-  found.clear();
+  bool is_complete = true;
   for (auto name = std::ranges::lower_bound(directory.names, stem);
        name != directory.names.end() && name->starts_with(stem); ++name) {
     fs::path other = path.parent_path() / *name;
@@ -201,15 +203,21 @@ bool DirectoryWatcher::open_rotated(const fs::path& path, const IsWanted& is_wan
     };
     if (std::ranges::any_of(found, is_same)) continue;
     auto file = LogFile::open(other);
-    if (!file) continue;
+    if (!file) {
+      if (stat_path(other)) errors_.push_back(file.error().message());
+      continue;
+    }
     const FileStat opened = file->file_stat();
-    if (opened.id != file_stat->id) return false;
+    if (opened.id != file_stat->id) {
+      is_complete = false;
+      continue;
+    }
     found.push_back({.path = std::move(other),
                      .file = *std::move(file),
                      .file_stat = opened,
                      .is_certain = name->starts_with(path.filename().native())});
   }
-  return is_current(path.parent_path(), directory);
+  return is_complete && is_current(path.parent_path(), directory);
 }
 
 std::vector<DirectoryWatcher::Found> DirectoryWatcher::rotated(const std::string& path,
@@ -220,6 +228,8 @@ std::vector<DirectoryWatcher::Found> DirectoryWatcher::rotated(const std::string
     if (open_rotated(real, is_wanted, found)) break;
     interruptible_sleep(std::chrono::milliseconds(1));
   }
+  // A copy may have been completed since it was opened.
+  for (Found& other : found) other.file_stat = other.file.file_stat();
   return found;
 }
 

@@ -10,6 +10,7 @@
 #include <string>
 #include <string_view>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "cli/agent/log_file.h"
@@ -55,10 +56,13 @@ class DirectoryWatcher {
   // The caller's filter: returns true for the files that rotated() should return.
   using IsWanted = std::function<bool(const FileStat& file_stat)>;
 
-  // Opens the wanted files that have a rotated name of `path`, except compressed ones.
+  // Opens the wanted files that have a rotated name of `path`, except compressed ones. If the
+  // directory changes meanwhile, it searches again, and returns the files of all attempts.
   [[nodiscard]] std::vector<Found> rotated(const std::string& path, const IsWanted& is_wanted);
   // Opens the file that has the inode of `id` in the directory of `path`, whatever its name.
   [[nodiscard]] std::optional<Found> numbered(const std::string& path, const FileId& id);
+  // Returns and clears the errors of the wanted files that rotated() could not open.
+  [[nodiscard]] std::vector<std::string> take_errors() { return std::exchange(errors_, {}); }
 
  private:
   struct Listing {
@@ -76,11 +80,12 @@ class DirectoryWatcher {
   static void number(const std::filesystem::path& path, Listing& directory);
   // False if a file may have been renamed since the listing.
   [[nodiscard]] static bool is_current(const std::filesystem::path& path, const Listing& directory);
-  // False if a file may have been renamed meanwhile.
+  // Adds to `found`. Returns false if a file may have been renamed meanwhile.
   [[nodiscard]] bool open_rotated(const std::filesystem::path& path, const IsWanted& is_wanted,
                                   std::vector<Found>& found);
 
   std::unordered_map<std::string, Listing> directories_;
+  std::vector<std::string> errors_;
 };
 
 }  // namespace lignum::cli

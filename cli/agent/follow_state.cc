@@ -19,6 +19,7 @@
 #include <cstdlib>
 #include <filesystem>
 #include <optional>
+#include <random>
 #include <string>
 #include <string_view>
 #include <system_error>
@@ -158,6 +159,7 @@ Anchor anchor_of(Members& anchor) {
 }
 
 std::string state_lock_path(const std::string& path) { return path + ".lock"; }
+std::string position_key_path(const std::string& path) { return path + ".key"; }
 
 }  // namespace
 
@@ -247,6 +249,7 @@ void StateFile::remove(const std::string& path) {
   std::error_code ignored;
   std::filesystem::remove(state_lock_path(path), ignored);
   std::filesystem::remove(path, ignored);
+  std::filesystem::remove(position_key_path(path), ignored);
 }
 
 StateFile::StateFile(StateFile&& other) noexcept
@@ -258,15 +261,27 @@ StateFile::~StateFile() {
 
 Result<FollowState> StateFile::load() const {
   TRY_ASSIGN(text, read_text_file(path_, kStateBytesMax));
-  if (!text) return FollowState();
-  auto state = parse_state(*text);
-  if (state) return state;
-  return FollowState{.corruption =
-                         fmt::format("'{}' is corrupt: {}", path_, state.error().message())};
+  TRY_ASSIGN(key, read_text_file(position_key_path(path_)));
+  Result<FollowState> state = text ? parse_state(*text) : FollowState();
+  if (!state) {
+    state = FollowState{.corruption =
+                            fmt::format("'{}' is corrupt: {}", path_, state.error().message())};
+  }
+  state->position_key = key.value_or("");
+  return state;
+}
+
+Result<std::string> StateFile::create_position_key() const {
+  std::random_device random;
+  std::string key =
+      fmt::format("{:08x}{:08x}{:08x}{:08x}\n", random(), random(), random(), random());
+  TRY(replace_text_file(position_key_path(path_), key, FileReaders::kOwner));
+  return key;
 }
 
 Result<void> StateFile::store(const FollowState& state) const {
-  return replace_text_file(path_, state_text(state));
+  // Its hashes would confirm a guess at the content of a log file.
+  return replace_text_file(path_, state_text(state), FileReaders::kOwner);
 }
 
 Result<std::string> default_state_path(std::string_view stream) {

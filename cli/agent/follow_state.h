@@ -85,6 +85,9 @@ struct FollowState {
   std::string corruption;
   // The newest anchor. Empty before the first record.
   std::optional<Anchor> anchor{};
+  // The secret that encrypts the hashes in records (FilePosition), or empty if there is none. It is
+  // stored in a file of its own, so that it survives the corruption of the state file.
+  std::string position_key{};
 };
 
 // Serializes the state in the format of the state file.
@@ -98,7 +101,7 @@ class StateFile {
   // Creates the directory of `path` if necessary. Returns kLocked if another process uses the file,
   // and kIo if it cannot be written.
   [[nodiscard]] static Result<StateFile> open(std::string path);
-  // Deletes a state file that is not open, and its lock file. Ignores errors.
+  // Deletes a state file that is not open, its lock file and its key. Ignores errors.
   static void remove(const std::string& path);
   StateFile(StateFile&& other) noexcept;
   StateFile& operator=(StateFile&&) = delete;
@@ -106,6 +109,8 @@ class StateFile {
 
   // Returns an empty state if the file is missing or corrupt; the latter sets `corruption`.
   [[nodiscard]] Result<FollowState> load() const;
+  // Stores and returns a random FollowState::position_key.
+  [[nodiscard]] Result<std::string> create_position_key() const;
   // Replaces the file atomically, and syncs it.
   [[nodiscard]] Result<void> store(const FollowState& state) const;
 

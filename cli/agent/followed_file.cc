@@ -23,6 +23,7 @@
 #include "net/client/client.h"
 #include "net/client/ingest/item_reader.h"
 #include "net/client/ingest/record_parser.h"
+#include "net/wire/client_credentials.h"
 #include "raft/base/check.h"
 #include "storage/format/record_fields.h"
 #include "storage/parse/container_log_parser.h"
@@ -102,12 +103,24 @@ constexpr std::string_view kUtf8Bom = "\xEF\xBB\xBF";
 
 std::string position_text(std::string_view name, const FilePosition& position) {
   std::string text = fmt::format("{}:{}", name, position.position);
-  if (position.tail) text += fmt::format("/{:08x}", *position.tail);
+  if (position.tail) {
+    text += fmt::format("{}{:08x}", position.is_encrypted ? '~' : '/', *position.tail);
+  }
   for (std::size_t i = 0; i < position.ends.size(); ++i) {
     if (position.ends.at(i) > position.position)
       text += fmt::format(":{}:{}", i, position.ends.at(i));
   }
   return text;
+}
+
+// Encrypts or decrypts a hash. A name and a position always have the same hash, so no pad is used
+// for two values.
+std::uint32_t apply_pad(std::uint32_t tail, std::string_view key, std::string_view name,
+                        std::uint64_t position) {
+  const net::KeyHash pad = net::hash_key(fmt::format("{}{}:{}", key, name, position));
+  for (std::size_t i = 0; i < sizeof(tail); ++i)
+    tail ^= std::to_integer<std::uint32_t>(pad.at(i)) << (8 * i);
+  return tail;
 }
 
 // Consumes `sign` and the number after it from the front of `text`.
@@ -155,8 +168,10 @@ std::optional<std::pair<std::string_view, FilePosition>> parse_file_position(
   text.remove_prefix(name.size());
   const auto position = take_number(text);
   if (!position) return std::nullopt;
-  FilePosition found{.position = *position};
-  if (const auto tail = take_number(text, '/', 16)) found.tail = static_cast<std::uint32_t>(*tail);
+  FilePosition found{.position = *position, .is_encrypted = text.starts_with('~')};
+  if (const auto tail = take_number(text, found.is_encrypted ? '~' : '/', 16)) {
+    found.tail = static_cast<std::uint32_t>(*tail);
+  }
   if (!text.empty()) {
     const auto output = take_number(text);
     const auto end = take_number(text);
@@ -166,12 +181,21 @@ std::optional<std::pair<std::string_view, FilePosition>> parse_file_position(
   return std::pair(name, found);
 }
 
+std::optional<std::uint32_t> plain_tail(std::string_view name, const FilePosition& position,
+                                        std::string_view key) {
+  if (!position.tail || !position.is_encrypted) return position.tail;
+  if (key.empty()) return std::nullopt;
+  return apply_pad(*position.tail, key, name, position.position);
+}
+
 FollowedFile::FollowedFile(std::uint32_t number, TrackedFile tracked, LogFile file,
-                           ingest::InputOptions input, const JoinRule& rule)
+                           ingest::InputOptions input, const JoinRule& rule,
+                           std::string position_key)
     : number_(number),
       tracked_(std::move(tracked)),
       file_(std::move(file)),
       reserved_position_(longest_position(tracked_.name)),
+      position_key_(std::move(position_key)),
       input_(with_file(std::move(input), tracked_, reserved_position_)),
       record_builder_(input_, tracked_.name),
       cutter_(tracked_.position, {.raw = input_.raw}),
@@ -179,7 +203,9 @@ FollowedFile::FollowedFile(std::uint32_t number, TrackedFile tracked, LogFile fi
       record_begin_(tracked_.position),
       seen_ns_(tracked_.seen_ns),
       grown_at_(Clock::now()),
-      content_(file_.content()) {}
+      content_(file_.content()) {
+  CHECK(!input_.mask || !position_key_.empty());
+}
 
 bool FollowedFile::begins() {
   if (tracked_.trace.end > 0) return false;
@@ -225,7 +251,6 @@ void FollowedFile::add_bytes(std::string_view bytes, Clock::time_point now,
   constexpr std::int64_t kNsPerMs = 1'000'000;
   grown_at_ = now;
   compared_at_ = now;
-  prefix_.add_from(file_, read_to());
   prefix_.add(bytes);
   tracked_.prefix = prefix_.value();
   if (read_to() == 0 && bytes.starts_with(kUtf8Bom)) {
@@ -235,7 +260,9 @@ void FollowedFile::add_bytes(std::string_view bytes, Clock::time_point now,
   cutter_.add(bytes);
   age_ = {.is_new = caught_up_at_ && now - *caught_up_at_ < kNewFor,
           .latest = last_stat_.written_ns / kNsPerMs};
+  last_bytes_ = bytes;
   add_lines(now, records);
+  last_bytes_ = {};
   if (read_to() >= last_stat_.bytes) caught_up_at_ = now;
 }
 
@@ -252,6 +279,13 @@ FollowedFile::Progress FollowedFile::read(std::span<char> buffer, Clock::time_po
   }
   if (!at_end_) {
     const std::size_t got = read_next(buffer);
+    if (got > 0 && tracked_.trace.end == 0) {
+      // Only a trace that was taken before the read shows which content the bytes belong to.
+      tracked_.trace = file_.present_trace(read_to() + got);
+      return Progress::kRead;
+    }
+    // Precedes the check, which thus covers these reads too.
+    if (got > 0) prefix_.add_from(file_, read_to());
     if (!is_intact(file_stat, got, now)) return Progress::kReplaced;
     last_stat_ = file_stat;
     at_end_ = got == 0 && !buffer.empty();
@@ -309,6 +343,16 @@ void FollowedFile::take_joined(std::deque<FollowedRecord>& records) {
   }
 }
 
+std::optional<std::uint32_t> FollowedFile::tail_before(std::uint64_t position) const {
+  const std::uint64_t begin = read_to() - last_bytes_.size();
+  if (position >= begin + FileTrace::kPartBytes) {
+    return tail_hash(last_bytes_.substr(0, position - begin));
+  }
+  const auto tail = file_.tail_before(position);
+  // After a crash, the hash of newer content would lead to the wrong copy.
+  return file_.holds(tracked_.trace) ? tail : std::nullopt;
+}
+
 void FollowedFile::add_record(const ingest::Item& item, const FilePosition& next,
                               std::deque<FollowedRecord>& records) {
   if (input_.format == ingest::InputFormat::kJson && is_blank(item.text)) return;
@@ -320,7 +364,11 @@ void FollowedFile::add_record(const ingest::Item& item, const FilePosition& next
   for (Record& record : taken->records) {
     // A record in parts is in the log once its last part is.
     FilePosition position = --left == 0 ? next : FilePosition{.position = record_begin_};
-    position.tail = file_.tail_before(position.position);
+    position.tail = tail_before(position.position);
+    if (position.tail && !position_key_.empty()) {
+      position.tail = apply_pad(*position.tail, position_key_, tracked_.name, position.position);
+      position.is_encrypted = true;
+    }
     const bool is_ahead = std::ranges::max(position.ends) > position.position;
     const auto field = std::ranges::find(record.fields, reserved_position_, &Field::value);
     CHECK(field != record.fields.end());
@@ -340,9 +388,10 @@ bool FollowedFile::is_copied_to(const LogFile& other) const {
 void FollowedFile::skip_to(const FilePosition& sent) {
   for (std::size_t i = 0; i < sent.ends.size(); ++i) lines_.skip(i, sent.ends.at(i));
   if (sent.position <= tracked_.position) return;
-  if (sent.tail && file_.tail_before(sent.position) != sent.tail) {
+  const auto tail = plain_tail(tracked_.name, sent, position_key_);
+  if (tail && file_.tail_before(sent.position) != tail) {
     // The content has been replaced since, which the next read() reports.
-    tracked_.trace = {.end = sent.position, .head = std::nullopt, .tail = *sent.tail};
+    tracked_.trace = {.end = sent.position, .head = std::nullopt, .tail = *tail};
   }
   tracked_.position = sent.position;
   record_begin_ = sent.position;
@@ -352,6 +401,8 @@ void FollowedFile::skip_to(const FilePosition& sent) {
 void FollowedFile::continue_in(LogFile copy) {
   tracked_.id = copy.file_stat().id;
   file_ = std::move(copy);
+  // It may include bytes that were read after the truncation.
+  prefix_ = PrefixHash();
   last_stat_ = {};
   at_end_ = false;
 }

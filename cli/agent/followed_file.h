@@ -98,10 +98,15 @@ inline constexpr std::string_view kFileField = "file";
 // (tail_hash()) of the bytes just before POSITION, if known. HASH has 8 hex digits; the numbers are
 // decimal. A container's log file interleaves two outputs, stdout (1) and stderr (2); OUTPUT:END
 // says that the lines of that output are already in records up to END.
+//
+// HASH covers the bytes of the file, so a reader of the stream could use it to test guesses at
+// masked text. An agent that masks therefore encrypts it with FollowState::position_key, and writes
+// "~HASH".
 struct FilePosition {
   std::uint64_t position = 0;
   // HASH, which detects that the file's content was replaced.
   std::optional<std::uint32_t> tail;
+  bool is_encrypted = false;
   // END for each output number. 0 means that no line of that output after `position` is in a
   // record.
   std::array<std::uint64_t, MultilineAssembler::kOutputs> ends{};
@@ -111,6 +116,12 @@ struct FilePosition {
 // is invalid.
 [[nodiscard]] std::optional<std::pair<std::string_view, FilePosition>> parse_file_position(
     std::string_view text);
+
+// Returns the decrypted HASH of a position in the named file, or nullopt if there is none or `key`
+// is needed but empty.
+[[nodiscard]] std::optional<std::uint32_t> plain_tail(std::string_view name,
+                                                      const FilePosition& position,
+                                                      std::string_view key);
 
 // A record that is to be appended.
 struct FollowedRecord {
@@ -140,9 +151,10 @@ class FollowedFile {
 
   // `number` identifies the file within this run, and `tracked` is its stored state. Reading starts
   // at `tracked.position`. `input` says how lines are parsed; the constructor adds the fields that
-  // describe the file, such as kFileField. `rule` says which lines form one record.
+  // describe the file, such as kFileField. `rule` says which lines form one record. `position_key`
+  // is FollowState::position_key, and is required if `input` has a mask.
   FollowedFile(std::uint32_t number, TrackedFile tracked, LogFile file, ingest::InputOptions input,
-               const JoinRule& rule);
+               const JoinRule& rule, std::string position_key = {});
   FollowedFile(const FollowedFile&) = delete;
   FollowedFile& operator=(const FollowedFile&) = delete;
 
@@ -217,6 +229,9 @@ class FollowedFile {
                  std::deque<FollowedRecord>& records);
   void add_lines(Clock::time_point now, std::deque<FollowedRecord>& records);
   void take_joined(std::deque<FollowedRecord>& records);
+  // Returns the hash for a FilePosition, or nullopt if the file has been truncated since it was
+  // read.
+  [[nodiscard]] std::optional<std::uint32_t> tail_before(std::uint64_t position) const;
   // `next`: where the file continues after this record.
   void add_record(const ingest::Item& item, const FilePosition& next,
                   std::deque<FollowedRecord>& records);
@@ -227,12 +242,15 @@ class FollowedFile {
   // A placeholder for kPositionField in `input_`. It has the maximum length, so the real value
   // always fits.
   const std::string reserved_position_;
+  const std::string position_key_;
   ingest::InputOptions input_;
   ingest::RecordBuilder record_builder_;
   PrefixHash prefix_;
   // The last time at which the content was compared or read.
   std::optional<Clock::time_point> compared_at_;
   LineCutter cutter_;
+  // The bytes that end at read_to(). Set only during add_bytes().
+  std::string_view last_bytes_;
   MultilineAssembler lines_;
   // The last time at which everything in the file was read.
   std::optional<Clock::time_point> caught_up_at_;

@@ -109,6 +109,7 @@ MatchingFiles find_matching_files(const FileSet::Options& options) {
 FileSet::FileSet(Options options, const FollowState& state, std::int64_t now_ns, Notify tell)
     : options_(std::move(options)),
       notify_(std::move(tell)),
+      position_key_(state.position_key),
       first_look_ns_(state.looked_ns == 0 ? now_ns : state.looked_ns),
       now_ns_(now_ns) {
   load(state.files);
@@ -220,16 +221,23 @@ FileSet::Progress FileSet::read_path(PathFiles& at, std::span<char> buffer, Cloc
   for (std::size_t i = 0; i < at.files.size(); ++i) {
     FollowedFile& file = *at.files[i];
     if (file.begins()) {
-      const TrackedFile tracked = file.tracked();
       tell_if_foreign(file);
-      const std::size_t missed = add_missed(tracked.path, i, tracked.seen_ns, &file.file());
-      if (missed > 0 || tracked.trace.end > 0) return {.busy = true, .added = true};
+      const std::size_t missed = add_missed_before(at, i, file.tracked().seen_ns);
+      if (missed > 0 || file.tracked().trace.end > 0) return {.busy = true, .added = true};
     }
-    const bool rests = crowded_ && file.age(now) > kTurn;
+    // Only a listed file is closed before its end, so any other would rest forever.
+    const bool rests = crowded_ && file.is_listed && file.age(now) > kTurn;
+    const bool was_empty = file.tracked().trace.end == 0;
+    const std::int64_t seen_ns = file.tracked().seen_ns;
     const auto got = file.read(rests ? std::span<char>() : buffer, now, records);
     tell_if_other_text(file);
     if (got == FollowedFile::Progress::kReplaced) {
       restart(at, i, records);
+      return {.busy = true, .added = true};
+    }
+    if (was_empty && file.tracked().trace.end > 0) {
+      // The content has arrived since begins(), and may have replaced other content.
+      add_missed_before(at, i, seen_ns);
       return {.busy = true, .added = true};
     }
     progress.busy = progress.busy || got == FollowedFile::Progress::kRead;
@@ -356,7 +364,8 @@ void FileSet::rewind(const std::unordered_map<std::string, std::uint64_t>& posit
   for (auto& [path, at] : paths_) {
     for (std::unique_ptr<FollowedFile>& file : at.files) {
       auto again = std::make_unique<FollowedFile>(file->number(), rewound(file->tracked()),
-                                                  file->take_file(), options_.input, options_.rule);
+                                                  file->take_file(), options_.input, options_.rule,
+                                                  position_key_);
       again->is_listed = file->is_listed;
       open_.insert_or_assign(again->tracked().id, again.get());
       file = std::move(again);
@@ -460,7 +469,7 @@ std::optional<DirectoryWatcher::Found> FileSet::find_copy(const TrackedFile& tra
                                                           const LogFile* original) {
   if (tracked.trace.end == 0) return std::nullopt;
   const std::int64_t found_ns = tracked.found_ns == 0 ? tracked.written_ns : tracked.found_ns;
-  auto found = directories_.rotated(tracked.path, [&](const FileStat& file_stat) {
+  auto found = open_rotated(tracked.path, [&](const FileStat& file_stat) {
     return !open_.contains(file_stat.id) && file_stat.id != tracked.id &&
            finished_ns(file_stat) + kClockLagNs >= found_ns;
   });
@@ -511,11 +520,13 @@ void FileSet::arrive(const std::string& path, LogFile file) {
   }
   if (continues_last(at, file)) return;
   const auto seen = last_seen(at);
-  if (seen) add_missed(path, at.files.size(), *seen, nullptr);
   const FileStat file_stat = file.file_stat();
   const bool skips = options_.from_end && !seen && file_stat.born_ns + kClockLagNs < first_look_ns_;
   at.last = file_stat.id;
-  add_new(path, at.files.size(), skips ? file_stat.bytes : 0, now_ns_, std::move(file));
+  TrackedFile tracked = track(path, file, skips ? file_stat.bytes : 0);
+  const CurrentFile current{.file = file, .trace = tracked.trace, .is_new = true};
+  if (seen) add_missed(path, at.files.size(), *seen, &current);
+  add_new(at.files.size(), std::move(tracked), std::move(file));
 }
 
 bool FileSet::continues_last(PathFiles& at, LogFile& file) {
@@ -566,23 +577,35 @@ void FileSet::restart(PathFiles& at, std::size_t index, std::deque<FollowedRecor
     at.files.erase(at.files.begin() + static_cast<std::ptrdiff_t>(index));
   }
   auto again = LogFile::open(old.path);
-  // Otherwise another file is at the path by now, and the next scan finds it.
-  const bool is_there = again && again->file_stat().id == old.id;
-  index += add_missed(old.path, index, old.seen_ns, is_there ? &*again : nullptr);
-  if (is_there && !open_.contains(old.id)) {
-    add_new(old.path, index, 0, now_ns_, *std::move(again));
+  if (!again || again->file_stat().id != old.id) {
+    // Another file is at the path by now, and the next scan finds it.
+    add_missed(old.path, index, old.seen_ns, nullptr);
+    return;
   }
+  TrackedFile tracked = track(old.path, *again, 0);
+  const CurrentFile current{.file = *again, .trace = tracked.trace};
+  index += add_missed(old.path, index, old.seen_ns, &current);
+  add_new(index, std::move(tracked), *std::move(again));
 }
 
 std::size_t FileSet::add_missed(const std::string& path, std::size_t index, std::int64_t since_ns,
-                                const LogFile* current) {
-  const std::optional<FileStat> now = current ? std::optional(current->file_stat()) : std::nullopt;
-  std::vector<DirectoryWatcher::Found> missed =
-      directories_.rotated(path, [&](const FileStat& file_stat) {
-        if (open_.contains(file_stat.id) || (now && now->id == file_stat.id)) return false;
-        return finished_ns(file_stat) + kClockLagNs >= since_ns ||
-               truncated_.contains(file_stat.id);
-      });
+                                const CurrentFile* current) {
+  const FileStat now = current != nullptr ? current->file.file_stat() : FileStat();
+  std::vector<DirectoryWatcher::Found> missed = open_rotated(path, [&](const FileStat& file_stat) {
+    if (open_.contains(file_stat.id) || now.id == file_stat.id) return false;
+    return finished_ns(file_stat) + kClockLagNs >= since_ns || truncated_.contains(file_stat.id);
+  });
+  const auto copies_current = [&](const DirectoryWatcher::Found& other) {
+    if (current == nullptr) return false;
+    if (current->is_new && other.file_stat.born_ns <= now.born_ns) return false;
+    // The file is about to be truncated.
+    if (now.written_ns <= finished_ns(other.file_stat) && current->file.begins_with(other.file)) {
+      return true;
+    }
+    // Checked second, because the truncation may happen at any moment.
+    const FileTrace& trace = current->trace;
+    return trace.end > 0 && other.file.holds(trace) && !current->file.holds(trace);
+  };
   const PathFiles& at = paths_[path];
   std::erase_if(missed, [&](const DirectoryWatcher::Found& other) {
     // A copy may have overwritten an older one.
@@ -590,16 +613,23 @@ std::size_t FileSet::add_missed(const std::string& path, std::size_t index, std:
     if (!is_new && !other.is_certain && !truncated_.contains(other.file_stat.id)) return true;
     // restart() finds the copy of a file that was truncated.
     const auto is_saved = [&](const auto& file) { return file->is_copied_to(other.file); };
-    if (knows(other.file) || std::ranges::any_of(at.files, is_saved)) return true;
-    return now && now->written_ns <= finished_ns(other.file_stat) &&
-           current->begins_with(other.file);
+    return knows(other.file) || copies_current(other) || std::ranges::any_of(at.files, is_saved);
   });
   std::ranges::sort(missed, {}, [](const DirectoryWatcher::Found& other) {
     return std::pair(finished_ns(other.file_stat), other.file_stat.born_ns);
   });
-  for (DirectoryWatcher::Found& other : missed)
-    add_new(path, index++, 0, since_ns, std::move(other.file));
+  for (DirectoryWatcher::Found& other : missed) {
+    TrackedFile tracked = track(path, other.file, 0);
+    tracked.seen_ns = since_ns;
+    add_new(index++, std::move(tracked), std::move(other.file));
+  }
   return missed.size();
+}
+
+std::size_t FileSet::add_missed_before(PathFiles& at, std::size_t index, std::int64_t since_ns) {
+  const FollowedFile& file = *at.files[index];
+  const CurrentFile current{.file = file.file(), .trace = file.tracked().trace};
+  return add_missed(file.tracked().path, index, since_ns, &current);
 }
 
 bool FileSet::is_copy(const std::string& path, const LogFile& other) {
@@ -624,24 +654,27 @@ bool FileSet::is_copy(const std::string& path, const LogFile& other) {
   return false;
 }
 
-void FileSet::add_new(const std::string& path, std::size_t index, std::uint64_t position,
-                      std::int64_t seen_ns, LogFile file) {
+TrackedFile FileSet::track(const std::string& path, const LogFile& file,
+                           std::uint64_t position) const {
   const FileStat file_stat = file.file_stat();
-  TrackedFile tracked{.name = random_name(),
-                      .path = path,
-                      .id = file_stat.id,
-                      .trace = file.present_trace(position),
-                      .position = position,
-                      .found_ns = now_ns_,
-                      .seen_ns = seen_ns,
-                      .written_ns = file_stat.written_ns,
-                      .start = position};
-  if (has_capacity()) {
-    add(index, std::move(tracked), std::move(file));
-  } else {
-    // check_all_closed() opens it again.
-    closed_.insert_or_assign(tracked.id, std::move(tracked));
-  }
+  return {.name = random_name(),
+          .path = path,
+          .id = file_stat.id,
+          .trace = file.present_trace(position),
+          .position = position,
+          .found_ns = now_ns_,
+          .seen_ns = now_ns_,
+          .written_ns = file_stat.written_ns,
+          .start = position};
+}
+
+void FileSet::add_new(std::size_t index, TrackedFile tracked, LogFile file) {
+  if (has_capacity()) return add(index, std::move(tracked), std::move(file));
+  crowded_ = true;
+  added_ = true;
+  // The next scan revisits it.
+  listed_.insert(tracked.id);
+  closed_.insert_or_assign(tracked.id, std::move(tracked));
 }
 
 void FileSet::add(std::size_t index, TrackedFile tracked, LogFile file) {
@@ -650,10 +683,10 @@ void FileSet::add(std::size_t index, TrackedFile tracked, LogFile file) {
   closed_.erase(id);
   truncated_.erase(id);
   auto& files = paths_[tracked.path].files;
-  const auto added =
-      files.insert(files.begin() + static_cast<std::ptrdiff_t>(std::min(index, files.size())),
-                   std::make_unique<FollowedFile>(next_number_++, std::move(tracked),
-                                                  std::move(file), options_.input, options_.rule));
+  const auto added = files.insert(
+      files.begin() + static_cast<std::ptrdiff_t>(std::min(index, files.size())),
+      std::make_unique<FollowedFile>(next_number_++, std::move(tracked), std::move(file),
+                                     options_.input, options_.rule, position_key_));
   open_.insert_or_assign(id, added->get());
   added_ = true;
   tell_if_foreign(**added);
@@ -730,6 +763,15 @@ std::optional<LogFile> FileSet::open(const std::string& path) {
   tell_unread(file.error().message() +
               (options_.once ? "" : "; it is read once it becomes accessible"));
   return std::nullopt;
+}
+
+std::vector<DirectoryWatcher::Found> FileSet::open_rotated(
+    const std::string& path, const DirectoryWatcher::IsWanted& is_wanted) {
+  std::vector<DirectoryWatcher::Found> found = directories_.rotated(path, is_wanted);
+  for (const std::string& error : directories_.take_errors()) {
+    tell_unread(error + "; lines of this rotated file may be missing");
+  }
+  return found;
 }
 
 void FileSet::tell_unread(const std::string& text) {

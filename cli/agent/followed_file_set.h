@@ -140,6 +140,16 @@ class FileSet {
     std::optional<FileId> last;
   };
 
+  // The file that is at a path, or was a moment ago.
+  struct CurrentFile {
+    const LogFile& file;
+    // Taken before the search for missed files. If the file is truncated after that, the trace
+    // leads to the copy; the search finds the copies that were made earlier.
+    FileTrace trace;
+    // The file has replaced another one, so no older file is a copy of it.
+    bool is_new = false;
+  };
+
   void load(std::vector<TrackedFile> tracked_files);
   // Returns the files that currently match the patterns.
   [[nodiscard]] std::vector<std::string> find_all();
@@ -180,18 +190,23 @@ class FileSet {
   // `records` receives the last record. The path restarts as a new file.
   void restart(PathFiles& at, std::size_t index, std::deque<FollowedRecord>& records);
   // Adds the files that were at this path after `since_ns` but were rotated before a scan saw them,
-  // and returns their number. `current` is the file at the path now, and may be null. A fresh copy
-  // of it is skipped, because the file is about to be truncated.
+  // and returns their number. `current` may be null. It is never added, even if it has been rotated
+  // by now, and neither is a copy of its content.
   std::size_t add_missed(const std::string& path, std::size_t index, std::int64_t since_ns,
-                         const LogFile* current);
+                         const CurrentFile* current);
+  // Calls add_missed() for the file at `index`, which was empty at `since_ns`.
+  std::size_t add_missed_before(PathFiles& at, std::size_t index, std::int64_t since_ns);
   // Returns true if `other`, found at `path`, is a copy of a file that was or is about to be
   // truncated; restart() then finds it. A short file named like app.1.log may also be another
   // service's log with the same lines, so it counts as a copy only while a truncation is still
   // expected.
   [[nodiscard]] bool is_copy(const std::string& path, const LogFile& other);
 
-  void add_new(const std::string& path, std::size_t index, std::uint64_t position,
-               std::int64_t seen_ns, LogFile file);
+  // Returns the state of a file that has just been found, and is read from `position`.
+  [[nodiscard]] TrackedFile track(const std::string& path, const LogFile& file,
+                                  std::uint64_t position) const;
+  // Without a free descriptor, the file is closed until its turn.
+  void add_new(std::size_t index, TrackedFile tracked, LogFile file);
   void add(std::size_t index, TrackedFile tracked, LogFile file);
   // True for a file that is followed, or was.
   [[nodiscard]] bool knows(const LogFile& file) const;
@@ -200,6 +215,9 @@ class FileSet {
   [[nodiscard]] bool has_capacity() const { return open_.size() < options_.open_max; }
   // Opens a file, or reports the error.
   [[nodiscard]] std::optional<LogFile> open(const std::string& path);
+  // Like DirectoryWatcher::rotated(), and reports the files that cannot be opened.
+  [[nodiscard]] std::vector<DirectoryWatcher::Found> open_rotated(
+      const std::string& path, const DirectoryWatcher::IsWanted& is_wanted);
   void tell_lost(const TrackedFile& tracked, std::uint64_t position) const;
   // Reports a file that is skipped because it is not plain text.
   void tell_if_foreign(const FollowedFile& file);
@@ -210,6 +228,7 @@ class FileSet {
 
   const Options options_;
   const Notify notify_;
+  const std::string position_key_;
   DirectoryWatcher directories_;
   std::map<std::string, PathFiles> paths_;
   std::unordered_map<FileId, FollowedFile*, IdHash> open_;

@@ -148,8 +148,16 @@ TimeMs time_of(const JournalEntry& entry) {
   return std::chrono::floor<std::chrono::milliseconds>(known.time_since_epoch()).count();
 }
 
-// Parses a message into the value, the level and, for a JSON object, its members.
-Record read_message(std::string_view message, const ingest::InputOptions& input) {
+std::string message_of(const JournalEntry& entry, const ingest::InputOptions& input) {
+  const std::string_view message = entry.value("MESSAGE");
+  if (!input.mask) return std::string(message);
+  const bool is_json = input.format == ingest::InputFormat::kJson;
+  return is_json ? input.mask->json(message) : input.mask->text(message);
+}
+
+// Parses the message into the value, the level and, for a JSON object, its members.
+Record read_message(const JournalEntry& entry, const ingest::InputOptions& input) {
+  const std::string message = message_of(entry, input);
   ingest::InputOptions options = input;
   options.syslog = false;
   options.strict = false;
@@ -202,6 +210,7 @@ std::vector<Field> others_of(const JournalEntry& entry, bool all) {
 void add_fields(std::vector<Field> fields, const ingest::InputOptions& input, Record& record) {
   for (Field& field : fields) {
     if (std::ranges::find(input.fields, field.name, &Field::name) == input.fields.end()) {
+      if (input.mask) field.value = input.mask->field(field.name, field.value);
       record.fields.push_back(std::move(field));
     }
   }
@@ -212,12 +221,14 @@ void add_reason(const std::string& why, Record& record) {
 }
 
 // The message, and a line for each field that the program gave.
-std::string listed(const JournalEntry& entry) {
-  std::string text(entry.value("MESSAGE"));
+std::string listed(const JournalEntry& entry, const ingest::InputOptions& input) {
+  std::string text = message_of(entry, input);
   for (const Field& field : entry.fields) {
     if (is_trusted(field.name) || field.name == "MESSAGE") continue;
     if (!text.empty()) text += '\n';
-    text += field.name + "=" + field.value;
+    // Patterns see the name that the field has in other records.
+    text += field.name + "=" +
+            (input.mask ? input.mask->field(record_name(field.name), field.value) : field.value);
   }
   return text;
 }
@@ -236,7 +247,7 @@ std::string_view unit_of(const JournalEntry& entry) {
 
 std::vector<Record> journal_records(const JournalEntry& entry, const JournalOptions& options,
                                     const Field& position, ingest::RecordSplitter& parts) {
-  Record record = read_message(entry.value("MESSAGE"), options.input);
+  Record record = read_message(entry, options.input);
   const auto priority = priority_of(entry);
   // journald assigns this priority to every line of standard output, so a level in the line takes
   // precedence.
@@ -248,7 +259,7 @@ std::vector<Record> journal_records(const JournalEntry& entry, const JournalOpti
   add_fields(source_of(entry), options.input, record);
   add_fields(others_of(entry, options.all_fields), options.input, record);
   if (!entry.has("MESSAGE")) {
-    record.value = to_bytes(listed(entry));
+    record.value = to_bytes(listed(entry, options.input));
     add_reason("the entry has no MESSAGE", record);
   }
   record.fields.push_back(position);
@@ -256,7 +267,7 @@ std::vector<Record> journal_records(const JournalEntry& entry, const JournalOpti
     constexpr std::size_t kValueBytesMax = 4096;
     std::vector<Field> source = source_of(entry);
     std::erase_if(source, [](const Field& field) { return field.value.size() > kValueBytesMax; });
-    record.value = to_bytes(listed(entry));
+    record.value = to_bytes(listed(entry, options.input));
     record.fields = options.input.fields;
     add_fields(std::move(source), options.input, record);
     add_reason(fits.error().message(), record);

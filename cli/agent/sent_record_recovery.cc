@@ -50,6 +50,7 @@ void note(const ReadRecord& record, Positions& positions) {
     if (sent.position >= last.position) {
       last.position = sent.position;
       last.tail = sent.tail;
+      last.is_encrypted = sent.is_encrypted;
     }
     for (std::size_t i = 0; i < sent.ends.size(); ++i) {
       last.ends.at(i) = std::max(last.ends.at(i), sent.ends.at(i));
@@ -91,17 +92,18 @@ std::string_view field_of(const ReadRecord& record, std::string_view name) {
 constexpr Duration kSlack = kSecond;
 
 // Reconstructs the state of a followed file from one of its records.
-std::optional<TrackedFile> tracked_in(const ReadRecord& record) {
+std::optional<TrackedFile> tracked_in(const ReadRecord& record, std::string_view position_key) {
   constexpr std::int64_t kNsPerUs = 1000;
   const auto found = parse_file_position(field_of(record, kPositionField));
   if (!found) return std::nullopt;
   const auto& [name, sent] = *found;
   std::string path(field_of(record, kFileField));
   if (path.empty()) return std::nullopt;
+  const auto tail = plain_tail(name, sent, position_key);
   return TrackedFile{.name = std::string(name),
                      .path = std::move(path),
                      .id = {},
-                     .trace = {.end = sent.tail ? sent.position : 0, .tail = sent.tail.value_or(0)},
+                     .trace = {.end = tail ? sent.position : 0, .tail = tail.value_or(0)},
                      .position = sent.position,
                      .seen_ns = to_micros(record.append_time - kSlack) * kNsPerUs};
 }
@@ -217,7 +219,7 @@ Result<LastPositions> find_last_positions(Client& client, LostAgent agent) {
     ++searched;
     if (record->append_time < oldest) break;
     note(*record, last.sent);
-    auto tracked = tracked_in(*record);
+    auto tracked = tracked_in(*record, agent.position_key);
     if (!tracked || field_of(*record, "host") != agent.host) continue;
     agent.paths.erase(tracked->path);
     const bool is_complete = agent.paths.empty() && !agent.has_journal;

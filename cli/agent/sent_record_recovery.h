@@ -51,6 +51,8 @@ struct LostAgent {
   std::set<std::string> paths;
   // True if the agent also reads the systemd journal.
   bool has_journal = false;
+  // FollowState::position_key.
+  std::string position_key{};
 };
 // The state that find_last_positions() has reconstructed.
 struct LastPositions {

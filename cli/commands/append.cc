@@ -46,6 +46,7 @@
 #include "storage/format/level.h"
 #include "storage/format/record_batch.h"
 #include "storage/parse/level_parser.h"
+#include "storage/parse/mask.h"
 #include "storage/text/units.h"
 
 namespace lignum::cli {
@@ -58,6 +59,7 @@ Examples:
   echo 'disk is hot' | logctl append app -l warn -F host=web1
   logctl append app --json < events.ndjson       # members become fields
   logctl append other --records < app.ndjson     # the output of 'logctl read app -o json'
+  service | logctl append app --mask 'password=(\S+)'   # stores password=***
   echo '<13>backup done' | logctl append app --syslog
   logctl append app/0 --expect-offset 42 event   # only if 42 is the next offset
   journalctl -o json | logctl append journal --json
@@ -267,6 +269,13 @@ void AppendArguments::declare_flags(CLI::App* command) {
       ->expected(1)
       ->take_all()
       ->allow_extra_args(false);
+  command
+      ->add_option("--mask", masks,
+                   "Replace the groups of this RE2 pattern, or else its match, with *** before "
+                   "sending: 'password=(\\S+)'; may be repeated")
+      ->expected(1)
+      ->take_all()
+      ->allow_extra_args(false);
   command->add_flag(
       "--raw", options.input.raw,
       "Store lines verbatim: do not detect levels, timestamps or container log formats");
@@ -307,6 +316,10 @@ Result<AppendOptions> resolve(const AppendArguments& arguments, JoinRule::Kind u
   TRY(check_keep_shards(arguments));
   TRY(name_members(arguments, options.input));
   TRY(name_levels(arguments, options.input));
+  if (!arguments.masks.empty()) {
+    TRY_ASSIGN(mask, flag_value("--mask", storage::Mask::compile(arguments.masks)));
+    options.input.mask = std::move(mask);
+  }
   if (!arguments.level.empty()) {
     TRY_ASSIGN(level, flag_value("-l", parse_level(arguments.level)));
     options.input.level = level;
@@ -506,7 +519,8 @@ class Appender final : AppendListener {
         options_(options),
         report_{.options = options, .shards = shards, .unread = std::nullopt},
         output_(session.terminal),
-        record_builder_(options.input, writer_name()) {
+        record_builder_(options.input, writer_name()),
+        tee_masker_(options.input) {
     if (options.from_pipe) {
       watch_ = std::make_unique<OutageMonitor>(
           session.client, stats_, [this](const std::string& text) { output_.status(text); });
@@ -650,7 +664,7 @@ class Appender final : AppendListener {
 
   // Copies an item to standard output, and flushes if no more input is buffered.
   void copy(const ingest::Item& item, const JoinedItems& items) {
-    output_.data(item.text);
+    output_.data(tee_masker_.text_of(item));
     if (!item.continues)
       output_.data(options_.input.format == ingest::InputFormat::kNull ? std::string_view("\0", 1)
                                                                        : std::string_view("\n"));
@@ -729,6 +743,7 @@ class Appender final : AppendListener {
   AppendReport report_;
   Output output_;
   ingest::RecordBuilder record_builder_;
+  ingest::ItemMasker tee_masker_;
   InputNotes notes_;
   std::chrono::steady_clock::time_point told_;
   // The input is a terminal.

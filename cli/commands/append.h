@@ -51,6 +51,8 @@ struct AppendArguments {
   std::string key;
   // Fields to add to every record, each as name=value.
   std::vector<std::string> fields;
+  // RE2 patterns of the text to replace before it is sent.
+  std::vector<std::string> masks;
   // The scale of numeric levels: pino, python, syslog or otel.
   std::optional<std::string> levels;
   // With --json: the names of the members that hold the key, level, time and message.

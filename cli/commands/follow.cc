@@ -41,6 +41,7 @@ Examples:
   logctl follow '/var/log/pods/*/*/*.log' apps   # the containers on a Kubernetes node
   logctl follow '/var/log/pods/*/*/*.log' 'k8s-{namespace}' --create
   logctl follow app.log app --record-starts '^\d{4}-'
+  logctl follow app.log app --mask 'password=(\S+)'   # stores password=***
   logctl follow --journal hosts --unit nginx     # the systemd journal; omit --unit for all units
 
 Reads each file from the beginning, or from where the last run stopped, and handles rotation by

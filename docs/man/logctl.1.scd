@@ -124,6 +124,10 @@ record is on disk.
 	Default: 30s; for a pipe, unlimited until the end of input.
 *--create*
 	Create the stream if it does not exist; with *--expect-offset* only for offset 0 of shard 0.
+*--mask* _PATTERN_
+	Replace the groups of this RE2 pattern, or its match if it has none, with \*\*\* in the message,
+	key and fields before they are sent or printed. JSON members and journal fields are also matched as
+	_name=value_. May be repeated.
 *--tee*
 	Copy the appended items to standard output. Cannot be combined with *--expect-offset*.
 *-o*, *--output* *json*

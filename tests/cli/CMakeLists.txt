@@ -4,6 +4,7 @@ lignum_test(cli_tests
     commands/shard_comparison_test.cc
     config/cluster_access_test.cc
     config/contexts_test.cc
+    input/mask_test.cc
     input/multiline_test.cc
     input/record_parser_test.cc
     output/record_printer_test.cc
@@ -12,6 +13,9 @@ lignum_test(cli_tests
     input/record_builder_test.cc
     output/text_test.cc
   LIBRARIES lignum_cli CLI11::CLI11 LABELS unit)
+
+lignum_test(rotation_race_test SOURCES agent/rotation_race_test.cc LIBRARIES lignum_cli LABELS unit)
+target_link_options(rotation_race_test PRIVATE LINKER:--wrap=statx,--wrap=pread)
 
 lignum_test(cli_command_tests
   SOURCES

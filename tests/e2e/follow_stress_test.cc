@@ -67,7 +67,7 @@ class Balance {
     int left = 20;
     for (const auto& [line, count] : lines_) {
       if (left-- == 0) break;
-      text += fmt::format("{:+} {}\n", -count, line);
+      text += fmt::format("{} {}: {}\n", std::abs(count), count > 0 ? "lost" : "repeated", line);
     }
     return text;
   }

@@ -5,7 +5,9 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
+#include <string>
 #include <string_view>
+#include <vector>
 
 #include "net/client/ingest/item_reader.h"
 #include "net/client/ingest/record_builder.h"
@@ -14,6 +16,8 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
+#include "storage/parse/json_members.h"
+#include "storage/parse/mask.h"
 #include "storage/text/units.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -33,8 +37,16 @@ void parse_quantities(std::string_view text) {
   CHECK(again.has_value() && *again == *time);
 }
 
+// Masking keeps valid JSON valid.
+void mask_json(std::string_view text) {
+  static const auto kMask = storage::Mask::compile(std::vector<std::string>{R"(a=(\S+))", "b.|1"});
+  const std::string masked = (*kMask)->json(text);
+  CHECK(!storage::check_object(text, {}) || storage::check_object(masked, {}));
+}
+
 void parse_records(Bytes bytes, const ingest::InputOptions& options) {
   const bool strict = ingest::is_strict(options);
+  if (options.format == ingest::InputFormat::kJson) mask_json(text_of(bytes));
   ingest::RecordBuilder builder(options, "fuzz");
   std::size_t last = 0;
   ingest::ItemReader reader(

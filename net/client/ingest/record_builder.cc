@@ -18,7 +18,9 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "storage/format/record_batch.h"
+#include "storage/format/record_fields.h"
 #include "storage/parse/container_log_parser.h"
+#include "storage/parse/mask.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::ingest {
@@ -92,8 +94,27 @@ std::vector<Record> RecordSplitter::cut(Record record, Options options) {
   return parts;
 }
 
+std::string_view ItemMasker::text_of(const Item& item) {
+  if (!options_.mask) return item.text;
+  const storage::Mask& mask = *options_.mask;
+  const bool is_continuation = std::exchange(in_fragments_, item.continues);
+  if (item.continues || is_continuation) {
+    masked_ = fragments_.add(mask, item.text, {.continues = item.continues});
+  } else if (options_.format == InputFormat::kJson || options_.format == InputFormat::kRecords) {
+    masked_ = mask.json(item.text);
+  } else {
+    // The priority is not part of the message.
+    const std::size_t end = item.text.find_first_not_of("0123456789", 1);
+    const bool has_priority =
+        options_.syslog && item.text.starts_with('<') && end <= 4 && item.text[end] == '>';
+    masked_ = item.text.substr(0, has_priority ? end + 1 : 0);
+    masked_ += mask.text(item.text.substr(masked_.size()));
+  }
+  return masked_;
+}
+
 RecordBuilder::RecordBuilder(const InputOptions& options, std::string name)
-    : options_(options), text_options_(options), parts_(std::move(name)) {
+    : options_(options), text_options_(options), masker_(options), parts_(std::move(name)) {
   if (options.format == InputFormat::kJson) text_options_.format = InputFormat::kLines;
 }
 
@@ -105,7 +126,8 @@ void RecordBuilder::add_container(const storage::ContainerPrefix& prefix, Record
     record.fields.push_back({.name = std::string(name), .value = std::string(value)});
   };
   add("stream", prefix.from_stderr ? "stderr" : "stdout");
-  if (!prefix.attributes.empty()) add("attrs", prefix.attributes);
+  if (prefix.attributes.empty()) return;
+  add("attrs", options_.mask ? options_.mask->json(prefix.attributes) : prefix.attributes);
 }
 
 Result<ParsedRecord> RecordBuilder::parse(const Item& item) const {
@@ -140,6 +162,41 @@ void RecordBuilder::complete(Record& record, const LineTimeHint& age) {
 }
 
 Result<RecordBuilder::Taken> RecordBuilder::take(const Item& item) {
+  if (!options_.mask) return take_masked(item);
+  if (options_.format == InputFormat::kRecords) return take_exported(item, *options_.mask);
+  // Masking precedes parsing, so that no field, part or message can hold a secret.
+  Item masked = item;
+  masked.text = masker_.text_of(item);
+  return take_masked(masked);
+}
+
+Result<RecordBuilder::Taken> RecordBuilder::take_exported(const Item& item,
+                                                          const storage::Mask& mask) {
+  auto taken = take_masked(item);
+  if (!taken) {
+    // The message quotes the input.
+    TRY(parse_record(mask.json(item.text), options_));
+    return fail(taken.error().code(), "it is not a record of 'read -o json'");
+  }
+  const auto masked = [&mask](const std::vector<std::byte>& bytes) {
+    return to_bytes(mask.json({reinterpret_cast<const char*>(bytes.data()), bytes.size()}));
+  };
+  Record& record = taken->records.front();
+  record.value = masked(record.value);
+  if (record.key) record.key = masked(*record.key);
+  for (Field& field : record.fields) {
+    const auto is_same = [&field](const Field& common) {
+      return common.name == field.name && common.value == field.value;
+    };
+    if (field.name == kNanosHeader || std::ranges::any_of(options_.fields, is_same)) continue;
+    field.value =
+        field.value.starts_with('{') ? mask.json(field.value) : mask.field(field.name, field.value);
+    field.name = mask.text(field.name);
+  }
+  return taken;
+}
+
+Result<RecordBuilder::Taken> RecordBuilder::take_masked(const Item& item) {
   Taken taken;
   Record record;
   if (is_strict(options_)) {

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -19,6 +20,7 @@
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "storage/parse/container_log_parser.h"
+#include "storage/parse/mask.h"
 
 namespace lignum::ingest {
 
@@ -52,6 +54,22 @@ class RecordSplitter {
   std::uint64_t parts_ = 0;
 };
 
+// Applies InputOptions::mask to the text of one writer's items, in order. Not thread-safe.
+class ItemMasker {
+ public:
+  // `options` must outlive the masker.
+  explicit ItemMasker(const InputOptions& options) : options_(options) {}
+  // Returns the masked text, or the item's text if there is no mask. It is valid until the next
+  // call, and as long as the item is.
+  [[nodiscard]] std::string_view text_of(const Item& item);
+
+ private:
+  const InputOptions& options_;
+  storage::FragmentMasker fragments_;
+  bool in_fragments_ = false;
+  std::string masked_;
+};
+
 // Converts one writer's items to records, in order. Does no I/O. Not thread-safe.
 class RecordBuilder {
  public:
@@ -80,6 +98,9 @@ class RecordBuilder {
   [[nodiscard]] Result<Taken> take(const Item& item);
 
  private:
+  [[nodiscard]] Result<Taken> take_masked(const Item& item);
+  // Parses and then masks an item of the format kRecords, whose values may be in Base64.
+  [[nodiscard]] Result<Taken> take_exported(const Item& item, const storage::Mask& mask);
   [[nodiscard]] Result<ParsedRecord> parse(const Item& item) const;
   // Also fails if the record cannot be split into parts that the log accepts.
   [[nodiscard]] Result<ParsedRecord> parse_fitting(const Item& item) const;
@@ -90,6 +111,7 @@ class RecordBuilder {
   const InputOptions& options_;
   // For non-JSON lines in a container log that is otherwise JSON.
   InputOptions text_options_;
+  ItemMasker masker_;
   RecordSplitter parts_;
   // True if the previous item was a fragment that the next one continues.
   bool in_fragments_ = false;

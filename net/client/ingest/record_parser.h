@@ -6,6 +6,7 @@
 // The parsers in storage/parse/ find the log level and the timestamp in an item. The clock is read
 // only to complete dates without a year.
 
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -16,6 +17,7 @@
 #include "raft/base/error.h"
 #include "storage/format/level.h"
 #include "storage/parse/level_parser.h"
+#include "storage/parse/mask.h"
 
 namespace lignum::ingest {
 
@@ -46,6 +48,8 @@ struct InputOptions {
   std::optional<std::string> time_field;
   std::optional<std::string> message_field;
   std::optional<std::string> key_field;
+  // If set, RecordBuilder masks the input with it. `key` and `fields` are not masked.
+  std::shared_ptr<const storage::Mask> mask = nullptr;
 };
 
 // The format kRecords restores records exactly, so it is always strict.

@@ -521,6 +521,27 @@ TEST_F(FollowTest, DetectsTruncationAfterCrashFromLoggedPositions) {
   }
 }
 
+TEST_F(FollowTest, EncryptedPositionsDetectTruncationAfterCrash) {
+  state_.position_key = "key";
+  start();
+  write("");
+  EXPECT_THAT(read(), IsEmpty());
+  state_.files = files_->tracked_files(positions());
+  write("one\n");
+  EXPECT_THAT(read(), ElementsAre("one"));
+  const auto [name, sent] = *sent_.begin();
+  EXPECT_NE(sent.tail, tail_hash(std::string_view("one\n")));
+  EXPECT_EQ(plain_tail(name, sent, "key"), tail_hash(std::string_view("one\n")));
+  EXPECT_EQ(plain_tail(name, sent, ""), std::nullopt);
+  for (const bool truncates : {false, true}) {
+    if (truncates) fs::resize_file(log_, 0);
+    write(truncates ? "something else\n" : "two\n");
+    start();
+    files_->skip_sent({{name, sent}});
+    EXPECT_THAT(read(), ElementsAre(truncates ? "something else" : "two"));
+  }
+}
+
 // The copy is the only evidence that the file was truncated.
 TEST_F(FollowTest, DetectsTruncationWithinBannerFromCopy) {
   write(banner());
@@ -730,6 +751,37 @@ TEST_F(FollowTest, ReadsMoreFilesThanDescriptorLimit) {
       start(few);
     }
   }
+}
+
+TEST_F(FollowTest, RenamedFileIsFinishedWhileOthersWaitForItsDescriptor) {
+  start({.open_max = 1});
+  write("one\n");
+  EXPECT_THAT(read(), ElementsAre("one"));
+  write("two\n");
+  rename();
+  write("three\n");
+  std::string buffer(100, '\0');
+  std::deque<FollowedRecord> records;
+  static_cast<void>(files_->look(now()));
+  ASSERT_TRUE(files_->is_short_of_descriptors());
+  static_cast<void>(
+      files_->read(buffer, clock_ + std::chrono::seconds(10), records, [] { return true; }));
+  EXPECT_EQ(records.size(), 1U);
+}
+
+// With --once, the agent would otherwise exit before it has read them.
+TEST_F(FollowTest, MissedFilesWithoutDescriptorCountAsWaiting) {
+  write("one\n");
+  EXPECT_THAT(read(), ElementsAre("one"));
+  stop();
+  for (const char* line : {"two\n", "three\n", "four\n"}) {
+    rename();
+    write(line);
+  }
+  start({.open_max = 2});
+  static_cast<void>(files_->look(now()));
+  ASSERT_TRUE(files_->is_short_of_descriptors());
+  EXPECT_THAT(read(), UnorderedElementsAre("two", "three", "four"));
 }
 
 // Regression test: comparing every file with all others took a minute for 4,000 files.

@@ -20,6 +20,7 @@
 #include "raft/base/error.h"
 #include "storage/format/level.h"
 #include "storage/format/record_batch.h"
+#include "storage/parse/mask.h"
 
 namespace lignum::cli {
 namespace {
@@ -246,6 +247,52 @@ TEST(RecordBuilderTest, KeepsOversizedFieldsAsText) {
 
 // A file that was truncated while a process wrote to it starts with NUL bytes. A crash can leave
 // them anywhere.
+ingest::InputOptions masking(ingest::InputOptions options) {
+  options.mask = *storage::Mask::compile(std::vector<std::string>{R"(password=(\S+))", R"(^\d+)"});
+  return options;
+}
+
+TEST(RecordBuilderTest, MasksKeyMessageAndFieldsButNotThoseOfTheOptions) {
+  const Read read = read_all(R"({"msg":"password\u003da b","id":"password=c","password":"d e"})",
+                             masking({.format = ingest::InputFormat::kJson,
+                                      .fields = {{.name = "own", .value = "12"}},
+                                      .key_field = "id"}));
+  EXPECT_THAT(read.values(), ElementsAre("password=*** b"));
+  EXPECT_EQ(read.records[0].key, to_bytes("password=***"));
+  EXPECT_THAT(fields_of(read.records[0]), ElementsAre("own=12", "id=password=***", "password=***"));
+}
+
+TEST(RecordBuilderTest, MasksAfterTheSyslogPriority) {
+  const Read read = read_all("<11>42 is the PIN", masking({.syslog = true}));
+  EXPECT_THAT(read.values(), ElementsAre("*** is the PIN"));
+  EXPECT_EQ(read.records[0].level, Level::kError);
+}
+
+TEST(RecordBuilderTest, MasksExportedRecordsAfterDecodingBase64) {
+  const ingest::InputOptions options = masking({.format = ingest::InputFormat::kRecords});
+  const Read read = read_all(
+      R"({"msg":{"base64":"cGFzc3dvcmQ9Yf9i"},"key":"7","event_time":5,"fields":{"password":"x"}})",
+      options);
+  EXPECT_THAT(read.values(), ElementsAre("password=***"));
+  EXPECT_EQ(read.records[0].key, to_bytes("***"));
+  EXPECT_EQ(read.records[0].time, 5);
+  EXPECT_THAT(fields_of(read.records[0]), ElementsAre("password=***"));
+  ingest::RecordBuilder builder(options, "w");
+  EXPECT_THAT(builder.take({.text = R"({"level":"password=x"})"}).error().message(),
+              HasSubstr("password=***"));
+}
+
+TEST(RecordBuilderTest, MasksASecretAtTheBoundaryOfTwoFragments) {
+  const std::string before(ingest::ItemReader::kItemBytesMax - 12, ' ');
+  const std::string after(std::size_t{1} << 17, ' ');
+  std::string joined;
+  for (const std::string& part :
+       read_all(before + "password=hunter2" + after, masking({})).values()) {
+    joined += part;
+  }
+  EXPECT_TRUE(joined == before + "password=***" + after);
+}
+
 TEST(RecordBuilderTest, SkipsRunsOfNulBytes) {
   const std::string text = nuls(200'000) + "first\nsecond" + nuls(9) + "third\n" + nuls(100) +
                            "\nfourth\n\nfifth" + nuls(50);

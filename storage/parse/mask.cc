@@ -1,0 +1,335 @@
+#include "storage/parse/mask.h"
+
+#include <fmt/format.h>
+#include <re2/re2.h>
+#include <re2/stringpiece.h>
+
+#include <algorithm>
+#include <boost/json/parse.hpp>
+#include <boost/json/parse_options.hpp>
+#include <boost/json/serialize.hpp>
+#include <boost/json/string.hpp>
+#include <boost/json/value.hpp>
+#include <boost/system/error_code.hpp>
+#include <charconv>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "storage/parse/json_members.h"
+#include "storage/text/utf8.h"
+
+namespace lignum::storage {
+
+namespace {
+
+constexpr std::string_view kJsonSpace = " \t\r\n";
+
+bool repeats_capturing_group(const std::string& pattern) {
+  // Quoted text, an escape, a character class, a parenthesis, or any other character.
+  static const re2::RE2 kToken(R"((?s)(\\Q.*?(?:\\E|$)|\\.|\[\^?\]?(?:\[:\^?\w+:\]|\\.|[^\]])*\])"
+                               R"(|\(\?P?<|\(\?|\)(?:[*+]|\{\d)|.))");
+  // For each open group: true if it captures or contains a group that does.
+  std::vector<bool> captures = {false};
+  re2::StringPiece rest(pattern);
+  for (std::string token; re2::RE2::Consume(&rest, kToken, &token);) {
+    if (token.starts_with('(')) captures.push_back(token != "(?");
+    if (!token.starts_with(')') || captures.size() == 1) continue;
+    const bool inner = captures.back();
+    if (inner && token.size() > 1) return true;
+    captures.pop_back();
+    captures.back() = captures.back() || inner;
+  }
+  return false;
+}
+
+Result<void> check_mask_pattern(const std::string& pattern) {
+  const re2::RE2 compiled(pattern, re2::RE2::Quiet);
+  if (!compiled.ok()) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("'{}' is not a regular expression: {}", pattern, compiled.error()));
+  }
+  if (re2::RE2::PartialMatch("", compiled)) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("'{}' matches the empty string; require at least one character, for "
+                            "example with + instead of *",
+                            pattern));
+  }
+  if (!repeats_capturing_group(pattern)) return {};
+  return fail(Errc::kInvalidArgument,
+              fmt::format("'{}' repeats a group, so only its last repetition would be masked; "
+                          "write that group as (?:...)",
+                          pattern));
+}
+
+// Returns null if the pattern is not valid in this encoding.
+std::shared_ptr<const re2::RE2> compile_multiline(const std::string& pattern,
+                                                  re2::RE2::Options::Encoding encoding) {
+  re2::RE2::Options options(re2::RE2::Quiet);
+  options.set_encoding(encoding);
+  auto compiled = std::make_shared<const re2::RE2>("(?m)" + pattern, options);
+  return compiled->ok() ? compiled : nullptr;
+}
+
+// Returns the characters of a JSON string, or its bytes as written if it is malformed.
+std::string unquote_leniently(std::string_view quoted) {
+  if (quoted.contains('\\')) {
+    boost::system::error_code error;
+    const boost::json::value parsed =
+        boost::json::parse({quoted.data(), quoted.size()}, error, {}, {.allow_invalid_utf8 = true});
+    if (!error) return {parsed.get_string().data(), parsed.get_string().size()};
+  }
+  quoted.remove_prefix(1);
+  if (quoted.ends_with('"')) quoted.remove_suffix(1);
+  return std::string(quoted);
+}
+
+// Decodes the numbers of a list in which journald writes a value that is not UTF-8: 99,97,102,233.
+std::optional<std::string> decode_byte_numbers(std::string_view numbers) {
+  std::string bytes;
+  for (std::size_t at = numbers.find_first_not_of(", "); at != std::string_view::npos;) {
+    std::uint8_t byte = 0;
+    const auto [rest, error] =
+        std::from_chars(numbers.data() + at, numbers.data() + numbers.size(), byte);
+    if (error != std::errc{}) return std::nullopt;
+    bytes += static_cast<char>(byte);
+    at = numbers.find_first_not_of(", ", static_cast<std::size_t>(rest - numbers.data()));
+  }
+  return bytes;
+}
+
+}  // namespace
+
+// Copies JSON text token by token, and masks its strings and numbers. It accepts any text, so that
+// the members of a truncated object are masked too.
+class Mask::JsonRewriter {
+ public:
+  JsonRewriter(const Mask& mask, std::string_view text) : mask_(mask), rest_(text) {}
+
+  std::string run() && {
+    while (!rest_.empty()) {
+      const char first = rest_.front();
+      if (first == '"') {
+        rewrite_string();
+      } else if (first == '-' || (first >= '0' && first <= '9')) {
+        const std::string_view number = take(rest_.find_first_not_of("0123456789+-.eE"));
+        put_value(number, number);
+      } else if (first != '[' || !rewrite_bytes()) {
+        copy_punctuation();
+      }
+    }
+    return std::move(out_);
+  }
+
+ private:
+  // Bounds the work for each element of an array.
+  static constexpr std::size_t kNameBytesMax = 256;
+  // Deeper values are masked without the names of their arrays.
+  static constexpr std::size_t kDepthMax = 64;
+
+  std::string_view take(std::size_t bytes) {
+    const std::string_view taken = rest_.substr(0, bytes);
+    rest_.remove_prefix(taken.size());
+    return taken;
+  }
+  void put(std::string_view written, std::string_view original, const std::string& masked) {
+    if (masked == original) {
+      out_ += written;
+    } else {
+      out_ += boost::json::serialize(boost::json::string(masked.data(), masked.size()));
+    }
+  }
+
+  void put_value(std::string_view written, std::string_view value) {
+    const bool is_element = colon_.empty();
+    const MemberSyntax syntax{.colon = is_element ? ":" : std::exchange(colon_, {}),
+                              .quote = written.starts_with('"') ? "\"" : ""};
+    put(written, value, mask_.member(name_, value, syntax));
+    if (!is_element) name_.clear();
+  }
+
+  void rewrite_string() {
+    std::size_t end = 1;
+    while (end < rest_.size() && rest_[end] != '"') end += rest_[end] == '\\' ? 2U : 1U;
+    const std::string_view quoted = take(end + 1);
+    const std::string text = unquote_leniently(quoted);
+    const std::size_t next = rest_.find_first_not_of(kJsonSpace);
+    if (next == std::string_view::npos || rest_[next] != ':') return put_value(quoted, text);
+    put(quoted, text, mask_.text(text));
+    name_ = text.substr(text.size() - std::min(text.size(), kNameBytesMax));
+    colon_ = take(rest_.find_first_not_of(kJsonSpace, next + 1));
+    out_ += colon_;
+  }
+
+  // Returns false unless a list of bytes follows that has to be masked.
+  bool rewrite_bytes() {
+    const std::size_t end = rest_.find_first_not_of("0123456789, ", 1);
+    if (end == std::string_view::npos || rest_[end] != ']') return false;
+    const auto bytes = decode_byte_numbers(rest_.substr(1, end - 1));
+    if (!bytes) return false;
+    const std::string masked = mask_.field(name_, *bytes);
+    if (masked == *bytes) return false;
+    take(end + 1);
+    char separator = '[';
+    for (const char byte : masked) {
+      out_ += std::exchange(separator, ',');
+      out_ += std::to_string(static_cast<unsigned char>(byte));
+    }
+    out_ += ']';
+    return true;
+  }
+
+  // The elements of an array have its name, also after an object among them.
+  void copy_punctuation() {
+    const char next = take(1).front();
+    out_ += next;
+    if (next == '[' || next == '}') colon_ = {};
+    if (next == '{' && outer_names_.size() < kDepthMax) outer_names_.push_back(name_);
+    if (next != '}' || outer_names_.empty()) return;
+    name_ = std::move(outer_names_.back());
+    outer_names_.pop_back();
+  }
+
+  const Mask& mask_;
+  std::string_view rest_;
+  std::string out_;
+  // The name of the next value, and the text between the two, which is empty in an array.
+  std::string name_;
+  std::string_view colon_;
+  std::vector<std::string> outer_names_;
+};
+
+Result<std::shared_ptr<const Mask>> Mask::compile(std::span<const std::string> patterns) {
+  auto mask = std::make_shared<Mask>();
+  for (const std::string& pattern : patterns) {
+    TRY(check_mask_pattern(pattern));
+    Pattern compiled{.utf8 = compile_multiline(pattern, re2::RE2::Options::EncodingUTF8),
+                     .latin1 = compile_multiline(pattern, re2::RE2::Options::EncodingLatin1)};
+    if (!compiled.utf8) {
+      return fail(Errc::kInvalidArgument, fmt::format("'{}' is too large", pattern));
+    }
+    mask->patterns_.push_back(std::move(compiled));
+  }
+  return mask;
+}
+
+void Mask::add_matches(const re2::RE2& pattern, std::string_view text, std::vector<Range>& ranges) {
+  const re2::StringPiece subject(text.data(), text.size());
+  // Most texts have no match, and this search needs no allocation.
+  if (!pattern.Match(subject, 0, text.size(), re2::RE2::UNANCHORED, nullptr, 0)) return;
+  const int count = pattern.NumberOfCapturingGroups() + 1;
+  std::vector<re2::StringPiece> groups(static_cast<std::size_t>(count));
+  const auto offset = [&](const re2::StringPiece& group) {
+    return static_cast<std::size_t>(group.data() - text.data());
+  };
+  for (std::size_t from = 0; from < text.size();) {
+    if (!pattern.Match(subject, from, text.size(), re2::RE2::UNANCHORED, groups.data(), count)) {
+      return;
+    }
+    const std::size_t begin = offset(groups[0]);
+    const std::size_t end = begin + groups[0].size();
+    const auto add = [&](const re2::StringPiece& group) {
+      ranges.push_back({.begin = offset(group),
+                        .end = offset(group) + group.size(),
+                        .match_begin = begin,
+                        .match_end = end});
+    };
+    const std::size_t before = ranges.size();
+    for (const re2::StringPiece& group : std::span(groups).subspan(1)) {
+      if (group.data() != nullptr) add(group);
+    }
+    if (ranges.size() == before) add(groups[0]);
+    from = std::max(end, begin + 1);
+  }
+}
+
+std::vector<Mask::Range> Mask::find(std::string_view text) const {
+  std::vector<Range> ranges;
+  const bool has_other_bytes = !is_utf8(text);
+  for (const Pattern& pattern : patterns_) {
+    add_matches(*pattern.utf8, text, ranges);
+    if (has_other_bytes && pattern.latin1) add_matches(*pattern.latin1, text, ranges);
+  }
+  return ranges;
+}
+
+std::string Mask::replace(std::string_view text, std::vector<Range> ranges) {
+  std::erase_if(ranges, [](const Range& range) { return range.begin >= range.end; });
+  std::ranges::sort(ranges, {}, &Range::begin);
+  std::string masked;
+  std::size_t copied = 0;
+  for (const Range& range : ranges) {
+    // Ranges that overlap or touch share one replacement.
+    if (range.begin > copied || copied == 0) {
+      masked += text.substr(copied, range.begin - copied);
+      masked += kReplacement;
+    }
+    copied = std::max(copied, range.end);
+  }
+  masked += text.substr(copied);
+  return masked;
+}
+
+std::string Mask::text(std::string_view text) const { return replace(text, find(text)); }
+
+std::string Mask::field(std::string_view name, std::string_view value) const {
+  return member(name, value, {});
+}
+
+std::string Mask::member(std::string_view name, std::string_view value, MemberSyntax syntax) const {
+  std::vector<Range> ranges = find(value);
+  const auto add_in_context = [&](std::string subject, std::string_view quote) {
+    const std::size_t name_end = subject.size();
+    const std::size_t begin = name_end + quote.size();
+    const std::size_t end = begin + value.size();
+    subject.append(quote).append(value).append(quote);
+    for (Range range : find(subject)) {
+      // A pattern that selects a value by its name may stop at a space or a quote within it.
+      const bool is_named = range.match_begin < name_end && range.begin >= name_end;
+      if (is_named && range.begin <= begin && range.match_end < end) range.end = end;
+      ranges.push_back({.begin = std::clamp(range.begin, begin, end) - begin,
+                        .end = std::clamp(range.end, begin, end) - begin});
+    }
+  };
+  add_in_context(fmt::format("{}=", name), "");
+  add_in_context(fmt::format("\"{}\"{}", name, syntax.colon), syntax.quote);
+  return replace(value, std::move(ranges));
+}
+
+std::string Mask::json(std::string_view text) const {
+  const std::size_t first = text.find_first_not_of(kJsonSpace);
+  if (first == std::string_view::npos || text[first] != '{') return this->text(text);
+  if (check_object(text, {})) return JsonRewriter(*this, text).run();
+  // As text first, because the quotes of malformed JSON may cut a match in two.
+  const std::string masked = this->text(text);
+  return JsonRewriter(*this, masked).run();
+}
+
+std::string FragmentMasker::add(const Mask& mask, std::string_view fragment, Options options) {
+  if (omits_rest_) {
+    omits_rest_ = options.continues;
+    return {};
+  }
+  const std::string text = std::exchange(held_, {}).append(fragment);
+  std::vector<Mask::Range> ranges = mask.find(text);
+  if (!options.continues) return Mask::replace(text, std::move(ranges));
+  std::size_t cut = utf8_boundary(text, text.size() - std::min(text.size(), kOverlapBytes));
+  std::ranges::sort(ranges, {}, &Mask::Range::match_begin);
+  for (const Mask::Range& range : ranges) {
+    if (range.match_begin < cut) cut = std::max(cut, range.match_end);
+  }
+  std::erase_if(ranges, [&](const Mask::Range& range) { return range.match_begin >= cut; });
+  held_ = text.substr(cut);
+  omits_rest_ = cut > 0 && held_.empty();
+  return Mask::replace(std::string_view(text).substr(0, cut), std::move(ranges));
+}
+
+}  // namespace lignum::storage

@@ -1,0 +1,114 @@
+// Tests the rules by which `--mask` replaces text.
+
+#include "storage/parse/mask.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace lignum::storage {
+namespace {
+
+Mask mask_of(const std::vector<std::string>& patterns) { return *Mask::compile(patterns).value(); }
+
+constexpr const char* kPasswordPattern = R"(password=(\S+))";
+
+TEST(Mask, ReplacesGroupsOrElseTheMatch) {
+  EXPECT_EQ(mask_of({kPasswordPattern}).text("password=a, password=b"),
+            "password=*** password=***");
+  EXPECT_EQ(mask_of({R"(\d+)"}).text("1 and 23"), "*** and ***");
+  EXPECT_EQ(mask_of({R"((\w+):(\w+)@)"}).text("db://ann:x@host"), "db://***:***@host");
+  EXPECT_EQ(mask_of({R"(pin=(\d+)|sk-\w+)"}).text("pin=1 sk-a"), "pin=*** ***");
+  EXPECT_EQ(mask_of({R"(pin=(\d*))", R"(\b)"}).text("pin= x"), "pin= x");
+}
+
+TEST(Mask, EveryPatternSeesTheOriginalText) {
+  EXPECT_EQ(mask_of({"pass", kPasswordPattern}).text("password=a"), "***word=***");
+  EXPECT_EQ(mask_of({"abc", "bcd", "(b(c))"}).text("abcde"), "***e");
+}
+
+TEST(Mask, AnchorsMatchAtEveryLine) {
+  EXPECT_EQ(mask_of({"^key: (.+)$"}).text("a\nkey: b\nc"), "a\nkey: ***\nc");
+}
+
+TEST(Mask, AMatchContinuesAfterBytesThatAreNotUtf8) {
+  EXPECT_EQ(mask_of({kPasswordPattern}).text("password=sch\xF6n ok"), "password=*** ok");
+}
+
+TEST(Mask, RejectsPatternsThatWouldNotMaskWhatTheySuggest) {
+  for (const auto& [pattern, reason] : std::vector<std::pair<std::string, std::string>>{
+           {"(a", "not a regular expression: missing )"},
+           {"", "empty string"},
+           {R"(\d*)", "empty string"},
+           {R"((\d{4}-){3}\d{4})", "repeats a group"},
+           {"(?:(?P<a>b),)+", "repeats a group"}}) {
+    const auto mask = Mask::compile({&pattern, 1});
+    ASSERT_FALSE(mask) << pattern;
+    EXPECT_THAT(mask.error().message(), testing::HasSubstr(reason));
+  }
+  for (const std::string pattern : {R"(((?:\d-){3}))", R"((a\)+))", "([)+])", "([[:alpha:])+])",
+                                    "(?i)a(b)?", R"((a\Q)+\E))", "(a){"}) {
+    EXPECT_TRUE(Mask::compile({&pattern, 1})) << pattern;
+  }
+}
+
+TEST(Mask, SelectsAFieldByItsName) {
+  for (const char* pattern : {kPasswordPattern, R"re("password":"([^"]+)")re"}) {
+    EXPECT_EQ(mask_of({pattern}).field("password", "a \"b\" c"), "***") << pattern;
+    EXPECT_EQ(mask_of({pattern}).field("user", "a"), "a") << pattern;
+  }
+  EXPECT_EQ(mask_of({R"(card=(\d{4})\d{2})"}).field("card", "123456"), "***56");
+  EXPECT_EQ(mask_of({R"(\S+@\S+)"}).field("msg", "a@b logged in"), "*** logged in");
+}
+
+TEST(Mask, MasksEachJsonMemberAndKeepsTheRest) {
+  const Mask mask = mask_of({kPasswordPattern, R"("pin": (\d+))", R"(\w+@\w+)"});
+  for (const auto& [before, after] : std::vector<std::pair<std::string, std::string>>{
+           {R"({"a":"password=x","b":1.50,"c":"\u00e4"})",
+            R"({"a":"password=***","b":1.50,"c":"\u00e4"})"},
+           {R"({"a":"\u0070assword=x\"y\nnext"})", R"({"a":"password=***\nnext"})"},
+           {R"({"a":{"password":["x",{"b":"c"},"y",null]},"d":"e"})",
+            R"({"a":{"password":["***",{"b":"c"},"***",null]},"d":"e"})"},
+           {R"({"pin": 1234, "n": 1234})", R"({"pin": "***", "n": 1234})"},
+           {R"({"a@b":1})", R"({"***":1})"},
+           {R"({"MESSAGE":[97,64,98,32,255]})", R"({"MESSAGE":[42,42,42,32,255]})"},
+           {R"({"password":"x","cut":"a\)", R"({"password":"***","cut":"a\)"},
+           {R"({"password":"x","cu)", R"({"password":"***","cu)"},
+           {"{ password=x", "{ password=***"},
+           {"password=x", "password=***"}}) {
+    EXPECT_EQ(mask.json(before), after);
+  }
+}
+
+TEST(FragmentMasker, FindsAMatchWhereverTheLineIsCut) {
+  const Mask mask = mask_of({kPasswordPattern});
+  const std::string padding(FragmentMasker::kOverlapBytes, ' ');
+  const std::string line = padding + "password=hunter2" + padding;
+  const std::string expected = padding + "password=***" + padding;
+  // The secret lies across the end of the fragment, or across the start of the overlap.
+  for (const std::size_t first : {padding.size(), 2 * padding.size()}) {
+    for (std::size_t cut = first; cut <= first + 16; ++cut) {
+      FragmentMasker masker;
+      std::string masked = masker.add(mask, line.substr(0, cut), {.continues = true});
+      masked += masker.add(mask, line.substr(cut), {});
+      EXPECT_TRUE(masked == expected) << cut;
+    }
+  }
+}
+
+TEST(FragmentMasker, OmitsTheRestOfTheLineAfterAnOverlongMatch) {
+  const Mask mask = mask_of({kPasswordPattern});
+  FragmentMasker masker;
+  const std::string secret(2 * FragmentMasker::kOverlapBytes, 'x');
+  EXPECT_EQ(masker.add(mask, "password=" + secret, {.continues = true}), "password=***");
+  EXPECT_EQ(masker.add(mask, secret, {.continues = true}), "");
+  EXPECT_EQ(masker.add(mask, secret, {}), "");
+  EXPECT_EQ(masker.add(mask, "next line", {}), "next line");
+}
+
+}  // namespace
+}  // namespace lignum::storage
