@@ -26,7 +26,7 @@ lignum_library(lignum_cli FRONT_END
     agent/log_file.cc
     agent/namespace_supervisor.cc
     agent/sent_record_recovery.cc
-    agent/stream_template.cc
+    agent/kubernetes_namespace.cc
     append/append_report.cc
     append/destination_stream.cc
     config/cluster_access.cc

@@ -110,6 +110,7 @@ lignum_library(lignum_text
   SOURCES
     text/address_range.cc
     text/spelling.cc
+    text/stream_template.cc
     text/table_layout.cc
     text/time_buckets.cc
     text/units.cc

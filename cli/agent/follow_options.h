@@ -30,7 +30,7 @@ struct JournalOptions {
 };
 
 struct FollowOptions {
-  // The stream to append to, or a template (cli/agent/stream_template.h).
+  // The stream to append to, or a template (storage/text/stream_template.h).
   std::string stream;
   // Absolute glob patterns of the files to read. They may also use {a,b} and **.
   std::vector<std::string> patterns;

@@ -22,7 +22,7 @@
 #include "cli/agent/follow_state.h"
 #include "cli/agent/followed_file_set.h"
 #include "cli/agent/journal_follower.h"
-#include "cli/agent/stream_template.h"
+#include "cli/agent/kubernetes_namespace.h"
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
 #include "net/client/client.h"
@@ -201,7 +201,7 @@ void NamespaceSupervisor::start_agents(Clock::time_point now) {
 
 void NamespaceSupervisor::start_agent(const std::string& name, Worker& worker) {
   FollowOptions follow = follow_;
-  follow.stream = expand_stream_template(follow_.stream, name);
+  follow.stream = stream_of_namespace(follow_.stream, name);
   follow.state_file = state_path(name);
   follow.buffer_bytes_max = kNamespaceBufferBytes;
   if (name != kUnknownNamespace) follow.journal.reset();
@@ -242,7 +242,7 @@ bool NamespaceSupervisor::collect(const std::string& name, Worker& worker) {
   const ExitCode code = outcome ? *outcome : exit_code(outcome.error().code());
   if (code == ExitCode::kOk) return true;
   if (!outcome) {
-    session_.terminal.error(fmt::format("{}: {}", expand_stream_template(follow_.stream, name),
+    session_.terminal.error(fmt::format("{}: {}", stream_of_namespace(follow_.stream, name),
                                         outcome.error().message()));
     // All agents use the same credentials, and only a new process reads them again.
     if (outcome.error().code() == Errc::kUnauthenticated) stopping_ = true;

@@ -15,8 +15,8 @@
 
 #include "cli/agent/agent.h"
 #include "cli/agent/follow_options.h"
+#include "cli/agent/kubernetes_namespace.h"
 #include "cli/agent/namespace_supervisor.h"
-#include "cli/agent/stream_template.h"
 #include "cli/commands/append.h"
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"
@@ -27,6 +27,7 @@
 #include "net/client/tail/stream_selector.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "storage/text/stream_template.h"
 
 namespace lignum::cli {
 
@@ -136,7 +137,8 @@ Result<FollowOptions> follow_options(const FollowArguments& arguments) {
                                                     "be the stream: logctl follow FILE... STREAM",
                                                     options.stream));
   }
-  if (is_stream_template(options.stream)) TRY(check_stream_template(options.stream));
+  if (is_stream_template(options.stream))
+    TRY(check_stream_template(options.stream, {kNamespacePlaceholder}));
   for (std::size_t i = 0; i + 1 < arguments.positionals.size(); ++i) {
     if (arguments.positionals[i] == "-") {
       return fail(Errc::kInvalidArgument,

@@ -16,6 +16,7 @@
 #include "storage/format/level.h"
 #include "storage/format/record_batch.h"
 #include "storage/parse/line_parser.h"
+#include "storage/text/stream_template.h"
 
 namespace lignum::server::http {
 
@@ -75,18 +76,7 @@ Result<PushBatch> PushBatchBuilder::take() && {
 }
 
 std::optional<std::string> stream_name_from(std::string_view text) {
-  // No character has more than four bytes.
-  text = text.substr(0, 4 * kStreamNameBytesMax);
-  std::string name;
-  for (const char c : text) {
-    // One '-' for each character that is not ASCII, not for each of its bytes.
-    const bool continues = (static_cast<unsigned char>(c) & 0xC0U) == 0x80U;
-    if (continues) continue;
-    name += c == '.' || check_stream_name(std::string_view(&c, 1)) ? c : '-';
-    // A name must not begin with this.
-    if (name == "-") name.pop_back();
-    if (name.size() == kStreamNameBytesMax) break;
-  }
+  std::string name = sanitize_stream_name(text, kStreamNameBytesMax);
   if (!check_new_stream_name(name)) return std::nullopt;
   return name;
 }

@@ -21,7 +21,7 @@ lignum_test(cli_command_tests
   SOURCES
     agent/followed_file_set_test.cc
     agent/followed_file_test.cc
-    agent/stream_template_test.cc
+    agent/kubernetes_namespace_test.cc
     bench/bench_test.cc
     commands/append_test.cc
     commands/bench_test.cc

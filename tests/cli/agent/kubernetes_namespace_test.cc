@@ -1,6 +1,6 @@
 // Tests how `logctl follow` maps the path of a file to the name of a stream.
 
-#include "cli/agent/stream_template.h"
+#include "cli/agent/kubernetes_namespace.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -8,11 +8,13 @@
 #include <string>
 #include <string_view>
 
+#include "storage/text/stream_template.h"
+
 namespace lignum::cli {
 namespace {
 
 std::string template_error(std::string_view stream) {
-  const auto checked = check_stream_template(stream);
+  const auto checked = check_stream_template(stream, {kNamespacePlaceholder});
   return checked ? std::string() : checked.error().message();
 }
 
@@ -20,8 +22,8 @@ TEST(StreamTemplate, ReplacesEveryPlaceholder) {
   EXPECT_FALSE(is_stream_template("app"));
   EXPECT_TRUE(is_stream_template("k8s-{namespace}"));
   EXPECT_EQ(template_error("k8s-{namespace}"), "");
-  EXPECT_EQ(expand_stream_template("k8s-{namespace}", "shop"), "k8s-shop");
-  EXPECT_EQ(expand_stream_template("{namespace}.{namespace}_log", "a"), "a.a_log");
+  EXPECT_EQ(stream_of_namespace("k8s-{namespace}", "shop"), "k8s-shop");
+  EXPECT_EQ(stream_of_namespace("{namespace}.{namespace}_log", "a"), "a.a_log");
 }
 
 TEST(StreamTemplate, RejectsUnknownPlaceholders) {
