@@ -147,6 +147,7 @@ lignum_library(lignum_kafka FRONT_END
 lignum_library(lignum_http_formats
   SOURCES
     http/api/metrics_writer.cc
+    http/elasticsearch/bulk_decoder.cc
     http/json_body.cc
     http/otlp/otlp_logs.cc
     http/otlp/otlp_records.cc
@@ -157,8 +158,29 @@ lignum_library(lignum_http_formats
     http/loki/replies.cc
     http/otlp/otlp_value.cc
   PUBLIC lignum_client lignum_formats lignum_logql lignum_wire Boost::json
-  PRIVATE lignum_query lignum_parse lignum_state protobuf::libprotobuf-lite fmt::fmt
+  PRIVATE lignum_query lignum_parse lignum_state lignum_text protobuf::libprotobuf-lite fmt::fmt
           PkgConfig::RE2)
+
+# The framing and the formats of syslog.
+lignum_library(lignum_syslog_formats
+  SOURCES
+    syslog/framer.cc
+    syslog/message_decoder.cc
+    syslog/message_parser.cc
+  PUBLIC lignum_client lignum_formats lignum_ingest
+  PRIVATE lignum_text)
+
+# Receives syslog over UDP, TCP and TLS.
+lignum_library(lignum_syslog FRONT_END
+  SOURCES
+    syslog/message_queue.cc
+    syslog/message_writer.cc
+    syslog/receiver_context.cc
+    syslog/syslog_service.cc
+    syslog/syslog_session.cc
+    syslog/udp_receiver.cc
+  PUBLIC lignum_process lignum_rpc lignum_service lignum_syslog_formats lignum_text lignum_tls
+  PRIVATE fmt::fmt)
 
 # Links between nodes, and how a node joins.
 lignum_library(lignum_peers
@@ -188,6 +210,7 @@ lignum_library(lignum_http FRONT_END
     http/api/read_records.cc
     http/handler_context.cc
     http/push.cc
+    http/elasticsearch/elasticsearch_api.cc
     http/query_watchdog.cc
     http/readiness.cc
     http/request.cc
@@ -267,7 +290,8 @@ lignum_library(lignum_app FRONT_END
     process/resource_limits.cc
     app/service_handler.cc
   PUBLIC lignum_process lignum_service
-  PRIVATE lignum_backup_runner lignum_http lignum_kafka lignum_peers lignum_restore lignum_rpc lignum_text)
+  PRIVATE lignum_backup_runner lignum_http lignum_kafka lignum_peers lignum_restore lignum_rpc
+    lignum_syslog lignum_text)
 
 add_executable(logd main.cc)
 target_link_libraries(logd PRIVATE lignum_app)

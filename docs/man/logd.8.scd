@@ -132,6 +132,31 @@ rejected.
 	Default size above which the oldest records of a stream are deleted, or unlimited. The limit
 	applies to all shards together. Default: unlimited.
 
+*--syslog-udp* _ADDRESS_ (*LOGD_SYSLOG_UDP*, _syslog.udp_)
+	Receive syslog over UDP on HOST:PORT, or on :PORT of all addresses (docs/inputs.md). A port
+	below 1024 needs CAP\_NET\_BIND\_SERVICE. Default: off.
+
+*--syslog-tcp* _ADDRESS_ (*LOGD_SYSLOG_TCP*, _syslog.tcp_)
+	The same for TCP. Default: off.
+
+*--syslog-tls* _ADDRESS_ (*LOGD_SYSLOG_TLS*, _syslog.tls_)
+	The same for TLS, with the certificate that HTTPS uses. Default: off.
+
+*--syslog-allow* _NETWORKS_ (*LOGD_SYSLOG_ALLOW*, _syslog.allow_)
+	The networks that may send syslog, separated by commas. Default: loopback and private networks.
+
+*--syslog-user* _NAME_ (*LOGD_SYSLOG_USER*, _syslog.user_)
+	The user whose permissions and quotas apply to syslog. Default: none apply.
+
+*--syslog-stream* _NAME_ (*LOGD_SYSLOG_STREAM*, _syslog.stream_)
+	The stream for syslog. It may contain {app}, {host}, {facility} and {sender}. Default: syslog.
+
+*--syslog-arrival-time* (*LOGD_SYSLOG_ARRIVAL_TIME*, _syslog.arrival_time_)
+	Give syslog records the time of their arrival instead of the sender's timestamp.
+
+*--elasticsearch-version* _VERSION_ (*LOGD_ELASTICSEARCH_VERSION*, _elasticsearch.version_)
+	The version that Elasticsearch clients see at the HTTP path /es. Default: 8.19.0.
+
 *--backup-to* _URL_ (*LOGD_BACKUP_TO*, _backup.to_)
 	Write backups to this directory, or to s3://BUCKET/PATH. Must be the same on all nodes. S3
 	credentials are read from the AWS\_\* environment variables or from /etc/lignum/backup.env

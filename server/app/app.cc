@@ -61,6 +61,7 @@
 #include "server/service/node_handlers.h"
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"
+#include "server/syslog/syslog_service.h"
 #include "storage/io/data_layout.h"
 #include "storage/io/file.h"
 #include "storage/node/identity_file.h"
@@ -110,6 +111,8 @@ class App::Impl {
   // Returns once the groups are serving. Corrupt cluster metadata is first repaired from other
   // nodes.
   Result<void> start_groups();
+  // Does nothing unless a syslog address is set.
+  Result<void> open_syslog();
   // Called after the main port is open. A bind failure is fatal only for an explicit address.
   Result<void> open_http();
   // A probe without a login is not told why the node is not ready, so the log has to say it.
@@ -152,6 +155,7 @@ class App::Impl {
   std::unique_ptr<CatchUpMonitor> catch_up_;
   std::unique_ptr<FrontEnds> front_ends_;
   std::unique_ptr<net::RpcServer> server_;
+  std::unique_ptr<syslog::SyslogService> syslog_;
   std::unique_ptr<http::HttpService> http_;
   std::unique_ptr<BackupSchedule> backups_;
   bool listening_ = false;
@@ -190,6 +194,7 @@ void App::Impl::watch_directory() {
     if (host_->router().knows_users()) warn_if_no_users();
     services_->balancer->on_tick(*services_);
     front_ends_->clients().on_tick();
+    if (syslog_) syslog_->on_tick();
     watch_catch_up();
     if (http_) http_->on_tick();
     if (backups_ && services_) backups_->on_tick(*services_, bound_address(), logging_);
@@ -253,6 +258,7 @@ Result<void> App::Impl::start(const std::function<bool()>& stopping) {
   links_->announce();
   catch_up_ = std::make_unique<CatchUpMonitor>(*services_, peer_addresses(settings_.options));
   catch_up_->on_tick();
+  TRY(open_syslog());
   TRY(open_http());
   return announce();
 }
@@ -480,6 +486,18 @@ NodeInfo App::Impl::node_info() {
       .certificate = [this] { return certificate_->status(); }};
 }
 
+Result<void> App::Impl::open_syslog() {
+  if (!syslog::SyslogService::is_enabled(settings_.options)) return {};
+  syslog_ = std::make_unique<syslog::SyslogService>(
+      syslog::SyslogService::Deps{.options = settings_.options,
+                                  .node = *services_,
+                                  .clients = front_ends_->clients(),
+                                  .tls = *keys_.server(),
+                                  .access_log = front_ends_->access_log(),
+                                  .logging = logging_});
+  return syslog_->start();
+}
+
 Result<void> App::Impl::open_http() {
   startup_http_.reset();
   const auto address = http_address(settings_.options);
@@ -492,6 +510,8 @@ Result<void> App::Impl::open_http() {
                               .latencies = latencies_,
                               .unauthenticated = unauthenticated_,
                               .log = front_ends_->access_log(),
+                              .syslog = syslog_ ? &syslog_->counters() : nullptr,
+                              .elasticsearch_version = settings_.options.elasticsearch_version,
                               .host_names = names_of_node(settings_.options),
                               .query_time = settings_.options.query_time,
                               .pending_catch_up = [this] { return catch_up_->pending(); }});
@@ -554,6 +574,7 @@ bool App::Impl::stop() {
   if (backups_) backups_->stop();
   startup_http_.reset();
   http_.reset();
+  syslog_.reset();
   if (front_ends_) front_ends_->cancel_clients();
   if (server_) {
     sd_notify("STOPPING=1");

@@ -188,7 +188,8 @@ Result<void> Authenticator::check_host(const Request& request) const {
 
 Result<void> Authenticator::check_writer(const Request& request, const Caller& caller) const {
   constexpr std::size_t kNameAt = 2;
-  const bool names_stream = request.path.size() > kNameAt + 1 && request.path[1] == "streams";
+  const bool names_stream =
+      request.path.size() > kNameAt + 1 && request.path[0] == "v1" && request.path[1] == "streams";
   if (names_stream) {
     return check(caller, {.permission = Permission::kWrite, .name = request.path[kNameAt]},
                  Freshness::kCached);

@@ -15,6 +15,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -32,6 +33,7 @@
 #include "server/process/access_log.h"
 #include "server/process/internal_client.h"
 #include "server/process/latencies.h"
+#include "server/syslog/counters.h"
 
 namespace lignum::server::http {
 
@@ -149,8 +151,8 @@ class RecentLines {
 
 // Counts the writes that this node has rejected, for the metrics. Thread-safe.
 struct Rejections {
-  // These count records in Loki and OTLP requests. A record is forbidden if the user may not write
-  // to its stream, and invalid if it is malformed or its stream cannot be created.
+  // These count records in Loki, OTLP and Elasticsearch requests. A record is forbidden if the user
+  // may not write to its stream, and invalid if it is malformed or its stream cannot be created.
   std::atomic<std::uint64_t> forbidden_records = 0;
   std::atomic<std::uint64_t> invalid_records = 0;
   // Requests from users above their write quota.
@@ -164,6 +166,10 @@ struct HandlerContext {
   AuthorizedClient& client;
   KnownStreams& streams;
   RecentLines& recent_lines;
+  // The setting elasticsearch.version.
+  std::string_view elasticsearch_version;
+  // Null if the node receives no syslog.
+  const syslog::Counters* syslog = nullptr;
   ClusterState& cluster;
   ConsumerLags& consumers;
   // Sends a request to the local node on behalf of the given Caller, which may be the node itself

@@ -167,6 +167,16 @@ std::unexpected<Error> connection_lost() {
   return fail(Errc::kCancelled, "the connection is closed");
 }
 
+// An empty SETTINGS frame, and a GOAWAY frame with the code HTTP_1_1_REQUIRED and kHttp2Advice as
+// its debug data, which gRPC clients log (RFC 9113, sections 6.5 and 6.8).
+std::string http2_refusal() {
+  using std::string_literals::operator""s;
+  constexpr std::size_t kPayloadBytes = 8 + kHttp2Advice.size();
+  static_assert(kPayloadBytes < 128);
+  return "\0\0\0\4\0\0\0\0\0\0\0"s + static_cast<char>(kPayloadBytes) +
+         "\7\0\0\0\0\0\0\0\0\0\0\0\0\x0d"s + std::string(kHttp2Advice);
+}
+
 // What the connections of a server share.
 struct ServerState {
   const HttpServerOptions options;
@@ -206,7 +216,11 @@ class HttpSession {
     }
     // An error leaves a part of the request unread, so the connection ends with the reply.
     const bool refuses = !open && open.error().code() != Errc::kCancelled;
-    if (refuses) {
+    if (refuses && self->speaks_http2_) {
+      self->server_.application.on_http2(self->caller_);
+      const std::string frames = http2_refusal();
+      co_await connection.send(frames, Clock::now() + kSilenceMax);
+    } else if (refuses) {
       self->begin_exchange({.chunks = false, .keep_alive = false});
       co_await self->send_reply(reply_to(open.error()));
     }
@@ -261,6 +275,8 @@ class HttpSession {
     head_bytes_ = 0;
     std::ptrdiff_t lines = 0;
     while (true) {
+      speaks_http2_ = head_bytes_ == 0 && input.starts_with("PRI * HTTP/2.0");
+      if (speaks_http2_) co_return fail(Errc::kUnsupported, std::string(kHttp2Advice));
       const std::size_t before = input.size();
       lines += std::ranges::count(input, '\n');
       Result<void> step = parse(*parser_, input);
@@ -474,6 +490,7 @@ class HttpSession {
   std::unique_ptr<Exchange> exchange_;
   std::unique_ptr<Parser> parser_;
   std::size_t head_bytes_ = 0;
+  bool speaks_http2_ = false;
 };
 
 }  // namespace

@@ -11,10 +11,12 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "net/tls/tls_server.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "server/access/caller.h"
 #include "server/http/exchange.h"
 #include "server/http/request.h"
 
@@ -28,6 +30,11 @@ struct HttpServerOptions {
   // Whether plaintext connections are accepted too.
   bool plain_text = true;
 };
+
+// Most clients that begin with HTTP/2 are OpenTelemetry exporters, whose default may be gRPC.
+inline constexpr std::string_view kHttp2Advice =
+    "HTTP/2 and gRPC are not supported; for OpenTelemetry, set "
+    "OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf";
 
 // The server's interface to the application. All functions except serve() run on the I/O thread and
 // must not block.
@@ -47,6 +54,8 @@ class Application {
   virtual void confirm(const Exchange& exchange, Error refusal, Confirmed confirmed) = 0;
   // Called when the refusal is final.
   virtual void on_refusal(Exchange& exchange, const Error& refusal) = 0;
+  // Called when a client is refused because it has sent the HTTP/2 preface.
+  virtual void on_http2(const Caller& /*caller*/) {}
   // Returns the reply if the request needs no worker, such as a health probe.
   [[nodiscard]] virtual std::optional<Reply> serve_inline(Exchange& exchange) = 0;
   // True for a request that follows new records, and so runs until its client disconnects.

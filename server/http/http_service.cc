@@ -138,6 +138,9 @@ class HttpService::Impl final : public Application {
   void on_refusal(Exchange& exchange, const Error& refusal) override {
     deps_.log.note_refusal(exchange.caller(), action_of(exchange.request()), refusal);
   }
+  void on_http2(const Caller& caller) override {
+    deps_.log.note(caller, {.action = "HTTP/2", .failure = kHttp2Advice, .refused = true});
+  }
   std::optional<Reply> serve_inline(Exchange& exchange) override {
     return serve_public(exchange.request(), *readiness_, !exchange.account().name.empty());
   }
@@ -221,6 +224,8 @@ class HttpService::Impl final : public Application {
         {.client = client,
          .streams = streams_,
          .recent_lines = recent_lines_,
+         .elasticsearch_version = deps_.elasticsearch_version,
+         .syslog = deps_.syslog,
          .cluster = cluster_,
          .consumers = consumers_,
          .call_node =

@@ -16,6 +16,7 @@
 #include "server/process/internal_client.h"
 #include "server/process/latencies.h"
 #include "server/service/dispatch.h"
+#include "server/syslog/counters.h"
 
 namespace lignum::server::http {
 
@@ -34,6 +35,10 @@ class HttpService {
     const Latencies& latencies;
     UnauthenticatedClients& unauthenticated;
     AccessLog& log;
+    // Null if the node receives no syslog. Must outlive the service, too.
+    const syslog::Counters* syslog = nullptr;
+    // The version that Elasticsearch clients see (the setting elasticsearch.version).
+    std::string elasticsearch_version;
     // The host names, or patterns with '*', under which unauthenticated clients may reach this
     // node, in addition to localhost.
     std::vector<std::string> host_names;

@@ -1,4 +1,4 @@
-// Appends the records that Loki and OpenTelemetry clients push.
+#include "server/http/push.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -43,6 +43,9 @@
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_builder.h"
 #include "storage/format/record_fields.h"
+#include "storage/parse/json_members.h"
+#include "storage/parse/line_parser.h"
+#include "storage/text/stream_template.h"
 
 namespace lignum::server::http {
 
@@ -290,10 +293,7 @@ RequestAppender::Outcome append_sent(const HandlerContext& backend, const Stream
   return outcome;
 }
 
-// The streams that a request cannot write to, each with the reason.
-using RejectedStreams = std::map<std::string, Error, std::less<>>;
-
-// Describes them for the reply: the first with its reason, some more by name.
+// Describes the streams for the reply: the first with its reason, some more by name.
 std::string describe_rejected(const RejectedStreams& rejected) {
   constexpr std::size_t kNamesMax = 10;
   std::vector<std::string_view> names;
@@ -310,11 +310,16 @@ std::string describe_rejected(const RejectedStreams& rejected) {
 // Looks up the streams of a batch, and creates those that do not exist. Records for a stream that
 // would be rejected again on a retry are removed from the batch and counted in `batch.refused`:
 // agents drop a request after a 4xx status, and with it the records of all its other streams.
-// Fails if a retry may help, or if no record is left.
-Result<Streams> resolve_streams(const HandlerContext& backend, Exchange& exchange,
-                                PushBatch& batch) {
-  Streams streams;
+// Fails if a retry may help.
+struct ResolvedStreams {
+  Streams usable;
   RejectedStreams rejected;
+};
+Result<ResolvedStreams> resolve_streams(const HandlerContext& backend, Exchange& exchange,
+                                        PushBatch& batch) {
+  ResolvedStreams resolved;
+  Streams& streams = resolved.usable;
+  RejectedStreams& rejected = resolved.rejected;
   for (const PushRecord& sent : batch.records) {
     if (streams.contains(sent.stream) || rejected.contains(sent.stream)) continue;
     const auto stream = backend.streams.find(sent.stream, true, backend.client);
@@ -329,7 +334,7 @@ Result<Streams> resolve_streams(const HandlerContext& backend, Exchange& exchang
     backend.log.note_refusal(exchange.caller(), action_of(exchange.request()), stream.error());
     rejected.emplace(sent.stream, stream.error());
   }
-  if (rejected.empty()) return streams;
+  if (rejected.empty()) return resolved;
   batch.refused += std::erase_if(batch.records, [&](const PushRecord& sent) {
     const auto found = rejected.find(sent.stream);
     if (found == rejected.end()) return false;
@@ -338,12 +343,10 @@ Result<Streams> resolve_streams(const HandlerContext& backend, Exchange& exchang
     return true;
   });
   batch.error_message += (batch.error_message.empty() ? "" : "; ") + describe_rejected(rejected);
-  if (streams.empty()) return fail(rejected.begin()->second.code(), batch.error_message);
-  return streams;
+  return resolved;
 }
 
 // The encoding that the Content-Type of an OTLP request declares.
-
 Result<Encoding> otlp_encoding(const Request& request) {
   const std::string media = request.media_type();
   if (media == "application/json") return Encoding::kJson;
@@ -357,72 +360,119 @@ Result<Encoding> otlp_encoding(const Request& request) {
           media));
 }
 
-// The stream that the sender chose for all records.
-Result<std::optional<std::string>> chosen_stream(const Request& request) {
-  std::string name(request.header("x-lignum-stream"));
-  if (name.empty()) return std::nullopt;
-  TRY(check_stream_name(name));
-  return name;
+// Returns the value at a path such as "kubernetes.namespace" in a JSON object, or an empty string.
+std::string member_at(std::string_view object, std::string_view path) {
+  if (!object.starts_with('{')) return {};
+  for (const storage::JsonMember& member : storage::json_members(object)) {
+    if (path == member.name) return member.written == "null" ? std::string() : member.text();
+    if (path.starts_with(member.name + ".")) {
+      return member_at(member.written, path.substr(member.name.size() + 1));
+    }
+  }
+  return {};
+}
+
+// Returns the value of a field or, as in a query, of a member of a field that contains JSON.
+std::string field_value(const Record& record, std::string_view name, net::MemoryMeter& memory) {
+  const auto exact = std::ranges::find(record.fields, name, &Field::name);
+  if (exact != record.fields.end()) return exact->value;
+  for (const Field& field : record.fields) {
+    if (name.starts_with(field.name) && name.substr(field.name.size()).starts_with('.') &&
+        memory.scratch(storage::parser_bytes(field.value)) &&
+        storage::check_object(field.value, {})) {
+      return member_at(field.value, name.substr(field.name.size() + 1));
+    }
+  }
+  return {};
+}
+
+// Names the stream of each record after the template in X-Lignum-Stream.
+Result<void> apply_stream_template(std::string_view text, const std::optional<std::string>& tenant,
+                                   PushBatch& batch, net::MemoryMeter& memory) {
+  for (PushRecord& sent : batch.records) {
+    sent.stream = expand_stream_template(text, [&](std::string_view name) {
+      if (name == "tenant") return tenant.value_or("");
+      return name == "stream" ? sent.stream : field_value(sent.record, name, memory);
+    });
+    TRY(memory.add(sent.stream.size()));
+  }
+  return memory.check();
+}
+
+Result<PushBatch> read_request(const Request& request, const PushDecoder& decode,
+                               net::MemoryMeter& memory) {
+  const std::string_view chosen = request.header("x-lignum-stream");
+  const bool is_template = is_stream_template(chosen);
+  const bool is_name = !is_template && !chosen.empty();
+  if (is_template) TRY(check_stream_template(chosen, {}));
+  if (is_name) TRY(check_stream_name(chosen));
+  TRY_ASSIGN(tenant, writing_tenant(request));
+  Content content(memory);
+  TRY_ASSIGN(body, content.decode(request, HttpServer::kBodyBytesMax));
+  TRY_ASSIGN(batch, decode(body, is_name ? std::optional(chosen) : std::nullopt));
+  if (is_template) TRY(apply_stream_template(chosen, tenant, batch, memory));
+  // For the two fields that tag_tenant() adds.
+  const std::size_t tenant_tag_bytes = 2 * (sizeof(Field) + tenant.value_or("").size());
+  TRY(memory.add(batch.records.size() * tenant_tag_bytes));
+  for (PushRecord& sent : batch.records) tag_tenant(tenant, sent);
+  return batch;
 }
 
 using ReadBody = Result<PushBatch> (*)(std::string_view body, Encoding encoding,
                                        std::optional<std::string_view> stream,
                                        net::MemoryMeter& memory);
 
-Result<PushBatch> read_request(const Request& request, Encoding encoding, ReadBody read,
-                               net::MemoryMeter& memory) {
-  TRY(request.check_parameters({}));
-  TRY_ASSIGN(stream, chosen_stream(request));
-  TRY_ASSIGN(tenant, writing_tenant(request));
-  Content content(memory);
-  TRY_ASSIGN(body, content.decode(request, HttpServer::kBodyBytesMax));
-  auto batch = read(body, encoding, stream, memory);
-  if (batch) {
-    // For the two fields that tag_tenant() adds.
-    const std::size_t tenant_tag_bytes = 2 * (sizeof(Field) + tenant.value_or("").size());
-    TRY(memory.add(batch->records.size() * tenant_tag_bytes));
-    for (PushRecord& sent : batch->records) tag_tenant(tenant, sent);
+// Serves a Loki or OTLP request.
+PushOutcome read_and_append(const HandlerContext& backend, Exchange& exchange, Encoding encoding,
+                            ReadBody read, RecentLines* recent) {
+  if (const auto known = exchange.request().check_parameters({}); !known) {
+    return {.error = known.error()};
   }
-  if (batch || encoding == Encoding::kJson || !body.starts_with('{')) return batch;
-  return fail(batch.error().code(),
-              "the body looks like JSON; send the header Content-Type: application/json");
+  const auto decode = [&](std::string_view body,
+                          std::optional<std::string_view> stream) -> Result<PushBatch> {
+    auto batch = read(body, encoding, stream, backend.memory);
+    if (batch || encoding == Encoding::kJson || !body.starts_with('{')) return batch;
+    return fail(batch.error().code(),
+                "the body looks like JSON; send the header Content-Type: application/json");
+  };
+  auto batch = read_push(backend, exchange.request(), decode);
+  if (!batch) return {.error = batch.error()};
+  return append_push(backend, exchange, *std::move(batch), recent);
 }
 
-struct PushOutcome {
-  // Set if the request failed; `appended` records are in the log nevertheless.
-  std::optional<Error> error{};
-  std::uint64_t appended = 0;
-  // Otherwise all records were appended except this many. `error_message` gives the reason.
-  std::uint64_t rejected = 0;
-  std::string error_message{};
-  // Set if the user is above its write quota. Nothing was appended.
-  std::optional<Reply> refusal{};
-};
+}  // namespace
 
-PushOutcome append_push(const HandlerContext& backend, Exchange& exchange, Encoding encoding,
-                        ReadBody read, RecentLines* recent) {
-  auto batch = backend.parse_body(
-      [&] { return read_request(exchange.request(), encoding, read, backend.memory); });
-  if (!batch) return {.error = batch.error()};
-  backend.rejections.invalid_records += batch->refused;
-  const auto streams = resolve_streams(backend, exchange, *batch);
+Result<PushBatch> read_push(const HandlerContext& backend, const Request& request,
+                            const PushDecoder& decode) {
+  return backend.parse_body([&] { return read_request(request, decode, backend.memory); });
+}
+
+PushOutcome append_push(const HandlerContext& backend, Exchange& exchange, PushBatch batch,
+                        RecentLines* recent) {
+  backend.rejections.invalid_records += batch.refused;
+  auto streams = resolve_streams(backend, exchange, batch);
   if (!streams) return {.error = streams.error()};
+  PushOutcome outcome{.rejected = batch.refused,
+                      .error_message = batch.error_message,
+                      .rejected_streams = std::move(streams->rejected)};
+  outcome.all_rejected = streams->usable.empty() && !outcome.rejected_streams.empty();
+  if (outcome.all_rejected) {
+    outcome.error = Error(outcome.rejected_streams.begin()->second.code(), batch.error_message);
+    return outcome;
+  }
   std::uint64_t bytes = 0;
-  for (const PushRecord& sent : batch->records) bytes += quota_bytes_of(sent.record);
+  for (const PushRecord& sent : batch.records) bytes += quota_bytes_of(sent.record);
   if (auto refusal = backend.admit_write(bytes)) return {.refusal = std::move(refusal)};
-  PushOutcome outcome{.rejected = batch->refused, .error_message = batch->error_message};
   const RequestAppender::Outcome appended =
-      append_sent(backend, *streams, *std::move(batch), recent);
+      append_sent(backend, streams->usable, std::move(batch), recent);
   outcome.error = appended.error;
   outcome.appended = appended.appended;
   return outcome;
 }
 
-}  // namespace
-
 HandlerResult ingest_otlp_logs(const HandlerContext& backend, Exchange& exchange) {
   TRY_ASSIGN(encoding, otlp_encoding(exchange.request()));
-  const PushOutcome outcome = append_push(backend, exchange, encoding, read_otlp_logs, nullptr);
+  const PushOutcome outcome = read_and_append(backend, exchange, encoding, read_otlp_logs, nullptr);
   if (outcome.refusal) return outcome.refusal;
   Reply reply;
   if (outcome.error) {
@@ -450,7 +500,7 @@ HandlerResult ingest_loki_push(const HandlerContext& backend, Exchange& exchange
     std::erase_if(request.headers, [](const auto& it) { return it.first == "content-encoding"; });
   }
   const PushOutcome outcome =
-      append_push(backend, exchange, encoding, read_loki_push, &backend.recent_lines);
+      read_and_append(backend, exchange, encoding, read_loki_push, &backend.recent_lines);
   if (outcome.refusal) return outcome.refusal;
   if (outcome.error) return failed_append(*outcome.error, outcome.appended);
   if (outcome.rejected == 0) return Reply{.status = 204};

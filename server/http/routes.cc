@@ -44,6 +44,9 @@ constexpr std::array kRoutes = {
     route("POST", "/otlp/v1/logs", Permission::kWrite, ingest_otlp_logs),
     route("POST", "/loki/api/v1/push", Permission::kWrite, ingest_loki_push),
     route("POST", "/api/prom/push", Permission::kWrite, ingest_loki_push),
+    route("GET", "/es/**", Permission::kLogin, serve_elasticsearch),
+    route("POST", "/es/**", Permission::kWrite, serve_elasticsearch),
+    route("PUT", "/es/**", Permission::kWrite, serve_elasticsearch),
     route("GET", "/loki/api/v1/query", Permission::kLogin, serve_loki_query),
     route("POST", "/loki/api/v1/query", Permission::kLogin, serve_loki_query),
     route("GET", "/loki/api/v1/query_range", Permission::kLogin, serve_loki_query),
@@ -81,6 +84,7 @@ bool matches(std::string_view pattern, const std::vector<std::string>& path) {
   while (pattern.size() > 1) {
     pattern.remove_prefix(1);
     const std::string_view segment = pattern.substr(0, pattern.find('/'));
+    if (segment == "**") return true;
     if (depth == path.size() || (segment != "*" && segment != path[depth])) return false;
     ++depth;
     pattern.remove_prefix(segment.size());

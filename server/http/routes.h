@@ -48,6 +48,8 @@ using HandlerResult = Result<std::optional<Reply>>;
 [[nodiscard]] HandlerResult ingest_otlp_logs(const HandlerContext& backend, Exchange& exchange);
 // POST /loki/api/v1/push
 [[nodiscard]] HandlerResult ingest_loki_push(const HandlerContext& backend, Exchange& exchange);
+// GET, POST or PUT /es and below
+[[nodiscard]] HandlerResult serve_elasticsearch(const HandlerContext& backend, Exchange& exchange);
 // GET or POST /loki/api/v1/query, /query_range
 [[nodiscard]] HandlerResult serve_loki_query(const HandlerContext& backend, Exchange& exchange);
 // GET /loki/api/v1/tail
@@ -64,7 +66,7 @@ using HandlerResult = Result<std::optional<Reply>>;
 
 struct Route {
   std::string_view method;
-  // "*" matches any path segment.
+  // "*" matches any path segment, and a final "**" any number of them.
   std::string_view path;
   // The permission required for admission. Permissions on individual streams are checked when the
   // handler accesses them (AuthorizedClient).

@@ -24,6 +24,7 @@
 #include "raft/base/error.h"
 #include "storage/object/store_url.h"
 #include "storage/text/address_range.h"
+#include "storage/text/stream_template.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
 
@@ -138,6 +139,36 @@ Result<void> check_peers(std::string_view text) {
 Result<void> check_networks(std::string_view text) {
   TRY(AddressRange::parse_list(text));
   return {};
+}
+
+Result<void> check_syslog_address(std::string_view text) {
+  if (text.empty() || parse_syslog_address(text)) return {};
+  return invalid(fmt::format(
+      "'{}' is not an address: use HOST:PORT, or :PORT for all addresses, such as :514", text));
+}
+
+Result<void> check_syslog_allow(std::string_view text) {
+  if (text.empty()) return invalid("no sender would be allowed; list networks such as 10.0.0.0/8");
+  return check_networks(text);
+}
+
+// The access checks treat such names as the node itself, or as an anonymous client.
+Result<void> check_syslog_user(std::string_view text) {
+  if (text.starts_with("__")) return invalid(fmt::format("'{}' is not the name of a user", text));
+  return {};
+}
+
+Result<void> check_syslog_stream(std::string_view text) {
+  if (text.starts_with("__")) return invalid("names that begin with '__' are for internal streams");
+  return check_stream_template(text, {"app", "host", "facility", "sender"});
+}
+
+Result<void> check_elasticsearch_version(std::string_view text) {
+  const bool valid = std::ranges::count(text, '.') == 2 && !text.contains("..") &&
+                     !text.starts_with('.') && !text.ends_with('.') &&
+                     text.find_first_not_of("0123456789.") == std::string_view::npos;
+  if (valid) return {};
+  return invalid(fmt::format("'{}' is not a version such as 8.19.0", text));
 }
 
 Result<void> check_http(std::string_view text) {
@@ -304,6 +335,22 @@ std::vector<Setting> section_settings() {
       {"streams.retention_bytes",
        value_or("unlimited", &Options::stream_retention_bytes, parse_retention_bytes, exact_size),
        "default size above which a stream's oldest records are deleted (or unlimited)"},
+      {"syslog.udp", text(&Options::syslog_udp, check_syslog_address),
+       "receive syslog over UDP on this address (HOST:PORT, or :PORT such as :514)"},
+      {"syslog.tcp", text(&Options::syslog_tcp, check_syslog_address),
+       "receive syslog over TCP on this address (such as :514)"},
+      {"syslog.tls", text(&Options::syslog_tls, check_syslog_address),
+       "receive syslog over TLS on this address (such as :6514)"},
+      {"syslog.allow", text(&Options::syslog_allow, check_syslog_allow),
+       "networks that may send syslog (comma-separated)"},
+      {"syslog.user", text(&Options::syslog_user, check_syslog_user),
+       "user whose permissions and quotas apply to syslog (default: no restrictions)"},
+      {"syslog.stream", text(&Options::syslog_stream, check_syslog_stream),
+       "stream for syslog; may contain {app}, {host}, {facility} and {sender}"},
+      {"syslog.arrival_time", yes_or_no(&Options::syslog_arrival_time),
+       "give syslog records the time of their arrival instead of the sender's timestamp"},
+      {"elasticsearch.version", text(&Options::elasticsearch_version, check_elasticsearch_version),
+       "Elasticsearch version that shippers see at /es"},
       {"backup.to", text(&Options::backup_to, check_backup_to),
        "backup location: a directory or s3://BUCKET/PATH; must be the same on all nodes"},
       {"backup.every", value(&Options::backup_every, parse_backup_period, exact_period),
@@ -452,6 +499,10 @@ Result<HostPort> parse_host_port(std::string_view text) {
   return HostPort{.host = std::string(host), .port = port};
 }
 
+Result<HostPort> parse_syslog_address(std::string_view text) {
+  return parse_host_port((text.starts_with(':') ? "[::]" : "") + std::string(text));
+}
+
 bool is_loopback(std::string_view host) {
   if (host == "localhost" || host == "::1") return true;
   // Matches 127.0.0.0/8, but not a name such as 127.evil.example.
@@ -487,6 +538,11 @@ Result<void> validate(const Settings& settings) {
   if (options.tls_certificate.empty() != options.tls_key.empty()) {
     return reject(options.tls_key.empty() ? "tls.certificate" : "tls.key",
                   "a certificate needs its key; set tls.certificate and tls.key");
+  }
+  if (options.syslog_stream.starts_with('{') && options.syslog_user.empty()) {
+    return reject("syslog.stream",
+                  "senders could write to any stream; begin the name with a prefix, as in "
+                  "syslog-{app}, or set syslog.user");
   }
   if (options.peers.empty()) {
     // An unset variable in a template would create a cluster on every node.

@@ -96,6 +96,21 @@ struct Options {
   std::optional<std::chrono::milliseconds> stream_retention = std::chrono::days(7);
   std::optional<std::uint64_t> stream_retention_bytes;
 
+  // The addresses on which the node receives syslog (parse_syslog_address()). Empty: off.
+  std::string syslog_udp;
+  std::string syslog_tcp;
+  std::string syslog_tls;
+  // The networks of the senders (AddressRange::parse_list()): by default loopback and private ones.
+  std::string syslog_allow = "127.0.0.0/8,10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,::1,fc00::/7";
+  // The user whose permissions and quotas apply to syslog. If empty, the node writes as itself.
+  std::string syslog_user;
+  // The stream for syslog, or a template (storage/text/stream_template.h).
+  std::string syslog_stream = "syslog";
+  // Whether the event time of a syslog message is its arrival, instead of its own timestamp.
+  bool syslog_arrival_time = false;
+  // The version that Elasticsearch clients see. Some refuse a server that is older than they are.
+  std::string elasticsearch_version = "8.19.0";
+
   // Where backups are written: a directory or an S3 URL. If empty, the node makes no backups.
   std::string backup_to;
   // The file with the keys that encrypt backups (net/client/backup/encryption_key_file.h). If
@@ -163,6 +178,8 @@ struct HostPort {
 };
 // Parses "127.0.0.1:7400", "[::1]:7400", "localhost:0".
 [[nodiscard]] Result<HostPort> parse_host_port(std::string_view text);
+// Like parse_host_port(), but also accepts ":514" for all addresses, whose host is "::".
+[[nodiscard]] Result<HostPort> parse_syslog_address(std::string_view text);
 [[nodiscard]] bool is_loopback(std::string_view host);
 // Returns `advertise`, or else `listen`.
 [[nodiscard]] std::string advertised_address(const Options& options);

@@ -113,6 +113,14 @@ if(TARGET logd AND TARGET logctl)
     endforeach()
     add_test(NAME systemd_units COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/systemd_test.py)
     set_tests_properties(systemd_units PROPERTIES LABELS e2e TIMEOUT 180 SKIP_RETURN_CODE 77)
+    # Those with a third-party program are skipped without it.
+    foreach(test syslog.Transports syslog.Permissions syslog.Datagrams syslog.Outages syslog.Rsyslog
+        syslog.SyslogNg elasticsearch.Bulk elasticsearch.Rsyslog elasticsearch.PythonClient)
+      string(REPLACE "." "_test.py;${CMAKE_RUNTIME_OUTPUT_DIRECTORY};" arguments ${test})
+      add_test(NAME ${test} COMMAND ${PYTHON3} -B ${arguments}
+        WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
+      set_tests_properties(${test} PROPERTIES LABELS e2e TIMEOUT 300 SKIP_RETURN_CODE 77)
+    endforeach()
     foreach(test Rotation MissedRotation Revocation IsolatedNode Audit)
       add_test(NAME secrets_${test} COMMAND ${PYTHON3} -B
         ${CMAKE_CURRENT_SOURCE_DIR}/secrets_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})

@@ -28,6 +28,8 @@ lignum_fuzz(cli_input SOURCE cli_input_fuzz.cc LIBRARIES lignum_cli)
 lignum_fuzz(column_file SOURCE column_file_fuzz.cc LIBRARIES lignum_column_search)
 lignum_fuzz(compression SOURCE compression_fuzz.cc LIBRARIES lignum_formats)
 lignum_fuzz(cursor SOURCE cursor_fuzz.cc LIBRARIES lignum_client)
+lignum_fuzz(elasticsearch_bulk SOURCE elasticsearch_bulk_fuzz.cc
+  LIBRARIES lignum_http_formats lignum_state)
 lignum_fuzz(first_bytes SOURCE first_bytes_fuzz.cc LIBRARIES lignum_rpc)
 lignum_fuzz(http_request SOURCE http_request_fuzz.cc LIBRARIES lignum_http)
 lignum_fuzz(kafka_message SOURCE kafka_message_fuzz.cc LIBRARIES lignum_kafka)
@@ -48,6 +50,7 @@ lignum_fuzz(query SOURCE query_fuzz.cc LIBRARIES lignum_query lignum_formats)
 lignum_fuzz(record_batch SOURCE record_batch_fuzz.cc LIBRARIES lignum_formats)
 lignum_fuzz(session SOURCE session_fuzz.cc LIBRARIES lignum_wire)
 lignum_fuzz(shard_state SOURCE shard_state_fuzz.cc LIBRARIES lignum_state)
+lignum_fuzz(syslog SOURCE syslog_fuzz.cc LIBRARIES lignum_syslog_formats lignum_state)
 
 # Run by hand.
 if(NOT LIGNUM_FUZZ)

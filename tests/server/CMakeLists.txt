@@ -8,6 +8,10 @@ lignum_test(server_logging_tests
   SOURCES process/logging_test.cc
   LIBRARIES lignum_process
   LABELS server)
+lignum_test(server_syslog_tests
+  SOURCES syslog/framer_test.cc syslog/message_parser_test.cc
+  LIBRARIES lignum_syslog_formats lignum_text fmt::fmt
+  LABELS unit)
 lignum_test(server_quota_tests
   SOURCES access/quota_test.cc
   LIBRARIES lignum_process lignum_state

@@ -46,7 +46,9 @@ const Names kServerAdapters = {"server/app/app.",
                                "server/peer/peer_transport.",
                                "server/peer/join.",
                                "server/peer/peer_link.",
-                               "server/process/"};
+                               "server/process/",
+                               "server/syslog/message_writer.",
+                               "server/syslog/udp_receiver."};
 const Names kTools = {"cli/", "jepsen/live/", "jepsen/seed_runner.", "tests/"};
 
 Names operator+(Names left, const Names& right) {

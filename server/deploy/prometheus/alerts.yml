@@ -88,6 +88,14 @@ groups:
             not send them again. The agent's log has the reason.
           page: docs/http.md#rejected-streams
 
+      - alert: LignumSyslogDropped
+        expr: increase(lignum_syslog_dropped_messages_total{reason!="not_allowed"}[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} has dropped syslog messages ({{ $labels.reason }}). Its log has the cause.
+          page: docs/inputs.md#lost-messages
+
       # Groups
 
       # Each replica knows whether its group has a leader, so one node is enough.

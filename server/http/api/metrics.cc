@@ -27,6 +27,7 @@
 #include "server/http/routes.h"
 #include "server/process/latencies.h"
 #include "server/service/authorization.h"
+#include "server/syslog/counters.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::server::http {
@@ -98,7 +99,7 @@ void add_groups(MetricsWriter& out, const wire::StatReply& stat) {
 
 void add_rejections(MetricsWriter& out, const Rejections& rejections) {
   out.begin(MetricType::kCounter, "http_rejected_records_total",
-            "Records in Loki and OTLP requests that were not stored")
+            "Records in Loki, OTLP and Elasticsearch requests that were not stored")
       .add(static_cast<double>(rejections.forbidden_records.load()),
            {{.name = "reason", .value = "forbidden"}})
       .add(static_cast<double>(rejections.invalid_records.load()),
@@ -106,6 +107,34 @@ void add_rejections(MetricsWriter& out, const Rejections& rejections) {
   out.counter("http_rate_limited_writes_total",
               "HTTP writes refused because the user exceeded the write quota",
               static_cast<double>(rejections.rate_limited_requests.load()));
+}
+
+// A node that receives no syslog has no values.
+void add_syslog(MetricsWriter& out, const syslog::Counters* counters) {
+  using Counters = syslog::Counters;
+  const auto add = [&](Counters::Counter Counters::* counter, std::string_view reason = {}) {
+    if (counters == nullptr) return;
+    std::vector<MetricLabel> labels;
+    if (!reason.empty()) labels.push_back({.name = "reason", .value = std::string(reason)});
+    out.add(static_cast<double>((counters->*counter).load()), labels);
+  };
+  out.begin(MetricType::kCounter, "syslog_stored_messages_total", "Syslog messages appended");
+  add(&Counters::stored);
+  out.begin(MetricType::kCounter, "syslog_dropped_messages_total", "Syslog messages not stored");
+  add(&Counters::dropped_by_kernel, "kernel");
+  add(&Counters::dropped_for_overload, "overload");
+  add(&Counters::dropped_not_allowed, "not_allowed");
+  add(&Counters::dropped_as_rejected, "rejected");
+  out.begin(MetricType::kCounter, "syslog_malformed_messages_total",
+            "Syslog messages accepted with the field parse_error");
+  add(&Counters::malformed);
+  out.begin(MetricType::kGauge, "syslog_queued_messages", "Syslog messages waiting to be appended");
+  add(&Counters::queued);
+  out.begin(MetricType::kGauge, "syslog_connections", "Open TCP and TLS connections for syslog");
+  add(&Counters::connections);
+  out.begin(MetricType::kCounter, "syslog_refused_connections_total",
+            "Syslog connections from addresses that are not allowed, or above the limit");
+  add(&Counters::refused_connections);
 }
 
 void add_pools(MetricsWriter& out, const wire::StatReply& stat) {
@@ -289,6 +318,7 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
   out.counter("cpu_seconds_total", "CPU time of the process",
               static_cast<double>(stat.cpu_us()) * kSecondsPerMicro);
   add_rejections(out, backend.rejections);
+  add_syslog(out, backend.syslog);
   add_pools(out, stat);
   add_certificate(out, stat);
   add_backups(out, stat);

@@ -91,6 +91,7 @@ TEST_F(HttpAccessTest, MetricsShowLagOnlyForPermittedConsumerGroups) {
 // Returns the URL of a route, with `stream` in place of "*" and any required parameters.
 std::string address_of(const Route& route, std::string_view stream) {
   std::string path(route.path);
+  if (path == "/es/**") return route.method == "GET" ? "/es/" : fmt::format("/es/{}/_doc", stream);
   if (const std::size_t star = path.find('*'); star != std::string::npos) {
     path.replace(star, 1, path.starts_with("/loki") ? "stream" : stream);
   }
@@ -102,6 +103,7 @@ std::string_view body_of(const Route& route) {
   if (route.path.ends_with("push")) {
     return R"({"streams":[{"stream":{"app":"app"},"values":[["1796119200000000000","x"]]}]})";
   }
+  if (route.path == "/es/**") return route.method == "GET" ? "" : R"({"message":"x"})";
   if (route.path.ends_with("/v1/logs")) {
     return R"({"resourceLogs":[{"resource":{"attributes":[{"key":"service.name",
       "value":{"stringValue":"app"}}]},

@@ -188,6 +188,10 @@ std::vector<Attack> pushes() {
        stream + R"("k":"v"},"values":[)" + numbered(R"(["1700000000000{0:06}","a"],)", 20'000) +
            R"(["1",""]]}]})",
        json},
+      {"empty documents", "/es/_bulk", 413,
+       repeated("{\"index\":{\"_index\":\"sink\"}}\n{}\n", 200'000)},
+      {"refused items", "/es/sink/_bulk", 200, repeated("{\"delete\":{}}\n", 20'000)},
+      {"a wide document", "/es/sink/_doc", 413, "{" + repeated(R"("":0,)", kMiB) + R"("":0})"},
       {"empty entries", loki, 413,
        compressed(Codec::kSnappy, field(1, repeated(field(2, ""), kMiB))), protobuf},
       {"JSON in a line", loki, 413,

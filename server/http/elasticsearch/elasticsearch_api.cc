@@ -1,0 +1,241 @@
+// The part of the Elasticsearch API that log shippers use: writes, and the requests with which they
+// check and set up a server (docs/inputs.md#elasticsearch).
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <cstddef>
+#include <expected>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "server/http/elasticsearch/bulk_decoder.h"
+#include "server/http/exchange.h"
+#include "server/http/handler_context.h"
+#include "server/http/push.h"
+#include "server/http/push_batch.h"
+#include "server/http/request.h"
+#include "server/http/routes.h"
+#include "storage/text/encoding.h"
+
+namespace lignum::server::http {
+
+namespace {
+
+// The segments of a path after /es.
+using ElasticPath = std::span<const std::string>;
+
+std::string json_string(std::string_view text) {
+  std::string out;
+  append_json(text, out);
+  return out;
+}
+
+// Returns the members "type" and "reason" of an error.
+std::string elastic_cause(const Error& error) {
+  const unsigned status = status_of(error);
+  const std::string_view type = status == 401 || status == 403 ? "security_exception"
+                                : status == 429                ? "es_rejected_execution_exception"
+                                : status >= 500                ? "unavailable_shards_exception"
+                                                               : "illegal_argument_exception";
+  return fmt::format(R"("type":"{}","reason":{})", type, json_string(error.message()));
+}
+
+// Returns the members "error" and "status" of an item.
+std::string item_error(const Error& error) {
+  return fmt::format(R"("error":{{{}}},"status":{})", elastic_cause(error), status_of(error));
+}
+
+// Returns the members that identify the document of an item.
+std::string document_names(const BulkItem& item) {
+  return fmt::format(R"("_index":{}{})", json_string(item.index),
+                     item.id.empty() ? "" : R"(,"_id":)" + json_string(item.id));
+}
+
+// A path that writes documents.
+struct WriteTarget {
+  bool is_bulk = false;
+  std::string_view index{};
+  std::string_view id{};
+};
+
+// Recognizes [/INDEX[/TYPE]]/_bulk and /INDEX/TYPE[/ID]. Before Elasticsearch 8, clients chose the
+// type; now it is _doc or _create.
+std::optional<WriteTarget> write_target(ElasticPath path) {
+  constexpr std::size_t kSegmentsMax = 3;
+  if (path.empty() || path.size() > kSegmentsMax) return std::nullopt;
+  if (path.size() == 1) {
+    return path[0] == "_bulk" ? std::optional(WriteTarget{.is_bulk = true}) : std::nullopt;
+  }
+  if (path[0].starts_with('_')) return std::nullopt;
+  if (path.back() == "_bulk") return WriteTarget{.is_bulk = true, .index = path[0]};
+  const bool is_type = path[1] == "_doc" || path[1] == "_create";
+  if (!is_type && (path[1].starts_with('_') || path.back().starts_with('_'))) return std::nullopt;
+  return WriteTarget{.index = path[0],
+                     .id = path.size() == kSegmentsMax ? path[2] : std::string_view()};
+}
+
+// `streams` has the stream of each record, and `rejected` those that took none.
+Reply bulk_reply(const std::vector<BulkItem>& items, const std::vector<std::string>& streams,
+                 const RejectedStreams& rejected) {
+  const bool errors = !rejected.empty() || streams.size() < items.size();
+  // Fluent Bit searches for the text "errors":false,"items":[
+  Reply reply{.body = fmt::format(R"({{"took":0,"errors":{},"items":[)", errors)};
+  std::set<std::string_view> explained;
+  auto stream = streams.begin();
+  for (const BulkItem& item : items) {
+    std::string outcome = R"("result":"created","status":201)";
+    if (!item.refusal.empty()) {
+      outcome = item_error(Error(Errc::kInvalidArgument, std::string(item.refusal)));
+    } else if (const auto found = rejected.find(*stream++); found != rejected.end()) {
+      const Error& error = found->second;
+      outcome = item_error(explained.insert(found->first).second
+                               ? error
+                               : Error(error.code(), "see the first item for this stream"));
+    }
+    reply.body += fmt::format(R"({}{{"{}":{{{},{}}}}})", &item == items.data() ? "" : ",",
+                              item.action, document_names(item), outcome);
+  }
+  reply.body += "]}\n";
+  return reply;
+}
+
+Result<Reply> write_documents(const HandlerContext& backend, Exchange& exchange,
+                              const WriteTarget& target) {
+  const WallTime now = std::chrono::time_point_cast<Duration>(std::chrono::system_clock::now());
+  std::vector<BulkItem> items;
+  const auto decode = [&](std::string_view body,
+                          std::optional<std::string_view> stream) -> Result<PushBatch> {
+    items = {};
+    const BulkOptions options{.index = target.index, .stream = stream, .now = now};
+    TRY_ASSIGN(read, target.is_bulk ? read_bulk(body, options, backend.memory)
+                                    : read_document(body, target.id, options, backend.memory));
+    items = std::move(read.items);
+    return std::move(read.batch);
+  };
+  TRY_ASSIGN(batch, read_push(backend, exchange.request(), decode));
+  std::vector<std::string> streams;
+  streams.reserve(batch.records.size());
+  for (const PushRecord& sent : batch.records) streams.push_back(sent.stream);
+  const PushOutcome outcome = append_push(backend, exchange, std::move(batch), nullptr);
+  if (outcome.refusal) return *outcome.refusal;
+  // A shipper repeats a failed request without end, but gives up on a failed item.
+  if (outcome.error && !(outcome.all_rejected && target.is_bulk)) {
+    return std::unexpected(*outcome.error);
+  }
+  if (target.is_bulk) return bulk_reply(items, streams, outcome.rejected_streams);
+  const BulkItem& item = items.front();
+  if (!item.refusal.empty()) return fail(Errc::kInvalidArgument, std::string(item.refusal));
+  return Reply{.status = 201,
+               .body = fmt::format("{{{},\"result\":\"created\"}}\n", document_names(item))};
+}
+
+// A request with which a shipper checks the server. Every template, policy, pipeline and index
+// exists, so that the shipper has nothing to set up.
+struct ElasticProbe {
+  // The last segment may be "*", which matches a name.
+  std::string_view path;
+  // NAME stands for that name, and VERSION for the setting elasticsearch.version.
+  std::string_view body;
+  // A PUT is acknowledged and ignored.
+  bool accepts_put = true;
+};
+
+// NOLINTBEGIN(modernize-use-designated-initializers): a table.
+constexpr auto kElasticProbes = std::to_array<ElasticProbe>({
+    {"",
+     R"({"name":"lignum","cluster_name":"lignum","cluster_uuid":"lignum","version":{)"
+     R"("number":VERSION,"build_flavor":"default"},"tagline":"You Know, for Search"})",
+     false},
+    {"_license", R"({"license":{"uid":"lignum","type":"basic","status":"active"}})", false},
+    {"_xpack",
+     R"({"license":{"uid":"lignum","type":"basic","mode":"basic","status":"active"},)"
+     R"("features":{"ilm":{"available":true,"enabled":true}}})",
+     false},
+    {"_cluster/health", R"({"cluster_name":"lignum","status":"green","timed_out":false})", false},
+    {"_cat/health", R"([{"cluster":"lignum","status":"green"}])", false},
+    // The modules of Filebeat check that no node lacks a processor that they need.
+    {"_nodes/ingest", R"({"nodes":{}})", false},
+    {"_cat/templates/*", R"([{"name":NAME}])", false},
+    {"_template/*", R"({NAME:{}})"},
+    {"_index_template/*", R"({"index_templates":[{"name":NAME,"index_template":{}}]})"},
+    {"_component_template/*", R"({"component_templates":[{"name":NAME,"component_template":{}}]})"},
+    {"_ilm/policy/*", R"({NAME:{"policy":{"phases":{}}}})"},
+    {"_ingest/pipeline/*", R"({NAME:{"processors":[]}})"},
+    {"_data_stream/*", R"({"data_streams":[{"name":NAME}]})"},
+    {"_alias/*", R"({NAME:{"aliases":{}}})", false},
+    {"*", R"({NAME:{}})"},
+});
+// NOLINTEND(modernize-use-designated-initializers)
+
+// Returns null if there is none.
+const ElasticProbe* find_probe(ElasticPath path) {
+  std::string parent;
+  for (std::size_t i = 0; i + 1 < path.size(); ++i) parent += path[i] + "/";
+  const std::string last = path.empty() ? "" : path.back();
+  const auto* const found = std::ranges::find_if(kElasticProbes, [&](const ElasticProbe& probe) {
+    return probe.path == parent + last || (probe.path == parent + "*" && !last.starts_with('_'));
+  });
+  return found == kElasticProbes.end() ? nullptr : found;
+}
+
+std::string probe_body(const ElasticProbe& probe, std::string_view name, std::string_view version) {
+  const bool has_name = probe.path.ends_with('*');
+  const std::string_view word = has_name ? "NAME" : "VERSION";
+  std::string body(probe.body);
+  if (const std::size_t at = body.find(word); at != std::string::npos) {
+    body.replace(at, word.size(), json_string(has_name ? name : version));
+  }
+  return body + "\n";
+}
+
+Result<Reply> route_elastic_request(const HandlerContext& backend, Exchange& exchange) {
+  const Request& request = exchange.request();
+  ElasticPath path = ElasticPath(request.path).subspan(1);
+  // Clients differ in whether they add a slash to the configured URL.
+  while (!path.empty() && path.front().empty()) path = path.subspan(1);
+  while (!path.empty() && path.back().empty()) path = path.first(path.size() - 1);
+  const bool reads = request.method == "GET" || request.method == "HEAD";
+  if (const auto target = write_target(path); target && !reads) {
+    return write_documents(backend, exchange, *target);
+  }
+  const ElasticProbe* const probe = find_probe(path);
+  if (probe != nullptr && reads) {
+    return Reply{
+        .body = probe_body(*probe, path.empty() ? "" : path.back(), backend.elasticsearch_version)};
+  }
+  if (probe != nullptr && probe->accepts_put && request.method == "PUT") {
+    return Reply{.body = "{\"acknowledged\":true}\n"};
+  }
+  return fail(Errc::kInvalidArgument,
+              "Lignum supports only the Elasticsearch requests that write documents; turn off "
+              "sniffing in a shipper, and search with /v1/streams or the Loki API");
+}
+
+}  // namespace
+
+HandlerResult serve_elasticsearch(const HandlerContext& backend, Exchange& exchange) {
+  Result<Reply> reply = route_elastic_request(backend, exchange);
+  if (!reply) {
+    const Error error = reply.error();
+    reply = reply_to(error);
+    // Clients show the reason in "root_cause".
+    reply->body = fmt::format(R"({{"error":{{"root_cause":[{{{0}}}],{0}}},"status":{1}}})",
+                              elastic_cause(error), reply->status) +
+                  "\n";
+  }
+  // Elastic's clients refuse a server without this header.
+  reply->headers.emplace_back("X-Elastic-Product", "Elasticsearch");
+  return *std::move(reply);
+}
+
+}  // namespace lignum::server::http

@@ -1,0 +1,63 @@
+#include "server/syslog/message_decoder.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "net/client/client.h"
+#include "net/client/ingest/record_parser.h"
+#include "server/syslog/framer.h"
+#include "server/syslog/message_parser.h"
+#include "storage/text/encoding.h"
+#include "storage/text/stream_template.h"
+
+namespace lignum::server::syslog {
+
+namespace {
+
+std::size_t message_memory(const Message& message) {
+  const Record& record = message.record;
+  std::size_t bytes = sizeof(Message) + message.stream.size() + record.value.size() +
+                      record.fields.capacity() * sizeof(Field);
+  for (const Field& field : record.fields) bytes += field.name.size() + field.value.size();
+  return bytes;
+}
+
+}  // namespace
+
+std::string MessageDecoder::stream_of(const Record& record) const {
+  return expand_stream_template(stream_, [&record](std::string_view name) {
+    const auto field = std::ranges::find(record.fields, name, &Field::name);
+    return field == record.fields.end() ? std::string() : field->value;
+  });
+}
+
+void MessageDecoder::decode(const Frame& frame, const ParseOptions& options, Chunk& chunk) {
+  const std::string_view text =
+      frame.continues ? frame.text : strip_right(frame.text, std::string_view("\r\n\0", 3));
+  Record record = unfinished_ ? *std::move(unfinished_) : parse_message(text, options);
+  if (unfinished_) record.value = to_bytes(text);
+  unfinished_.reset();
+  if (frame.continues) {
+    unfinished_ = record;
+    unfinished_->value = to_bytes({});
+  }
+  bool malformed = !record.fields.empty() && record.fields.back().name == ingest::kParseErrorField;
+  if (frame.truncated && !std::exchange(malformed, true)) {
+    record.fields.push_back({.name = std::string(ingest::kParseErrorField),
+                             .value = "the connection ended within the message"});
+  }
+  const std::string stream = stream_of(record);
+  for (Record& part : splitter_.cut(std::move(record), {.continues = frame.continues})) {
+    chunk.messages.push_back({.stream = stream, .record = std::move(part), .is_last_part = false});
+    chunk.bytes += message_memory(chunk.messages.back());
+  }
+  if (frame.continues) return;
+  chunk.messages.back().is_last_part = true;
+  ++chunk.count;
+  if (malformed) ++chunk.malformed;
+}
+
+}  // namespace lignum::server::syslog

@@ -1,0 +1,58 @@
+#pragma once
+
+// Turns the frames of one syslog sender into records, each with the name of its stream.
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/client/ingest/record_builder.h"
+#include "server/syslog/framer.h"
+#include "server/syslog/message_parser.h"
+
+namespace lignum::server::syslog {
+
+// The record of a message, or of a part of a long message.
+struct Message {
+  std::string stream;
+  Record record;
+  // False for all parts but the last, so that a message is counted once.
+  bool is_last_part = true;
+};
+
+// Consecutive messages of one sender.
+struct Chunk {
+  std::vector<Message> messages;
+  // An estimate of their memory.
+  std::size_t bytes = 0;
+  // The number of complete messages, and of the malformed ones among them.
+  std::uint64_t count = 0;
+  std::uint64_t malformed = 0;
+};
+
+// Does no I/O. Not thread-safe.
+class MessageDecoder {
+ public:
+  // `stream` is a template whose placeholders name fields (storage/text/stream_template.h), and
+  // must outlive the decoder. `name` is the prefix of the IDs of split records, and must be unique.
+  MessageDecoder(std::string_view stream, std::string name)
+      : stream_(stream), splitter_(std::move(name)) {}
+
+  // Adds the record of `frame` to `chunk`. A trailing line break or NUL is not stored.
+  void decode(const Frame& frame, const ParseOptions& options, Chunk& chunk);
+
+ private:
+  [[nodiscard]] std::string stream_of(const Record& record) const;
+
+  const std::string_view stream_;
+  ingest::RecordSplitter splitter_;
+  // The time, level and fields of a message whose last fragment has not arrived.
+  std::optional<Record> unfinished_;
+};
+
+}  // namespace lignum::server::syslog

@@ -1,0 +1,27 @@
+#pragma once
+
+// Converts a syslog message to a record: RFC 5424, RFC 3164 and its common variants, and the
+// formats of Cisco's IOS, IOS XR, NX-OS and ASA. docs/inputs.md lists the resulting fields.
+
+#include <string_view>
+
+#include "net/client/client.h"
+#include "raft/base/time.h"
+
+namespace lignum::server::syslog {
+
+struct ParseOptions {
+  // The time of arrival. It supplies the year of timestamps that have none.
+  WallTime now{};
+  // The sender's IP address. It is the host of a message that names none.
+  std::string_view sender;
+  // Use `now` as the event time even if the message has a timestamp.
+  bool arrival_time = false;
+};
+
+// Never fails. A malformed message becomes the value of the record unchanged, and the last field,
+// "parse_error", says what is wrong with it. A timestamp without a zone is local time (TZ).
+// Thread-safe.
+[[nodiscard]] Record parse_message(std::string_view message, const ParseOptions& options);
+
+}  // namespace lignum::server::syslog

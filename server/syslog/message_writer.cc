@@ -1,0 +1,300 @@
+#include "server/syslog/message_writer.h"
+
+#include <fmt/format.h>
+#include <pthread.h>
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <map>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "net/client/asio_client.h"
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "net/client/producer/producer_batch.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/base/time.h"
+#include "server/access/access_table.h"
+#include "server/access/caller.h"
+#include "server/access/rate_limits.h"
+#include "server/base/env.h"
+#include "server/base/stream_validation.h"
+#include "server/group/router.h"
+#include "server/service/authorization.h"
+#include "server/service/quota.h"
+#include "server/syslog/message_decoder.h"
+#include "server/syslog/message_queue.h"
+#include "storage/format/decoded_record.h"
+
+namespace lignum::server::syslog {
+
+namespace {
+
+constexpr std::chrono::days kNoDeadline{365};
+constexpr std::chrono::milliseconds kRetryPause{500};
+// A shorter outage, such as an election, is not worth a warning.
+constexpr std::chrono::seconds kStallReportAfter{5};
+
+Caller caller_for(const std::string& user) {
+  Caller caller = Caller::node();
+  caller.address = "syslog";
+  if (!user.empty()) caller.acts_for = user;
+  return caller;
+}
+
+// True if the same request would fail again, whatever the state of the cluster.
+bool is_rejection(const Error& error) {
+  return error.code() == Errc::kInvalidArgument || error.code() == Errc::kTooLarge;
+}
+
+// Collects the outcomes of one attempt. A tag is the position of a message.
+class AttemptOutcomes final : public AppendListener {
+ public:
+  enum class Outcome : std::uint8_t { kFailed, kStored, kRejected };
+  struct Summary {
+    std::vector<Outcome> outcomes;
+    // The first reason for kFailed, and for kRejected.
+    std::optional<Error> failure{};
+    std::optional<Error> rejection{};
+  };
+
+  explicit AttemptOutcomes(std::size_t messages)
+      : summary_{.outcomes = std::vector(messages, Outcome::kFailed)} {}
+
+  void on_appended(std::span<const std::uint64_t> tags, const Result<AppendAck>& first) override {
+    const MutexLock lock(mutex_);
+    Outcome outcome = Outcome::kStored;
+    if (!first) {
+      const bool rejected = is_rejection(first.error());
+      outcome = rejected ? Outcome::kRejected : Outcome::kFailed;
+      std::optional<Error>& reason = rejected ? summary_.rejection : summary_.failure;
+      if (!reason) reason = first.error();
+    }
+    for (const std::uint64_t tag : tags) summary_.outcomes.at(tag) = outcome;
+  }
+
+  [[nodiscard]] Summary take() {
+    const MutexLock lock(mutex_);
+    return std::move(summary_);
+  }
+
+ private:
+  Mutex mutex_;
+  Summary summary_ GUARDED_BY(mutex_);
+};
+
+// About the size of the record in a batch.
+std::uint64_t quota_bytes(const Record& record) {
+  std::uint64_t bytes = record.value.size();
+  for (const Field& field : record.fields) bytes += 2 + field.name.size() + field.value.size();
+  return bytes;
+}
+
+}  // namespace
+
+MessageWriter::MessageWriter(Deps deps)
+    : deps_(std::move(deps)), caller_(caller_for(deps_.user)), thread_([this] { run(); }) {}
+
+void MessageWriter::stop(Clock::time_point deadline) {
+  if (!thread_.joinable()) return;
+  {
+    const MutexLock lock(mutex_);
+    state_ = State::kStopping;
+    changed_.notify_all();
+  }
+  deps_.queue.close();
+  pause(deadline - Clock::now(), State::kDone);
+  std::shared_ptr<net::AsioClient> client;
+  {
+    const MutexLock lock(mutex_);
+    state_ = State::kCancelled;
+    changed_.notify_all();
+    client = std::exchange(client_, nullptr);
+  }
+  if (client) client->cancel();
+  thread_.join();
+}
+
+MessageWriter::State MessageWriter::pause(Clock::duration duration, State until) {
+  const Clock::time_point deadline = Clock::now() + duration;
+  const MutexLock lock(mutex_);
+  while (state_ < until && Clock::now() < deadline) changed_.wait_until(mutex_, deadline);
+  return state_;
+}
+
+void MessageWriter::run() {
+  ::pthread_setname_np(::pthread_self(), "syslog-writer");
+  while (true) {
+    const std::vector<MessageQueue::Entry> entries = deps_.queue.take();
+    if (entries.empty()) break;
+    Messages messages;
+    std::uint64_t bytes = 0;
+    for (const MessageQueue::Entry& entry : entries) {
+      for (const Message& message : entry.chunk.messages) {
+        messages.push_back(&message);
+        bytes += quota_bytes(message.record);
+      }
+    }
+    // A shutdown ends this wait, because the messages would be lost.
+    pause(admit_bytes(deps_.node, caller_, RateLimits::Flow::kWrite, bytes, kNoDeadline),
+          State::kStopping);
+    write(std::move(messages));
+  }
+  const MutexLock lock(mutex_);
+  state_ = State::kDone;
+  changed_.notify_all();
+}
+
+void MessageWriter::write(Messages messages) {
+  // The first failure is often harmless: a stream was deleted, or the first user was created.
+  for (bool first = true; !messages.empty(); first = false) {
+    const Result<void> appended = append(messages);
+    if (appended) continue;
+    if (pause(kRetryPause, State::kCancelled) == State::kCancelled) return;
+    if (!first) warn_stalled(appended.error());
+  }
+}
+
+Result<void> MessageWriter::append(Messages& messages) {
+  // Checking this every time reveals a missing permission at once, not with the first odd message.
+  TRY(check_writable(deps_.fallback_stream));
+  TRY_ASSIGN(client, connect());
+  std::map<std::string_view, std::string> destinations;
+  for (const Message* const message : messages) {
+    if (destinations.contains(message->stream)) continue;
+    TRY_ASSIGN(destination, destination_of(message->stream, *client));
+    destinations.emplace(message->stream, std::move(destination));
+  }
+  AttemptOutcomes listener(messages.size());
+  for (std::uint64_t tag = 0; tag < messages.size(); ++tag) {
+    const Record& record = messages[tag]->record;
+    const std::vector<FieldView> fields = net::fields_of(record);
+    const Result<void> queued = client->append_view(destinations.at(messages[tag]->stream),
+                                                    net::borrow(record, fields), listener, tag);
+    if (queued) continue;
+    listener.on_appended(std::span(&tag, 1), std::unexpected(queued.error()));
+    if (!is_rejection(queued.error())) break;
+  }
+  while (!client->flush_for(kStallReportAfter)) {
+    warn_stalled(client->append_error().value_or(Error(Errc::kTimeout, "no reply yet")));
+  }
+  using Outcome = AttemptOutcomes::Outcome;
+  const AttemptOutcomes::Summary summary = listener.take();
+  Messages failed;
+  for (std::size_t i = 0; i < messages.size(); ++i) {
+    const Outcome outcome = summary.outcomes[i];
+    if (outcome == Outcome::kFailed) failed.push_back(messages[i]);
+    if (outcome == Outcome::kFailed || !messages[i]->is_last_part) continue;
+    ++(outcome == Outcome::kStored ? deps_.counters.stored : deps_.counters.dropped_as_rejected);
+    --deps_.counters.queued;
+  }
+  messages = std::move(failed);
+  if (summary.rejection) {
+    warn(rejection_warning_, "a stream has rejected messages: " + summary.rejection->message());
+  }
+  if (summary.failure || summary.rejection) {
+    // The client sends nothing after a failure, which keeps the messages in order.
+    const MutexLock lock(mutex_);
+    client_.reset();
+  }
+  if (summary.failure) return std::unexpected(*summary.failure);
+  return {};
+}
+
+Result<std::shared_ptr<net::AsioClient>> MessageWriter::connect() {
+  ClientOptions options = deps_.clients.options();
+  // Destroyed after the lock is released.
+  std::shared_ptr<net::AsioClient> outdated;
+  const MutexLock lock(mutex_);
+  if (state_ == State::kCancelled) return fail(Errc::kCancelled, "the node is stopping");
+  if (client_ && options.token == token_) return client_;
+  outdated = std::exchange(client_, nullptr);
+  token_ = options.token;
+  options.append_deadline = kNoDeadline;
+  options.stop_at_failure = true;
+  options.wait_while_halted = true;
+  // Without a token the cluster has no users, and the client acts for no one.
+  auto client =
+      std::make_shared<net::AsioClient>(std::move(options), token_.empty() ? "" : caller_.acts_for);
+  TRY(client->start());
+  client_ = client;
+  return client;
+}
+
+Result<void> MessageWriter::check_writable(const std::string& name) const {
+  TRY(check_new_stream_name(name));
+  const Result<void> allowed = check_requirement(deps_.node.router, deps_.node.access, caller_,
+                                                 {.permission = Permission::kWrite, .name = name});
+  if (allowed || allowed.error().code() != Errc::kUnauthenticated) return allowed;
+  return fail(Errc::kUnauthenticated,
+              fmt::format("the user '{0}' of syslog.user does not exist; create it with: logctl "
+                          "users add {0} --write STREAM",
+                          deps_.user));
+}
+
+Result<std::string> MessageWriter::destination_of(const std::string& name,
+                                                  net::AsioClient& client) {
+  if (name != deps_.fallback_stream) {
+    Result<void> usable = check_writable(name);
+    if (usable && deps_.node.router.table()->find(name) == nullptr) {
+      if (created_streams_ >= kCreatedStreamsMax) {
+        usable = fail(Errc::kTooLarge,
+                      fmt::format("this node has created {} streams for syslog; create the stream "
+                                  "yourself, or simplify syslog.stream",
+                                  kCreatedStreamsMax));
+      } else if (Clock::now() < creates_from_) {
+        usable = fail(Errc::kTooLarge, "the creation of another stream was refused just before");
+      } else {
+        usable = create(name, client);
+      }
+    }
+    if (usable) return name;
+    const Error& error = usable.error();
+    if (!is_rejection(error) && error.code() != Errc::kPermissionDenied) {
+      return std::unexpected(error);
+    }
+    warn(redirect_warning_, fmt::format("the messages for {} go to {}: {}", name,
+                                        deps_.fallback_stream, error.message()));
+  }
+  TRY(create(deps_.fallback_stream, client));
+  return deps_.fallback_stream;
+}
+
+Result<void> MessageWriter::create(const std::string& name, net::AsioClient& client) {
+  if (deps_.node.router.table()->find(name) != nullptr) return {};
+  wire::Request request;
+  request.set_acts_for(caller_.acts_for);
+  request.mutable_create_stream()->set_name(name);
+  const auto reply = client.send_request(std::move(request), std::nullopt, net::Retry::kIdempotent);
+  if (reply) {
+    ++created_streams_;
+    deps_.access_log.note(caller_, {.action = "create stream", .name = name});
+    return {};
+  }
+  if (reply.error().code() == Errc::kAlreadyExists) return {};
+  if (is_rejection(reply.error())) creates_from_ = Clock::now() + std::chrono::seconds(10);
+  return std::unexpected(reply.error());
+}
+
+void MessageWriter::warn(std::optional<Clock::time_point>& last, std::string_view text) {
+  if (last && Clock::now() - *last < std::chrono::minutes(1)) return;
+  last = Clock::now();
+  deps_.logging.write(Severity::kWarn, fmt::format("syslog: {}", text));
+}
+
+void MessageWriter::warn_stalled(const Error& why) {
+  warn(stall_warning_, "messages are waiting to be stored: " + why.message());
+}
+
+}  // namespace lignum::server::syslog

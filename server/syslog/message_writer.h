@@ -1,0 +1,106 @@
+#pragma once
+
+// Appends the queued syslog messages to their streams, and creates those streams.
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <thread>
+#include <vector>
+
+#include "net/client/asio_client.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "server/access/caller.h"
+#include "server/process/access_log.h"
+#include "server/process/internal_client.h"
+#include "server/process/logging.h"
+#include "server/service/dispatch.h"
+#include "server/syslog/counters.h"
+#include "server/syslog/message_decoder.h"
+#include "server/syslog/message_queue.h"
+
+namespace lignum::server::syslog {
+
+// A thread that takes messages from the queue, and retries them until they are stored. It has its
+// own idempotent producer without a deadline, so an outage neither duplicates nor reorders them.
+// Owned by SyslogService.
+class MessageWriter {
+ public:
+  using Clock = std::chrono::steady_clock;
+
+  struct Deps {
+    // These must outlive the writer.
+    const ServiceContext& node;
+    const InternalClients& clients;
+    MessageQueue& queue;
+    Counters& counters;
+    AccessLog& access_log;
+    Logging& logging;
+    // The user whose permissions and quotas apply. Empty: the node itself.
+    std::string user;
+    // Receives the messages whose own stream is forbidden or cannot be created.
+    std::string fallback_stream;
+  };
+
+  // Senders choose the values in a stream template, so a process creates at most this many streams.
+  static constexpr std::size_t kCreatedStreamsMax = 1000;
+
+  // Starts the thread.
+  explicit MessageWriter(Deps deps);
+  ~MessageWriter() { stop(Clock::now()); }
+  MessageWriter(const MessageWriter&) = delete;
+  MessageWriter& operator=(const MessageWriter&) = delete;
+
+  // Closes the queue and appends what it holds, until `deadline`. Messages that are not known to be
+  // stored by then remain in Counters::queued. Idempotent.
+  void stop(Clock::time_point deadline) EXCLUDES(mutex_);
+
+ private:
+  enum class State : std::uint8_t { kRunning, kStopping, kCancelled, kDone };
+  using Messages = std::vector<const Message*>;
+
+  void run() EXCLUDES(mutex_);
+  // Returns when no message is left, or the writer is cancelled.
+  void write(Messages messages) EXCLUDES(mutex_);
+  // Makes one attempt, and removes the messages that need no other.
+  [[nodiscard]] Result<void> append(Messages& messages) EXCLUDES(mutex_);
+  // Returns the client, which is new if the last one has failed or its credentials are outdated.
+  [[nodiscard]] Result<std::shared_ptr<net::AsioClient>> connect() EXCLUDES(mutex_);
+  // Returns the stream that receives the messages for `name`, which exists afterwards.
+  [[nodiscard]] Result<std::string> destination_of(const std::string& name,
+                                                   net::AsioClient& client);
+  // Checks that the user may write to the stream.
+  [[nodiscard]] Result<void> check_writable(const std::string& name) const;
+  // Creates the stream unless it exists.
+  [[nodiscard]] Result<void> create(const std::string& name, net::AsioClient& client);
+  // Waits for `duration`, or until the writer has reached the state `until`. Returns the state.
+  State pause(Clock::duration duration, State until) EXCLUDES(mutex_);
+  // Logs a warning, unless `last` says that one of its kind was logged within a minute.
+  void warn(std::optional<Clock::time_point>& last, std::string_view text);
+  void warn_stalled(const Error& why);
+
+  const Deps deps_;
+  const Caller caller_;
+  Mutex mutex_;
+  ConditionVariable changed_;
+  State state_ GUARDED_BY(mutex_) = State::kRunning;
+  std::shared_ptr<net::AsioClient> client_ GUARDED_BY(mutex_);
+
+  // The members below belong to the thread.
+  // The token with which client_ was created.
+  std::string token_;
+  std::size_t created_streams_ = 0;
+  // After a creation was refused, no other is tried until this time.
+  Clock::time_point creates_from_;
+  std::optional<Clock::time_point> stall_warning_;
+  std::optional<Clock::time_point> redirect_warning_;
+  std::optional<Clock::time_point> rejection_warning_;
+  std::thread thread_;
+};
+
+}  // namespace lignum::server::syslog

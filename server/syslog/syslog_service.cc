@@ -1,0 +1,244 @@
+#include "server/syslog/syslog_service.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <limits>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/rpc/event_loop_pool.h"
+#include "net/rpc/listener.h"
+#include "net/tls/tls_session.h"
+#include "net/wire/resource_budget.h"
+#include "net/wire/session.h"
+#include "raft/base/error.h"
+#include "server/base/env.h"
+#include "server/group/router.h"
+#include "server/settings/options.h"
+#include "server/syslog/counters.h"
+#include "server/syslog/message_queue.h"
+#include "server/syslog/message_writer.h"
+#include "server/syslog/receiver_context.h"
+#include "server/syslog/syslog_session.h"
+#include "server/syslog/udp_receiver.h"
+#include "storage/text/address_range.h"
+#include "storage/text/stream_template.h"
+
+namespace lignum::server::syslog {
+
+namespace {
+
+// The shutdown waits this long for senders to pause, and ends after kSyslogStopMax.
+constexpr std::chrono::milliseconds kConnectionsDrainMax{750};
+constexpr std::chrono::milliseconds kSyslogStopMax{2000};
+constexpr std::chrono::milliseconds kSessionTick{200};
+
+std::size_t queue_bytes_for(const net::Budget& memory) {
+  return std::clamp(memory.options().units / 16, std::size_t{1} << 20, std::size_t{64} << 20);
+}
+
+// Replaces the advice of net::Listener, which names the flag --listen.
+Error explain_listen_error(std::string_view setting, const Error& error) {
+  std::string_view text = error.message();
+  text = text.substr(0, text.find(';'));
+  return {error.code(),
+          fmt::format("{}: {}; {}", setting, text,
+                      text.contains("Permission denied")
+                          ? "a port below 1024 needs CAP_NET_BIND_SERVICE (see docs/inputs.md)"
+                          : "choose a free port on an address of this machine")};
+}
+
+}  // namespace
+
+class SyslogService::Impl {
+ public:
+  explicit Impl(const Deps& deps)
+      : deps_(deps),
+        queue_(queue_bytes_for(deps.node.budgets.memory), counters_),
+        context_{.allowed = AddressRange::parse_list(deps.options.syslog_allow).value(),
+                 .stream = deps.options.syslog_stream,
+                 .arrival_time = deps.options.syslog_arrival_time,
+                 .now = [&router = deps.node.router] { return router.now().wall; },
+                 .budgets = deps.node.budgets,
+                 .queue = queue_,
+                 .counters = counters_,
+                 .log = deps.access_log},
+        writer_({.node = deps.node,
+                 .clients = deps.clients,
+                 .queue = queue_,
+                 .counters = counters_,
+                 .access_log = deps.access_log,
+                 .logging = deps.logging,
+                 .user = deps.options.syslog_user,
+                 .fallback_stream = expand_stream_template(
+                     context_.stream, [](std::string_view /*name*/) { return std::string(); })}) {}
+
+  Result<void> start() {
+    const Options& options = deps_.options;
+    // The queue may exceed its size by a quarter, and the writer's client copies a part of it.
+    TRY_ASSIGN(memory,
+               deps_.node.budgets.memory.try_acquire({.name = std::string(kSyslogAccount),
+                                                      .direction = net::Account::Direction::kWrite},
+                                                     2 * queue_.pool().options().units));
+    memory_ = std::move(memory);
+    TRY(open(Transport::kUdp, options.syslog_udp));
+    TRY(open(Transport::kTcp, options.syslog_tcp));
+    TRY(open(Transport::kTls, options.syslog_tls));
+    deps_.logging.write(Severity::kInfo,
+                        fmt::format("syslog: receiving on {}, into the stream {}",
+                                    fmt::join(addresses_, ", "), options.syslog_stream));
+    return {};
+  }
+
+  void on_tick() {
+    constexpr int kTicksPerReport = 60;
+    if (ticks_to_report_ > 0 && --ticks_to_report_ > 0) return;
+    if (report_drops()) ticks_to_report_ = kTicksPerReport;
+  }
+
+  void stop() {
+    using Clock = MessageWriter::Clock;
+    if (std::exchange(stopped_, true)) return;
+    const Clock::time_point begun = Clock::now();
+    const auto left_of = [begun](std::chrono::milliseconds limit) {
+      return limit - std::chrono::ceil<std::chrono::milliseconds>(Clock::now() - begun);
+    };
+    for (const auto& listener : listeners_) listener->drain();
+    for (const auto& listener : listeners_) {
+      if (!listener->wait_closed(left_of(kConnectionsDrainMax))) listener->stop();
+    }
+    udp_.reset();
+    for (const auto& listener : listeners_) {
+      static_cast<void>(listener->wait_closed(left_of(kSyslogStopMax)));
+    }
+    if (reactor_) reactor_->stop();
+    listeners_.clear();
+    reactor_.reset();
+    writer_.stop(begun + kSyslogStopMax);
+    report_drops();
+    if (counters_.queued == 0) return;
+    deps_.logging.write(Severity::kWarn,
+                        fmt::format("syslog: {} messages were not stored before the node stopped",
+                                    counters_.queued.load()));
+  }
+
+  [[nodiscard]] const Counters& counters() const { return counters_; }
+
+ private:
+  enum class Transport : std::uint8_t { kUdp, kTcp, kTls };
+
+  // Does nothing if `text`, the value of the transport's setting, is empty.
+  Result<void> open(Transport transport, const std::string& text) {
+    if (text.empty()) return {};
+    const std::string_view name = transport == Transport::kUdp   ? "udp"
+                                  : transport == Transport::kTcp ? "tcp"
+                                                                 : "tls";
+    TRY_ASSIGN(address, parse_syslog_address(text));
+    Result<std::uint16_t> port = listen(transport, address);
+    if (!port && text.starts_with(':')) {
+      // The machine may have no IPv6.
+      address.host = "0.0.0.0";
+      port = listen(transport, address);
+    }
+    if (!port) {
+      return std::unexpected(explain_listen_error(fmt::format("syslog.{}", name), port.error()));
+    }
+    const bool is_v6 = address.host.contains(':');
+    addresses_.push_back(
+        fmt::format("{}://{}:{}", name, is_v6 ? "[" + address.host + "]" : address.host, *port));
+    return {};
+  }
+
+  Result<std::uint16_t> listen(Transport transport, const HostPort& address) {
+    if (transport == Transport::kUdp) {
+      udp_ = std::make_unique<UdpReceiver>(context_);
+      return udp_->start(address);
+    }
+    // Parsing on the node's own reactors would delay Raft.
+    if (!reactor_) reactor_ = std::make_unique<net::EventLoopPool>(net::ReactorsOptions{});
+    // The sessions take their connections from the node's pool instead.
+    constexpr std::size_t kUnlimited = std::numeric_limits<std::size_t>::max();
+    auto listener = std::make_unique<net::Listener>(
+        net::ListenerOptions{.host = address.host,
+                             .port = address.port,
+                             .connections_max = kUnlimited,
+                             .connections_per_address_max = kUnlimited,
+                             .tick = kSessionTick,
+                             .report =
+                                 [this](const std::string& text) {
+                                   deps_.logging.write(Severity::kWarn, "syslog: " + text);
+                                 }},
+        reactor_->contexts(), std::bind_front(&Impl::make_session, this, transport));
+    TRY(listener->start());
+    listeners_.push_back(std::move(listener));
+    return listeners_.back()->port();
+  }
+
+  std::unique_ptr<net::Session> make_session(Transport transport, const net::ConnectionInfo& info,
+                                             std::move_only_function<void()> wake) const {
+    // Created first, so that a refused sender gets no handshake.
+    auto session = std::make_unique<SyslogSession>(context_, info, std::move(wake));
+    if (transport != Transport::kTls || session->is_refused()) return session;
+    auto on_error = [this, sender = session->sender()](const Error& error) {
+      // The engine's message for plaintext is written for clients.
+      const bool plain = error.code() == Errc::kUnsupported;
+      context_.note_refusal(
+          sender, plain ? "this port expects TLS; send plaintext to syslog.tcp" : error.message());
+    };
+    return std::make_unique<net::TlsSession>(
+        deps_.tls.accept(),
+        [inner = std::move(session)](bool /*has_token*/) mutable -> std::unique_ptr<net::Session> {
+          return std::move(inner);
+        },
+        std::move(on_error));
+  }
+
+  // Returns false if nothing was dropped since the last report.
+  bool report_drops() {
+    const std::uint64_t dropped = counters_.dropped_by_kernel + counters_.dropped_for_overload;
+    const std::uint64_t more = dropped - std::exchange(reported_drops_, dropped);
+    if (more == 0) return false;
+    deps_.logging.write(Severity::kWarn,
+                        fmt::format("syslog: dropped {} messages that arrived faster than they "
+                                    "could be stored; see docs/inputs.md#lost-messages",
+                                    more));
+    return true;
+  }
+
+  const Deps deps_;
+  net::Grant memory_;
+  Counters counters_;
+  MessageQueue queue_;
+  const ReceiverContext context_;
+  MessageWriter writer_;
+  std::unique_ptr<UdpReceiver> udp_;
+  std::unique_ptr<net::EventLoopPool> reactor_;
+  std::vector<std::unique_ptr<net::Listener>> listeners_;
+  std::vector<std::string> addresses_;
+  std::uint64_t reported_drops_ = 0;
+  int ticks_to_report_ = 0;
+  bool stopped_ = false;
+};
+
+bool SyslogService::is_enabled(const Options& options) {
+  return !options.syslog_udp.empty() || !options.syslog_tcp.empty() || !options.syslog_tls.empty();
+}
+
+SyslogService::SyslogService(const Deps& deps) : impl_(std::make_unique<Impl>(deps)) {}
+SyslogService::~SyslogService() { stop(); }
+Result<void> SyslogService::start() { return impl_->start(); }
+void SyslogService::on_tick() { impl_->on_tick(); }
+void SyslogService::stop() { impl_->stop(); }
+const Counters& SyslogService::counters() const { return impl_->counters(); }
+
+}  // namespace lignum::server::syslog

@@ -1,0 +1,196 @@
+#!/usr/bin/env -S python3 -B
+"""Writes through the Elasticsearch API, also with rsyslog and Elastic's Python client; and tests
+stream templates and the refusal of HTTP/2.
+
+    tests/e2e/elasticsearch_test.py build/dev/bin [--lines 1000000] [Bulk ...]
+
+The client is installed with:
+
+    python3 -m pip install --target build/elasticsearch -r tests/e2e/elasticsearch_requirements.txt
+"""
+
+import gzip
+import http.client
+import importlib.util
+import json
+import socket
+import sys
+import unittest
+
+from input_case import ROOT, InputCase, line, main, needs_rsyslog
+from http_case import JSON, PUSH_FORMATS, code_blocks, wait_until
+
+sys.path.insert(0, str(ROOT / "build/elasticsearch"))
+
+TIME = "2026-12-19T10:00:00.250Z"
+
+
+def bulk_of(*pairs):
+    """Each pair is an index and a document."""
+    return "".join(f'{json.dumps({"create": {"_index": index}})}\n{json.dumps(document)}\n'
+                   for index, document in pairs).encode()
+
+
+class ElasticsearchCase(InputCase):
+    @classmethod
+    def flags(cls):
+        return ["--groups", "2", "--elasticsearch-version", "9.1.0"]
+
+
+class Bulk(ElasticsearchCase):
+    def send(self, method, path, body=None, headers=None, key=None):
+        """Returns the status and the JSON of the reply."""
+        connection = http.client.HTTPConnection("127.0.0.1", self.node.port(), timeout=60)
+        connection.request(method, "/es" + path, body, {"Authorization": f"Bearer {key or self.admin}"} | (headers or {}))
+        reply = connection.getresponse()
+        self.assertEqual(reply.headers["X-Elastic-Product"], "Elasticsearch")
+        text = reply.read()
+        connection.close()
+        return reply.status, text and json.loads(text)
+
+    def statuses(self, body, path="/_bulk", **options):
+        status, reply = self.send("POST", path, body, **options)
+        self.assertEqual(status, 200, reply)
+        statuses = [result["status"] for item in reply["items"] for result in item.values()]
+        self.assertEqual(reply["errors"], any(status != 201 for status in statuses))
+        return statuses
+
+    def test_document_becomes_message_level_time_and_fields(self):
+        document = {"time": "2020-01-01T00:00:00Z", "@timestamp": TIME, "message": "disk full",
+                    "log": {"level": "error"}, "host": {"name": "web1"}}
+        body = gzip.compress(bulk_of(("mapped", document)))
+        self.assertEqual(self.statuses(body, "/_bulk?timeout=60s", headers={"Content-Encoding": "gzip"}), [201])
+        record, = self.records("mapped")
+        self.assertEqual((record["msg"], record["level"], record["event_time"][:22]), ("disk full", "error", TIME[:22]))
+        self.assertEqual(self.logctl("read", "mapped", "host.name=web1", "-o", "cat").stdout, "disk full\n")
+
+    def test_stream_is_the_index_without_date_and_version(self):
+        for index, stream in [("a-2026.12.19", "a"), ("b_20261219", "b"), ("c-2026-12", "c"), ("d-2026", "d-2026"),
+                              ("filebeat-8.19.0", "filebeat"), ("metricbeat-7.17.0-2026.12.19-000001", "metricbeat"),
+                              ("logs-nginx.access-default", "logs-nginx.access-default"), ("e f", "e-f"),
+                              ("__audit", "elasticsearch")]:
+            self.assertEqual(self.statuses(bulk_of((index, {"message": index}))), [201])
+            self.assertEqual([record["msg"] for record in self.records(stream)], [index])
+
+    def test_repeated_request_is_stored_once_only_if_it_must_be_a_retry(self):
+        with_id = b'{"index":{"_index":"id","_id":"7"}}\n{"message":"a"}\n'
+        for stream, body, stored in [("fine", bulk_of(*[("fine", {"@timestamp": TIME})] * 2), 2), ("id", with_id, 1),
+                                     ("coarse", bulk_of(("coarse", {"@timestamp": "2026-12-19T10:00:00Z"})), 2),
+                                     ("untimed", bulk_of(("untimed", {"@timestamp": TIME}), ("untimed", {})), 4)]:
+            self.assertEqual(self.statuses(body), self.statuses(body))
+            self.assertEqual(self.count(stream), stored, stream)
+        self.statuses(with_id.replace(b'"7"', b'"8"'))
+        self.assertEqual([record["fields"]["document_id"] for record in self.records("id")], ["7", "8"])
+
+    def test_each_item_has_its_own_status(self):
+        key = self.add_user("shop", "--write", "shop")
+        body = (b'{"delete":{"_id":"1"}}\n{"update":{"_id":"1"}}\n{"doc":{}}\n{"index":{}}\nnot JSON\r\n' +
+                bulk_of(("bank", {}), ("shop", {"message": "b"}), ("bank", {}), ("", {})))
+        self.assertEqual(self.statuses(body, "/shop/_bulk", key=key), [400, 400, 201, 403, 201, 403, 400])
+        self.assertEqual([(record["msg"], "parse_error" in record.get("fields", {})) for record in self.records("shop")],
+                         [("not JSON", True), ("b", False)])
+        self.assertEqual(self.statuses(bulk_of(("bank", {})), key=key), [403])
+        self.assertEqual(self.send("POST", "/bank/_doc", b"{}", key=key)[0], 403)
+        self.assertEqual(self.records("bank"), [])
+        self.assertEqual(self.metric('http_rejected_records_total{reason="forbidden"}'), 4)
+
+    def test_invalid_action_fails_the_request(self):
+        for rest in b'{"message":"no action"}\n', b'{"index":{}}\n', b"[]\n":
+            status, reply = self.send("POST", "/_bulk", bulk_of(("broken", {})) + rest)
+            self.assertEqual((status, reply["error"]["reason"][:6]), (400, "line 3"))
+        self.assertEqual(self.records("broken"), [])
+
+    def test_single_documents_are_stored_and_searches_are_not(self):
+        for method, path in [("POST", "/one/_doc"), ("PUT", "/one/_create/1"), ("POST", "/one/events")]:
+            self.assertEqual(self.send(method, path, b'{\n"message": "a"\n}')[0], 201, path)
+        for path in "/one/_search", "/one/_update/1", "/one/events/_search", "/_search", "/one":
+            self.assertEqual(self.send("POST", path, b"{}")[0], 400, path)
+        self.assertEqual([record["msg"] for record in self.records("one")], ["a"] * 3)
+
+    def test_probes_find_nothing_to_set_up(self):
+        for path in "", "/":
+            self.assertEqual(self.send("GET", path)[1]["version"]["number"], "9.1.0")
+        self.assertEqual(self.send("GET", "/_license?human=false")[1]["license"]["status"], "active")
+        for path in "/_xpack", "/_cluster/health", "/_cat/health", "/_nodes/ingest", "/_cat/templates/a", "/_alias/a":
+            self.assertEqual(self.send("GET", path)[0], 200, path)
+        for kind in "/_index_template", "/_template", "/_ilm/policy", "/_ingest/pipeline", "/_data_stream", "":
+            self.assertEqual(self.send("HEAD", f"{kind}/name")[0], 200, kind)
+            self.assertIn(r'"a\"b"', json.dumps(self.send("GET", f"{kind}/a%22b")[1]))
+            self.assertEqual(self.send("PUT", f"{kind}/name", b"{}"), (200, {"acknowledged": True}))
+        self.assertEqual(self.send("GET", "/_nodes/http")[0], 400)
+        self.assertEqual(self.call("/es/").status, 401)
+
+    def test_stream_template_uses_tenant_fields_and_default_stream(self):
+        headers = {"X-Lignum-Stream": "t.{tenant}.{stream}.{k8s.pod.ns}", "X-Scope-OrgID": "acme"}
+        for name, (path, content_type, encode) in PUSH_FORMATS.items():
+            self.assertIn(self.call(path, encode([(name, 0, "x")]), content_type | headers, self.admin).status, (200, 204))
+            self.assertEqual(self.count(f"t.acme.{name}.unknown"), 1)
+        body = bulk_of(("es", {"k8s": {"pod": {"ns": "a/b"}}}), ("es", {"k8s.pod.ns": "c" * 100}))
+        self.assertEqual(self.statuses(body, headers=headers), [201, 201])
+        self.assertEqual([self.count("t.acme.es.a-b"), self.count("t.acme.es." + "c" * 63)], [1, 1])
+        self.statuses(bulk_of(("es", {"to": "__alerts"})), headers={"X-Lignum-Stream": "{to}"})
+        self.statuses(bulk_of(("es", {})), headers={"X-Lignum-Stream": "fixed"})
+        self.assertEqual([self.count("alerts"), self.count("fixed")], [1, 1])
+        for template in "a{", "a{}", "a b{c}", "{a}{b}{c}{d}":
+            reply = self.call("/v1/logs", b"{}", JSON | {"X-Lignum-Stream": template}, self.admin)
+            self.assertEqual(reply.status, 400, template)
+
+    def test_http2_preface_gets_advice(self):
+        advice = "OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf"
+        with socket.create_connection(("127.0.0.1", self.node.port()), 60) as connection:
+            connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
+            reply = connection.makefile("rb").read()
+        settings, goaway = reply[:9], reply[9:]
+        self.assertEqual((settings[3], goaway[3], int.from_bytes(goaway[:3], "big")), (4, 7, len(goaway) - 9))
+        self.assertEqual(goaway[13:17], b"\0\0\0\x0d")
+        self.assertTrue(goaway.endswith(advice.encode()))
+        wait_until(lambda: advice in self.log(), "the log line")
+
+
+class Rsyslog(ElasticsearchCase):
+    def send(self, name, bulk_mode):
+        recipe, = [block for block in code_blocks("inputs.md", r"\w*") if "omelasticsearch" in block]
+        for old, new in [("logs.example.com:7402", f"localhost:{self.node.port()}"), ('searchIndex="syslog"', f'searchIndex="{name}"'),
+                         ('uid="shipper"', f'uid="{name}"'), ("KEY", self.add_user(name, "--write", name)),
+                         ("/etc/lignum/ca.pem", str(self.ca_file())), ('bulkmode="on"', f'bulkmode="{bulk_mode}"')]:
+            self.assertIn(old, recipe)
+            recipe = recipe.replace(old, new)
+        self.start_rsyslog(name, recipe)
+
+    @needs_rsyslog("omelasticsearch")
+    def test_bulk_lines_arrive_in_order(self):
+        self.send("bulk", "on")
+        self.assertEqual(self.expect_lines_in_order("bulk")["level"], "notice")
+
+    @needs_rsyslog("omelasticsearch")
+    def test_single_lines_arrive_in_order(self):
+        self.send("single", "off")
+        self.assertEqual([record["msg"] for record in self.wait_for_records("single", 10)[:10]],
+                         [line(number) for number in range(10)])
+
+
+@unittest.skipUnless(importlib.util.find_spec("elasticsearch"), "the client is not installed; see this script")
+class PythonClient(ElasticsearchCase):
+    def test_client_writes_and_reports_refused_items(self):
+        import elasticsearch.helpers
+        client = self.enterContext(elasticsearch.Elasticsearch(
+            f"https://localhost:{self.node.port()}/es", ca_certs=str(self.ca_file()), http_compress=True,
+            basic_auth=("python", self.add_user("python", "--write", "python*")), request_timeout=60))
+        self.assertTrue(client.ping())
+        self.assertEqual(client.info()["version"]["number"], "9.1.0")
+        self.assertTrue(client.indices.exists(index="python"))
+        self.assertTrue(client.indices.put_index_template(name="python", index_patterns=["python*"])["acknowledged"])
+        actions = ({"_index": "python-2026.12.19", "@timestamp": TIME, "message": line(number)}
+                   for number in range(self.lines))
+        self.assertEqual(elasticsearch.helpers.bulk(client, actions), (self.lines, []))
+        self.expect_lines_in_order("python")
+        self.assertEqual(client.index(index="python-one", document={"message": "a"})["result"], "created")
+        with self.assertRaises(elasticsearch.helpers.BulkIndexError) as refused:
+            elasticsearch.helpers.bulk(client, [{"_index": "other", "message": "a"}])
+        self.assertIn("may not write other", refused.exception.errors[0]["index"]["error"]["reason"])
+        with self.assertRaisesRegex(elasticsearch.BadRequestError, "supports only"):
+            client.search(index="python")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,162 @@
+// Tests the syslog formats of the RFCs, of common daemons and of network devices.
+
+#include "server/syslog/message_parser.h"
+
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/client/client.h"
+#include "raft/base/time.h"
+#include "storage/format/level.h"
+#include "storage/text/time_parser.h"
+
+namespace lignum::server::syslog {
+namespace {
+
+constexpr WallTime kArrival(std::chrono::sys_days(std::chrono::year(2026) / 12 / 29));
+
+Record parsed(std::string_view message) {
+  return parse_message(message, {.now = kArrival, .sender = "10.0.0.1"});
+}
+
+// Returns "FIELD=VALUE ... | TEXT", without the facility and the sender.
+std::string summary(const Record& record) {
+  std::string text;
+  for (const Field& field : record.fields) {
+    if (field.name == "facility" || field.name == "sender") continue;
+    text += fmt::format("{}={} ", field.name, field.value);
+  }
+  return text + "| " +
+         std::string(reinterpret_cast<const char*>(record.value.data()), record.value.size());
+}
+
+struct Example {
+  std::string_view message;
+  // The event time. Without a zone it is local time. Empty: the time of arrival.
+  std::string_view time;
+  std::string_view summary;
+};
+
+void expect_examples(const std::vector<Example>& examples) {
+  for (const Example& example : examples) {
+    const Record record = parsed(example.message);
+    EXPECT_EQ(summary(record), example.summary) << example.message;
+    EXPECT_EQ(record.time, to_millis(storage::read_time(example.time, kArrival).value_or(kArrival)))
+        << example.message;
+  }
+}
+
+// NOLINTBEGIN(modernize-use-designated-initializers): tables.
+
+TEST(SyslogParser, PriorityGivesLevelAndFacility) {
+  for (const auto& [message, expected] :
+       {std::pair("<0>x", "fatal kern"), {"<38>x", "info auth"}, {"<191>x", "debug local7"}}) {
+    const Record record = parsed(message);
+    EXPECT_EQ(fmt::format("{} {}", level_name(record.level.value_or(Level::kTrace)),
+                          record.fields.at(1).value),
+              expected);
+  }
+}
+
+TEST(SyslogParser, ReadsRfc5424) {
+  expect_examples({
+      {"<34>1 2026-12-19T10:00:00.123456+01:00 web1 sshd 42 LOGIN - \xEF\xBB\xBFtwo\nlines",
+       "2026-12-19T09:00:00.123Z", "host=web1 app=sshd pid=42 msgid=LOGIN | two\nlines"},
+      {"<34>1 - - - - - -", "", "host=10.0.0.1 | "},
+      {R"(<34>1 - h a - - [x@1 a="q\"\]\\" a="c:\d" e=""][level] [text])", "",
+       R"(host=h app=a sd.x@1.a=q"]\ sd.x@1.a=c:\d sd.x@1.e= sd.level= | [text])"},
+      {"<34>1 2026-02-30T10:00:00Z h a - - - x", "",
+       "host=h app=a timestamp=2026-02-30T10:00:00Z | x"},
+  });
+}
+
+TEST(SyslogParser, ReadsRfc3164AndItsVariants) {
+  constexpr std::string_view kTime = "2026-12-09 10:00:00";
+  expect_examples({
+      {"<13>Dec  9 10:00:00 web1 postfix/smtpd[7]:  a: b", kTime,
+       "host=web1 app=postfix/smtpd pid=7 |  a: b"},
+      {"<13>Dec  9 10:00:00 cron: x", kTime, "host=10.0.0.1 app=cron | x"},
+      {"<13>Dec  9 10:00:00 dnsmasq[9] x", kTime, "host=10.0.0.1 app=dnsmasq pid=9 | x"},
+      {"<13>Dec  9 10:00:00 2001:db8::1 a: x", kTime, "host=2001:db8::1 app=a | x"},
+      {"<13>2026-12-09T10:00:00.5Z esx1 Hostd: x", "2026-12-09T10:00:00.5Z",
+       "host=esx1 app=Hostd | x"},
+      {"<13>Dec  9 10:00:00 2024 ap1 stm[3]: x", "2024-12-09 10:00:00",
+       "host=ap1 app=stm pid=3 | x"},
+      // These hosts look like the afternoon, and like a zone.
+      {"<13>Dec  9 10:00:00 pm-1 a: x", kTime, "host=pm-1 app=a | x"},
+      {"<13>Dec  9 10:00:00 EST-FW a: x", kTime, "host=EST-FW app=a | x"},
+      // Messages without a tag.
+      {"<13>Dec  9 10:00:00 fw 1,2026/12/09 10:00:00,TRAFFIC", kTime,
+       "host=fw | 1,2026/12/09 10:00:00,TRAFFIC"},
+      {"<13>Dec  9 10:00:00 web1 http://x/", kTime, "host=web1 | http://x/"},
+      {"<13>Dec  9 10:00:00 web1 404: x", kTime, "host=web1 | 404: x"},
+      {"<13>Dec  9 2026 10:00:00 sw %%01IFNET/4/LINK(l): x", kTime,
+       "host=sw | %%01IFNET/4/LINK(l): x"},
+      // Messages without a timestamp.
+      {"<13>date=2026-12-09 time=10:00:00 x", "",
+       "host=10.0.0.1 | date=2026-12-09 time=10:00:00 x"},
+      {"<13>ntpd: x", "", "host=10.0.0.1 app=ntpd | ntpd: x"},
+  });
+}
+
+TEST(SyslogParser, ReadsCiscoFormats) {
+  expect_examples({
+      {"<189>45: r1: 000044: Dec  9 10:00:00.250 CET: %LINK-3-UPDOWN: x", "2026-12-09T09:00:00.25Z",
+       "host=r1 app=LINK msgid=LINK-3-UPDOWN sequence=45 sequence=000044 | %LINK-3-UPDOWN: x"},
+      {"<189>7: *Mar  1 00:01:02.003: %SYS-5-RESTART: x", "",
+       "host=10.0.0.1 app=SYS msgid=SYS-5-RESTART timestamp=*Mar  1 00:01:02.003 sequence=7 | "
+       "%SYS-5-RESTART: x"},
+      {"<189>7: .Dec  9 10:00:00 SAST: %A-5-B: x", "",
+       "host=10.0.0.1 app=A msgid=A-5-B timestamp=.Dec  9 10:00:00 SAST sequence=7 | %A-5-B: x"},
+      {"<189>7: 1w2d: %A-5-B: x", "",
+       "host=10.0.0.1 app=A msgid=A-5-B timestamp=1w2d sequence=7 | %A-5-B: x"},
+      {"<189>7: 00:00:46: %A-5-B: x", "",
+       "host=10.0.0.1 app=A msgid=A-5-B timestamp=00:00:46 sequence=7 | %A-5-B: x"},
+      {"<189>: 2026 Dec  9 10:00:00 UTC: %ETHPORT-5-IF_UP: x", "2026-12-09T10:00:00Z",
+       "host=10.0.0.1 app=ETHPORT msgid=ETHPORT-5-IF_UP | %ETHPORT-5-IF_UP: x"},
+      {"<187>4: xr1 RP/0/RSP0/CPU0:Dec  9 10:00:00.000 UTC: ifmgr[12]: %PKT-LINK-3-UP : x",
+       "2026-12-09T10:00:00Z",
+       "host=xr1 app=ifmgr pid=12 msgid=PKT-LINK-3-UP sequence=4 location=RP/0/RSP0/CPU0 | "
+       "%PKT-LINK-3-UP : x"},
+      {"<166>Dec 09 2026 10:00:00 FW : %ASA-6-302013: x", "2026-12-09 10:00:00",
+       "host=FW app=ASA msgid=ASA-6-302013 | %ASA-6-302013: x"},
+      {"<166>%ASA-6-302013: x", "", "host=10.0.0.1 app=ASA msgid=ASA-6-302013 | %ASA-6-302013: x"},
+      // The output of debug commands has no mnemonic.
+      {"<191>45: Dec  9 10:00:00: OSPF: x", "", "host=10.0.0.1 | 45: Dec  9 10:00:00: OSPF: x"},
+      // Text that only quotes a mnemonic.
+      {"<13>Dec  9 10:00:00 web1 a: saw %A-5-B: x", "2026-12-09 10:00:00",
+       "host=web1 app=a | saw %A-5-B: x"},
+      {"<13>saw %A-5-B: x", "", "host=10.0.0.1 | saw %A-5-B: x"},
+  });
+}
+
+// NOLINTEND(modernize-use-designated-initializers)
+
+TEST(SyslogParser, MalformedMessageIsStoredWhole) {
+  std::string many = "<13>1 - - - - - [a";
+  for (int i = 0; i < 2000; ++i) many += " b=\"\"";
+  for (const std::string& message : std::vector<std::string>{
+           "", "hello", "<192>x", "<>x", "<13", "\xFF\xFE", "<13>1 - web1",
+           "<13>1 12.5 h a - - - x", "<13>1 - h a - - text", "<13>1 - h a - - [x a=b] x",
+           "<13>1 - h a - - [x a=\"b] x", "<13>1 - h a - - [x]x", many + "]"}) {
+    const Record record = parsed(message);
+    EXPECT_EQ(record.value, to_bytes(message)) << message;
+    EXPECT_EQ(record.fields.back().name, "parse_error") << message;
+  }
+}
+
+TEST(SyslogParser, ArrivalTimeKeepsTimestampAsField) {
+  const Record record = parse_message("<13>Dec  9 10:00:00 web1 a: x",
+                                      {.now = kArrival, .sender = "::1", .arrival_time = true});
+  EXPECT_EQ(record.time, to_millis(kArrival));
+  EXPECT_EQ(summary(record), "host=web1 app=a timestamp=Dec  9 10:00:00 | x");
+}
+
+}  // namespace
+}  // namespace lignum::server::syslog
