@@ -35,12 +35,14 @@ lignum_library(lignum_group
     group/data/shard_change_notifier.cc
     group/data/data_group.cc
     group/data/erasing_collector.cc
+    group/data/evictor.cc
     group/data/idle_log_maintenance.cc
     group/data/load_meter.cc
     group/data/log_purger.cc
     group/data/retention_manager.cc
     group/data/shard_mover.cc
     group/data/shard_reader.cc
+    group/disk_limit.cc
     group/group.cc
     group/group_backup_reader.cc
     group/host/cluster_bootstrap.cc
@@ -74,7 +76,7 @@ lignum_library(lignum_group
     replica/snapshot/snapshot_receiver.cc
     replica/snapshot/snapshot_sender.cc
   PUBLIC lignum_state lignum_raft lignum_log lignum_files lignum_formats lignum_routing lignum_schema
-    lignum_wire lignum_wire_schema fmt::fmt)
+    lignum_text lignum_wire lignum_wire_schema fmt::fmt)
 
 # Queries and counts on the records of a shard, using search indexes where they exist.
 lignum_library(lignum_search

@@ -109,6 +109,7 @@ lignum_library(lignum_verify
 lignum_library(lignum_text
   SOURCES
     text/address_range.cc
+    text/eviction_policy.cc
     text/spelling.cc
     text/stream_template.cc
     text/table_layout.cc

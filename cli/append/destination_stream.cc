@@ -86,7 +86,9 @@ Result<std::size_t> open_stream(Session& session, const AppendOptions& options,
   if (name.shard && options.expected_offset) {
     TRY(check_new_shard(stream, *name.shard, *options.expected_offset));
   }
-  const auto created = session.client.create_stream(stream, {});
+  // A writer that expects offsets keeps state in the stream, not logs.
+  const auto created =
+      session.client.create_stream(stream, {.for_logs = !options.expected_offset.has_value()});
   if (created) return created->shards.size();
   return explain(created.error(), {.what = fmt::format("nothing was appended: stream '{}'", stream),
                                    .done = "created"});

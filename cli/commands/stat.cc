@@ -113,6 +113,17 @@ std::string disk_line(const NodeStat& stat) {
   return line;
 }
 
+// Returns the lines about limits.disk; none if the node has no limit.
+std::string disk_limit_lines(const NodeStat& stat) {
+  if (!stat.disk_limit) return "";
+  const NodeDiskLimitStat& limit = *stat.disk_limit;
+  std::string lines = fmt::format("disk limit: {} of {} used; {} records evicted since start\n",
+                                  human_bytes(limit.used_bytes), human_bytes(limit.limit_bytes),
+                                  grouped(stat.evicted_records));
+  if (!limit.warning.empty()) lines += fmt::format("WARNING: {}\n", limit.warning);
+  return lines;
+}
+
 json::object json_pool(const NodePoolStat& pool) {
   json::array largest;
   for (const NodePoolStat::Account& account : pool.largest) {
@@ -158,6 +169,12 @@ json::object json_stat(const NodeStat& stat) {
   out["data_directory"] = stat.data_directory;
   out["disk_free_bytes"] = stat.disk_free_bytes;
   out["disk_full"] = stat.disk_full;
+  if (stat.disk_limit) {
+    out["disk_limit"] = {{"limit_bytes", stat.disk_limit->limit_bytes},
+                         {"used_bytes", stat.disk_limit->used_bytes},
+                         {"warning", stat.disk_limit->warning}};
+  }
+  out["evicted_records"] = stat.evicted_records;
   out["resident_bytes"] = stat.resident_bytes;
   out["cpu_us"] = to_micros(stat.cpu);
   out["connections"] = stat.connections;
@@ -184,15 +201,15 @@ Outcome run_stat(Session& session, const StatOptions& options) {
   std::string out = fmt::format(
       "node {} of cluster {}, logd {}, up {}\n"
       "data {}, {} free{}\n"
-      "{}\n"
+      "{}\n{}"
       "memory {}, CPU {:.1f} s, {} connection{}\n"
       "since start: {} records, {} appended\n\n",
       stat.node.value(), stat.cluster_id, stat.version, human_duration(stat.uptime),
       stat.data_directory, human_bytes(stat.disk_free_bytes),
       stat.disk_full ? " - DISK FULL: appends are refused" : "", disk_line(stat),
-      human_bytes(stat.resident_bytes), std::chrono::duration<double>(stat.cpu).count(),
-      stat.connections, stat.connections == 1 ? "" : "s", stat.appended_records,
-      human_bytes(stat.appended_bytes));
+      disk_limit_lines(stat), human_bytes(stat.resident_bytes),
+      std::chrono::duration<double>(stat.cpu).count(), stat.connections,
+      stat.connections == 1 ? "" : "s", stat.appended_records, human_bytes(stat.appended_bytes));
   Table table({"GROUP", "ROLE", "TERM", "COMMIT", "APPLIED", "LOG", "SEGMENTS", "DISK",
                "UNCOMPRESSED", "LIVE", "SHARDS", "STATE"});
   for (const NodeGroupStat& group : stat.groups) {

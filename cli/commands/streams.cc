@@ -32,6 +32,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/text/eviction_policy.h"
 #include "storage/text/units.h"
 
 namespace lignum::cli {
@@ -56,6 +57,8 @@ Example:
 
 The oldest records are deleted when they are older than --retention, or when the stream is larger
 than --retention-bytes.
+--evict after:6h also lets a node that is above its disk limit (logd --limits-disk) delete records
+that are at least six hours old.
 If the stream exists with the same settings, create succeeds. If it has other settings, the exit
 code is 6; change them with 'logctl streams set'.)";
 
@@ -65,7 +68,8 @@ deleted within seconds. The number of shards cannot change.
 
 Examples:
   logctl streams set app --retention 1d
-  logctl streams set app --retention forever --retention-bytes 10GiB)";
+  logctl streams set app --retention forever --retention-bytes 10GiB
+  logctl streams set app --evict never   # keep its records even if the disk fills)";
 
 constexpr const char* kStreamsTrimHelp = R"(
 Permanently deletes the oldest records: those appended before a time, or those below an offset in
@@ -129,6 +133,10 @@ std::string retention_text(const StreamDescription& stream) {
   std::string text = stream.retention ? human_duration(*stream.retention) : "forever";
   if (stream.retention_bytes) text += ", " + human_bytes(*stream.retention_bytes);
   return text;
+}
+
+std::string eviction_text(const StreamDescription& stream) {
+  return eviction_policy_text(stream.evict_after.value_or(kNeverEvict));
 }
 
 // Rejects STREAM/SHARD for commands that apply to a whole stream.
@@ -199,6 +207,11 @@ Error explain_conflict(Client& client, const StreamsCreateOptions& options, cons
     differ.push_back(fmt::format("retention-bytes {}, not {}", bytes, asked));
     changes += " --retention-bytes " + asked;
   }
+  if (wanted.evict_after && eviction_policy_text(*wanted.evict_after) != eviction_text(stream)) {
+    const std::string asked = eviction_policy_text(*wanted.evict_after);
+    differ.push_back(fmt::format("evict {}, not {}", eviction_text(stream), asked));
+    changes += " --evict " + asked;
+  }
   if (differ.empty()) return error;
   std::string text =
       fmt::format("stream '{}' exists with {}", options.stream, fmt::join(differ, " and "));
@@ -213,9 +226,10 @@ void tell(Session& session, const StreamDescription& stream, ListFormat format) 
     session.terminal.data(json::serialize(json_stream(stream)) + "\n");
     return;
   }
-  session.terminal.status(fmt::format("stream {}: {} shard{}, kept {}", stream.name,
-                                      stream.shards.size(), stream.shards.size() == 1 ? "" : "s",
-                                      retention_text(stream)));
+  session.terminal.status(
+      fmt::format("stream {}: {} shard{}, kept {}{}", stream.name, stream.shards.size(),
+                  stream.shards.size() == 1 ? "" : "s", retention_text(stream),
+                  stream.evict_after ? ", evict " + eviction_text(stream) : ""));
 }
 
 struct StreamSize {
@@ -261,7 +275,7 @@ Outcome run_streams_set(Session& session, const StreamsSetOptions& options) {
 
 Outcome run_streams_list(Session& session, const StreamsListOptions& options) {
   TRY_ASSIGN(streams, session.client.list_streams());
-  Table table({"STREAM", "SHARDS", "RECORDS", "SIZE", "RETENTION", "CREATED"});
+  Table table({"STREAM", "SHARDS", "RECORDS", "SIZE", "RETENTION", "EVICT", "CREATED"});
   if (!streams.empty() && streams.front().unconfirmed) {
     session.terminal.status(
         "this list may be out of date: the node cannot reach the metadata leader; see 'logctl "
@@ -277,7 +291,8 @@ Outcome run_streams_list(Session& session, const StreamsListOptions& options) {
     } else {
       table.add({stream.name, std::to_string(stream.shards.size()),
                  size ? grouped(size->records) : "?", size ? human_bytes(size->bytes) : "?",
-                 retention_text(stream), short_time(stream.created, session.global.zone)});
+                 retention_text(stream), eviction_text(stream),
+                 short_time(stream.created, session.global.zone)});
     }
   }
   if (options.format == ListFormat::kJson) return ExitCode::kOk;
@@ -300,8 +315,9 @@ Outcome run_streams_describe(Session& session, const StreamsDescribeOptions& opt
     session.terminal.data(json::serialize(out) + "\n");
     return ExitCode::kOk;
   }
-  session.terminal.data(fmt::format("{} (id {}), kept {}, created {}\n", stream.name,
+  session.terminal.data(fmt::format("{} (id {}), kept {}, evict {}, created {}\n", stream.name,
                                     stream.id.value(), retention_text(stream),
+                                    eviction_text(stream),
                                     short_time(stream.created, session.global.zone)));
   for (const auto& [name, value] : stream.config) {
     session.terminal.data(fmt::format("  {}={}\n", name, value));
@@ -473,6 +489,7 @@ struct StreamsArguments {
   std::optional<std::string> shards;
   std::optional<std::string> retention;
   std::optional<std::string> retention_bytes;
+  std::optional<std::string> evict;
   std::vector<std::string> config;
   StreamsDescribeOptions describe;
   StreamsSetOptions set;
@@ -501,6 +518,8 @@ void declare_streams(CLI::App& app, StreamsArguments& arguments) {
                      "Keep records this long, or 'forever' [the node's default: 7d]");
   create->add_option("--retention-bytes", arguments.retention_bytes,
                      "Keep at most this much, or 'unlimited'");
+  create->add_option("--evict", arguments.evict,
+                     "When a disk limit may delete records: after:DURATION or never [never]");
   create
       ->add_option("--config", arguments.config,
                    "A Kafka topic setting, such as cleanup.policy=compact; may be repeated")
@@ -515,6 +534,8 @@ void declare_streams(CLI::App& app, StreamsArguments& arguments) {
   set->add_option("--retention", arguments.retention, "Keep records this long, or 'forever'");
   set->add_option("--retention-bytes", arguments.retention_bytes,
                   "Keep at most this much, or 'unlimited'");
+  set->add_option("--evict", arguments.evict,
+                  "When a disk limit may delete records: after:DURATION or never");
   set->footer(kStreamsSetHelp);
   with_output(set);
   CLI::App* describe =
@@ -563,6 +584,10 @@ Result<StreamChanges> retention_options(const StreamsArguments& arguments) {
                   "--retention-bytes: 0 would keep nothing; write how much to keep, like 10GiB");
     }
   }
+  if (arguments.evict) {
+    TRY_ASSIGN(policy, flag_value("--evict", parse_eviction_policy(*arguments.evict)));
+    changes.evict_after = policy;
+  }
   return changes;
 }
 
@@ -576,6 +601,7 @@ Result<Action> prepare_create(const StreamsArguments& arguments) {
   TRY_ASSIGN(retention, retention_options(arguments));
   options.settings.retention = retention.retention;
   options.settings.retention_bytes = retention.retention_bytes;
+  options.settings.evict_after = retention.evict_after;
   for (const std::string& setting : arguments.config) {
     const std::size_t equals = setting.find('=');
     if (equals == std::string::npos || equals == 0) {
@@ -592,8 +618,9 @@ Result<Action> prepare_create(const StreamsArguments& arguments) {
 Result<Action> prepare_set(const StreamsArguments& arguments) {
   StreamsSetOptions options = arguments.set;
   TRY_ASSIGN(changes, retention_options(arguments));
-  if (!changes.retention && !changes.retention_bytes) {
-    return fail(Errc::kInvalidArgument, "nothing to change: add --retention or --retention-bytes");
+  if (!changes.retention && !changes.retention_bytes && !changes.evict_after) {
+    return fail(Errc::kInvalidArgument,
+                "nothing to change: add --retention, --retention-bytes or --evict");
   }
   options.changes = changes;
   TRY_ASSIGN(format, parse_list_format(arguments.output));

@@ -173,12 +173,20 @@ struct StreamOptions {
   std::optional<std::int64_t> retention_bytes;         // -1: unlimited
   // Topic settings by name (docs/kafka.md). They take precedence over the retention above.
   std::map<std::string, std::string> config{};
+  // The age from which records may be evicted, that is, deleted because a node is above its disk
+  // limit (docs/operating/disk-limit.md). Negative: never, which is the default unless `for_logs`.
+  std::optional<std::chrono::milliseconds> evict_after{};
+  // Set by log inputs, which create streams by themselves. Without `evict_after` and `config`, a
+  // new stream then gets the cluster's eviction policy for logs (streams.evict). This needs only
+  // the write permission, and never conflicts with an existing stream.
+  bool for_logs = false;
 };
 
 // Unset settings are left unchanged. The shard count cannot be changed.
 struct StreamChanges {
   std::optional<std::chrono::milliseconds> retention;  // as in StreamOptions
   std::optional<std::int64_t> retention_bytes;
+  std::optional<std::chrono::milliseconds> evict_after{};
 };
 
 struct StreamDescription {
@@ -216,6 +224,8 @@ struct StreamDescription {
   bool unconfirmed = false;
   // The topic settings that Kafka clients have set, by name (docs/kafka.md).
   std::map<std::string, std::string> config{};
+  // As in StreamOptions. Unset: records are never evicted.
+  std::optional<std::chrono::milliseconds> evict_after{};
 };
 
 // A range of requested records that a tail cannot return. `reason` is kTrimmed if they no longer

@@ -44,6 +44,9 @@ StreamDescription description_of(const wire::StreamInfo& stream) {
   if (stream.retention_bytes() >= 0) {
     description.retention_bytes = static_cast<std::uint64_t>(stream.retention_bytes());
   }
+  if (stream.has_evict_after_ms()) {
+    description.evict_after = std::chrono::milliseconds(stream.evict_after_ms());
+  }
   for (const wire::ConfigEntry& entry : stream.config()) {
     description.config.emplace(entry.name(), entry.value());
   }
@@ -110,6 +113,12 @@ NodeStat stat_of(const wire::StatReply& reply) {
     stat.clock_ahead = Duration(reply.clock_ahead_us());
   }
   stat.disk_full = reply.disk_full();
+  if (reply.has_disk_limit()) {
+    stat.disk_limit = {.limit_bytes = reply.disk_limit().limit_bytes(),
+                       .used_bytes = reply.disk_limit().used_bytes(),
+                       .warning = reply.disk_limit().warning()};
+  }
+  stat.evicted_records = reply.evicted_records();
   stat.resident_bytes = reply.resident_bytes();
   stat.cpu = Duration(reply.cpu_us());
   stat.connections = reply.connections();

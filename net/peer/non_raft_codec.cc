@@ -103,6 +103,9 @@ class SnapshotEncoder {
     out_.mutable_stalled_learner()->set_group(body.group.value());
     out_.mutable_stalled_learner()->set_node(body.node.value());
   }
+  void operator()(const EvictionRequest& body) {
+    out_.mutable_eviction_request()->set_horizon_us(to_micros(body.horizon));
+  }
   void operator()(const SizeReport& body) {
     CHECK(body.shards.size() <= kSizedShardsMax);
     for (const SizeReport::Shard& shard : body.shards) {
@@ -353,6 +356,10 @@ Result<bool> decode_gossip(const peer::PeerHeader& header, PeerMessage& message)
                                   .to = to,
                                   .group = GroupId(header.stalled_learner().group()),
                                   .node = NodeId(header.stalled_learner().node())};
+  } else if (header.has_eviction_request()) {
+    const std::int64_t horizon_us = header.eviction_request().horizon_us();
+    if (!is_time_in_range(horizon_us)) return broken("a time out of bounds");
+    message.body = EvictionRequest{.from = from, .to = to, .horizon = wall_time(horizon_us)};
   } else if (header.has_size_report()) {
     TRY_ASSIGN(out, size_report_of(header.size_report(), from, to));
     message.body = std::move(out);
@@ -378,7 +385,8 @@ bool is_non_raft_message(const peer::PeerHeader& header) {
          header.has_repair_request() || header.has_repair_reply() ||
          header.has_repair_snapshot_file_request() || header.has_repair_snapshot_file() ||
          header.has_leave_request() || header.has_leave_reply() || header.has_size_report() ||
-         header.has_size_cuts() || header.has_key_use() || header.has_stalled_learner();
+         header.has_size_cuts() || header.has_key_use() || header.has_stalled_learner() ||
+         header.has_eviction_request();
 }
 
 void encode_non_raft_message(const PeerMessage& message, peer::PeerHeader& header,

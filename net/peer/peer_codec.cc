@@ -248,6 +248,7 @@ Result<RaftBody> decode_body(const peer::PeerHeader& header, const Payload& payl
     case Body::kSizeCuts:
     case Body::kKeyUse:
     case Body::kStalledLearner:
+    case Body::kEvictionRequest:
     case Body::kNodeGossip:
     case Body::kAppendEntries:
     case Body::BODY_NOT_SET:

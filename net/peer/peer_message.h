@@ -62,6 +62,15 @@ struct StalledLearner {
   NodeId node{};
 };
 
+// A member of a data group, whose node is above its disk limit, asks the leader to evict the
+// records with append times up to `horizon`, as far as their streams allow it. Sent once a second
+// while that is necessary.
+struct EvictionRequest {
+  ReplicaId from;
+  ReplicaId to;
+  WallTime horizon{};
+};
+
 // The address that a node had in one run of its process. The latest run takes precedence.
 struct KnownAddress {
   NodeId node;
@@ -186,7 +195,8 @@ struct PeerMessage {
   std::optional<Duration> wall_ahead{};
   std::variant<raft::Message, SnapshotOffer, SnapshotPull, SnapshotLogChunk, SnapshotFileChunk,
                RepairRequest, RepairReply, RepairSnapshotFileRequest, RepairSnapshotFile,
-               LeaveRequest, LeaveReply, SizeReport, SizeCuts, KeyUse, StalledLearner, NodeGossip>
+               LeaveRequest, LeaveReply, SizeReport, SizeCuts, KeyUse, StalledLearner,
+               EvictionRequest, NodeGossip>
       body;
 
   [[nodiscard]] ReplicaId from() const {

@@ -50,6 +50,8 @@ struct StreamRoute {
   // The user who created the stream; its shards count against that user's --max-shards limit. Empty
   // if no user created it.
   std::string creator{};
+  // The age from which a node that is above its disk limit may have records deleted. -1: never.
+  std::int64_t evict_after_ms = -1;
 
   // Return all sections of `shard` (oldest first), its newest section and its oldest one. A section
   // is the contiguous offset range of a shard that one group stores; each move starts a new one, so

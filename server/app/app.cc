@@ -39,6 +39,7 @@
 #include "server/app/startup.h"
 #include "server/backup/backup_schedule.h"
 #include "server/base/env.h"
+#include "server/group/disk_limit.h"
 #include "server/group/host/group_files.h"
 #include "server/group/host/group_host.h"
 #include "server/group/host/hosted_group.h"
@@ -106,6 +107,9 @@ class App::Impl {
   void open_startup_http();
   [[nodiscard]] http::HttpServerOptions http_options(const HostPort& address) const;
   Result<void> open_groups(const Joined& joined);
+  // Apply limits.disk: at startup, and whenever the file system has grown.
+  Result<void> start_disk_limit();
+  void watch_disk_size();
   // Sets up peer links and the server. Must precede start_groups().
   Result<void> connect_cluster(const Joined& joined, const StartNumber& start);
   // Returns once the groups are serving. Corrupt cluster metadata is first repaired from other
@@ -165,6 +169,8 @@ class App::Impl {
   bool stopped_ = false;
   bool format_raised_ = false;
   bool checked_users_ = false;
+  // The largest size that the file system of the data directory has had.
+  std::uint64_t disk_capacity_ = 0;
   // The ticks for which the node has been catching up.
   int catch_up_ticks_ = 0;
 };
@@ -188,6 +194,7 @@ void App::Impl::watch_directory() {
   const auto there = storage_->check();
   if (there || there.error().code() != Errc::kNotFound) {
     links_->on_tick();
+    watch_disk_size();
     format_raised_ = format_raised_ || raise_format(*storage_, host_->router().table().get());
     if (const auto valid = check_token(); !valid) end(valid.error());
     refresh_users(host_->router());
@@ -204,6 +211,26 @@ void App::Impl::watch_directory() {
   end(Error(there.error().code(), there.error().message() +
                                       ". Stopping the node because new records would be lost; see "
                                       "docs/operating/disk-failure.md"));
+}
+
+Result<void> App::Impl::start_disk_limit() {
+  const Options& options = settings_.options;
+  if (!options.disk_max) return {};
+  disk_capacity_ = disk_use(options.data).second;
+  const DiskLimit::Size size = disk_limit_size(*options.disk_max, disk_capacity_);
+  TRY(check_disk_limit(size, report_.groups - 1, logging_));
+  host_->disk_limit().set(size);
+  return {};
+}
+
+void App::Impl::watch_disk_size() {
+  const Options& options = settings_.options;
+  if (!options.disk_max) return;
+  // The limit never falls: in a shared pool, as with ZFS, other programs reduce the reported size.
+  const std::uint64_t capacity = disk_use(options.data).second;
+  if (capacity <= disk_capacity_) return;
+  disk_capacity_ = capacity;
+  host_->disk_limit().set(disk_limit_size(*options.disk_max, capacity));
 }
 
 void App::Impl::warn_if_no_users() {
@@ -320,7 +347,10 @@ Result<void> App::Impl::open_groups(const Joined& joined) {
   // One thread each: the files of a group are renamed and removed in the order of the requests.
   background_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1});
   prepare_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1});
-  idle_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1, .idle = true});
+  // Under a disk limit, a busy CPU must not stop compression, or records would be evicted instead.
+  idle_pool_ = std::make_unique<WorkPool>(
+      options.disk_max ? WorkPoolOptions{.threads = 1, .nice = kRequestThreadNice}
+                       : WorkPoolOptions{.threads = 1, .idle = true});
   search_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{
       .threads = resources_->budgets().searches.options().units, .nice = kRequestThreadNice});
   // Leave one core for the flush workers and the kernel.
@@ -364,6 +394,7 @@ Result<void> App::Impl::open_groups(const Joined& joined) {
   if (!options.peers.empty()) open_startup_http();
   TRY_ASSIGN(report, host_->open());
   report_ = report;
+  TRY(start_disk_limit());
   TRY(check_token());
   TRY(forget_joining(storage_->root()));
   TRY_ASSIGN(start, count_start(storage_->root(), generate_number()));
@@ -483,7 +514,8 @@ NodeInfo App::Impl::node_info() {
             return keys ? keys->sign_backup(digest) : std::string();
           },
       .backup = [this] { return backups_ ? std::optional(backups_->status()) : std::nullopt; },
-      .certificate = [this] { return certificate_->status(); }};
+      .certificate = [this] { return certificate_->status(); },
+      .disk_limit = &host_->disk_limit()};
 }
 
 Result<void> App::Impl::open_syslog() {

@@ -35,6 +35,7 @@
 #include "server/access/access_table.h"
 #include "server/app/peer_discovery.h"
 #include "server/base/env.h"
+#include "server/group/disk_limit.h"
 #include "server/group/host/data_directory.h"
 #include "server/group/host/group_files.h"
 #include "server/group/meta/meta_group.h"
@@ -56,6 +57,7 @@
 #include "storage/node/leveldb_state_store.h"
 #include "storage/node/state_store.h"
 #include "storage/text/encoding.h"
+#include "storage/text/units.h"
 
 namespace lignum::server {
 
@@ -394,7 +396,33 @@ MetaDefaults stream_defaults(const Options& options) {
           .retention_ms = options.stream_retention ? options.stream_retention->count() : -1,
           .retention_bytes = options.stream_retention_bytes
                                  ? static_cast<std::int64_t>(*options.stream_retention_bytes)
-                                 : -1};
+                                 : -1,
+          .logs_evict_after_ms = options.stream_evict.count()};
+}
+
+DiskLimit::Size disk_limit_size(const DiskAmount& amount, std::uint64_t capacity) {
+  const std::uint64_t share =
+      std::min(capacity / 100 * amount.percent, DiskLimit::highest_for(capacity));
+  return {.limit = amount.percent == 0 ? amount.bytes : share, .capacity = capacity};
+}
+
+Result<void> check_disk_limit(const DiskLimit::Size& size, std::uint32_t groups, Logging& logging) {
+  const std::uint64_t least = DiskLimit::kBytesPerGroupMin * std::max(groups, 1U);
+  if (size.limit < least) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("limits.disk leaves {} for the logs, but this node needs at least {} "
+                            "({} for each data group); raise the limit, or extend the disk",
+                            human_bytes(size.limit), human_bytes(least),
+                            human_bytes(DiskLimit::kBytesPerGroupMin)));
+  }
+  if (size.capacity != 0 && size.limit > DiskLimit::highest_for(size.capacity)) {
+    logging.write(Severity::kWarn,
+                  fmt::format("limits.disk is {}, so this disk of {} may be full before anything "
+                              "is evicted; set at most {}, or a percentage",
+                              human_bytes(size.limit), human_bytes(size.capacity),
+                              human_bytes(DiskLimit::highest_for(size.capacity))));
+  }
+  return {};
 }
 
 AccessPolicy access_policy(const Options& options) {

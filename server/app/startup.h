@@ -23,6 +23,7 @@
 #include "raft/options.h"
 #include "server/access/access_table.h"
 #include "server/app/peer_discovery.h"
+#include "server/group/disk_limit.h"
 #include "server/group/host/group_files.h"
 #include "server/group/meta/meta_group.h"
 #include "server/peer/join.h"
@@ -117,6 +118,12 @@ inline constexpr Duration kTick = 200 * kMillisecond;
 // Reads the environment, so it must be called before any thread starts.
 [[nodiscard]] LoggingOptions logging_options(const Options& options);
 [[nodiscard]] MetaDefaults stream_defaults(const Options& options);
+// Resolves limits.disk for a file system of `capacity` bytes. A percentage is lowered if it would
+// leave the node no room to work.
+[[nodiscard]] DiskLimit::Size disk_limit_size(const DiskAmount& amount, std::uint64_t capacity);
+// Fails if the limit is too small for `groups` data groups, and warns if it is too large.
+[[nodiscard]] Result<void> check_disk_limit(const DiskLimit::Size& size, std::uint32_t groups,
+                                            Logging& logging);
 [[nodiscard]] AccessPolicy access_policy(const Options& options);
 // The caller must still add the TLS keys and the hello reply to the result. The arguments must
 // outlive the server.

@@ -103,6 +103,8 @@ std::string print_time(std::int64_t ms) {
   return fmt::format("{}ms", ms);
 }
 
+std::string print_eviction(std::int64_t ms) { return ms < 0 ? "never" : "after:" + print_time(ms); }
+
 std::string print_bytes(std::int64_t bytes) {
   return bytes < 0 ? "unlimited" : fmt::format("{}B", bytes);
 }
@@ -119,6 +121,7 @@ Result<void> check_same_settings(const net::StreamRoute& stream, const StreamSet
   compare("shards", stream.shards.size(), wanted.shards, std::identity());
   compare("retention", stream.retention_ms, wanted.retention_ms, print_time);
   compare("retention_bytes", stream.retention_bytes, wanted.retention_bytes, print_bytes);
+  compare("evict", stream.evict_after_ms, wanted.evict_after_ms, print_eviction);
   for (const auto& [name, value] : wanted.config) {
     const auto found = stream.config.find(name);
     compare(name, found == stream.config.end() ? "the default" : found->second,

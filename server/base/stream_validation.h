@@ -56,6 +56,7 @@ struct StreamSettings {
   std::optional<std::int64_t> retention_bytes;
   // Further topic settings.
   net::StreamConfig config{};
+  std::optional<std::int64_t> evict_after_ms{};
 };
 
 // Fails with kAlreadyExists if the stream's settings differ from `wanted`. The message lists each

@@ -71,7 +71,7 @@ Result<KnownStream> KnownStreams::find(const std::string& name, bool create,
   }
   auto described = client.describe_stream(name);
   if (!described && described.error().code() == Errc::kNotFound && create) {
-    described = client.create_stream(name, {});
+    described = client.create_stream(name, {.for_logs = true});
     if (described) log_.note(client.caller(), {.action = "create stream", .name = name});
     // Another request has created it with other settings meanwhile.
     const bool exists = !described && described.error().code() == Errc::kAlreadyExists;

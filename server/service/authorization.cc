@@ -94,7 +94,8 @@ Result<void> check_permission(const AccessTable& users, const AccessPolicy& poli
 // A writer may create a stream only with the default settings.
 Requirement create_requirement(const wire::CreateStreamRequest& create) {
   const bool plain = !create.has_shards() && !create.has_retention_ms() &&
-                     !create.has_retention_bytes() && create.config().empty();
+                     !create.has_retention_bytes() && !create.has_evict_after_ms() &&
+                     create.config().empty();
   return Requirement{.permission = plain ? Permission::kWrite : Permission::kManage,
                      .name = create.name()};
 }

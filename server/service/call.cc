@@ -126,6 +126,7 @@ void encode_stream(const net::StreamRoute& stream, wire::StreamInfo& info) {
   }
   info.set_retention_ms(stream.retention_ms);
   info.set_retention_bytes(stream.retention_bytes);
+  if (stream.evict_after_ms >= 0) info.set_evict_after_ms(stream.evict_after_ms);
   info.set_created_us(to_micros(stream.created));
   encode_config(stream.config, *info.mutable_config());
 }

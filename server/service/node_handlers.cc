@@ -17,6 +17,7 @@
 #include "raft/output.h"
 #include "server/access/access_table.h"
 #include "server/group/data/data_group.h"
+#include "server/group/disk_limit.h"
 #include "server/group/host/hosted_group.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/router.h"
@@ -112,6 +113,16 @@ void encode_pools(const ServiceContext& context, const Call& call, wire::StatRep
   logins.set_refusals(usage.evictions);
 }
 
+void encode_disk_limit(const DiskLimit& limit, wire::StatReply& reply) {
+  reply.set_evicted_records(limit.evicted_records());
+  if (!limit.is_set()) return;
+  const DiskLimit::Status status = limit.status();
+  wire::DiskLimitStatus& out = *reply.mutable_disk_limit();
+  out.set_limit_bytes(status.limit);
+  out.set_used_bytes(status.used);
+  out.set_warning(status.warning);
+}
+
 void encode_node(const NodeInfo& info, wire::StatReply& reply) {
   reply.set_cluster_id(info.cluster_id);
   reply.set_node_id(info.node_id);
@@ -119,6 +130,7 @@ void encode_node(const NodeInfo& info, wire::StatReply& reply) {
   reply.set_uptime_ms(info.uptime_ms());
   reply.set_data_directory(cut_text(info.data_directory, kPathBytesMax));
   reply.set_disk_free_bytes(info.disk_free_bytes());
+  if (info.disk_limit != nullptr) encode_disk_limit(*info.disk_limit, reply);
   reply.set_resident_bytes(info.resident_bytes());
   reply.set_connections(info.connections());
   reply.set_connections_without_login(info.connections_without_login());

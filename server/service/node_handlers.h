@@ -14,6 +14,7 @@
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "server/group/disk_limit.h"
 #include "server/group/router.h"
 #include "server/replica/replica.h"
 #include "server/service/call.h"
@@ -61,6 +62,8 @@ struct NodeInfo {
   std::function<std::optional<wire::BackupStatus>()> backup = [] { return std::nullopt; };
   // Empty while the node has no certificate.
   std::function<std::optional<wire::CertificateStatus>()> certificate = [] { return std::nullopt; };
+  // Outlives the handlers. May be null.
+  const DiskLimit* disk_limit = nullptr;
 };
 
 // Fills in the status of one group. Its corruption and error messages together take at most

@@ -87,8 +87,10 @@ void serve_create_stream(const Router& router, const Call& call, Respond respond
                               .config = decode_config(wanted.config()),
                               .creator = acting_user_name(*router.users(), call.caller)};
   if (wanted.has_shards()) request.shards = wanted.shards();
+  request.for_logs = wanted.for_logs();
   if (wanted.has_retention_ms()) request.retention_ms = wanted.retention_ms();
   if (wanted.has_retention_bytes()) request.retention_bytes = wanted.retention_bytes();
+  if (wanted.has_evict_after_ms()) request.evict_after_ms = wanted.evict_after_ms();
   router.on_meta(
       [request = std::move(request), respond = std::move(respond)](MetaGroup& meta) mutable {
         meta.create_stream(
@@ -372,6 +374,7 @@ void serve_change_stream(const Router& router, const Call& call, Respond respond
       .name = wanted.name(), .deadline = call.deadline, .config = decode_config(wanted.config())};
   if (wanted.has_retention_ms()) request.retention_ms = wanted.retention_ms();
   if (wanted.has_retention_bytes()) request.retention_bytes = wanted.retention_bytes();
+  if (wanted.has_evict_after_ms()) request.evict_after_ms = wanted.evict_after_ms();
   router.on_meta(
       [request = std::move(request), respond = std::move(respond)](MetaGroup& meta) mutable {
         meta.change_stream(

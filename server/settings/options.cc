@@ -25,6 +25,7 @@
 #include "storage/object/store_url.h"
 #include "storage/text/address_range.h"
 #include "storage/text/stream_template.h"
+#include "storage/text/eviction_policy.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
 
@@ -249,6 +250,26 @@ Result<std::uint64_t> parse_memory(std::string_view text) {
   return at_least(parse_size(text), std::uint64_t{64} << 20, "must be at least 64MiB, or auto");
 }
 
+Result<DiskAmount> parse_disk_amount(std::string_view text) {
+  constexpr std::uint32_t kPercentMax = 95;
+  DiskAmount amount;
+  if (text.ends_with('%')) {
+    const auto [rest, error] = std::from_chars(text.begin(), text.end(), amount.percent);
+    const bool whole = error == std::errc{} && rest == text.end() - 1;
+    if (whole && amount.percent >= 1 && amount.percent <= kPercentMax) return amount;
+  } else {
+    amount.bytes = parse_size(text).value_or(0);
+    // A smaller number is probably a percentage without its sign.
+    if (amount.bytes >= std::uint64_t{1} << 20) return amount;
+  }
+  return invalid(fmt::format(
+      "'{}' is not a percentage from 1% to {}%, a size such as 500GiB, or off", text, kPercentMax));
+}
+
+std::string print_disk_amount(const DiskAmount& amount) {
+  return amount.percent == 0 ? exact_size(amount.bytes) : fmt::format("{}%", amount.percent);
+}
+
 Result<milliseconds> parse_backup_period(std::string_view text) {
   TRY_ASSIGN(period, parse_period(text));
   if (period >= std::chrono::seconds(1) && period <= std::chrono::days(36500)) return period;
@@ -351,6 +372,8 @@ std::vector<Setting> section_settings() {
        "give syslog records the time of their arrival instead of the sender's timestamp"},
       {"elasticsearch.version", text(&Options::elasticsearch_version, check_elasticsearch_version),
        "Elasticsearch version that shippers see at /es"},
+      {"streams.evict", value(&Options::stream_evict, parse_eviction_policy, eviction_policy_text),
+       "when limits.disk may delete records of streams that log inputs create (or never)"},
       {"backup.to", text(&Options::backup_to, check_backup_to),
        "backup location: a directory or s3://BUCKET/PATH; must be the same on all nodes"},
       {"backup.every", value(&Options::backup_every, parse_backup_period, exact_period),
@@ -365,6 +388,8 @@ std::vector<Setting> section_settings() {
        "maximum number of concurrent connections (1-65536)"},
       {"limits.memory", value_or("auto", &Options::memory_max, parse_memory, exact_size),
        "memory limit of the process (at least 64MiB; auto: based on the container limit)"},
+      {"limits.disk", value_or("off", &Options::disk_max, parse_disk_amount, print_disk_amount),
+       "disk space above which the oldest logs are deleted (such as 80% or 2TiB, or off)"},
       {"limits.query_time", value(&Options::query_time, parse_query_time, exact_period),
        "timeout for non-streaming HTTP queries, such as counts and LogQL"},
       {"outbound.allow", text(&Options::outbound_allow, check_networks),

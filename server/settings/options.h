@@ -29,6 +29,12 @@ enum class LogFormat : std::uint8_t { kHuman, kJson, kLogfmt };
 inline constexpr std::array<std::string_view, 5> kLogLevels = {"trace", "debug", "info", "warn",
                                                                "error"};
 
+// An amount of disk space: a percentage of the file system if `percent` is not 0, otherwise a size.
+struct DiskAmount {
+  std::uint32_t percent = 0;
+  std::uint64_t bytes = 0;
+};
+
 // The value of each setting. The initializers are the defaults.
 struct Options {
   // host:port on which the node accepts clients and other nodes.
@@ -95,6 +101,8 @@ struct Options {
   std::uint32_t stream_shards = 4;
   std::optional<std::chrono::milliseconds> stream_retention = std::chrono::days(7);
   std::optional<std::uint64_t> stream_retention_bytes;
+  // The minimum age for eviction of the streams that log inputs create. Negative: never.
+  std::chrono::milliseconds stream_evict = std::chrono::hours(1);
 
   // The addresses on which the node receives syslog (parse_syslog_address()). Empty: off.
   std::string syslog_udp;
@@ -126,6 +134,8 @@ struct Options {
   // Memory limit of the whole process, in bytes. If unset, the limit is derived from the memory of
   // the machine or its container (resource_limits.h).
   std::optional<std::uint64_t> memory_max;
+  // The disk space above which the oldest records are evicted. If unset, there is no limit.
+  std::optional<DiskAmount> disk_max;
   // Time limit of an HTTP query until its reply begins.
   std::chrono::milliseconds query_time = std::chrono::minutes(2);
   // Internal networks that outbound HTTP requests may reach (AddressRange::parse_list()).

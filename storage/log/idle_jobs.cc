@@ -80,6 +80,10 @@ class SegmentJob : public IdleJob {
   SegmentJob(const LogFiles& files, const Segment& segment)
       : directory_(files.directory),
         options_(files.options),
+        // Appends have priority: they are refused once only free_bytes_min remain. But under a disk
+        // limit, the cleaner waits until its copies are compressed.
+        free_bytes_min_(files.disk_limit && segment.record().holes ? options_.free_bytes_min / 2
+                                                                   : options_.free_bytes_min * 2),
         segment_(std::make_shared<Segment>(segment.owner(), segment.record(), files.directory)) {}
 
   [[nodiscard]] const SegmentPtr& segment() const { return segment_; }
@@ -124,8 +128,7 @@ class SegmentJob : public IdleJob {
   Result<void> write_unfinished(std::uint64_t bytes,
                                 const std::function<Result<void>(File&)>& fill) const {
     TRY_ASSIGN(free, directory_.free_bytes());
-    // Appends have priority: they are refused once only free_bytes_min remain.
-    if (free < bytes + 2 * options_.free_bytes_min) {
+    if (free < bytes + free_bytes_min_) {
       return fail(Errc::kNoSpace, fmt::format("{}: the disk is nearly full", directory_.path()));
     }
     auto file = directory_.open(unfinished_name(), OpenMode::kCreate);
@@ -146,6 +149,8 @@ class SegmentJob : public IdleJob {
 
   Directory& directory_;
   const SegmentedLogOptions options_;
+  // The disk space that the job must leave free.
+  const std::uint64_t free_bytes_min_;
   const SegmentPtr segment_;
 };
 
@@ -282,6 +287,12 @@ bool is_settled(const Segment& segment, Index applied) {
 
 }  // namespace
 
+bool awaits_compression(const Segment& segment, const SegmentedLogOptions& options) {
+  const Segment::Extras& extras = segment.extras();
+  return options.before_compression && segment.record().sealed && !extras.job_failed &&
+         !extras.incompressible && !extras.compressed_bytes;
+}
+
 bool IdleJobs::wants_search_index(const Segment& segment) const {
   return files_.options.search_keys.extract && segment.record().sealed &&
          !segment.extras().job_failed && !segment.extras().compressed_bytes &&
@@ -296,6 +307,15 @@ bool IdleJobs::wants_compression(const Segment& segment) const {
 }
 
 std::unique_ptr<IdleJob> IdleJobs::take_idle(Index applied) {
+  if (files_.disk_limit) {
+    // The cleaner waits until its copies are compressed.
+    for (const SegmentPtr& segment : contents_.segments) {
+      if (segment->record().holes && awaits_compression(*segment, files_.options) &&
+          is_settled(*segment, applied)) {
+        return std::make_unique<CompressJob>(files_, *segment);
+      }
+    }
+  }
   for (const SegmentPtr& segment : std::views::reverse(contents_.segments)) {
     if (wants_compression(*segment) && is_settled(*segment, applied)) {
       return std::make_unique<CompressJob>(files_, *segment);
@@ -351,12 +371,27 @@ Result<void> IdleJobs::complete_idle(IdleJob& job, const Result<void>& outcome) 
   return {};
 }
 
+double IdleJobs::expected_compression_saving() const {
+  constexpr std::size_t kSamplesMax = 8;
+  if (!files_.options.before_compression) return 0;
+  std::size_t samples = 0;
+  std::uint64_t plain = 0;
+  std::uint64_t saved = 0;
+  for (const SegmentPtr& segment : std::views::reverse(contents_.segments)) {
+    const Segment::Extras& extras = segment->extras();
+    if (!extras.compressed_bytes && !extras.incompressible) continue;
+    const std::uint64_t bytes = segment->record().file_bytes;
+    plain += bytes;
+    saved += bytes - std::min(bytes, extras.compressed_bytes.value_or(bytes));
+    if (++samples == kSamplesMax) break;
+  }
+  return plain == 0 ? 1 : static_cast<double>(saved) / static_cast<double>(plain);
+}
+
 void IdleJobs::add_to(Log::Usage& usage) const {
   for (const SegmentPtr& segment : contents_.segments) {
-    const Segment::Extras& extras = segment->extras();
-    usage.disk_bytes +=
-        extras.compressed_bytes.value_or(segment->record().file_bytes) + extras.search_index_bytes;
-    usage.search_index_bytes += extras.search_index_bytes;
+    usage.disk_bytes += segment->disk_bytes();
+    usage.search_index_bytes += segment->extras().search_index_bytes;
     if (wants_search_index(*segment) || wants_compression(*segment)) ++usage.waiting_segments;
   }
 }

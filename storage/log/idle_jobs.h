@@ -27,6 +27,9 @@
 
 namespace lignum::storage {
 
+// True if the segment is sealed and plain, and compression is enabled and has not tried it yet.
+[[nodiscard]] bool awaits_compression(const Segment& segment, const SegmentedLogOptions& options);
+
 // Schedules the idle jobs of a log and applies their results.
 //
 // Part of SegmentedLog; used only on the log's reactor (event loop) thread. The constructor's
@@ -43,6 +46,9 @@ class IdleJobs {
   [[nodiscard]] Result<void> complete_idle(IdleJob& job, const Result<void>& outcome);
   // Fills in the search index and compression fields of `usage`.
   void add_to(Log::Usage& usage) const;
+  // Returns the share of a segment's size, from 0 to 1, that compression is expected to save: that
+  // of the latest segments that were tried. Returns 1 if there are none, and 0 without compression.
+  [[nodiscard]] double expected_compression_saving() const;
 
  private:
   [[nodiscard]] bool wants_search_index(const Segment& segment) const;

@@ -176,6 +176,42 @@ class IdleJob {
   };
 }
 
+// How a log behaves on a node that has a disk limit (docs/design/0040-disk-limit.md). The log then
+// keeps enough of the disk free to rewrite a segment, and rewrites only a few at a time.
+struct DiskLimitPolicy {
+  // The size to which new segments may grow; a multiple of 4 KiB.
+  std::size_t segment_bytes_max = 0;
+  // While this is true, the cleaner also rewrites segments that are up to 90% live.
+  bool above_limit = false;
+};
+
+// Returns the append time up to which the records of a shard may be evicted, that is, trimmed to
+// keep a node within its disk limit. Returns nullopt if they never may.
+using EvictableUntil = std::function<std::optional<WallTime>(ShardKey)>;
+
+// An estimate of the disk space that a log can give back while it is above the limit.
+struct SpaceForecast {
+  // Log::disk_bytes().
+  std::uint64_t disk_bytes = 0;
+  // What the cleaner frees because of past trims, once take_clean() is given `snapshot_file`.
+  std::uint64_t reclaimable_bytes = 0;
+  Index snapshot_file{};
+  // What compression then frees, judging by the latest segments that it has tried.
+  std::uint64_t compressible_bytes = 0;
+  // Evicting the records up to the append time `horizon` frees `bytes` more than the previous step.
+  struct Step {
+    WallTime horizon{};
+    std::uint64_t bytes = 0;
+  };
+  // Oldest first; at most one for each sealed segment.
+  std::vector<Step> steps{};
+  // The shares of the sealed segments that may never be evicted, and not yet.
+  std::uint64_t protected_bytes = 0;
+  std::uint64_t young_bytes = 0;
+  // The number of pairs of a segment and a shard that the estimate has examined.
+  std::uint64_t cost = 0;
+};
+
 class BatchCollector;
 class StagedLog;
 
@@ -285,6 +321,16 @@ class Log {
   [[nodiscard]] virtual std::unique_ptr<FlushJob> take_clean(Index durable_snapshot_file) = 0;
   // Called on the reactor thread after `job` ran. If it failed, the log is unchanged.
   virtual void complete_clean(std::unique_ptr<FlushJob> job, bool ok) = 0;
+
+  // ---- The disk limit of the node. The policy is not stored.
+
+  virtual void set_disk_limit_policy(const DiskLimitPolicy& /*policy*/) {}
+  // Returns Usage::disk_bytes plus the preallocated next segment. Reads no file.
+  [[nodiscard]] virtual std::uint64_t disk_bytes() const { return 0; }
+  // Takes about as long as usage().
+  [[nodiscard]] virtual SpaceForecast forecast(const EvictableUntil& /*evictable_until*/) const {
+    return {};
+  }
 
   // ---- Purging: making the cleaner rewrite segments, however much of them is live, so that erased
   // or dead records leave the disk. Requests are not stored; repeat them after opening the log.

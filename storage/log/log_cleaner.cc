@@ -19,12 +19,14 @@
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/offset_set.h"
 #include "storage/format/record_erasure.h"
 #include "storage/io/file.h"
 #include "storage/log/frame_codec.h"
+#include "storage/log/idle_jobs.h"
 #include "storage/log/log.h"
 #include "storage/log/manifest.h"
 #include "storage/log/retained_entry_reader.h"
@@ -48,6 +50,8 @@ struct Target {
     kErasures,  // only if an erased record is not a placeholder yet
   };
   Reason reason = Reason::kSparse;
+  // Further disk space that the copy must leave free.
+  std::uint64_t spare_bytes = 0;
 };
 
 using ErasedOffsets = std::map<ShardKey, OffsetSet>;
@@ -231,10 +235,56 @@ class Copier {
   SegmentIndex index_;
 };
 
-// True if a copy of the segment's `live` bytes would be less than half its size.
-bool is_sparse(const Segment& segment, std::uint64_t live) {
-  return live < segment.record().frames_end / 2 && live < segment.entry_bytes();
+constexpr std::uint64_t kSparsePercent = 50;
+// Otherwise the records of protected streams would pin the evicted ones next to them.
+constexpr std::uint64_t kSparsePercentAboveLimit = 90;
+
+// True if a copy of the segment's `live` bytes would be less than `percent` of its size.
+bool is_sparse(const Segment& segment, std::uint64_t live, std::uint64_t percent) {
+  return live < segment.record().frames_end * percent / 100 && live < segment.entry_bytes();
 }
+
+// Returns the share of the segment's disk usage that `bytes` of its entries take.
+std::uint64_t disk_share(const Segment& segment, std::uint64_t bytes) {
+  return segment.disk_bytes() * bytes / std::max<std::uint64_t>(segment.record().frames_end, 1);
+}
+
+// Estimates the segment's disk usage after a cleaning above the disk limit.
+std::uint64_t disk_bytes_after_cleaning(const Segment& segment, std::uint64_t live) {
+  const bool cleaned = live == 0 || is_sparse(segment, live, kSparsePercentAboveLimit);
+  return cleaned ? disk_share(segment, live) : segment.disk_bytes();
+}
+
+// Bounds the disk space that the copies of sparse segments take under a disk limit. An original
+// stays until its job ends, and the copy of a compressed segment is plain, so it may be much larger
+// than the original until it is compressed in turn.
+class CopyAllowance {
+ public:
+  CopyAllowance(const LogFiles& files, const LogContents& contents)
+      : limited_(files.disk_limit.has_value()) {
+    if (!limited_) return;
+    for (const SegmentPtr& segment : contents.segments) {
+      if (segment->record().holes && awaits_compression(*segment, files.options)) ++plain_copies_;
+    }
+  }
+
+  // Returns true, and counts the copy, if the job may include it.
+  bool take(bool expands) {
+    if (!limited_) return true;
+    if (copies_ == kCopiesPerJobMax || (expands && plain_copies_ >= kPlainCopiesMax)) return false;
+    ++copies_;
+    if (expands) ++plain_copies_;
+    return true;
+  }
+
+ private:
+  static constexpr std::size_t kCopiesPerJobMax = 4;
+  static constexpr std::size_t kPlainCopiesMax = 2;
+
+  const bool limited_;
+  std::size_t copies_ = 0;
+  std::size_t plain_copies_ = 0;
+};
 
 class CleanJob final : public FlushJob {
  public:
@@ -296,7 +346,7 @@ class CleanJob final : public FlushJob {
     const std::uint64_t free_bytes_min = target.reason == Target::Reason::kSparse
                                              ? options_.free_bytes_min / 2
                                              : options_.free_bytes_min * 2;
-    TRY(copy(source, id, free_bytes_min));
+    TRY(copy(source, id, free_bytes_min + target.spare_bytes));
     return true;
   }
 
@@ -486,6 +536,11 @@ std::uint64_t LogCleaner::live_bytes(const Segment& segment, const Starts& start
   return bytes;
 }
 
+std::uint64_t LogCleaner::sparse_percent() const {
+  return files_.disk_limit && files_.disk_limit->above_limit ? kSparsePercentAboveLimit
+                                                             : kSparsePercent;
+}
+
 std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_snapshot_file) {
   if (clean_in_flight_ || buggify(Buggify::kStorageNothingToClean)) return nullptr;
   for (; !start_updates_.empty() && start_updates_.front().at <= durable_snapshot_file;
@@ -497,6 +552,7 @@ std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_snapshot_file) {
   auto job = std::make_unique<CleanJob>(files_.directory, files_.manifest, files_.options,
                                         snapshot_starts_, erased_);
   std::size_t purges = 0;
+  CopyAllowance allowance(files_, contents_);
   for (const SegmentPtr& segment : contents_.segments) {
     const SegmentRecord& record = segment->record();
     // Stop at a segment whose footer is still being flushed: the manifest does not list it as
@@ -506,10 +562,14 @@ std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_snapshot_file) {
       break;
     }
     const std::uint64_t live = live_bytes(*segment, snapshot_starts_);
+    const bool expands = files_.disk_limit && live > segment->disk_bytes();
     if (live == 0) {
       job->targets.push_back({.segment = segment, .copy = std::nullopt});
-    } else if (is_sparse(*segment, live)) {
-      job->targets.push_back({.segment = segment, .copy = spares_.take_id()});
+    } else if (is_sparse(*segment, live, sparse_percent()) && allowance.take(expands)) {
+      // A larger copy frees nothing unless there is room to compress it.
+      job->targets.push_back({.segment = segment,
+                              .copy = spares_.take_id(),
+                              .spare_bytes = expands ? segment->disk_bytes() : 0});
     } else if (purges < kPurgesPerJobMax) {
       const bool purge = needs_copy(*segment, durable_snapshot_file);
       if (!purge && !has_unchecked_erasures(*segment)) continue;
@@ -581,7 +641,7 @@ Log::Usage LogCleaner::usage() const {
     if (!record.sealed) continue;
     const std::uint64_t live = live_bytes(*segment, starts_);
     usage.live_bytes += live;
-    if (live == 0 || is_sparse(*segment, live)) ++usage.wasteful_segments;
+    if (live == 0 || is_sparse(*segment, live, sparse_percent())) ++usage.wasteful_segments;
   }
   for (const auto& [shard, batches] : contents_.active_index.shards()) {
     const auto known = starts_.find(shard);
@@ -592,6 +652,55 @@ Log::Usage LogCleaner::usage() const {
   }
   usage.unpurged_segments = purge_backlog().segments;
   return usage;
+}
+
+LogCleaner::LiveBytes LogCleaner::classify(const Segment& segment,
+                                           const EvictableUntil& evictable_until) const {
+  LiveBytes live;
+  for (const auto& [shard, summary] : segment.shards()) {
+    std::uint64_t bytes = summary.bytes;
+    const auto start = starts_.find(shard);
+    if (start != starts_.end()) bytes -= bytes_below(segment, shard, start->second).value_or(0);
+    if (bytes == 0) continue;
+    const auto until = evictable_until(shard);
+    if (!until) {
+      live.never += bytes;
+    } else if (summary.last_time > *until) {
+      live.young += bytes;
+    } else {
+      live.evictable += bytes;
+      live.horizon = std::max(live.horizon, summary.last_time);
+    }
+  }
+  return live;
+}
+
+SpaceForecast LogCleaner::forecast(const EvictableUntil& evictable_until,
+                                   double compression_saving) const {
+  SpaceForecast forecast;
+  for (const SegmentPtr& segment : contents_.segments) {
+    if (!segment->record().sealed) break;
+    const LiveBytes live = classify(*segment, evictable_until);
+    forecast.cost += segment->shards().size();
+    forecast.protected_bytes += disk_share(*segment, live.never);
+    forecast.young_bytes += disk_share(*segment, live.young);
+    const std::uint64_t kept = live.never + live.young;
+    const std::uint64_t cleaned = disk_bytes_after_cleaning(*segment, kept + live.evictable);
+    if (cleaned < segment->disk_bytes()) {
+      forecast.reclaimable_bytes += segment->disk_bytes() - cleaned;
+      const Index last_trim = start_updates_.empty() ? Index() : start_updates_.back().at;
+      forecast.snapshot_file = std::max(segment->record().after.id.index, last_trim);
+    }
+    if (awaits_compression(*segment, files_.options)) {
+      forecast.compressible_bytes +=
+          static_cast<std::uint64_t>(static_cast<double>(cleaned) * compression_saving);
+    }
+    const std::uint64_t evicted = disk_bytes_after_cleaning(*segment, kept);
+    if (evicted < cleaned) {
+      forecast.steps.push_back({.horizon = live.horizon, .bytes = cleaned - evicted});
+    }
+  }
+  return forecast;
 }
 
 std::optional<std::uint64_t> LogCleaner::shard_bytes_below(ShardKey shard, Offset offset) const {

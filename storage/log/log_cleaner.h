@@ -23,7 +23,8 @@
 namespace lignum::storage {
 
 // The log cleaner (docs/invariants.md, section E). Tracks which entries are live, deletes segments
-// that have none, and rewrites those that are less than half live or must be purged.
+// that have none, and rewrites those that are less than half live or must be purged. While the node
+// is above its disk limit, it rewrites those that are less than 90% live.
 //
 // Part of SegmentedLog; used only on the log's reactor (event loop) thread. log.h has the full
 // contracts of the methods. The constructor's arguments must outlive this object.
@@ -45,6 +46,10 @@ class LogCleaner {
   // Applies the result of the job. If it failed (`ok` is false), the log is unchanged.
   void complete_clean(std::unique_ptr<FlushJob> job, bool ok);
   [[nodiscard]] Log::Usage usage() const;
+  // Fills in everything but `disk_bytes`. `compression_saving` is the share that compression is
+  // expected to save of a segment that awaits it.
+  [[nodiscard]] SpaceForecast forecast(const EvictableUntil& evictable_until,
+                                       double compression_saving) const;
   // Returns how many bytes a trim of the shard to `offset` would free, or nothing if the index of a
   // segment cannot be read.
   [[nodiscard]] std::optional<std::uint64_t> shard_bytes_below(ShardKey shard, Offset offset) const;
@@ -66,6 +71,18 @@ class LogCleaner {
   };
 
   [[nodiscard]] std::uint64_t live_bytes(const Segment& segment, const Starts& starts) const;
+  // The live bytes of a sealed segment, by what the eviction policies allow.
+  struct LiveBytes {
+    std::uint64_t evictable = 0;
+    std::uint64_t young = 0;
+    std::uint64_t never = 0;
+    // The append time of the last evictable batch.
+    WallTime horizon{};
+  };
+  [[nodiscard]] LiveBytes classify(const Segment& segment,
+                                   const EvictableUntil& evictable_until) const;
+  // A segment is sparse, and is rewritten, if less than this percentage of it is live.
+  [[nodiscard]] std::uint64_t sparse_percent() const;
   // Empty if the footer cannot be read.
   [[nodiscard]] std::optional<std::uint64_t> bytes_below(const Segment& segment, ShardKey shard,
                                                          Offset offset) const;

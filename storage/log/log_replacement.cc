@@ -202,13 +202,12 @@ Result<void> SegmentedLog::truncate_after(Index last_kept) {
 }
 
 std::unique_ptr<StagedLog> SegmentedLog::begin_stage(const LogPosition& after) {
-  return std::make_unique<StagedLog>(
-      StagedLog::Deps{.directory = files_.directory,
-                      .group = files_.options.group,
-                      .incarnation = files_.options.incarnation,
-                      .node = files_.options.node,
-                      .segment_bytes = files_.options.segment_bytes_max},
-      after);
+  return std::make_unique<StagedLog>(StagedLog::Deps{.directory = files_.directory,
+                                                     .group = files_.options.group,
+                                                     .incarnation = files_.options.incarnation,
+                                                     .node = files_.options.node,
+                                                     .segment_bytes = files_.segment_bytes_max()},
+                                     after);
 }
 
 void SegmentedLog::extend(StagedLog& stage) {

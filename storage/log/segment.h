@@ -116,9 +116,13 @@ class Segment {
   // The total size of the frames that hold entries; 0 until seal().
   [[nodiscard]] std::uint64_t entry_bytes() const { return entry_bytes_; }
 
-  // The next five methods are for the reactor thread only.
+  // The next six methods are for the reactor thread only.
   [[nodiscard]] Extras& extras() { return extras_; }
   [[nodiscard]] const Extras& extras() const { return extras_; }
+  // The size of the segment's file and of its search index.
+  [[nodiscard]] std::uint64_t disk_bytes() const {
+    return extras_.compressed_bytes.value_or(record_.file_bytes) + extras_.search_index_bytes;
+  }
   // Records that a search index file of this size exists, and drops the in-memory search indexes.
   void set_search_index(std::uint64_t bytes);
   // Records that the segment is compressed to this size, and drops its other search indexes. Reads

@@ -161,6 +161,11 @@ Result<void> SegmentPreallocator::finish() {
 
 // ---------------------------------------------------------------- the spare
 
+std::size_t LogFiles::segment_bytes_max() const {
+  if (!disk_limit) return options.segment_bytes_max;
+  return std::min(options.segment_bytes_max, disk_limit->segment_bytes_max);
+}
+
 void LogFiles::discard(std::vector<SegmentPtr> segments) const {
   if (segments.empty()) return;
   options.background(
@@ -235,7 +240,10 @@ void SpareSegments::prepare(std::size_t needed, const Demand& demand) {
   const bool zeroed = demand.flush_bytes < options.reserve_from_bytes;
   const std::size_t minimum =
       std::max(options.segment_bytes_min, round_up_to_block(bytes_for(needed)));
-  const std::size_t grown = std::min(demand.capacity * kSegmentGrowth, options.segment_bytes_max);
+  const std::size_t grown = std::min(demand.capacity * kSegmentGrowth, files_.segment_bytes_max());
+  // Even on a full disk, the cleaner must be able to copy a segment, and the copy be compressed.
+  const std::uint64_t for_cleaner =
+      files_.disk_limit && !demand.frees_space ? 2 * files_.segment_bytes_max() : 0;
   preparing_ = std::make_shared<SegmentPreallocator>(
       files_.directory, files_.manifest, options.background,
       SegmentPreallocator::Plan{.id = id,
@@ -243,7 +251,7 @@ void SpareSegments::prepare(std::size_t needed, const Demand& demand) {
                                 .bytes_min = minimum,
                                 .blocks = zeroed ? SegmentPreallocator::Blocks::kZeroed
                                                  : SegmentPreallocator::Blocks::kReserved,
-                                .free_bytes_min = options.free_bytes_min,
+                                .free_bytes_min = options.free_bytes_min + for_cleaner,
                                 .file_name = segment_file_name(id)},
       [this](const Result<void>& outcome) { prepared(outcome); });
   const auto preparation = preparing_;

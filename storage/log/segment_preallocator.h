@@ -96,7 +96,11 @@ struct LogFiles {
   Directory& directory;
   const SegmentedLogOptions options;
   const std::shared_ptr<ManifestFile> manifest;
+  // Set if the node has a disk limit. For the reactor thread only.
+  std::optional<DiskLimitPolicy> disk_limit{};
 
+  // Returns the size to which new segments may grow.
+  [[nodiscard]] std::size_t segment_bytes_max() const;
   // Removes the files of segments that are no longer in the log, in the background.
   void discard(std::vector<SegmentPtr> segments) const;
 };
@@ -215,6 +219,8 @@ class SpareSegments {
     // The size of recent flushes: a moving average.
     std::size_t flush_bytes = 0;
     bool flushing = false;
+    // The segment is for entries that free space, so it may use what is kept for the cleaner.
+    bool frees_space = false;
   };
 
   explicit SpareSegments(const LogFiles& files) : files_(files) {}

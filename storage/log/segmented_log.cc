@@ -114,6 +114,18 @@ Log::Usage SegmentedLog::usage() const {
   return usage;
 }
 
+std::uint64_t SegmentedLog::disk_bytes() const {
+  std::uint64_t bytes = spares_.ready_bytes();
+  for (const SegmentPtr& segment : contents_.segments) bytes += segment->disk_bytes();
+  return bytes;
+}
+
+SpaceForecast SegmentedLog::forecast(const EvictableUntil& evictable_until) const {
+  SpaceForecast forecast = cleaner_.forecast(evictable_until, idle_.expected_compression_saving());
+  forecast.disk_bytes = disk_bytes();
+  return forecast;
+}
+
 Result<void> SegmentedLog::create(Directory& directory, const SegmentedLogOptions& options) {
   const SegmentRecord record{.id = SegmentId(1),
                              .before = {},
@@ -157,10 +169,16 @@ SpaceStatus SegmentedLog::space(std::size_t bytes) {
 }
 
 SpaceStatus SegmentedLog::housekeeping_space(std::size_t bytes) {
-  const SpaceStatus usual = space(bytes);
   const bool small = bytes + kEntryOverhead <= kSmallEntryBytes;
+  const bool in_reserve = active_space(kSegmentReserve / 2) >= bytes + kEntryOverhead;
+  // Eviction may have to trim more shards than the reserve has room for. It gets a segment of the
+  // minimum size from the space that is kept for the cleaner.
+  if (small && !in_reserve && files_.disk_limit && spares_.error()) {
+    return spares_.space(bytes + kEntryOverhead, {.frees_space = true});
+  }
+  const SpaceStatus usual = space(bytes);
   if (usual == SpaceStatus::kReady || !small) return usual;
-  return active_space(kSegmentReserve / 2) >= bytes + kEntryOverhead ? SpaceStatus::kReady : usual;
+  return in_reserve ? SpaceStatus::kReady : usual;
 }
 
 Envelope SegmentedLog::envelope(FrameKind kind) const {

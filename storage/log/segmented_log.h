@@ -219,6 +219,9 @@ class SegmentedLog final : public Log {
   void complete_clean(std::unique_ptr<FlushJob> job, bool ok) override {
     cleaner_.complete_clean(std::move(job), ok);
   }
+  void set_disk_limit_policy(const DiskLimitPolicy& policy) override { files_.disk_limit = policy; }
+  [[nodiscard]] std::uint64_t disk_bytes() const override;
+  [[nodiscard]] SpaceForecast forecast(const EvictableUntil& evictable_until) const override;
   void set_erased(ShardKey shard, const OffsetSet& erased) override {
     cleaner_.set_erased(shard, erased);
   }
@@ -273,7 +276,7 @@ class SegmentedLog final : public Log {
   // Makes a new, empty segment the active one.
   void activate(const SegmentRecord& record, SpareSegments::Spare files);
 
-  const LogFiles files_;
+  LogFiles files_;
   LogContents contents_;
   SpareSegments spares_;
   LogCleaner cleaner_;

@@ -105,7 +105,7 @@ const std::vector<Layer>& layers() {
        .third_parties = {"fmt/", "boost/", "google/", "openssl/", "xxhash.h"}},
       {.name = "server core",
        .files = kServerCore,
-       .project = Names{"raft/"} + kFormats + kLog + kServerCore + kPureNet,
+       .project = Names{"raft/", "storage/text/units."} + kFormats + kLog + kServerCore + kPureNet,
        .third_parties = {"fmt/", "google/", "xxhash.h"}},
       {.name = "server http",
        .files = {"server/http/"},

@@ -106,6 +106,7 @@ std::uint64_t digest_metadata(const server::Router& router) {
     for (const GroupId group : stream->shards) digest.add(std::uint64_t{group.value()});
     digest.add(stream->retention_ms);
     digest.add(stream->retention_bytes);
+    digest.add(stream->evict_after_ms);
     digest.add(stream->created);
     for (const auto& [shard, moved] : stream->moved) {
       for (const net::Section& section : moved.sections) digest.add(section.after);

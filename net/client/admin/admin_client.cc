@@ -4,6 +4,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
@@ -119,6 +120,23 @@ Result<wire::StreamInfo> AdminClient::resolve(std::string_view name) {
   return *found;
 }
 
+namespace {
+
+std::int64_t evict_after_ms(std::chrono::milliseconds policy) {
+  return policy.count() < 0 ? -1 : policy.count();
+}
+
+// An older node ignores the field.
+Result<void> check_eviction_applied(std::optional<std::chrono::milliseconds> policy,
+                                    const wire::StreamInfo& stream) {
+  if (!policy || policy->count() < 0 || stream.has_evict_after_ms()) return {};
+  return fail(Errc::kUnsupported,
+              "stream '" + stream.name() +
+                  "' exists, but the node is too old to give it an eviction policy; upgrade it");
+}
+
+}  // namespace
+
 Result<StreamDescription> AdminClient::create_stream(std::string_view name, StreamOptions options) {
   // The server checks the whole name. This check gives a better message.
   if (name.starts_with('-')) {
@@ -138,6 +156,8 @@ Result<StreamDescription> AdminClient::create_stream(std::string_view name, Stre
   if (options.retention_bytes) {
     body.set_retention_bytes(*options.retention_bytes);
   }
+  if (options.evict_after) body.set_evict_after_ms(evict_after_ms(*options.evict_after));
+  body.set_for_logs(options.for_logs);
   for (const auto& [setting, value] : options.config) {
     wire::ConfigEntry& entry = *body.add_config();
     entry.set_name(setting);
@@ -148,6 +168,7 @@ Result<StreamDescription> AdminClient::create_stream(std::string_view name, Stre
   if (!response.has_create_stream()) {
     return std::unexpected(unexpected_reply());
   }
+  TRY(check_eviction_applied(options.evict_after, response.create_stream().stream()));
   return description_of(response.create_stream().stream());
 }
 
@@ -161,10 +182,12 @@ Result<StreamDescription> AdminClient::change_stream(std::string_view name, Stre
   if (changes.retention_bytes) {
     body.set_retention_bytes(*changes.retention_bytes);
   }
+  if (changes.evict_after) body.set_evict_after_ms(evict_after_ms(*changes.evict_after));
   TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kIdempotent));
   if (!response.has_change_stream()) {
     return std::unexpected(unexpected_reply());
   }
+  TRY(check_eviction_applied(changes.evict_after, response.change_stream().stream()));
   return description_of(response.change_stream().stream());
 }
 

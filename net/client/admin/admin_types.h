@@ -59,6 +59,14 @@ struct NodeBackupStat {
   std::string missing, error, progress;
 };
 
+// The state of a node's disk limit (the setting limits.disk).
+struct NodeDiskLimitStat {
+  // The limit, and the bytes that count toward it.
+  std::uint64_t limit_bytes = 0, used_bytes = 0;
+  // Why eviction cannot bring the node below the limit. Empty if it can.
+  std::string warning;
+};
+
 // The certificate chain that a node presents to HTTPS and Kafka clients.
 struct NodeCertificateStat {
   // Time until the first certificate in the chain expires. Negative after expiry.
@@ -121,6 +129,10 @@ struct NodeStat {
   // Unset while the node has no certificate.
   std::optional<NodeCertificateStat> certificate{};
   std::vector<NodePoolStat> pools{};
+  // Unset if the node has no disk limit.
+  std::optional<NodeDiskLimitStat> disk_limit{};
+  // The records that the node has evicted as a leader since it started.
+  std::uint64_t evicted_records = 0;
 };
 
 // A node of the cluster, as the cluster metadata records it.

@@ -45,7 +45,7 @@ struct LoggerOptions {
   // The credentials: a connection string as printed by `logctl users add`. Any addresses in it
   // replace `endpoints`.
   std::string login;
-  // Settings of the stream if it is created.
+  // Settings of the stream if it is created. `for_logs` is implied.
   StreamOptions new_stream;
   // Records below this level are ignored. See Logger::set_level.
   Level level = Level::kInfo;

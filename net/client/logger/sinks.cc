@@ -144,7 +144,9 @@ void StreamSink::run() {
 bool StreamSink::open_stream() {
   auto found = client_->describe_stream(options_.stream);
   if (!found && found.error().code() == Errc::kNotFound) {
-    found = client_->create_stream(options_.stream, options_.new_stream);
+    StreamOptions settings = options_.new_stream;
+    settings.for_logs = true;
+    found = client_->create_stream(options_.stream, std::move(settings));
   }
   const MutexLock lock(mutex_);
   error_ = found ? std::nullopt : std::optional(found.error());

@@ -14,6 +14,7 @@
 #include <variant>
 #include <vector>
 
+#include "net/peer/peer_message.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
 #include "raft/base/buggify.h"
@@ -29,6 +30,7 @@
 #include "server/base/waiters.h"
 #include "server/group/data/retention_manager.h"
 #include "server/group/data/shard_reader.h"
+#include "server/group/disk_limit.h"
 #include "server/group/group.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
@@ -82,9 +84,10 @@ AppendOutcome duplicate_of(const ProducedBatch& original, std::optional<Offset> 
 
 DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
                      std::unique_ptr<ShardState> state, Env& env, SizeRetentionState& sizes,
-                     Router& router, DataGroupHooks hooks)
+                     DiskLimit& disk_limit, Router& router, DataGroupHooks hooks)
     : Group(std::move(deps), applied, std::move(state), env, hooks.on_corruption),
       sizes_(sizes),
+      disk_limit_(disk_limit),
       router_(router),
       hooks_(std::move(hooks)),
       state_(static_cast<ShardState*>(&machine())),
@@ -106,7 +109,7 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
       load_(env.now().monotonic),
       retention_log_(replica_.group(), env, hooks_.name_of),
       retention_manager_(
-          replica_, *state_, sizes,
+          replica_, *state_, router, sizes,
           [this](Payload command) {
             return propose_command(std::move(command), EntryUse::kFreesSpace).has_value();
           },
@@ -127,11 +130,26 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
                .router = router,
                .state = *state_,
                .interval = hooks_.purge_interval}),
+      evictor_({.replica = replica_,
+                .env = env,
+                .router = router,
+                .state = *state_,
+                .limit = disk_limit,
+                .ages = retention_manager_.ages(),
+                .purger = purger_,
+                .retention_log = retention_log_,
+                .propose =
+                    [this](Payload command) {
+                      return propose_command(std::move(command), EntryUse::kFreesSpace);
+                    },
+                .is_oldest = [this](ShardKey key) { return mover_.is_oldest(key); },
+                .when_current = hooks_.metadata.when_current}),
       members_(replica_, hooks_.metadata),
       leader_balancer_(replica_, [wanted = hooks_.metadata.wanted] { return wanted().voters; }) {}
 
 void DataGroup::start(Task settled) {
   purger_.on_restored();
+  evictor_.start();
   Group::start(std::move(settled));
   replica_.wake_by(env_.now().monotonic + RetentionManager::kTick);
 }
@@ -143,8 +161,15 @@ void DataGroup::stop(Task done) {
   coordinator_.end();
   idle_work_.stop();
   purger_.stop();
+  evictor_.stop();
   retention_log_.flush();
   Group::stop(std::move(done));
+}
+
+void DataGroup::receive(net::PeerMessage message) {
+  const auto* const request = std::get_if<net::EvictionRequest>(&message.body);
+  if (request == nullptr) return Group::receive(std::move(message));
+  if (message.incarnation == replica_.incarnation()) evictor_.receive(*request);
 }
 
 void DataGroup::on_admitting() {
@@ -669,6 +694,8 @@ std::optional<MonotonicTime> DataGroup::on_timer(const Now& now) {
   purger_.on_tick(now);
   load_.on_tick(now.monotonic);
   mover_.on_tick(now);
+  if (const auto evictor_wake_at = evictor_.on_timer(now, !starts_pending_))
+    next = std::min(next, *evictor_wake_at);
   if (const auto retention_wake_at = members_.on_timer(now))
     next = std::min(next, *retention_wake_at);
   if (const auto watches_wake_at = changes_.on_timer(now)) next = std::min(next, *watches_wake_at);
@@ -753,6 +780,8 @@ void DataGroup::on_restored() {
 
 void DataGroup::forget_sizes() {
   for (const auto& [key, shard] : state_->shards()) sizes_.forget(key);
+  evictor_.stop();
+  disk_limit_.forget(replica_.group());
 }
 
 void DataGroup::forget_below_starts() {

@@ -21,6 +21,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/peer/peer_message.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
 #include "raft/base/payload.h"
@@ -31,6 +32,7 @@
 #include "server/base/pending_request_counts.h"
 #include "server/base/waiters.h"
 #include "server/consumers/coordinator.h"
+#include "server/group/data/evictor.h"
 #include "server/group/data/idle_log_maintenance.h"
 #include "server/group/data/load_meter.h"
 #include "server/group/data/log_purger.h"
@@ -38,6 +40,7 @@
 #include "server/group/data/shard_change_notifier.h"
 #include "server/group/data/shard_mover.h"
 #include "server/group/data/shard_reader.h"
+#include "server/group/disk_limit.h"
 #include "server/group/group.h"
 #include "server/group/membership_reconciler.h"
 #include "server/group/requests.h"
@@ -105,9 +108,10 @@ class DataGroup final : public Group {
   static constexpr std::size_t kCommandReserveBytes = std::size_t{8} << 10;
 
   // `state` reflects all entries up to `applied`. `sizes` is the node's table of shard sizes, for
-  // size-based retention.
+  // size-based retention, and `disk_limit` adds up the disk usage of the node's groups.
   DataGroup(ReplicaDeps deps, const AppliedPosition& applied, std::unique_ptr<ShardState> state,
-            Env& env, SizeRetentionState& sizes, Router& router, DataGroupHooks hooks);
+            Env& env, SizeRetentionState& sizes, DiskLimit& disk_limit, Router& router,
+            DataGroupHooks hooks);
 
   // Starts the replica. Calls `settled` once: immediately if the group has other members, otherwise
   // when this replica serves requests or has halted.
@@ -117,6 +121,7 @@ class DataGroup final : public Group {
   void forget_sizes();
   // Replies to all waiting requests, then stops the replica.
   void stop(Task done) override;
+  void receive(net::PeerMessage message) override;
 
   // Appends one batch. Replies with its offset once it is applied, or with a refusal.
   void append(AppendRequest request, Reply<AppendOutcome> reply);
@@ -251,6 +256,7 @@ class DataGroup final : public Group {
   void forget_below_starts();
 
   SizeRetentionState& sizes_;
+  DiskLimit& disk_limit_;
   Router& router_;
   DataGroupHooks hooks_;
   // Owned by the base class.
@@ -265,6 +271,7 @@ class DataGroup final : public Group {
   Coordinator coordinator_;
   IdleLogMaintenance idle_work_;
   LogPurger purger_;
+  Evictor evictor_;
   MembershipReconciler members_;
   LeaderBalancer leader_balancer_;
   Queue queue_;

@@ -53,12 +53,13 @@ class LogPurger {
   void on_starts_known();
   // Call at least once a second.
   void on_tick(const Now& now);
+  // Takes a step toward a new snapshot file. Also used for eviction.
+  void write_snapshot_file(const Now& now);
   // No step is taken afterwards.
   void stop() { stopped_ = true; }
 
  private:
   void wake();
-  void write_snapshot_file(const Now& now);
   // Has the leader commit an entry without content.
   void request_entry();
 

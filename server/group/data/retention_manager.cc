@@ -12,12 +12,14 @@
 #include <string_view>
 #include <utility>
 
+#include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/env.h"
+#include "server/group/router.h"
 #include "server/group/size_retention_state.h"
 #include "server/replica/append_time_clocks.h"
 #include "server/replica/housekeeper.h"
@@ -33,6 +35,11 @@ namespace {
 
 // The interval between notes is at most the shortest retention time divided by this.
 constexpr std::int64_t kNotesPerAge = 64;
+
+std::string_view reason_text(RetentionReason reason) {
+  if (reason == RetentionReason::kDiskLimit) return "a node of the group exceeded limits.disk";
+  return reason == RetentionReason::kAge ? "retention time exceeded" : "stream size limit exceeded";
+}
 
 }  // namespace
 
@@ -138,13 +145,10 @@ void RetentionLog::flush() {
   const std::string_view since = waited ? "since the last report" : "so far";
   const std::string_view next = waited ? "" : ". Further deletions are reported in an hour";
   for (const auto& [shard, cut] : std::exchange(unreported_, {})) {
-    env_.report(
-        Severity::kInfo,
-        fmt::format("retention deleted offsets {} to {} of {}/{} {}: {}{}", cut.from.value(),
-                    cut.to.value() - 1, stream_name_(shard.stream), shard.shard.value(), since,
-                    cut.reason == RetentionReason::kAge ? "retention time exceeded"
-                                                        : "stream size limit exceeded",
-                    next));
+    env_.report(Severity::kInfo,
+                fmt::format("retention deleted offsets {} to {} of {}/{} {}: {}{}",
+                            cut.from.value(), cut.to.value() - 1, stream_name_(shard.stream),
+                            shard.shard.value(), since, reason_text(cut.reason), next));
   }
   if (const std::uint64_t more = std::exchange(more_records_, 0); more > 0) {
     env_.report(Severity::kInfo, fmt::format("retention deleted {} records of other shards of "
@@ -153,13 +157,14 @@ void RetentionLog::flush() {
   }
 }
 
-RetentionManager::RetentionManager(Replica& replica, const ShardState& state,
+RetentionManager::RetentionManager(Replica& replica, const ShardState& state, const Router& router,
                                    SizeRetentionState& sizes,
                                    const std::function<bool(Payload)>& propose,
                                    std::function<bool(ShardKey)> is_oldest,
                                    RetentionLog& retention_log)
     : replica_(replica),
       state_(state),
+      router_(router),
       sizes_(sizes),
       propose_(propose),
       is_oldest_(std::move(is_oldest)),
@@ -181,6 +186,7 @@ void RetentionManager::check_shards(const Now& now) {
   const auto& shards = state_.shards();
   auto next = last_checked_ ? shards.upper_bound(*last_checked_) : shards.begin();
   const std::size_t count = std::min(shards.size(), kShardsPerTickMax);
+  const auto table = router_.table();
   for (std::size_t i = 0; i < count; ++i) {
     if (next == shards.end()) next = shards.begin();
     if (next == shards.begin()) shortest_ms_ = std::exchange(shortest_so_far_ms_, kForever);
@@ -189,6 +195,10 @@ void RetentionManager::check_shards(const Now& now) {
     last_checked_ = key;
     if (shard.retention_ms >= 0) {
       shortest_so_far_ms_ = std::min(shortest_so_far_ms_, shard.retention_ms);
+    }
+    const net::StreamRoute* const stream = table ? table->find(key.stream) : nullptr;
+    if (stream != nullptr && stream->evict_after_ms > 0) {
+      shortest_so_far_ms_ = std::min(shortest_so_far_ms_, stream->evict_after_ms);
     }
     check_shard(key, shard, now);
   }

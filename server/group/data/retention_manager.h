@@ -23,6 +23,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
+#include "server/group/router.h"
 #include "server/group/size_retention_state.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
@@ -66,7 +67,7 @@ class AgeTracker {
   WallTime led_from_;
 };
 
-enum class RetentionReason : std::uint8_t { kAge, kSize };
+enum class RetentionReason : std::uint8_t { kAge, kSize, kDiskLimit };
 
 // The records [from, to) that retention deletes from a shard.
 struct RetentionTrim {
@@ -128,8 +129,9 @@ class RetentionManager {
   // `propose` proposes a command, and returns false if that is currently impossible. `is_oldest`
   // returns true if no older section of the shard has records; only then is this group's section
   // trimmed. `sizes` tracks the total size of streams whose shards are in several groups.
-  RetentionManager(Replica& replica, const ShardState& state, SizeRetentionState& sizes,
-                   const std::function<bool(Payload)>& propose,
+  // `router` provides the minimum ages for eviction, which AgeTracker must resolve, too.
+  RetentionManager(Replica& replica, const ShardState& state, const Router& router,
+                   SizeRetentionState& sizes, const std::function<bool(Payload)>& propose,
                    std::function<bool(ShardKey)> is_oldest, RetentionLog& retention_log);
 
   // Call this when the replica begins to accept proposals as leader, before its first batch.
@@ -155,6 +157,7 @@ class RetentionManager {
 
   Replica& replica_;
   const ShardState& state_;
+  const Router& router_;
   SizeRetentionState& sizes_;
   std::function<bool(Payload)> propose_;
   std::function<bool(ShardKey)> is_oldest_;
@@ -164,7 +167,8 @@ class RetentionManager {
   MonotonicTime next_clean_;
   // The last shard that was checked.
   std::optional<ShardKey> last_checked_;
-  // The shortest retention time: of all shards, and of those checked so far in this pass.
+  // The shortest retention time or minimum age: of all shards, and of those checked so far in this
+  // pass.
   std::int64_t shortest_ms_ = 0;
   std::int64_t shortest_so_far_ms_ = kForever;
   int rounds_left_ = 0;

@@ -17,6 +17,7 @@
 #include "raft/hard_state.h"
 #include "server/base/env.h"
 #include "server/base/pending_request_counts.h"
+#include "server/group/disk_limit.h"
 #include "server/group/host/host_context.h"  // IWYU pragma: export
 #include "server/group/router.h"
 #include "server/replica/replica.h"
@@ -79,6 +80,8 @@ class GroupHost {
   void gone(NodeId node);
 
   [[nodiscard]] Router& router() { return shared_.router; }
+  // The node has no disk limit until one is set here.
+  [[nodiscard]] DiskLimit& disk_limit() { return shared_.disk_limit; }
   // The replicas that are open, the metadata group's first. For observers such as the simulator,
   // where all groups share one reactor. Call on that reactor.
   [[nodiscard]] std::vector<Replica*> replicas();

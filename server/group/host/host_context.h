@@ -23,6 +23,7 @@
 #include "raft/options.h"
 #include "server/base/env.h"
 #include "server/consumers/coordinator.h"
+#include "server/group/disk_limit.h"
 #include "server/group/host/data_directory.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/router.h"
@@ -147,6 +148,8 @@ struct HostContext {
   Router router;
   // Shard sizes, for size-based retention.
   SizeRetentionState sizes;
+  // The disk usage of the data groups, and its limit.
+  DiskLimit disk_limit;
   // Called on the metadata group's reactor after it has published new metadata.
   std::function<void()> metadata_changed = [] {};
   // Called on the reactor of a group after this node's replica has been removed from that group's

@@ -10,6 +10,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -77,13 +78,25 @@ Result<StreamSettings> requested_settings(const CreateStreamRequest& request, st
              update_stream({.id = {}, .name = request.name, .shards = std::vector<GroupId>(shards)},
                            {.retention_ms = request.retention_ms,
                             .retention_bytes = request.retention_bytes,
-                            .config = request.config}));
+                            .config = request.config,
+                            .evict_after_ms = request.evict_after_ms}));
   return StreamSettings{
       .shards = request.shards,
       .retention_ms = request.retention_ms ? std::optional(stream.retention_ms) : std::nullopt,
       .retention_bytes =
           request.retention_bytes ? std::optional(stream.retention_bytes) : std::nullopt,
-      .config = std::move(stream.config)};
+      .config = std::move(stream.config),
+      .evict_after_ms = request.evict_after_ms};
+}
+
+// During a rolling upgrade, log inputs must still be able to create streams.
+std::int64_t eviction_of_new_stream(const CreateStreamRequest& request,
+                                    const MetaDefaults& defaults,
+                                    std::span<const net::NodeRoute> nodes) {
+  if (request.evict_after_ms) return *request.evict_after_ms;
+  const bool applies = request.for_logs && request.config.empty() &&
+                       check_command_supported(nodes, net::kOperationsCommandVersion);
+  return applies ? defaults.logs_evict_after_ms : -1;
 }
 
 // The shards of the streams that were created or changed since `before`. Returns nothing if the
@@ -437,7 +450,8 @@ void MetaGroup::create_stream(const CreateStreamRequest& request,
       .retention_bytes = request.retention_bytes.value_or(defaults_.retention_bytes),
       .pick = pick_id(),
       .config = request.config,
-      .creator = request.creator};
+      .creator = request.creator,
+      .evict_after_ms = eviction_of_new_stream(request, defaults_, state_->map().nodes())};
   const bool exists = state_->table()->find(command.name) != nullptr;
   // Names that older versions allowed stay valid.
   if (const auto valid = check_new_stream_name(command.name);
@@ -510,7 +524,8 @@ void MetaGroup::change_stream(const ChangeStreamRequest& request, Reply<net::Str
       encode_change_stream({.name = request.name,
                             .retention_ms = request.retention_ms,
                             .retention_bytes = request.retention_bytes,
-                            .config = request.config}),
+                            .config = request.config,
+                            .evict_after_ms = request.evict_after_ms}),
       request.deadline,
       [this, deadline = request.deadline,
        reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {

@@ -50,6 +50,8 @@ struct MetaDefaults {
   std::uint32_t shards = 4;
   std::int64_t retention_ms = -1;
   std::int64_t retention_bytes = -1;
+  // The eviction policy of streams that log inputs create. -1 means never.
+  std::int64_t logs_evict_after_ms = -1;
 };
 
 // Settings that are nullopt take their values from MetaDefaults.
@@ -66,6 +68,10 @@ struct CreateStreamRequest {
   // The user against whose shard quota the stream counts. An empty string if the request has no
   // user.
   std::string creator{};
+  // The minimum age for eviction; -1 means never. MetaDefaults applies only if a log input creates
+  // the stream (`for_logs`).
+  std::optional<std::int64_t> evict_after_ms{};
+  bool for_logs = false;
 };
 
 // Settings that are nullopt, or missing from `config`, stay unchanged.
@@ -75,6 +81,7 @@ struct ChangeStreamRequest {
   std::optional<std::int64_t> retention_bytes;
   MonotonicTime deadline{};
   ConfigChanges config{};
+  std::optional<std::int64_t> evict_after_ms{};
 };
 
 struct CreateStreamOutcome {

@@ -179,6 +179,21 @@ void add_certificate(MetricsWriter& out, const wire::StatReply& stat) {
         certificate.error().empty() ? 0 : 1);
 }
 
+// A node without a disk limit has only the counter.
+void add_disk_limit(MetricsWriter& out, const wire::StatReply& stat) {
+  const auto gauge = [&](std::string_view name, std::string_view help, std::uint64_t value) {
+    out.begin(MetricType::kGauge, name, help);
+    if (stat.has_disk_limit()) out.add(static_cast<double>(value));
+  };
+  const wire::DiskLimitStatus& limit = stat.disk_limit();
+  gauge("disk_limit_bytes", "Disk space that the logs may take (limits.disk)", limit.limit_bytes());
+  gauge("disk_limit_used_bytes", "Disk space that counts toward the limit", limit.used_bytes());
+  gauge("disk_limit_blocked", "1 if the logs exceed the limit and nothing more can be evicted",
+        limit.warning().empty() ? 0 : 1);
+  out.counter("evicted_records_total", "Records that this node has deleted for a disk limit",
+              static_cast<double>(stat.evicted_records()));
+}
+
 // A node that makes no backups has no values.
 void add_backups(MetricsWriter& out, const wire::StatReply& stat) {
   const auto gauge = [&](std::string_view name, std::string_view help, double value) {
@@ -320,6 +335,7 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
   add_rejections(out, backend.rejections);
   add_syslog(out, backend.syslog);
   add_pools(out, stat);
+  add_disk_limit(out, stat);
   add_certificate(out, stat);
   add_backups(out, stat);
   add_groups(out, stat);

@@ -28,6 +28,7 @@
 #include "server/http/routes.h"
 #include "server/process/access_log.h"
 #include "storage/parse/line_parser.h"
+#include "storage/text/eviction_policy.h"
 #include "storage/text/units.h"
 
 namespace lignum::server::http {
@@ -93,10 +94,13 @@ Result<void> take_setting(std::string_view name, const std::string& text, Stream
                   "a retention of 0 bytes would keep nothing; write unlimited for no limit");
     }
     options.retention_bytes = static_cast<std::int64_t>(bytes);
+  } else if (name == "evict") {
+    TRY_ASSIGN(policy, parse_eviction_policy(text));
+    options.evict_after = policy;
   } else {
     return fail(
         Errc::kInvalidArgument,
-        fmt::format("unknown setting '{}'; use shards, retention or retention_bytes", name));
+        fmt::format("unknown setting '{}'; use shards, retention, retention_bytes or evict", name));
   }
   return {};
 }

@@ -95,6 +95,7 @@ std::string stream_record(const net::StreamRoute& stream) {
   for (const GroupId group : stream.shards) record.add_shard_groups(group.value());
   record.set_retention_ms(stream.retention_ms);
   record.set_retention_bytes(stream.retention_bytes);
+  if (stream.evict_after_ms >= 0) record.set_evict_after_ms(stream.evict_after_ms);
   record.set_created_us(to_micros(stream.created));
   record.set_creator(stream.creator);
   encode_moved(stream, record);
@@ -140,6 +141,7 @@ Payload encode_create_stream(const CreateStreamCommand& command) {
   body.set_shards(command.shards);
   body.set_retention_ms(command.retention_ms);
   body.set_retention_bytes(command.retention_bytes);
+  if (command.evict_after_ms >= 0) body.set_evict_after_ms(command.evict_after_ms);
   body.set_pick(command.pick);
   body.set_creator(command.creator);
   encode_config(command.config, *body.mutable_config());
@@ -152,6 +154,7 @@ Payload encode_change_stream(const ChangeStreamCommand& command) {
   body.set_name(command.name);
   if (command.retention_ms) body.set_retention_ms(*command.retention_ms);
   if (command.retention_bytes) body.set_retention_bytes(*command.retention_bytes);
+  if (command.evict_after_ms) body.set_evict_after_ms(*command.evict_after_ms);
   encode_config(command.config, *body.mutable_config());
   return payload_of(out);
 }
@@ -242,10 +245,12 @@ std::uint32_t command_version_of(const Payload& command) {
     case schema::MetaCommand::kBalanceOff:
       return net::kMovesCommandVersion;
     case schema::MetaCommand::kCreateStream:
+      if (parsed.create_stream().has_evict_after_ms()) return net::kOperationsCommandVersion;
       return parsed.create_stream().config().empty() && parsed.create_stream().creator().empty()
                  ? 0
                  : net::kConfigCommandVersion;
     case schema::MetaCommand::kChangeStream:
+      if (parsed.change_stream().has_evict_after_ms()) return net::kOperationsCommandVersion;
       return parsed.change_stream().config().empty() ? 0 : net::kConfigCommandVersion;
     case schema::MetaCommand::kCompleteBootstrap:
       return net::kBootstrapCommandVersion;
@@ -405,6 +410,7 @@ Result<void> MetaState::restore_stream(StreamId id, std::string_view value) {
                           .retention_bytes = record.retention_bytes(),
                           .created = wall_time(record.created_us()),
                           .creator = record.creator()};
+  if (record.has_evict_after_ms()) stream.evict_after_ms = record.evict_after_ms();
   for (const std::uint32_t group : record.shard_groups()) stream.shards.emplace_back(group);
   for (const schema::ConfigRecord& entry : record.config()) {
     stream.config.emplace(entry.name(), entry.value());

@@ -199,7 +199,8 @@ MetaOutcome MetaState::create_stream(const schema::CreateStream& command, WallTi
       {.id = {}, .name = command.name(), .shards = std::vector<GroupId>(command.shards())},
       {.retention_ms = command.retention_ms(),
        .retention_bytes = command.retention_bytes(),
-       .config = decode_config(command.config())});
+       .config = decode_config(command.config()),
+       .evict_after_ms = command.has_evict_after_ms() ? command.evict_after_ms() : -1});
   if (!wanted) return wanted.error();
   if (const net::StreamRoute* stream = find(command.name())) {
     const auto same = check_same_settings(*stream, {.shards = command.shards(),
@@ -254,6 +255,7 @@ MetaOutcome MetaState::change_stream(const schema::ChangeStream& command) {
   StreamUpdate update{.config = decode_config(command.config())};
   if (command.has_retention_ms()) update.retention_ms = command.retention_ms();
   if (command.has_retention_bytes()) update.retention_bytes = command.retention_bytes();
+  if (command.has_evict_after_ms()) update.evict_after_ms = command.evict_after_ms();
   auto updated = update_stream(stream, update);
   if (!updated) return updated.error();
   stream = *std::move(updated);

@@ -98,6 +98,8 @@ struct CreateStreamCommand {
   ConfigChanges config{};
   // The user whose shard quota the stream counts against. Empty if no user has created it.
   std::string creator{};
+  // As in net::StreamRoute.
+  std::int64_t evict_after_ms = -1;
 };
 
 // Settings that are absent stay as they are.
@@ -107,6 +109,7 @@ struct ChangeStreamCommand {
   std::optional<std::int64_t> retention_bytes;
   // Kafka topic settings by name. A nullopt value resets a setting to its default.
   ConfigChanges config{};
+  std::optional<std::int64_t> evict_after_ms{};
 };
 
 // Each encode function returns a command as the payload of a log entry, for the caller to propose.

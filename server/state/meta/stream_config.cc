@@ -220,6 +220,7 @@ void derive_retention(net::StreamRoute& stream) {
   if (is_compacted(stream)) {
     stream.retention_ms = -1;
     stream.retention_bytes = -1;
+    stream.evict_after_ms = -1;
     return;
   }
   stream.retention_ms = config_number(stream, kRetentionMs).value_or(stream.retention_ms);
@@ -229,6 +230,20 @@ void derive_retention(net::StreamRoute& stream) {
       stream.retention_bytes = -1;
     }
   }
+}
+
+Result<void> set_eviction(net::StreamRoute& stream, std::int64_t after_ms) {
+  if (after_ms < -1) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("evict_after_ms = {}; must be 0 or more, or -1 for never", after_ms));
+  }
+  if (after_ms >= 0 && (is_compacted(stream) || is_internal_stream(stream.name))) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("stream '{}' {}, so its records cannot be evicted", stream.name,
+                            is_compacted(stream) ? "has cleanup.policy=compact" : "is internal"));
+  }
+  stream.evict_after_ms = after_ms;
+  return {};
 }
 
 std::string_view cleanup_policy(const net::StreamRoute& stream) {
@@ -292,6 +307,7 @@ Result<net::StreamRoute> update_stream(net::StreamRoute stream, const StreamUpda
                             "moved to another group; create a new topic",
                             stream.name));
   }
+  if (update.evict_after_ms) TRY(set_eviction(stream, *update.evict_after_ms));
   derive_retention(stream);
   return stream;
 }

@@ -94,14 +94,17 @@ struct StreamUpdate {
   std::optional<std::int64_t> retention_ms{};
   std::optional<std::int64_t> retention_bytes{};
   ConfigChanges config{};
+  // The minimum age for eviction; -1 means never.
+  std::optional<std::int64_t> evict_after_ms{};
 };
 
 // Returns `stream` after the update, with the values in Kafka's canonical form. A compacted stream
-// never has a retention, whatever its topic settings say.
+// never has a retention, whatever its topic settings say, and is never evicted.
 //
 // kInvalidArgument, naming the setting, if a name or value is invalid, if a compacted stream would
-// stop being compacted or is given only a retention, or if a stream with a shard that has moved to
-// another Raft group would become compacted.
+// stop being compacted or is given only a retention, if a stream with a shard that has moved to
+// another Raft group would become compacted, or if a compacted or internal stream is made
+// evictable.
 [[nodiscard]] Result<net::StreamRoute> update_stream(net::StreamRoute stream,
                                                      const StreamUpdate& update);
 

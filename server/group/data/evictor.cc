@@ -1,0 +1,186 @@
+#include "server/group/data/evictor.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <utility>
+
+#include "net/client/call.h"
+#include "net/peer/peer_message.h"
+#include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
+#include "net/routing/shard_moves.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "server/base/env.h"
+#include "server/group/data/retention_manager.h"
+#include "server/replica/replica.h"
+#include "server/state/shard/shard_state.h"
+#include "storage/log/log.h"
+
+namespace lignum::server {
+
+Evictor::Evictor(Deps deps) : deps_(std::move(deps)) {}
+
+void Evictor::start() {
+  // The size is reported later: until the log knows of past trims, it would count deleted records.
+  if (deps_.limit.is_set()) report_usage(0, deps_.env.now().monotonic);
+}
+
+std::optional<MonotonicTime> Evictor::on_timer(const Now& now, bool starts_known) {
+  if (stopped_ || deps_.replica.halted() || (!deps_.limit.is_set() && !pass_)) return std::nullopt;
+  if (now.monotonic < next_tick_) return next_tick_;
+  next_tick_ = now.monotonic + kTick;
+  if (deps_.limit.is_set() && starts_known) watch_limit(now);
+  continue_pass(now.monotonic);
+  return next_tick_;
+}
+
+bool Evictor::report_usage(std::uint64_t bytes, MonotonicTime now) {
+  const storage::DiskLimitPolicy policy = deps_.limit.report_usage(
+      deps_.replica.group(), bytes, deps_.router.hosted_groups()->size(), now);
+  deps_.replica.log().set_disk_limit_policy(policy);
+  return policy.above_limit;
+}
+
+void Evictor::watch_limit(const Now& now) {
+  const std::uint64_t bytes = deps_.replica.log().disk_bytes();
+  if (report_usage(bytes, now.monotonic)) {
+    if (now.monotonic >= next_forecast_) update_forecast(now);
+    if (const auto horizon = deps_.limit.horizon(deps_.replica.group())) {
+      request_eviction(*horizon, now.monotonic);
+    }
+    hurry_cleaner(bytes, now);
+  } else {
+    next_forecast_ = MonotonicTime();
+  }
+  deps_.limit.log_warning(deps_.env);
+}
+
+void Evictor::update_forecast(const Now& now) {
+  const auto table = deps_.router.table();
+  if (table == nullptr) return;
+  storage::SpaceForecast forecast = deps_.replica.log().forecast(
+      [&](ShardKey key) { return evictable_until(*table, key.stream, now); });
+  next_forecast_ = now.monotonic + static_cast<std::int64_t>(forecast.cost) * kPausePerCost;
+  snapshot_file_needed_ = forecast.snapshot_file;
+  deps_.limit.report_forecast(deps_.replica.group(), std::move(forecast), now.monotonic);
+}
+
+std::optional<WallTime> Evictor::evictable_until(const net::RoutingTable& table, StreamId stream,
+                                                 const Now& now) const {
+  const net::StreamRoute* const route = table.find(stream);
+  if (route == nullptr || route->evict_after_ms < 0) return std::nullopt;
+  if (route->evict_after_ms == 0) return WallTime::max();
+  return deps_.ages.appended_before(route->evict_after_ms, now).value_or(WallTime::min());
+}
+
+void Evictor::request_eviction(WallTime horizon, MonotonicTime now) {
+  const Replica& replica = deps_.replica;
+  const ReplicaId self = replica.core().self();
+  const auto leader = replica.admitting() ? std::optional(self) : replica.core().leader();
+  if (!leader || (horizon == requested_ && now < requested_at_ + kRepeat)) return;
+  requested_ = horizon;
+  requested_at_ = now;
+  const net::EvictionRequest request{.from = self, .to = *leader, .horizon = horizon};
+  if (*leader == self) return receive(request);
+  // The leader knows this message, because no stream is evictable until all nodes are upgraded.
+  deps_.env.send({.group = replica.group(), .incarnation = replica.incarnation(), .body = request});
+}
+
+void Evictor::hurry_cleaner(std::uint64_t disk_bytes, const Now& now) {
+  Replica& replica = deps_.replica;
+  if (snapshot_file_needed_ == Index()) return;
+  // Each checkpoint starts the cleaner, too.
+  const bool covered = replica.checkpoints().durable_snapshot_file() >= snapshot_file_needed_;
+  if (!covered && !replica.checkpoint_failed()) return deps_.purger.write_snapshot_file(now);
+  // A checkpoint has failed, the threshold has changed, or compression allows more copies.
+  if (now.monotonic < cleaned_at_ + (disk_bytes == cleaned_bytes_ ? kCleanRetry : kRepeat)) return;
+  cleaned_at_ = now.monotonic;
+  cleaned_bytes_ = disk_bytes;
+  if (covered) return replica.clean();
+  deps_.purger.write_snapshot_file(now);
+}
+
+void Evictor::receive(const net::EvictionRequest& request) {
+  Replica& replica = deps_.replica;
+  // A member repeats its request, so one that arrives during a pass can be dropped.
+  if (stopped_ || pass_ || !replica.admitting() ||
+      !replica.core().membership().contains(request.from)) {
+    return;
+  }
+  const MonotonicTime now = deps_.env.now().monotonic;
+  pass_ = Pass{.horizon = request.horizon, .deadline = now + kPassMax};
+  continue_pass(now);
+  replica.wake_by(now + kTick);
+}
+
+void Evictor::continue_pass(MonotonicTime now) {
+  const Replica& replica = deps_.replica;
+  if (pass_ && (!replica.admitting() || now >= pass_->deadline)) pass_.reset();
+  if (!pass_ || now < pass_->confirm_at) return;
+  pass_->confirm_at = now + kRepeat;
+  // A stream may just have been given the policy "never", on any node.
+  deps_.when_current(lifetime_.guard([this] { trim_shards(); }));
+}
+
+void Evictor::trim_shards() {
+  const Replica& replica = deps_.replica;
+  const Now now = deps_.env.now();
+  if (stopped_ || !pass_ || !replica.admitting() || now.monotonic >= pass_->deadline) return;
+  pass_->confirm_at = MonotonicTime();
+  // The state does not show trims that are in flight, so they would be proposed again.
+  const LogId applied = replica.applied();
+  if (applied.term == last_trim_.term && applied.index < last_trim_.index) return;
+  const WallTime horizon = pass_->horizon;
+  const auto table = deps_.router.table();
+  const auto& shards = deps_.state.shards();
+  auto each = shards.lower_bound(pass_->next);
+  for (std::size_t count = 0; each != shards.end() && count < kShardsPerTickMax; ++each, ++count) {
+    const auto until = evictable_until(*table, each->first.stream, now);
+    if (until && !trim_shard(each->first, each->second, std::min(horizon, *until))) break;
+  }
+  if (each == shards.end()) {
+    pass_.reset();
+  } else if (pass_) {
+    pass_->next = each->first;
+  }
+}
+
+bool Evictor::trim_shard(ShardKey key, const Shard& shard, WallTime until) {
+  if (shard.start == shard.next) return true;
+  // Entries in flight are at or above `next`.
+  const Offset start = std::min(
+      deps_.replica.log().find_time(key, until + Duration(1)).value_or(shard.next), shard.next);
+  if (start <= shard.start) return true;
+  if (!deps_.is_oldest(key)) {
+    trim_older_sections(key, shard);
+    return true;
+  }
+  const auto id = deps_.propose(encode_trim_shard(key, start));
+  if (!id) return false;
+  last_trim_ = *id;
+  deps_.limit.count_evicted(start - shard.start);
+  deps_.retention_log.on_trim({.shard = net::shard_of(key),
+                               .from = shard.start,
+                               .to = start,
+                               .reason = RetentionReason::kDiskLimit});
+  return true;
+}
+
+// A shard must not have a hole, so its older sections go first. Their nodes may be within their
+// limits. Their records precede one that is evictable, so they are old enough, too.
+void Evictor::trim_older_sections(ShardKey key, const Shard& shard) const {
+  const ShardKey whole = net::shard_of(key);
+  net::Call call;
+  wire::TrimRequest& trim = *call.request.mutable_trim();
+  trim.set_stream(whole.stream.value());
+  trim.set_shard(whole.shard.value());
+  trim.set_before_offset(shard.first.value());
+  call.shard = whole;
+  call.done = [](const net::CallResult& /*result*/) {};
+  deps_.router.send_request(std::move(call), kRepeat);
+}
+
+}  // namespace lignum::server

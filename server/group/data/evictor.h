@@ -1,0 +1,127 @@
+#pragma once
+
+// Eviction in a data group: deletes the oldest records of the streams that allow it, when the node
+// of any member is above its disk limit (docs/design/0040-disk-limit.md).
+//
+// A data group is a Raft group that stores shards (Kafka's partitions) of many streams. A trim
+// deletes the records of a shard below an offset. The horizon is the append time up to which
+// records are to be evicted. A section is the contiguous offset range of a shard that one group
+// stores. The cleaner frees trimmed records once two snapshot files include the trim.
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <optional>
+
+#include "net/peer/peer_message.h"
+#include "net/routing/routing_table.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "server/base/env.h"
+#include "server/group/data/log_purger.h"
+#include "server/group/data/retention_manager.h"
+#include "server/group/disk_limit.h"
+#include "server/group/router.h"
+#include "server/replica/replica.h"
+#include "server/state/shard/shard_state.h"
+
+namespace lignum::server {
+
+// On a node with a disk limit, every replica reports its log to the node's DiskLimit, sends the
+// horizon that it gets back to the leader, and hurries the cleaner.
+//
+// The leader, whether or not its own node has a limit, trims the shards. It alone enforces the
+// eviction policies: it confirms that its cluster metadata is current, skips the streams that are
+// never evicted, and keeps the records that are below their stream's minimum age in confirmed time.
+//
+// Owned by a DataGroup; called on its reactor (event-loop thread).
+class Evictor {
+ public:
+  static constexpr Duration kTick = 100 * kMillisecond;
+  // The pause before a horizon is sent again, and between two starts of the cleaner.
+  static constexpr Duration kRepeat = kSecond;
+  // The pause before the cleaner is started again although the log has not changed.
+  static constexpr Duration kCleanRetry = 30 * kSecond;
+  // The pause after a forecast for each unit of its cost. Forecasts then take about 1% of a core.
+  static constexpr Duration kPausePerCost = Duration(50);
+  // The leader gives up on a horizon after this time, because it may no longer be needed.
+  static constexpr Duration kPassMax = 30 * kSecond;
+  static constexpr std::size_t kShardsPerTickMax = 1024;
+
+  // The references must outlive the evictor.
+  struct Deps {
+    Replica& replica;
+    Env& env;
+    const Router& router;
+    const ShardState& state;
+    DiskLimit& limit;
+    const AgeTracker& ages;
+    LogPurger& purger;
+    RetentionLog& retention_log;
+    // Proposes a command that frees space.
+    std::function<Result<LogId>(Payload)> propose;
+    // True if no older section of the shard has records.
+    std::function<bool(ShardKey)> is_oldest;
+    // Runs the task on this reactor once the routing table is known to be current, or never.
+    std::function<void(Task)> when_current;
+  };
+  explicit Evictor(Deps deps);
+
+  // Call before the log takes entries.
+  void start();
+  // No step is taken afterwards.
+  void stop() { stopped_ = true; }
+  // Returns when to call it again, or nullopt if there is neither a limit nor a horizon to act on.
+  // `starts_known` is true once the log knows of all past trims.
+  [[nodiscard]] std::optional<MonotonicTime> on_timer(const Now& now, bool starts_known);
+  // Handles the horizon of a member. Ignored unless this replica leads.
+  void receive(const net::EvictionRequest& request);
+
+ private:
+  // One pass of the leader over the shards of the group.
+  struct Pass {
+    WallTime horizon{};
+    MonotonicTime deadline{};
+    // The shard with which the pass continues.
+    ShardKey next{};
+    // When to ask again whether the routing table is current.
+    MonotonicTime confirm_at{};
+  };
+
+  // Gives the log its policy. Returns true if the node is above its limit.
+  bool report_usage(std::uint64_t bytes, MonotonicTime now);
+  void watch_limit(const Now& now);
+  void update_forecast(const Now& now);
+  void request_eviction(WallTime horizon, MonotonicTime now);
+  void hurry_cleaner(std::uint64_t disk_bytes, const Now& now);
+  // Returns the append time up to which the stream's records may be evicted; nullopt for never.
+  [[nodiscard]] std::optional<WallTime> evictable_until(const net::RoutingTable& table,
+                                                        StreamId stream, const Now& now) const;
+  void continue_pass(MonotonicTime now);
+  // Trims the next shards of the pass. The routing table must be current.
+  void trim_shards();
+  // Returns false if the trim could not be proposed.
+  [[nodiscard]] bool trim_shard(ShardKey key, const Shard& shard, WallTime until);
+  void trim_older_sections(ShardKey key, const Shard& shard) const;
+
+  const Deps deps_;
+  bool stopped_ = false;
+  MonotonicTime next_tick_;
+  MonotonicTime next_forecast_;
+  // SpaceForecast::snapshot_file of the last forecast; 0 if the cleaner has nothing to free.
+  Index snapshot_file_needed_;
+  // When the cleaner was last started, and the size of the log at that time.
+  MonotonicTime cleaned_at_;
+  std::uint64_t cleaned_bytes_ = 0;
+  // The last horizon that this replica has requested, and when.
+  WallTime requested_;
+  MonotonicTime requested_at_;
+  std::optional<Pass> pass_;
+  // The last trim that this replica has proposed.
+  LogId last_trim_;
+  Lifetime lifetime_;
+};
+
+}  // namespace lignum::server

@@ -1,0 +1,124 @@
+#pragma once
+
+// The disk limit of a node (the setting limits.disk), and the choice of the records that are
+// evicted, that is, deleted to stay within it (docs/design/0040-disk-limit.md).
+//
+// Only the logs of the node's data groups count toward the limit, so the files of other programs
+// never cause an eviction. A data group is a Raft group that stores shards of many streams. A
+// group's horizon is the append time up to which its records are to be evicted. The cleaner frees
+// the disk space of deleted records some time after their deletion.
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+
+#include "raft/base/mutex.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "server/base/env.h"
+#include "storage/log/log.h"
+
+namespace lignum::server {
+
+// Adds up the disk usage of a node's data groups, and computes their horizons.
+//
+// Owned by GroupHost; thread-safe. Each group's Evictor (server/group/data/evictor.h) reports its
+// usage and, above the limit, its forecast. The horizons are a function of the latest forecasts, in
+// which deleted records count as freed already. So a horizon does not advance because the cleaner
+// is slow, and nothing has to be remembered across restarts or leader changes.
+class DiskLimit {
+ public:
+  // Eviction aims at this many percent below the limit, so that it happens in rounds.
+  static constexpr std::uint64_t kSlackPercent = 2;
+  // Segments shrink with the limit, so that each group has about this many, but not below
+  // kSegmentBytesMin.
+  static constexpr std::uint64_t kSegmentsPerGroup = 32;
+  static constexpr std::uint64_t kSegmentBytesMin = std::uint64_t{4} << 20;
+  // The smallest useful limit for each group. Two segments are for new records.
+  static constexpr std::uint64_t kBytesPerGroupMin = 4 * kSegmentBytesMin;
+  // The steps of a group that has not reported for this long are ignored.
+  static constexpr Duration kSilent = 10 * kSecond;
+  // A warning is logged once it has lasted for kWarningDelay, and at most once per interval.
+  static constexpr Duration kWarningDelay = 5 * kSecond;
+  static constexpr Duration kWarningInterval = 10 * kMinute;
+
+  // Returns the highest limit that leaves a node room to work on a file system of this size.
+  [[nodiscard]] static std::uint64_t highest_for(std::uint64_t capacity);
+
+  struct Size {
+    std::uint64_t limit = 0;
+    // The size of the file system; 0 if it is unknown.
+    std::uint64_t capacity = 0;
+  };
+  // Sets or changes the limit, which must not be 0. Without a call, the node has none.
+  void set(const Size& size) EXCLUDES(mutex_);
+  [[nodiscard]] bool is_set() const { return is_set_; }
+
+  // Records the usage of a group. Returns the policy for its log; `groups` is the number of data
+  // groups on the node.
+  [[nodiscard]] storage::DiskLimitPolicy report_usage(GroupId group, std::uint64_t bytes,
+                                                      std::size_t groups, MonotonicTime now)
+      EXCLUDES(mutex_);
+  // Records the forecast of a group that has reported its usage. It is discarded when the group
+  // next reports while the node is within its limit.
+  void report_forecast(GroupId group, storage::SpaceForecast forecast, MonotonicTime now)
+      EXCLUDES(mutex_);
+  // The node has deleted its replica of the group.
+  void forget(GroupId group) EXCLUDES(mutex_);
+  // Returns nullopt if the group need not evict anything.
+  [[nodiscard]] std::optional<WallTime> horizon(GroupId group) const EXCLUDES(mutex_);
+
+  struct Status {
+    std::uint64_t limit = 0;
+    std::uint64_t used = 0;
+    // Why eviction cannot bring the node below the limit. Empty if it can.
+    std::string warning;
+  };
+  [[nodiscard]] Status status() const EXCLUDES(mutex_);
+  // Logs the warning, or its end, if that is due.
+  void log_warning(Env& env) EXCLUDES(mutex_);
+
+  // The records that this node has evicted as a leader, for its own limit or that of a follower.
+  void count_evicted(std::uint64_t records) { evicted_records_ += records; }
+  [[nodiscard]] std::uint64_t evicted_records() const { return evicted_records_; }
+
+ private:
+  struct Report {
+    std::uint64_t bytes = 0;
+    MonotonicTime at{};
+    std::optional<storage::SpaceForecast> forecast{};
+  };
+  // What the forecasts call for.
+  struct Plan {
+    std::map<GroupId, WallTime> horizons;
+    // True if the node stays above its limit even after the eviction of all that is evictable.
+    bool blocked = false;
+    std::uint64_t protected_bytes = 0;
+    std::uint64_t young_bytes = 0;
+  };
+
+  // Returns an empty plan until every group that is not silent has a forecast.
+  [[nodiscard]] Plan make_plan(MonotonicTime now) const REQUIRES(mutex_);
+  // Returns by how much the usage may exceed the limit because compression is about to reduce it.
+  [[nodiscard]] std::uint64_t compression_allowance() const REQUIRES(mutex_);
+  [[nodiscard]] std::string warning() const REQUIRES(mutex_);
+
+  std::atomic<bool> is_set_ = false;
+  std::atomic<std::uint64_t> evicted_records_ = 0;
+  mutable Mutex mutex_;
+  Size size_ GUARDED_BY(mutex_);
+  std::map<GroupId, Report> reports_ GUARDED_BY(mutex_);
+  // The sum of the reports.
+  std::uint64_t used_ GUARDED_BY(mutex_) = 0;
+  Plan plan_ GUARDED_BY(mutex_);
+  // Since when the plan is blocked, when the warning may be logged next, and whether its end has
+  // yet to be logged.
+  std::optional<MonotonicTime> blocked_since_ GUARDED_BY(mutex_);
+  MonotonicTime next_warning_ GUARDED_BY(mutex_);
+  bool warned_ GUARDED_BY(mutex_) = false;
+};
+
+}  // namespace lignum::server
