@@ -105,12 +105,17 @@ if(TARGET logd AND TARGET logctl)
   endif()
 
   if(PYTHON3)
-    foreach(test backup_security busy_shards erase follow_namespaces large_search
+    foreach(test backup_security busy_shards disk_limit erase follow_namespaces large_search
         list_permissions mask peers pipelines ready search_progress topic_config units)
       add_test(NAME ${test} COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py
         ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
       set_tests_properties(${test} PROPERTIES LABELS e2e TIMEOUT 180)
     endforeach()
+    add_test(NAME disk_limit_load COMMAND ${PYTHON3} -B
+      ${PROJECT_SOURCE_DIR}/tests/bench/disk_limit_bench.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}
+      --disk-mib 320 --groups 2 --total-mb 360 --protected-mb 36 --rate-mb 12 --min-age 3s
+      --search-index false)
+    set_tests_properties(disk_limit_load PROPERTIES LABELS e2e TIMEOUT 400 SKIP_RETURN_CODE 77)
     add_test(NAME systemd_units COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/systemd_test.py)
     set_tests_properties(systemd_units PROPERTIES LABELS e2e TIMEOUT 180 SKIP_RETURN_CODE 77)
     # Those with a third-party program are skipped without it.

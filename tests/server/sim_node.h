@@ -114,7 +114,7 @@ class SimNode {
         },
         .make_env = [this](GroupId) -> std::unique_ptr<Env> { return world.make_env(); },
         .boot_env = *boot_env_,
-        .defaults = {.shards = 2},
+        .defaults = {.shards = 2, .logs_evict_after_ms = 3'600'000},
         .cluster_key = cell.cluster_key,
         .producer_sessions_max = cell.producer_sessions_max,
         .purge_interval = cell.purge_interval,

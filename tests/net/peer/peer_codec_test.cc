@@ -416,6 +416,12 @@ TEST(RaftCodecTest, SizeMessagesRoundTripAndAreValidated) {
   EXPECT_EQ(snapshot_back(cuts).error().code(), Errc::kProtocol);
 }
 
+TEST(RaftCodecTest, EvictionRequestRoundTripsAndIsValidated) {
+  EXPECT_EQ(snapshot_back(EvictionRequest{.horizon = wall_time(60)})->horizon, wall_time(60));
+  EXPECT_EQ(snapshot_back(EvictionRequest{.horizon = WallTime::max()}).error().code(),
+            Errc::kProtocol);
+}
+
 TEST(RaftCodecTest, RepairSnapshotFileRoundTripsAndIsValidated) {
   const LogId snapshot_file{.term = Term(3), .index = Index(40)};
   const RepairSnapshotFileRequest asked{

@@ -258,10 +258,12 @@ TEST(Options, CheckConfigCountsValuesThatDiffer) {
   World world{.file = "groups = 8\nlisten = \"127.0.0.1:7400\"\nreactor_threads = 2\n"};
   const auto checked = world.parse({"check-config", "--config", "logd.toml"});
   ASSERT_TRUE(checked) << checked.error().message();
-  EXPECT_THAT(checked->text, HasSubstr("(1 of 35 settings differs from the defaults)"));
+  EXPECT_THAT(checked->text, HasSubstr("(1 of " + std::to_string(setting_infos().size()) +
+                                       " settings differs from the defaults)"));
   world.file = "groups = 8\n";
   EXPECT_THAT(world.parse({"check-config", "--config", "logd.toml"})->text,
-              HasSubstr("(0 of 35 settings differ from the defaults)"));
+              HasSubstr("(0 of " + std::to_string(setting_infos().size()) +
+                        " settings differ from the defaults)"));
 }
 
 TEST(ConfigFile, ReadErrorsNameFileAndCause) {

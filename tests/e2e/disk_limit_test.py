@@ -1,0 +1,98 @@
+"""Tests the eviction policy of streams, and what a node says when it cannot keep its disk limit.
+
+tests/bench/disk_limit_bench.py tests eviction itself on real file systems.
+"""
+
+import json
+import subprocess
+import urllib.request
+
+from node_case import NodeCase, main
+
+HOUR_MS = 3_600_000
+
+
+class Policy(NodeCase):
+    def policy(self, stream):
+        return self.logctl_json("streams", "describe", stream)[0].get("evict_after_ms", "never")
+
+    def test_only_log_inputs_create_evictable_streams(self):
+        self.node.request("/v1/streams/http/records", b"line\n")
+        self.logctl("append", "piped", "--create", stdin="line\n")
+        self.logctl("append", "events/0", "--create", "--expect-offset", "0", stdin="event\n")
+        self.logctl("streams", "create", "explicit")
+        self.logctl("append", "explicit", "--create", stdin="line\n")
+        self.assertEqual([self.policy(name) for name in ("http", "piped", "events", "explicit")],
+                         [HOUR_MS, HOUR_MS, "never", "never"])
+        self.assertEqual(json.loads(self.node.request("/v1/streams/http"))["evict_after_ms"], HOUR_MS)
+
+    def test_policy_is_set_shown_and_compared(self):
+        self.logctl("streams", "create", "app", "--evict", "after:6h")
+        self.assertRegex(self.logctl("streams", "ls"), r"\napp .* 7d +after:6h ")
+        conflict = self.run_logctl("streams", "create", "app", "--evict", "never")
+        self.assertIn("change it with 'logctl streams set app --evict never'", conflict.stderr)
+        self.logctl("streams", "set", "app", "--retention", "1d")
+        self.assertEqual(self.policy("app"), 6 * HOUR_MS)
+        self.logctl("streams", "set", "app", "--evict", "never")
+        self.assertIn("kept 1d, evict never,", self.logctl("streams", "describe", "app"))
+        self.assertIn("such as after:6h", self.run_logctl("streams", "set", "app", "--evict", "6h").stderr)
+
+    def test_put_sets_policy(self):
+        request = urllib.request.Request(self.node.address + "/v1/streams/put", b'{"evict":"after:0s"}',
+                                         method="PUT")
+        with urllib.request.urlopen(request, timeout=20) as reply:
+            self.assertEqual(json.load(reply)["evict_after_ms"], 0)
+
+    def test_backup_keeps_policy(self):
+        self.logctl("streams", "create", "saved", "--evict", "after:2h")
+        self.logctl("backup", "create", self.directory / "backups")
+        restored = self.directory / "restored"
+        restored.mkdir()
+        subprocess.run([self.programs / "logd", "restore", self.directory / "backups", "--data",
+                        restored / "data"], check=True, capture_output=True, timeout=60)
+        described = json.loads(self.start_node(restored).request("/v1/streams/saved"))
+        self.assertEqual(described["evict_after_ms"], 2 * HOUR_MS)
+
+
+class Permissions(NodeCase):
+    def test_writer_gets_default_policy_but_cannot_choose_one(self):
+        login = self.directory / "login"
+        self.logctl("users", "add", "root", "--admin")
+        login.write_text(self.logctl("users", "add", "shipper", "--write", "*"))
+        self.logctl("append", "shipped", "--create", stdin="line\n", login=login)
+        self.assertEqual(self.logctl_json("streams", "describe", "shipped")[0]["evict_after_ms"], HOUR_MS)
+        for command in ("create", "set"):
+            refused = self.run_logctl("streams", command, "shipped", "--evict", "after:1h", login=login)
+            self.assertIn("may not manage", refused.stderr)
+
+
+class Limit(NodeCase):
+    groups = 1
+    flags = ("--limits-disk", "16MiB", "--compress-segments=false", "--search-index=false")
+
+    def test_node_warns_until_eviction_is_allowed(self):
+        self.logctl("streams", "create", "orders")
+        self.logctl("append", "orders", stdin=("x" * 9999 + "\n") * 2400)
+        log = self.directory / "log"
+        self.wait_until(lambda: "nothing more can be evicted" in log.read_text(), "the node warns")
+        self.assertIn("WARNING: the logs take", self.logctl("stat"))
+        self.assertIn("\nlignum_disk_limit_blocked 1\n", self.node.request("/metrics"))
+
+        self.logctl("streams", "set", "orders", "--evict", "after:0s")
+        self.wait_until(lambda: "within limits.disk again" in log.read_text(), "the warning ends")
+        self.assertIn("\nlignum_disk_limit_blocked 0\n", self.node.request("/metrics"))
+        stat = self.logctl_json("stat")[0]
+        self.assertLessEqual(stat["disk_limit"]["used_bytes"], 16 << 20)
+        self.assertGreater(stat["evicted_records"], 0)
+
+    def test_invalid_limits_are_refused(self):
+        for limit, message in (("80", "not a percentage"), ("100%", "from 1% to 95%"),
+                               ("100MiB", "needs at least 128.0 MiB")):
+            done = subprocess.run([self.programs / "logd", "--data", self.directory / "other", "--listen",
+                                   "127.0.0.1:0", "--limits-disk", limit],
+                                  capture_output=True, text=True, timeout=60, check=False)
+            self.assertIn(message, done.stderr)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,412 @@
+// Tests the disk limit on simulated nodes: what is evicted, and above all what is not.
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "net/peer/peer_message.h"
+#include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "server/base/env.h"
+#include "server/base/stream_validation.h"
+#include "server/group/disk_limit.h"
+#include "server/group/host/group_files.h"
+#include "server/service/call.h"
+#include "server/state/meta/stream_config.h"
+#include "storage/io/file.h"
+#include "tests/server/batches.h"
+#include "tests/server/move_fixture.h"
+#include "tests/server/sim_cluster.h"
+#include "tests/server/sim_node.h"
+
+namespace lignum::server::testing {
+namespace {
+
+using ::testing::HasSubstr;
+
+constexpr std::uint64_t kKiB = 1024;
+constexpr std::uint64_t kSegment = 256 * kKiB;
+constexpr std::uint64_t kLimit = 16 * kSegment;
+constexpr std::int64_t kNever = -1;
+constexpr GroupId kGroup(1);
+// Far longer than a round of eviction takes.
+constexpr Duration kRound = 8 * kSecond;
+
+class EvictionTest : public ::testing::Test {
+ protected:
+  void serve(std::size_t nodes = 1, std::uint32_t groups = 1) {
+    cluster = std::make_unique<SimCluster>(nodes, store);
+    for (std::size_t i = 0; i < nodes; ++i) cluster->cell(i).groups = groups;
+    ASSERT_TRUE(cluster->start_all());
+    ASSERT_TRUE(cluster->make_stream(create_request("unused"), GroupId(groups)));
+    greet(*cluster);
+    // The preferred leaders lead by then, and stay.
+    cluster->advance(nodes == 1 ? kSecond : 40 * kSecond);
+    clients = std::make_unique<InternalClients>(*cluster);
+  }
+  void enable_compression() {
+    store.before_compression = [] { return Result<void>(); };
+  }
+  void advance(Duration duration) { clients->advance(duration); }
+  std::size_t leader(GroupId group = kGroup) { return cluster->leader(group).value_or(0); }
+  DiskLimit& limit(std::size_t node = 0) { return cluster->node(node).host().disk_limit(); }
+  void set_limit(std::uint64_t bytes, std::size_t node = 0) { limit(node).set({.limit = bytes}); }
+  std::uint64_t used(std::size_t node = 0) { return limit(node).status().used; }
+  net::StreamRoute route(const std::string& name) {
+    return *cluster->node(leader(kMetaGroup)).host().router().table()->find(name);
+  }
+  ServiceReply ask_meta(wire::Request request) {
+    return clients->call(leader(kMetaGroup), std::move(request));
+  }
+
+  void create(const std::string& name, std::int64_t evict_after_ms, std::uint32_t shards = 1) {
+    wire::Request request = create_request(name);
+    request.mutable_create_stream()->set_shards(shards);
+    request.mutable_create_stream()->set_evict_after_ms(evict_after_ms);
+    const ServiceReply reply = ask_meta(request);
+    ASSERT_TRUE(reply.response.has_create_stream()) << reply.response.failure().message();
+    advance(kSecond);
+  }
+  ServiceReply set_policy(const std::string& name, std::int64_t evict_after_ms) {
+    wire::Request request;
+    request.mutable_change_stream()->set_name(name);
+    request.mutable_change_stream()->set_evict_after_ms(evict_after_ms);
+    return ask_meta(request);
+  }
+  ServiceReply ask_shard(const std::string& name, std::uint32_t shard, wire::Request request,
+                         std::vector<std::byte> payload = {}) {
+    return clients->call(leader(route(name).shards.at(shard)), std::move(request),
+                         std::move(payload));
+  }
+  Errc try_append(const std::string& name, std::uint32_t shard = 0) {
+    return code_of(ask_shard(name, shard, append_request(route(name).id.value(), shard),
+                             make_batch(1, std::nullopt, std::string(record_bytes, 'x'))));
+  }
+  void append(const std::string& name, int records, std::uint32_t shard = 0) {
+    for (int i = 0; i < records; ++i) ASSERT_EQ(try_append(name, shard), Errc{});
+  }
+  // The number of records that the shard has lost.
+  std::uint64_t start(const std::string& name, std::uint32_t shard = 0) {
+    wire::Request request;
+    request.mutable_offsets()->set_stream(route(name).id.value());
+    request.mutable_offsets()->set_shard(shard);
+    const ServiceReply reply = ask_shard(name, shard, request);
+    EXPECT_TRUE(reply.response.has_offsets()) << reply.response.failure().message();
+    return reply.response.offsets().start_offset();
+  }
+  std::ptrdiff_t logged(std::string_view text, std::size_t node = 0) {
+    return std::ranges::count_if(cluster->node(node).world.reports,
+                                 [text](const std::string& line) { return line.contains(text); });
+  }
+  // Checks that the node is within the limit, and that not much more was evicted than necessary.
+  void expect_near_limit(std::size_t node = 0) {
+    EXPECT_LE(used(node), kLimit);
+    EXPECT_GE(used(node), kLimit - 2 * kSegment);
+    EXPECT_EQ(limit(node).status().warning, "");
+  }
+
+  SegmentStoreOptions store{.segment_bytes_min = kSegment, .segment_bytes_max = kSegment};
+  // A segment holds 22 such records.
+  std::size_t record_bytes = 10'000;
+  std::unique_ptr<SimCluster> cluster;
+  std::unique_ptr<InternalClients> clients;
+};
+
+TEST_F(EvictionTest, NothingIsEvictedWithoutLimitOrBelowIt) {
+  serve();
+  create("app", 0);
+  append("app", 500);
+  advance(kRound);
+  set_limit(2 * kLimit);
+  advance(kRound);
+  EXPECT_GT(used(), kLimit);
+  EXPECT_EQ(start("app"), 0U);
+}
+
+TEST_F(EvictionTest, OldestRecordsOfAllGroupsGoFirst) {
+  serve(1, 2);
+  create("app", 0, 2);
+  ASSERT_NE(route("app").shards.at(0), route("app").shards.at(1));
+  append("app", 100, 1);
+  advance(kSecond);
+  append("app", 220, 0);
+  advance(kSecond);
+  append("app", 150, 1);
+  set_limit(kLimit);
+  advance(kRound);
+  expect_near_limit();
+  // The segment in which the two parts of shard 1 meet is newer than all of shard 0.
+  EXPECT_THAT(start("app", 1), ::testing::AllOf(::testing::Gt(75U), ::testing::Le(100U)));
+  EXPECT_THAT(start("app", 0), ::testing::AllOf(::testing::Gt(0U), ::testing::Lt(220U)));
+  EXPECT_EQ(limit().evicted_records(), start("app", 0) + start("app", 1));
+  EXPECT_GT(logged("a node of the group exceeded limits.disk"), 0);
+}
+
+// Every segment stays 75% live, which the cleaner would not rewrite below the limit.
+TEST_F(EvictionTest, ProtectedRecordsStayAndDoNotPinEvictedOnes) {
+  serve();
+  create("orders", kNever);
+  create("app", 0);
+  for (int i = 0; i < 100; ++i) {
+    append("orders", 3);
+    append("app", 1);
+  }
+  set_limit(kLimit);
+  advance(kRound);
+  expect_near_limit();
+  EXPECT_EQ(start("orders"), 0U);
+  EXPECT_GT(start("app"), 0U);
+  EXPECT_LT(start("app"), 100U);
+}
+
+TEST_F(EvictionTest, WarnsWhileNothingIsEvictableAndKeepsAppending) {
+  serve();
+  create("orders", kNever);
+  set_limit(kLimit);
+  append("orders", 450);
+  advance(kMinute);
+  EXPECT_EQ(start("orders"), 0U);
+  EXPECT_THAT(limit().status().warning, HasSubstr("nothing more can be evicted"));
+  EXPECT_EQ(logged("nothing more can be evicted"), 1);
+
+  ASSERT_TRUE(set_policy("orders", 0).response.has_change_stream());
+  advance(kRound);
+  expect_near_limit();
+  EXPECT_EQ(logged("within limits.disk again"), 1);
+}
+
+// The horizon passes the records of `young`, so only the leader's check protects them.
+TEST_F(EvictionTest, MinimumAgeCountsInConfirmedTime) {
+  serve();
+  create("young", 60'000);
+  create("app", 0);
+  append("young", 400);
+  append("app", 100);
+  set_limit(kLimit);
+  advance(kRound);
+  cluster->node(0).world.now.wall += 24 * kHour;
+  advance(45 * kSecond);
+  EXPECT_GT(start("app"), 0U);
+  EXPECT_EQ(start("young"), 0U);
+  EXPECT_THAT(limit().status().warning, HasSubstr("below their minimum age"));
+
+  advance(10 * kSecond + kRound);
+  EXPECT_GT(start("young"), 0U);
+  expect_near_limit();
+}
+
+TEST_F(EvictionTest, HorizonDoesNotAdvanceWhileCleanerIsBehind) {
+  serve();
+  create("app", 0);
+  append("app", 500);
+  cluster->node(0).world.slow(Pool::kBackground, kHour);
+  set_limit(kLimit);
+  advance(kSecond);
+  const std::uint64_t evicted = start("app");
+  EXPECT_GT(evicted, 0U);
+  advance(kMinute);
+  EXPECT_GT(used(), kLimit);
+  EXPECT_EQ(start("app"), evicted);
+
+  // Nor after a restart, which forgets all but the trims.
+  cluster->kill(0);
+  ASSERT_TRUE(cluster->start(0));
+  clients = std::make_unique<InternalClients>(*cluster);
+  set_limit(kLimit);
+  advance(kRound);
+  EXPECT_EQ(start("app"), evicted);
+  EXPECT_EQ(route("app").evict_after_ms, 0);
+  expect_near_limit();
+}
+
+TEST_F(EvictionTest, ForeignFileThatFillsDiskEvictsNothing) {
+  serve();
+  create("app", 0);
+  append("app", 250);
+  const auto& disk = cluster->cell(0).disk;
+  const std::uint64_t capacity = 20 * kLimit;
+  disk->set_capacity(capacity);
+  limit().set({.limit = kLimit, .capacity = capacity});
+  auto file = disk->root()->open("foreign", storage::OpenMode::kCreate);
+  ASSERT_TRUE(file.value()->resize(disk->free_bytes() - kSegment));
+  Errc refusal{};
+  for (int i = 0; i < 60 && refusal == Errc{}; ++i) refusal = try_append("app");
+  EXPECT_EQ(refusal, Errc::kNoSpace);
+  advance(kMinute);
+  EXPECT_EQ(start("app"), 0U);
+}
+
+// The trims that fit into the reserve of the active segment free less than a tenth of any segment.
+// Every segment must be copied.
+TEST_F(EvictionTest, FullDiskRecoversOnceRecordsAreOldEnough) {
+  constexpr std::uint32_t kShards = 800;
+  record_bytes = 1000;
+  serve();
+  create("orders", kNever);
+  create("app", 30'000, kShards);
+  set_limit(kLimit);
+  cluster->cell(0).disk->set_capacity(64 * kSegment + 2 * kLimit);
+  std::uint32_t appended = 0;
+  while (try_append("app", appended * 497 % kShards) == Errc{}) {
+    if (++appended % 3 == 0) try_append("orders");
+  }
+  ASSERT_GT(appended, kShards);
+  advance(30 * kSecond + kRound);
+  expect_near_limit();
+  EXPECT_EQ(try_append("app"), Errc{});
+  EXPECT_EQ(start("orders"), 0U);
+}
+
+TEST_F(EvictionTest, WaitsForCompressionButNotForEver) {
+  enable_compression();
+  serve();
+  create("app", 0);
+  cluster->node(0).world.slow(Pool::kIdle, kHour);
+  set_limit(kLimit);
+  while (used() <= kLimit) {
+    append("app", 5);
+    advance(200 * kMillisecond);
+  }
+  advance(kRound);
+  EXPECT_EQ(start("app"), 0U);
+  EXPECT_EQ(limit().status().warning, "");
+
+  append("app", 100);
+  advance(kRound);
+  EXPECT_GT(start("app"), 0U);
+  EXPECT_LE(used(), kLimit + kLimit / 8);
+}
+
+// A copy of a compressed segment is plain, and so many times larger.
+TEST_F(EvictionTest, FewCopiesOfCompressedSegmentsArePlainAtOnce) {
+  enable_compression();
+  serve();
+  create("orders", kNever);
+  create("app", 0);
+  for (int i = 0; i < 150; ++i) {
+    append("orders", 1);
+    append("app", 2);
+  }
+  set_limit(kLimit);
+  advance(kRound);
+  const std::uint64_t compressed = used();
+  ASSERT_LT(compressed, kLimit / 2);
+  cluster->node(0).world.slow(Pool::kIdle, kHour);
+  set_limit(1);
+  advance(kRound);
+  EXPECT_GT(start("app"), 250U);
+  EXPECT_LT(used(), compressed + kSegment);
+
+  cluster->node(0).world.slow(Pool::kIdle, Duration::zero());
+  advance(kMinute);
+  EXPECT_LE(used(), compressed);
+  EXPECT_EQ(cluster->status_of(0, kGroup).usage.wasteful_segments, 0U);
+}
+
+TEST_F(EvictionTest, FollowerAboveItsLimitDecidesForIdleGroup) {
+  serve(3);
+  create("app", 0);
+  append("app", 500);
+  const std::size_t follower = (leader() + 1) % 3;
+  // Its first snapshot file comes after the entries that the leader writes for its own.
+  cluster->node(follower).world.slow(Pool::kBackground, 10 * kSecond);
+  set_limit(kLimit, follower);
+  advance(kMinute);
+  expect_near_limit(follower);
+  EXPECT_EQ(limit(leader()).evicted_records(), start("app"));
+}
+
+TEST_F(EvictionTest, LeaderWithStaleMetadataEvictsNothing) {
+  serve(3);
+  create("app", 0);
+  append("app", 500);
+  const std::size_t stale = leader();
+  const NodeId id = cluster->cell(stale).self.node;
+  cluster->on_deliver([id](const net::PeerMessage& message) {
+    return message.group != kMetaGroup || (message.to().node != id && message.from().node != id);
+  });
+  advance(5 * kSecond);
+  ASSERT_TRUE(set_policy("app", kNever).response.has_change_stream());
+  ASSERT_EQ(leader(), stale);
+  ASSERT_EQ(cluster->node(stale).host().router().table()->find("app")->evict_after_ms, 0);
+  set_limit(kLimit, stale);
+  advance(kRound);
+  ASSERT_TRUE(limit(stale).horizon(kGroup));
+  cluster->on_deliver(nullptr);
+  advance(kRound);
+  EXPECT_EQ(start("app"), 0U);
+}
+
+TEST_F(EvictionTest, RequestOfNonMemberIsIgnored) {
+  serve(3);
+  create("app", 0);
+  append("app", 500);
+  cluster->on_deliver([](net::PeerMessage& message) {
+    auto* const request = std::get_if<net::EvictionRequest>(&message.body);
+    if (request != nullptr) request->from.incarnation = NodeIncarnation(1);
+    return true;
+  });
+  set_limit(kLimit, (leader() + 1) % 3);
+  advance(kRound);
+  EXPECT_EQ(start("app"), 0U);
+}
+
+// The old section is too small to fill a segment, so its own group never gets a horizon.
+TEST_F(EvictionTest, MovedShardLosesItsOlderSectionFirst) {
+  serve(3, 2);
+  create("app", 0);
+  append("app", 3);
+  const GroupId to(route("app").shards.at(0) == kGroup ? 2 : 1);
+  ASSERT_FALSE(ask_meta(move_request("app", 0, to)).response.has_failure());
+  advance(kRound);
+  ASSERT_EQ(route("app").shards.at(0), to);
+  append("app", 500);
+  set_limit(kLimit);
+  advance(2 * kRound);
+  EXPECT_GT(start("app"), 3U);
+  expect_near_limit();
+}
+
+TEST_F(EvictionTest, OnlyLogInputsGetDefaultPolicyAndOnlyOnceAllNodesKnowIt) {
+  serve(3);
+  const auto create_for_logs = [this](const std::string& name) {
+    wire::Request request = create_request(name);
+    request.mutable_create_stream()->set_for_logs(true);
+    EXPECT_TRUE(ask_meta(request).response.has_create_stream());
+    return route(name).evict_after_ms;
+  };
+  EXPECT_EQ(create_for_logs("app"), 3'600'000);
+  EXPECT_EQ(create_for_logs("unused"), kNever);
+
+  greet(*cluster, net::kOperationsCommandVersion - 1);
+  EXPECT_EQ(create_for_logs("during-upgrade"), kNever);
+  EXPECT_EQ(code_of(set_policy("unused", 0)), Errc::kUnsupported);
+}
+
+TEST(EvictionPolicy, CompactedAndInternalStreamsAreNeverEvictable) {
+  const ConfigChanges compact = {{std::string(kCleanupPolicy), "compact"}};
+  const net::StreamRoute app{.name = "app", .evict_after_ms = 5};
+  EXPECT_EQ(update_stream(app, {.retention_ms = 1}).value().evict_after_ms, 5);
+  EXPECT_EQ(update_stream(app, {.config = compact}).value().evict_after_ms, kNever);
+  EXPECT_FALSE(update_stream(app, {.config = compact, .evict_after_ms = 0}));
+  EXPECT_FALSE(update_stream(app, {.evict_after_ms = -2}));
+  for (const std::string_view name : {kConsumersStream, kAlertsStream, kAuditStream}) {
+    EXPECT_FALSE(update_stream({.name = std::string(name)}, {.evict_after_ms = 0})) << name;
+  }
+}
+
+}  // namespace
+}  // namespace lignum::server::testing
