@@ -312,15 +312,17 @@ filters as *count*, and needs at least one filter or time.
 
 # STREAMS
 
-*create* _STREAM_ [*-s*, *--shards* _N_] [*--retention* _DURATION_] [*--retention-bytes* _SIZE_] [*--config* _NAME=VALUE_]...
+*create* _STREAM_ [*-s*, *--shards* _N_] [*--retention* _DURATION_] [*--retention-bytes* _SIZE_] [*--evict* _POLICY_] [*--config* _NAME=VALUE_]...
 	Create a stream. Retention may be _forever_ and _unlimited_. *--config* sets a Kafka topic setting,
 	such as _cleanup.policy=compact_. Succeeds if the stream already exists with the same settings. A
 	name consists of 1 to 249 characters from [A-Za-z0-9.\_-], cannot start with a dash, and cannot be
 	".", ".." or "\_\_consumer\_offsets".
 *ls*, *describe* _STREAM_
 	List the streams; show the shards of a stream. Supports *-o* *json*.
-*set* _STREAM_ [*--retention* _DURATION_] [*--retention-bytes* _SIZE_]
-	Change the retention of a stream.
+*set* _STREAM_ [*--retention* _DURATION_] [*--retention-bytes* _SIZE_] [*--evict* _POLICY_]
+	Change the retention of a stream. With *--evict* _after:6h_, a node that is above its disk limit
+	may delete records that are at least six hours old; with _never_, the default of *create*, it may
+	not. See *--limits-disk* in *logd*(8).
 *trim* _STREAM_[_/SHARD_] *--before* _TIME|OFFSET_ [*-y*, *--yes*] [*--dry-run*]
 	Delete the records appended before a time, or the records of a shard below an offset. An offset
 	beyond the end is rejected with exit status 6; an offset at or below the start deletes nothing.

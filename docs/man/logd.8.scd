@@ -157,6 +157,10 @@ rejected.
 *--elasticsearch-version* _VERSION_ (*LOGD_ELASTICSEARCH_VERSION*, _elasticsearch.version_)
 	The version that Elasticsearch clients see at the HTTP path /es. Default: 8.19.0.
 
+*--streams-evict* _POLICY_ (*LOGD_STREAMS_EVICT*, _streams.evict_)
+	When *--limits-disk* may delete the records of a stream that a log input has created:
+	after:DURATION, or never. Applies to new streams. Default: after:1h.
+
 *--backup-to* _URL_ (*LOGD_BACKUP_TO*, _backup.to_)
 	Write backups to this directory, or to s3://BUCKET/PATH. Must be the same on all nodes. S3
 	credentials are read from the AWS\_\* environment variables or from /etc/lignum/backup.env
@@ -184,6 +188,11 @@ rejected.
 	Memory limit of the process, at least 64MiB. When a user's share is exhausted, its requests
 	wait and its reads return less data. Default: auto, which is 512MiB or three quarters of the
 	memory of the machine or container, whichever is less.
+
+*--limits-disk* _AMOUNT_ (*LOGD_LIMITS_DISK*, _limits.disk_)
+	Disk space that the logs may take: a percentage of the file system, such as 80%, a size, or off.
+	Above it, the oldest records of the streams that allow eviction are deleted on all replicas. Files
+	of other programs do not count. Default: off.
 
 *--outbound-allow* _NETWORKS_ (*LOGD_OUTBOUND_ALLOW*, _outbound.allow_)
 	The loopback, private and link-local networks in which the node may reach

@@ -169,8 +169,9 @@ groups:
             network and the CPUs.
           page: docs/operating/metrics.md#appends-are-slow
 
+      # A disk with a working limit is meant to fill up to that limit.
       - alert: LignumDiskFillsUp
-        expr: predict_linear(lignum_disk_free_bytes[6h], 24 * 3600) < 0
+        expr: predict_linear(lignum_disk_free_bytes[6h], 24 * 3600) < 0 unless lignum_disk_limit_blocked == 0
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -178,6 +179,16 @@ groups:
             The disk of {{ $labels.instance }} will be full within a day at the current rate. Shorten the
             retention of large streams ("logctl streams set"), or extend the disk.
           page: docs/operating/configuration.md#streams
+
+      - alert: LignumDiskLimitBlocked
+        expr: lignum_disk_limit_blocked == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The logs of {{ $labels.instance }} exceed limits.disk, and nothing more can be evicted. "logctl stat" says
+            why. Allow more eviction ("logctl streams set --evict"), or extend the disk.
+          page: docs/operating/disk-limit.md#nothing-more-can-be-evicted
 
       - alert: LignumDiskNearlyFull
         expr: lignum_disk_free_bytes < 1024 * 1024 * 1024

@@ -227,6 +227,19 @@ tests:
         eval_time: 180m
         exp_samples: [{labels: '{alertname="LignumDiskFillsUp", instance="a"}', value: 1}]
 
+  - name: A disk fills up to its limit, and then nothing can be evicted
+    interval: 1m
+    input_series:
+      - {series: 'lignum_disk_free_bytes{job="lignum", instance="a"}', values: '100e9-90e6x200'}
+      - {series: 'lignum_disk_limit_blocked{job="lignum", instance="a"}', values: '0x180 1x19'}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 180m
+        exp_samples: []
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 190m
+        exp_samples: [{labels: '{alertname="LignumDiskLimitBlocked", instance="a"}', value: 1}]
+
   - name: The disk is nearly full, then full
     interval: 1m
     input_series:
