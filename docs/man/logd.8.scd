@@ -132,6 +132,10 @@ rejected.
 	Default size above which the oldest records of a stream are deleted, or unlimited. The limit
 	applies to all shards together. Default: unlimited.
 
+*--streams-evict* _POLICY_ (*LOGD_STREAMS_EVICT*, _streams.evict_)
+	When *--limits-disk* may delete the records of a stream that a log input has created:
+	after:DURATION, or never. Applies to new streams. Default: after:1h.
+
 *--syslog-udp* _ADDRESS_ (*LOGD_SYSLOG_UDP*, _syslog.udp_)
 	Receive syslog over UDP on HOST:PORT, or on :PORT of all addresses (docs/inputs.md). A port
 	below 1024 needs CAP\_NET\_BIND\_SERVICE. Default: off.
@@ -156,10 +160,6 @@ rejected.
 
 *--elasticsearch-version* _VERSION_ (*LOGD_ELASTICSEARCH_VERSION*, _elasticsearch.version_)
 	The version that Elasticsearch clients see at the HTTP path /es. Default: 8.19.0.
-
-*--streams-evict* _POLICY_ (*LOGD_STREAMS_EVICT*, _streams.evict_)
-	When *--limits-disk* may delete the records of a stream that a log input has created:
-	after:DURATION, or never. Applies to new streams. Default: after:1h.
 
 *--backup-to* _URL_ (*LOGD_BACKUP_TO*, _backup.to_)
 	Write backups to this directory, or to s3://BUCKET/PATH. Must be the same on all nodes. S3

@@ -24,8 +24,8 @@
 #include "raft/base/error.h"
 #include "storage/object/store_url.h"
 #include "storage/text/address_range.h"
-#include "storage/text/stream_template.h"
 #include "storage/text/eviction_policy.h"
+#include "storage/text/stream_template.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
 
@@ -356,6 +356,8 @@ std::vector<Setting> section_settings() {
       {"streams.retention_bytes",
        value_or("unlimited", &Options::stream_retention_bytes, parse_retention_bytes, exact_size),
        "default size above which a stream's oldest records are deleted (or unlimited)"},
+      {"streams.evict", value(&Options::stream_evict, parse_eviction_policy, eviction_policy_text),
+       "when limits.disk may delete records of streams that log inputs create (or never)"},
       {"syslog.udp", text(&Options::syslog_udp, check_syslog_address),
        "receive syslog over UDP on this address (HOST:PORT, or :PORT such as :514)"},
       {"syslog.tcp", text(&Options::syslog_tcp, check_syslog_address),
@@ -372,8 +374,6 @@ std::vector<Setting> section_settings() {
        "give syslog records the time of their arrival instead of the sender's timestamp"},
       {"elasticsearch.version", text(&Options::elasticsearch_version, check_elasticsearch_version),
        "Elasticsearch version that shippers see at /es"},
-      {"streams.evict", value(&Options::stream_evict, parse_eviction_policy, eviction_policy_text),
-       "when limits.disk may delete records of streams that log inputs create (or never)"},
       {"backup.to", text(&Options::backup_to, check_backup_to),
        "backup location: a directory or s3://BUCKET/PATH; must be the same on all nodes"},
       {"backup.every", value(&Options::backup_every, parse_backup_period, exact_period),

@@ -276,6 +276,7 @@ Result<void> MessageWriter::create(const std::string& name, net::AsioClient& cli
   wire::Request request;
   request.set_acts_for(caller_.acts_for);
   request.mutable_create_stream()->set_name(name);
+  request.mutable_create_stream()->set_for_logs(true);
   const auto reply = client.send_request(std::move(request), std::nullopt, net::Retry::kIdempotent);
   if (reply) {
     ++created_streams_;
