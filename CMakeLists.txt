@@ -49,6 +49,7 @@ else()
   # Debian's cctz has neither a CMake package nor a pkg-config file.
   find_library(CCTZ_LIBRARY cctz REQUIRED)
   pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl>=7.88)
+  pkg_check_modules(CJOSE REQUIRED IMPORTED_TARGET cjose>=0.6.2)
   pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
 endif()
 

@@ -77,6 +77,7 @@ lignum_library(lignum_rpc
 # The client library (net/client/client.h); installed as lignum::client.
 lignum_library(lignum_client
   SOURCES
+    client/admin/access_admin.cc
     client/admin/admin_client.cc
     client/asio_client.cc
     client/call.cc

@@ -4,6 +4,7 @@
 lignum_library(lignum_state
   SOURCES
     access/access_table.cc
+    access/external_identity.cc
     access/rate_limits.cc
     state/meta/cluster_map.cc
     state/meta/meta_records.cc
@@ -101,6 +102,13 @@ lignum_library(lignum_logql
   PUBLIC lignum_formats lignum_pipeline lignum_text lignum_wire
   PRIVATE lignum_parse Boost::json fmt::fmt PkgConfig::RE2)
 
+# Verifies JSON Web Tokens.
+lignum_library(lignum_jwt
+  SOURCES
+    sso/jwt.cc
+  PUBLIC lignum_state Boost::json
+  PRIVATE lignum_text OpenSSL::Crypto PkgConfig::CJOSE)
+
 # Decode, route, encode.
 lignum_library(lignum_service
   SOURCES
@@ -124,7 +132,7 @@ lignum_library(lignum_service
     service/streams.cc
     service/users.cc
   PUBLIC lignum_group lignum_search lignum_wire_schema
-  PRIVATE lignum_client lignum_logql lignum_text)
+  PRIVATE lignum_client lignum_jwt lignum_logql lignum_text)
 
 # Serves Kafka clients: their messages, and what these mean to the services.
 lignum_library(lignum_kafka FRONT_END
@@ -218,6 +226,7 @@ lignum_library(lignum_http FRONT_END
     http/request.cc
     http/routes.cc
     http/startup_server.cc
+    http/api/sso_login.cc
     http/api/streams.cc
     http/tenants.cc
     http/transport.cc
@@ -232,7 +241,7 @@ lignum_library(lignum_http FRONT_END
     http/api/metrics.cc
     http/ui/page.cc
     http/web_socket.cc
-  PUBLIC lignum_service lignum_client lignum_process lignum_rpc lignum_tls
+  PUBLIC lignum_service lignum_client lignum_process lignum_rpc lignum_sso lignum_tls
   PRIVATE lignum_cluster_view lignum_http_formats lignum_ingest lignum_query lignum_tail lignum_parse lignum_text
     Boost::headers Boost::json fmt::fmt OpenSSL::Crypto PkgConfig::XXHASH)
 # The WebSocket of Boost 1.83 (Debian 13) uses std::aligned_storage, which C++23 deprecates.
@@ -270,6 +279,14 @@ lignum_library(lignum_outbound FRONT_END
     process/outbound_http.cc
   PUBLIC lignum_text
   PRIVATE lignum_object fmt::fmt PkgConfig::CURL)
+
+# Single sign-on: requests to identity providers, and the users that they identify.
+lignum_library(lignum_sso FRONT_END
+  SOURCES
+    sso/oidc_client.cc
+    sso/sso_service.cc
+  PUBLIC lignum_jwt lignum_outbound lignum_process lignum_service
+  PRIVATE lignum_client OpenSSL::Crypto)
 
 # Scheduled backups, and restoring a backup into a new data directory.
 lignum_library(lignum_restore

@@ -59,6 +59,7 @@ ClientCore::Options core_options(const ClientOptions& options, const ClientAcces
           .client_name = options.name,
           .user = access.user,
           .key = access.key,
+          .jwt = access.jwt,
           .own_name = own_name,
           .only_endpoints = options.only_endpoints,
           .forward_to = options.forward_to,

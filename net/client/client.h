@@ -122,6 +122,11 @@ struct ClientOptions {
   // The cluster token (the file `token` in a data directory), as an alternative to `login`. It
   // grants all permissions.
   std::string token;
+  // A file with a JSON Web Token of one of the cluster's providers, as another alternative. It is
+  // read again for each connection, so the token may be replaced.
+  std::string jwt_file{};
+  // With `jwt_file`: the cluster's public keys, separated by commas, as in a connection string.
+  std::string cluster_keys{};
   // Allows plaintext connections to other machines when neither `login` nor `token` is set. An
   // attacker on the network can then read, modify and drop records.
   bool insecure = false;

@@ -160,6 +160,7 @@ std::optional<ClientCore::ConnectionId> ClientCore::connection_to(std::string_vi
       .client_name = options_.client_name,
       .user = options_.user,
       .key = options_.key,
+      .jwt = options_.jwt,
       .acts_for_others = !options_.own_name.empty(),
       .connect_timeout = options_.connect_timeout,
       .backoff = options_.backoff,

@@ -54,6 +54,8 @@ class ClientCore {
     // unauthenticated client.
     std::string user;
     std::string key;
+    // If not null, returns the JWT that each new connection presents instead of a key.
+    std::function<std::string()> jwt{};
     // If not empty, the client is a proxy: each request names the user for whom it is sent
     // (HelloRequest.acts_for_others). Requests that the client itself originates, such as routing
     // refreshes, name this user.

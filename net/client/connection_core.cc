@@ -146,6 +146,7 @@ void ConnectionCore::handshake(MonotonicTime now) {
     request.mutable_hello()->mutable_login()->set_user(options_.user);
     request.mutable_hello()->mutable_login()->set_key(options_.key);
   }
+  if (options_.jwt) request.mutable_hello()->mutable_login()->set_jwt(options_.jwt());
   request.mutable_hello()->set_acts_for_others(options_.acts_for_others);
   effects_.emplace_back(
       SendMessage{.generation = generation_, .request = std::move(request), .payload = {}});

@@ -58,6 +58,8 @@ class ConnectionCore {
     std::string user;         // empty if unauthenticated
     // The user's secret key.
     std::string key;
+    // If not null, returns the JWT that each new connection presents instead of a key.
+    std::function<std::string()> jwt{};
     bool acts_for_others = false;  // each request names the user for whom it is sent
     Duration connect_timeout = 5 * kSecond;
     Duration ping_after = kSecond;

@@ -8,6 +8,8 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <fstream>
+#include <ios>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -183,6 +185,49 @@ std::string format_connection_string(const ConnectionString& line) {
 
 namespace lignum::net {
 
+namespace {
+
+// Nodes accept no more in a hello.
+constexpr std::size_t kJwtFileBytesMax = std::size_t{15} << 10;
+
+Result<std::string> read_jwt_file(const std::string& path) {
+  std::ifstream file(path, std::ios::binary);
+  if (!file)
+    return fail(Errc::kInvalidArgument, fmt::format("cannot read the JWT file '{}'", path));
+  std::string text(kJwtFileBytesMax + 1, '\0');
+  file.read(text.data(), static_cast<std::streamsize>(text.size()));
+  text.resize(static_cast<std::size_t>(file.gcount()));
+  if (text.size() <= kJwtFileBytesMax && std::ranges::count(text, '.') == 2) {
+    return std::string(strip(text));
+  }
+  return fail(Errc::kInvalidArgument,
+              fmt::format("'{}' must contain one JWT of at most {} bytes", path, kJwtFileBytesMax));
+}
+
+Result<void> add_jwt(const ClientOptions& options, ClientAccess& access) {
+  if (!options.login.empty() || !options.token.empty()) {
+    return fail(Errc::kInvalidArgument,
+                "specify only one of a connection string, a token and a JWT");
+  }
+  auto keys = parse_cluster_keys(options.cluster_keys);
+  // Without the key, an impostor could collect the JWT.
+  if (!keys) {
+    return fail(
+        Errc::kInvalidArgument,
+        "a JWT needs the cluster's public key: the 43 characters that 'logctl sso ls' shows");
+  }
+  TRY_ASSIGN(first, read_jwt_file(options.jwt_file));
+  access.protection.tls = std::make_shared<const TlsClient>(*std::move(keys));
+  access.jwt = [path = options.jwt_file, last = std::make_shared<std::string>(std::move(first))] {
+    // The file may be missing while it is replaced.
+    if (auto current = read_jwt_file(path)) *last = *std::move(current);
+    return *last;
+  };
+  return {};
+}
+
+}  // namespace
+
 Result<ClientAccess> read_access(const ClientOptions& options) {
   ClientAccess access{.protection = {.tls = nullptr, .insecure = options.insecure},
                       .user = {},
@@ -191,7 +236,9 @@ Result<ClientAccess> read_access(const ClientOptions& options) {
   if (!options.login.empty() && !options.token.empty()) {
     return fail(Errc::kInvalidArgument, "specify either a connection string or a token, not both");
   }
-  if (!options.login.empty()) {
+  if (!options.jwt_file.empty()) {
+    TRY(add_jwt(options, access));
+  } else if (!options.login.empty()) {
     TRY_ASSIGN(line, parse_connection_string(options.login));
     access.protection.tls = std::make_shared<const TlsClient>(std::move(line.cluster_keys));
     access.user = std::move(line.user);

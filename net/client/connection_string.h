@@ -3,6 +3,7 @@
 // Endpoints and connection strings: how a client locates a cluster and authenticates to it. Parsing
 // does no name resolution.
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -67,12 +68,14 @@ struct ClientAccess {
   // Credentials for the hello request. Both are empty for an unauthenticated client.
   std::string user;
   std::string key;
+  // Returns the current JWT; null for other credentials. Called on one thread.
+  std::function<std::string()> jwt{};
   // From the connection string if it has any, otherwise from the options.
   std::vector<std::string> endpoints;
 };
 
 // Parses the connection string or the cluster token in `options`. kInvalidArgument if the
-// connection string or the token is invalid. The message quotes neither.
+// connection string, the token or the JWT file is invalid. The message quotes no secret.
 [[nodiscard]] Result<ClientAccess> read_access(const ClientOptions& options);
 
 }  // namespace lignum::net

@@ -5,6 +5,8 @@
 
 #include <array>
 #include <cstddef>
+#include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -27,6 +29,17 @@ using KeyHash = std::array<std::byte, 32>;
 struct Login {
   std::string user;
   KeyHash key{};
+  // Set only by the node: the user that a verified JWT identifies, or for whom the owner of `key`
+  // acts as a proxy.
+  std::string external_user{};
+  // The expiry of that JWT. If it is set, `user` and `key` are unused.
+  std::optional<WallTime> jwt_expires{};
+};
+
+// The JSON Web Token in a client's hello. The node sets `login` before it accepts the client.
+struct PresentedJwt {
+  std::string token;
+  std::shared_ptr<const Login> login{};
 };
 
 // Decides when a connection is closed because its key was revoked: 4 to 8 s after that. Requests

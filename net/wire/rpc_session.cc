@@ -151,6 +151,8 @@ void RpcSession::reply(PostedReply reply) {
     session_.reject_client(Error(static_cast<Errc>(reply.response.failure().code()),
                                  reply.response.failure().message()));
   } else {
+    const auto jwt = std::exchange(context_.jwt, nullptr);
+    if (jwt && jwt->login) context_.login = jwt->login;
     session_.set_identity(shared_.handler.identify(context_));
     if (!session_.broken()) session_.accept_client();
   }
@@ -162,6 +164,9 @@ void RpcSession::greet(const wire::HelloRequest& hello, std::uint64_t id) {
   if (hello.has_login()) {
     context_.login = std::make_shared<const Login>(
         Login{.user = hello.login().user(), .key = hash_key(hello.login().key())});
+    if (!hello.login().jwt().empty()) {
+      context_.jwt = std::make_shared<PresentedJwt>(PresentedJwt{.token = hello.login().jwt()});
+    }
   }
   const bool internal = context_.acts_for_others || context_.client == kInternalClientName;
   if (!context_.login && !context_.has_token && !internal) {

@@ -149,6 +149,8 @@ struct RequestContext {
   // Null unless the request is a search (a read that queries or counts records). Becomes true when
   // the client cancels it or the connection closes.
   std::shared_ptr<const std::atomic<bool>> cancelled{};
+  // Null unless the request is a hello with a JWT.
+  std::shared_ptr<PresentedJwt> jwt{};
 };
 
 // Sends the reply to one request. Called at most once, from any thread. If it is destroyed without

@@ -83,7 +83,14 @@ bool ServerSession::is_below_limits() const {
 bool ServerSession::wants_read() const { return !account_.waiting() && is_below_limits(); }
 
 Result<bool> ServerSession::reserve_message() {
-  if (!handshaken_) return true;
+  if (!handshaken_) {
+    // Only a hello with a JWT needs the larger buffer.
+    if (!reader_.peek()) {
+      reader_.set_limits({.header_bytes_max = kUnauthenticatedBytesMax,
+                          .message_bytes_max = kUnauthenticatedBytesMax});
+    }
+    return true;
+  }
   TRY_ASSIGN(next, reader_.peek());
   if (!next) return true;
   if (account_.is(Kind::kUnauthenticated)) {

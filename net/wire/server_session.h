@@ -9,8 +9,8 @@
 // loop thread). It never blocks, reads no clock and owns no socket, so tests and the simulator run
 // the same class.
 //
-// Memory: before the handshake, messages are limited by MessageLimits::before_handshake(), and
-// until a login by kUnauthenticatedBytesMax. Each request holds a grant: a reservation in the
+// Memory: until a login, messages are limited by kUnauthenticatedBytesMax, and the read buffer
+// starts at MessageLimits::before_handshake(). Each request holds a grant: a reservation in the
 // node's memory pool that is charged to the client's user (resource_budget.h). The session stops
 // reading while it waits for that grant, or while it has too many outstanding requests or unsent
 // bytes. TCP then slows the client down; nothing is dropped. A large reply that gets no memory is

@@ -4,27 +4,56 @@
 
 #include <algorithm>
 #include <array>
+#include <cstddef>
+#include <cstdint>
+#include <cstring>
 #include <expected>
+#include <initializer_list>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "net/wire/client_credentials.h"
+#include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "server/access/caller.h"
+#include "server/access/external_identity.h"
 #include "server/base/stream_validation.h"
 
 namespace lignum::server {
 
 namespace {
 
-constexpr std::array<std::pair<Permission, std::string_view>, 5> kNames = {
+constexpr std::array<std::pair<Permission, std::string_view>, 6> kNames = {
     {{Permission::kRead, "read"},
      {Permission::kWrite, "write"},
      {Permission::kManage, "manage"},
      {Permission::kGroup, "group"},
-     {Permission::kAdmin, "admin"}}};
+     {Permission::kAdmin, "admin"},
+     {Permission::kImpersonate, "impersonate"}}};
+
+std::uint64_t index_prefix(const net::KeyHash& hash) {
+  std::uint64_t prefix = 0;
+  std::memcpy(&prefix, hash.data(), sizeof prefix);
+  return prefix;
+}
+
+std::uint64_t index_prefix(const ExternalIdentity& identity) {
+  return index_prefix(net::hash_key(identity.provider + ":" + identity.subject));
+}
+
+std::vector<std::uint64_t> index_prefixes(const User* user) {
+  std::vector<std::uint64_t> prefixes;
+  if (user == nullptr) return prefixes;
+  prefixes.reserve(user->keys.size() + 1);
+  for (const UserKey& key : user->keys) prefixes.push_back(index_prefix(key.hash));
+  if (user->kind == UserKind::kExternal) prefixes.push_back(index_prefix(user->identity));
+  return prefixes;
+}
 
 std::unexpected<Error> nodes_only_error() {
   return fail(Errc::kPermissionDenied,
@@ -50,17 +79,17 @@ Result<void> check_user(const User& user, Permission permission, std::string_vie
   if (user.may(permission, name)) return {};
   if (permission == Permission::kToken) return nodes_only_error();
   if (permission == Permission::kAdmin || permission == Permission::kChangeUsers) {
-    return fail(Errc::kPermissionDenied,
-                fmt::format("user '{}' is not an administrator; one can change that with: logctl "
-                            "users set {} --admin",
-                            user.name, user.name));
+    return fail(
+        Errc::kPermissionDenied,
+        fmt::format("user '{}' is not an administrator; one can change that with: {} --admin",
+                    user.name, user.grant_command()));
   }
   // The message quotes the name, so it must be validated first.
   if (permission == Permission::kGroup && !check_name("consumer group", name)) {
     return fail(Errc::kPermissionDenied,
                 fmt::format("user '{}' may not use this consumer group; an administrator can allow "
-                            "it with: logctl users set {} --group 'PREFIX*'",
-                            user.name, user.name));
+                            "it with: {} --group 'PREFIX*'",
+                            user.name, user.grant_command()));
   }
   TRY(check_stream_name(name));
   if (permission != Permission::kGroup && is_internal_stream(name)) {
@@ -70,22 +99,26 @@ Result<void> check_user(const User& user, Permission permission, std::string_vie
   if (permission == Permission::kAnyPermission) {
     return fail(Errc::kPermissionDenied,
                 fmt::format("user '{}' has no permission on {}; an administrator can grant one "
-                            "with: logctl users set {} --read '{}' (or --write)",
-                            user.name, name, user.name, name));
+                            "with: {} --read '{}' (or --write)",
+                            user.name, name, user.grant_command(), name));
   }
-  return fail(Errc::kPermissionDenied,
-              fmt::format("user '{}' may not {} {}; an administrator can allow it with: logctl "
-                          "users set {} --{} '{}'",
-                          user.name,
-                          permission == Permission::kGroup ? "use the consumer group"
-                                                           : permission_name(permission),
-                          name, user.name, permission_name(permission), name));
+  return fail(
+      Errc::kPermissionDenied,
+      fmt::format(
+          "user '{}' may not {} {}; an administrator can allow it with: {} --{} '{}'", user.name,
+          permission == Permission::kGroup ? "use the consumer group" : permission_name(permission),
+          name, user.grant_command(), permission_name(permission), name));
 }
 
 Result<void> check_login(const AccessTable& users, const net::Login& login, Permission permission,
                          std::string_view name) {
   const User* const user = find_user(users, login);
   if (user != nullptr) return check_user(*user, permission, name);
+  if (!login.external_user.empty()) {
+    return fail(
+        Errc::kUnauthenticated,
+        fmt::format("authentication failed: the access of '{}' was revoked", login.external_user));
+  }
   if (login.user.empty()) {
     return fail(Errc::kUnauthenticated, "authentication failed: no user has this key");
   }
@@ -110,6 +143,9 @@ std::optional<Permission> parse_permission(std::string_view name) {
 }
 
 bool Rule::allows(Permission wanted, std::string_view called) const {
+  if (permission == Permission::kImpersonate || wanted == Permission::kImpersonate) {
+    return wanted == permission;
+  }
   if (permission == Permission::kAdmin) return wanted != Permission::kToken;
   const bool any = wanted == Permission::kAnyPermission && permission != Permission::kGroup;
   if (wanted != permission && !any) return false;
@@ -130,14 +166,139 @@ const UserKey* find_key(const User& user, const net::Login& login) {
   return found == user.keys.end() ? nullptr : &*found;
 }
 
-const User* find_user(const AccessTable& users, const net::Login& login) {
-  if (login.user.empty()) {
-    const auto owner = std::ranges::find_if(
-        users, [&login](const auto& user) { return find_key(user.second, login) != nullptr; });
-    return owner == users.end() ? nullptr : &owner->second;
+std::string User::grant_command() const {
+  if (kind == UserKind::kLocal) return "logctl users set " + name;
+  if (kind == UserKind::kRole) return "logctl roles set " + name;
+  return "logctl roles set " + (roles.size() == 1 ? roles.front() : "ROLE");
+}
+
+AccessTable::AccessTable(std::initializer_list<Entry> entries) {
+  for (const Entry& entry : entries) put(entry.second);
+}
+
+std::size_t AccessTable::position_of(std::string_view name) const {
+  const auto found = std::ranges::partition_point(
+      entries_, [name](const auto& entry) { return entry->first < name; });
+  return static_cast<std::size_t>(found - entries_.begin());
+}
+
+AccessTable::Iterator AccessTable::find(std::string_view name) const {
+  const Iterator found(entries_.data() + position_of(name));
+  return found != end() && found->first == name ? found : end();
+}
+
+AccessTable::Iterator AccessTable::upper_bound(std::string_view name) const {
+  Iterator found(entries_.data() + position_of(name));
+  return found != end() && found->first == name ? ++found : found;
+}
+
+const User& AccessTable::at(std::string_view name) const {
+  const Iterator found = find(name);
+  CHECK(found != end());
+  return found->second;
+}
+
+const User* AccessTable::find_by_key(const net::KeyHash& key) const {
+  const net::Login login{.user = {}, .key = key};
+  for (const IndexEntry& entry :
+       std::ranges::equal_range(index_, index_prefix(key), {}, &IndexEntry::prefix)) {
+    if (find_key(*entry.user, login) != nullptr) return entry.user;
   }
+  return nullptr;
+}
+
+const User* AccessTable::find_external(const ExternalIdentity& identity) const {
+  for (const IndexEntry& entry :
+       std::ranges::equal_range(index_, index_prefix(identity), {}, &IndexEntry::prefix)) {
+    const ExternalIdentity& known = entry.user->identity;
+    if (known.provider == identity.provider && known.subject == identity.subject) return entry.user;
+  }
+  return nullptr;
+}
+
+std::vector<Claim> AccessTable::matched_claims(const ExternalIdentity& identity) const {
+  std::vector<Claim> claims;
+  for (const User* const role : roles_) {
+    for (const RoleMatch& match : role->matches) {
+      if (const Claim* const claim = identity.find_claim(match)) claims.push_back(*claim);
+    }
+  }
+  std::ranges::sort(claims);
+  claims.erase(std::ranges::unique(claims).begin(), claims.end());
+  return claims;
+}
+
+void AccessTable::put(User user) {
+  std::string name = user.name;
+  auto entry = std::make_shared<const Entry>(std::move(name), std::move(user));
+  const auto slot = entries_.begin() + static_cast<std::ptrdiff_t>(position_of(entry->first));
+  const bool replaces = slot != entries_.end() && (*slot)->first == entry->first;
+  reindex(replaces ? &(*slot)->second : nullptr, &entry->second);
+  if (replaces) {
+    *slot = std::move(entry);
+  } else {
+    entries_.insert(slot, std::move(entry));
+  }
+}
+
+void AccessTable::erase(std::string_view name) {
+  const auto slot = entries_.begin() + static_cast<std::ptrdiff_t>(position_of(name));
+  if (slot == entries_.end() || (*slot)->first != name) return;
+  reindex(&(*slot)->second, nullptr);
+  entries_.erase(slot);
+}
+
+void AccessTable::reindex(const User* before, const User* after) {
+  std::vector<std::uint64_t> added = index_prefixes(after);
+  for (const std::uint64_t prefix : index_prefixes(before)) {
+    const auto equal = std::ranges::equal_range(index_, prefix, {}, &IndexEntry::prefix);
+    const auto entry = std::ranges::find(equal, before, &IndexEntry::user);
+    CHECK(entry != equal.end());
+    // Most changes keep the keys, and then move no other entries.
+    const auto kept = std::ranges::find(added, prefix);
+    if (kept == added.end()) {
+      index_.erase(entry);
+    } else {
+      entry->user = after;
+      added.erase(kept);
+    }
+  }
+  for (const std::uint64_t prefix : added) {
+    index_.insert(std::ranges::upper_bound(index_, prefix, {}, &IndexEntry::prefix),
+                  {.prefix = prefix, .user = after});
+  }
+  if (before != nullptr && before->kind == UserKind::kRole) std::erase(roles_, before);
+  if (after != nullptr && after->kind == UserKind::kRole) {
+    roles_.insert(std::ranges::upper_bound(roles_, after->name, {}, &User::name), after);
+  }
+}
+
+bool operator==(const AccessTable& left, const AccessTable& right) {
+  const auto provider = [](const auto& entry) -> const Provider& { return *entry.second; };
+  return std::ranges::equal(left, right) &&
+         std::ranges::equal(left.providers_, right.providers_, {}, provider, provider);
+}
+
+const User* find_key_owner(const AccessTable& users, const net::Login& login) {
+  if (login.jwt_expires) return nullptr;
+  if (login.user.empty()) return users.find_by_key(login.key);
   const auto found = users.find(login.user);
   return found != users.end() && find_key(found->second, login) ? &found->second : nullptr;
+}
+
+const User* find_user(const AccessTable& users, const net::Login& login) {
+  const User* const owner = find_key_owner(users, login);
+  if (login.external_user.empty()) return owner;
+  const bool is_proxy = owner != nullptr && owner->may(Permission::kImpersonate, {});
+  if (!login.jwt_expires && !is_proxy) return nullptr;
+  const auto found = users.find(login.external_user);
+  const bool exists = found != users.end() && found->second.kind == UserKind::kExternal;
+  return exists ? &found->second : nullptr;
+}
+
+std::optional<WallTime> expiry_of(const AccessTable& users, const net::Login& login) {
+  const User* const owner = find_key_owner(users, login);
+  return owner == nullptr ? login.jwt_expires : find_key(*owner, login)->expires;
 }
 
 const User* acting_user(const AccessTable& users, const Caller& caller) {

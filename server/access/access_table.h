@@ -11,22 +11,29 @@
 // request, with the credentials (the login) that it presented. Streams and shards are Kafka's
 // topics and partitions.
 
+#include <cstddef>
 #include <cstdint>
+#include <functional>
+#include <initializer_list>
+#include <iterator>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/access/caller.h"
+#include "server/access/external_identity.h"
 
 namespace lignum::server {
 
-// The permission that a request requires. kRead through kAdmin can be granted to users; their
-// numeric values are stored.
+// The permission that a request requires. kRead through kAdmin and kImpersonate can be granted to
+// users; their numeric values are stored.
 enum class Permission : std::uint8_t {
   kNothing = 0,        // any caller, even without a login
   kLogin = 1,          // any user
@@ -38,10 +45,11 @@ enum class Permission : std::uint8_t {
   kAdmin = 7,          // everything that users may do
   kChangeUsers = 8,    // like kAdmin, but --insecure does not grant it to anonymous callers
   kToken = 9,          // the cluster token: operations between nodes
+  kImpersonate = 10,   // name another user in an HTTP request; kAdmin does not include it
 };
 
-// Returns "read", "write", "manage", "group" or "admin", or an empty string for a permission that
-// cannot be granted.
+// Returns "read", "write", "manage", "group", "admin" or "impersonate", or an empty string for a
+// permission that cannot be granted.
 [[nodiscard]] std::string_view permission_name(Permission permission);
 // The inverse of permission_name(). Returns nullopt for any other name.
 [[nodiscard]] std::optional<Permission> parse_permission(std::string_view name);
@@ -63,12 +71,19 @@ struct UserKey {
   net::KeyHash hash{};
   WallTime created{};
   WallTime used{};  // last use, to the hour; 0: never
+  std::optional<WallTime> expires{};
   friend bool operator==(const UserKey&, const UserKey&) = default;
 };
 
 // The default of User::max_shards. The metadata state machine uses this value, so a change needs a
 // new net::kCommandVersion.
 inline constexpr std::uint32_t kDefaultMaxShards = 10'000;
+
+enum class UserKind : std::uint8_t {
+  kLocal,
+  kRole,      // has no keys
+  kExternal,  // has the rules and quotas of its roles (external_identity.h)
+};
 
 struct User {
   std::string name;
@@ -85,13 +100,101 @@ struct User {
   std::optional<std::uint32_t> max_shards{};
   // The UserKey::number that the user's next key will get.
   std::uint32_t next_key = 1;
+  UserKind kind = UserKind::kLocal;
+  // Of a role. An external user must satisfy one of them.
+  std::vector<RoleMatch> matches{};
+  // Of an external user: its identity at its last login, with only the claims that a role matched
+  // then, and the sorted names of the roles that match these claims now.
+  ExternalIdentity identity{};
+  WallTime last_login{};
+  std::vector<std::string> roles{};
+  // Returns the start of the command that grants this user a permission: "logctl users set ada".
+  [[nodiscard]] std::string grant_command() const;
   // Returns true if the user has `permission` on the stream or consumer group named `called`.
   [[nodiscard]] bool may(Permission permission, std::string_view called) const;
   friend bool operator==(const User&, const User&) = default;
 };
 
-// Keyed by user name.
-using AccessTable = std::map<std::string, User, std::less<>>;
+// The users, roles and providers of a cluster. Reads like a std::map from name to User.
+//
+// Copies share their users, so publishing a table after each change copies only pointers. A change
+// invalidates iterators, and pointers to the changed user.
+class AccessTable {
+ public:
+  using Entry = std::pair<const std::string, User>;
+  using Providers = std::map<std::string, std::shared_ptr<const Provider>, std::less<>>;
+
+  class Iterator {
+   public:
+    // NOLINTBEGIN(readability-identifier-naming): the standard library requires these names
+    using value_type = Entry;
+    using difference_type = std::ptrdiff_t;
+    using iterator_category = std::forward_iterator_tag;
+    // NOLINTEND(readability-identifier-naming)
+
+    Iterator() = default;
+    explicit Iterator(const std::shared_ptr<const Entry>* at) : at_(at) {}
+    const Entry& operator*() const { return **at_; }
+    const Entry* operator->() const { return at_->get(); }
+    Iterator& operator++() {
+      ++at_;
+      return *this;
+    }
+    Iterator operator++(int) { return Iterator(at_++); }
+    friend bool operator==(const Iterator&, const Iterator&) = default;
+
+   private:
+    const std::shared_ptr<const Entry>* at_ = nullptr;
+  };
+
+  AccessTable() = default;
+  AccessTable(std::initializer_list<Entry> entries);
+
+  [[nodiscard]] Iterator begin() const { return Iterator(entries_.data()); }
+  [[nodiscard]] Iterator end() const { return Iterator(entries_.data() + entries_.size()); }
+  [[nodiscard]] bool empty() const { return entries_.empty(); }
+  [[nodiscard]] std::size_t size() const { return entries_.size(); }
+  [[nodiscard]] Iterator find(std::string_view name) const;
+  [[nodiscard]] Iterator upper_bound(std::string_view name) const;
+  [[nodiscard]] bool contains(std::string_view name) const { return find(name) != end(); }
+  // The user must exist (CHECKed).
+  [[nodiscard]] const User& at(std::string_view name) const;
+
+  // These use an index, and return null if there is no such user.
+  [[nodiscard]] const User* find_by_key(const net::KeyHash& key) const;
+  [[nodiscard]] const User* find_external(const ExternalIdentity& identity) const;
+  // In the order of their names.
+  [[nodiscard]] const std::vector<const User*>& roles() const { return roles_; }
+  // Returns the claims that decide which roles `identity` has: one for each satisfied match,
+  // sorted. Empty if it has no role.
+  [[nodiscard]] std::vector<Claim> matched_claims(const ExternalIdentity& identity) const;
+  [[nodiscard]] const Providers& providers() const { return providers_; }
+
+  // Adds a user, or replaces the one with the same name.
+  void put(User user);
+  void erase(std::string_view name);
+  [[nodiscard]] Providers& providers() { return providers_; }
+
+  friend bool operator==(const AccessTable& left, const AccessTable& right);
+
+ private:
+  // The first bytes of the hash of a key or an external identity.
+  struct IndexEntry {
+    std::uint64_t prefix = 0;
+    const User* user = nullptr;
+  };
+
+  // Returns the position of the first entry whose name is not less than `name`.
+  [[nodiscard]] std::size_t position_of(std::string_view name) const;
+  // Replaces `before` by `after` in `index_` and `roles_`. Either may be null.
+  void reindex(const User* before, const User* after);
+
+  // All three are sorted.
+  std::vector<std::shared_ptr<const Entry>> entries_;
+  std::vector<IndexEntry> index_;
+  std::vector<const User*> roles_;
+  Providers providers_;
+};
 
 // How a node treats unauthenticated callers, and how long it trusts its user table.
 struct AccessPolicy {
@@ -112,9 +215,17 @@ enum class TokenState : std::uint8_t {
   kRetired,  // a rotation has replaced it
 };
 
-// Returns the user who owns the login's key, or null. A login without a name, such as HTTP's
-// "Bearer KEY", is compared with all keys, which takes about 0.1 ms for 10,000 keys.
+// Returns the user who owns the login's key, or null. A login may lack the user's name, as HTTP's
+// "Bearer KEY" does.
+[[nodiscard]] const User* find_key_owner(const AccessTable& users, const net::Login& login);
+
+// Returns the user that the login identifies, or null: its external user if it has one, or else
+// the owner of its key. Like all functions here, it ignores expiry; check_requirement() and
+// check_request() (server/service/authorization.h) enforce that.
 [[nodiscard]] const User* find_user(const AccessTable& users, const net::Login& login);
+
+// Returns when the login's key or JWT expires; nullopt if it is permanent or unknown.
+[[nodiscard]] std::optional<WallTime> expiry_of(const AccessTable& users, const net::Login& login);
 
 // Returns the key of `user` that matches the login, or null.
 [[nodiscard]] const UserKey* find_key(const User& user, const net::Login& login);

@@ -60,18 +60,21 @@
 #include "server/service/catch_up_monitor.h"
 #include "server/service/dispatch.h"
 #include "server/service/node_handlers.h"
+#include "server/service/request_handlers.h"
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"
 #include "server/syslog/syslog_service.h"
 #include "storage/io/data_layout.h"
 #include "storage/io/file.h"
 #include "storage/node/identity_file.h"
+#include "storage/text/address_range.h"
 
 namespace lignum::server {
 
 namespace {
 
 constexpr std::size_t kReadThreadsMin = 2;
+constexpr std::uint64_t kTicksPerExpiryCheck = 60;
 
 }  // namespace
 
@@ -171,6 +174,7 @@ class App::Impl {
   bool checked_users_ = false;
   // The largest size that the file system of the data directory has had.
   std::uint64_t disk_capacity_ = 0;
+  std::uint64_t expiry_ticks_ = 0;
   // The ticks for which the node has been catching up.
   int catch_up_ticks_ = 0;
 };
@@ -199,6 +203,7 @@ void App::Impl::watch_directory() {
     if (const auto valid = check_token(); !valid) end(valid.error());
     refresh_users(host_->router());
     if (host_->router().knows_users()) warn_if_no_users();
+    if (++expiry_ticks_ % kTicksPerExpiryCheck == 1) remove_expired_users(host_->router());
     services_->balancer->on_tick(*services_);
     front_ends_->clients().on_tick();
     if (syslog_) syslog_->on_tick();
@@ -421,13 +426,15 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
                      .access = access_policy(settings_.options),
                      .budgets = resources_->budgets(),
                      .thread_cpu_time = thread_cpu_time});
-  front_ends_ = std::make_unique<FrontEnds>(
-      FrontEnds::Deps{.node = *services_,
-                      .logging = logging_,
-                      .latencies = latencies_,
-                      .is_alive = [this](NodeId node) { return links_->is_alive(node); },
-                      .defaults = stream_defaults(settings_.options),
-                      .cluster_id = host_->identity().cluster.text()});
+  front_ends_ = std::make_unique<FrontEnds>(FrontEnds::Deps{
+      .node = *services_,
+      .logging = logging_,
+      .latencies = latencies_,
+      .is_alive = [this](NodeId node) { return links_->is_alive(node); },
+      .defaults = stream_defaults(settings_.options),
+      .cluster_id = host_->identity().cluster.text(),
+      .outbound = {.allowed = *AddressRange::parse_list(settings_.options.outbound_allow),
+                   .ca_file = settings_.options.outbound_ca_file}});
   options.requires_login = [this] { return requires_login(services_->router, services_->access); };
   front_ends_->serve_kafka(options);
   server_ =
@@ -544,6 +551,7 @@ Result<void> App::Impl::open_http() {
                               .log = front_ends_->access_log(),
                               .syslog = syslog_ ? &syslog_->counters() : nullptr,
                               .elasticsearch_version = settings_.options.elasticsearch_version,
+                              .sso = front_ends_->sso(),
                               .host_names = names_of_node(settings_.options),
                               .query_time = settings_.options.query_time,
                               .pending_catch_up = [this] { return catch_up_->pending(); }});

@@ -27,6 +27,7 @@ AccessLog::KeyOwner key_owner_of(const Router& router, const net::Login& login) 
   const auto users = router.users();
   const User* const user = find_user(*users, login);
   if (user == nullptr) return {.user = login.user};
+  if (!login.external_user.empty()) return {.user = user->name, .external = true};
   return {.user = user->name, .key = find_key(*user, login)->number};
 }
 
@@ -34,7 +35,8 @@ AccessLog::KeyOwner key_owner_of(const Router& router, const net::Login& login) 
 
 FrontEnds::FrontEnds(Deps deps)
     : access_log_(deps.logging, std::bind_front(key_owner_of, std::cref(deps.node.router))),
-      handler_(deps.node, access_log_, deps.latencies),
+      sso_(deps.node, std::move(deps.outbound)),
+      handler_(deps.node, access_log_, deps.latencies, sso_),
       broker_{.node = deps.node,
               .is_open = [this] { return handler_.is_open(); },
               .serve = std::bind_front(&ServiceHandler::serve, &handler_),
@@ -64,6 +66,7 @@ void FrontEnds::call_cluster(net::Call call, Duration time_limit) {
 
 void FrontEnds::cancel_clients() {
   if (clients_) clients_->cancel();
+  sso_.stop();
 }
 
 }  // namespace lignum::server

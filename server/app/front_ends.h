@@ -19,7 +19,9 @@
 #include "server/process/internal_client.h"
 #include "server/process/latencies.h"
 #include "server/process/logging.h"
+#include "server/process/outbound_http.h"
 #include "server/service/dispatch.h"
+#include "server/sso/sso_service.h"
 
 namespace lignum::server {
 
@@ -38,6 +40,7 @@ class FrontEnds {
     // The default settings of new streams.
     MetaDefaults defaults;
     std::string cluster_id;
+    OutboundPolicy outbound{};
   };
 
   explicit FrontEnds(Deps deps);
@@ -49,12 +52,13 @@ class FrontEnds {
 
   [[nodiscard]] ServiceHandler& handler() { return handler_; }
   [[nodiscard]] AccessLog& access_log() { return access_log_; }
+  [[nodiscard]] sso::SsoService& sso() { return sso_; }
   // Valid after set_endpoint().
   [[nodiscard]] InternalClients& clients() { return *clients_; }
   // Sends a request through the internal client without blocking. `call.done` runs on the client's
   // thread within `time_limit`. Valid after set_endpoint().
   void call_cluster(net::Call call, Duration time_limit);
-  // Cancels all current and future requests of the internal client.
+  // Cancels all current and future requests of the internal client, and all logins.
   void cancel_clients();
   // Stops the internal client's thread. Call it after the reactors have stopped and before they are
   // destroyed.
@@ -62,6 +66,7 @@ class FrontEnds {
 
  private:
   AccessLog access_log_;
+  sso::SsoService sso_;
   ServiceHandler handler_;
   std::unique_ptr<InternalClients> clients_;
   kafka::Broker broker_;

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -25,6 +26,7 @@
 #include "server/service/authorization.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
+#include "server/sso/sso_service.h"
 
 namespace lignum::server {
 
@@ -46,23 +48,79 @@ std::string_view change_of(const wire::UsersRequest& users) {
       return "add key";
     case wire::UsersRequest::kRemoveKey:
       return "remove key";
+    case wire::UsersRequest::kAddRole:
+      return "add role";
+    case wire::UsersRequest::kSetRole:
+      return "change role";
+    case wire::UsersRequest::kRemoveRole:
+      return "remove role";
+    case wire::UsersRequest::kAddProvider:
+      return "add provider";
+    case wire::UsersRequest::kSetProvider:
+      return "change provider";
+    case wire::UsersRequest::kRemoveProvider:
+      return "remove provider";
+    case wire::UsersRequest::kLogIn:
+      return "record external login";
+    case wire::UsersRequest::kLogOut:
+      return "log out";
     case wire::UsersRequest::CHANGE_NOT_SET:
       return {};
   }
   return {};
 }
 
-// Describes the permissions that a user is granted, or the key that is removed.
-std::string detail_of(const wire::UsersRequest& users) {
-  if (users.has_remove_key()) return "key " + number(users.remove_key().number());
-  if (!users.has_add() && !users.has_set()) return {};
+// Describes the permissions of a user or a role, and the matches of a role.
+std::string detail_of(const wire::User& user) {
   std::string rules;
-  for (const wire::Rule& rule : (users.has_add() ? users.add() : users.set()).rules()) {
-    // This permission includes all others and must not be lost to truncation.
-    if (rule.permission() == "admin") return "admin";
+  for (const wire::Rule& rule : user.rules()) {
     rules += fmt::format("{}{} {}", rules.empty() ? "" : ", ", rule.permission(), rule.names());
   }
-  return rules.empty() ? "no permissions" : rules;
+  if (rules.empty()) rules = "no permissions";
+  const auto has = [&user](std::string_view permission) {
+    return std::ranges::count(user.rules(), permission, &wire::Rule::permission) > 0;
+  };
+  // These permissions must not be lost to truncation, and the first includes all others.
+  if (has("admin")) rules = "admin";
+  if (has("impersonate")) rules = "impersonate; " + rules;
+  for (const std::string& match : user.matches()) rules += "; match " + match;
+  return rules;
+}
+
+// Describes the settings that a request gives a provider, without secrets.
+std::string detail_of(const wire::Provider& provider) {
+  std::string detail;
+  const auto add = [&detail](bool given, const std::string& text) {
+    if (given) detail += (detail.empty() ? "" : ", ") + text;
+  };
+  add(provider.has_issuer(), "issuer " + provider.issuer());
+  add(provider.has_client_id(), "client ID " + provider.client_id());
+  add(provider.has_client_secret(), "client secret");
+  add(provider.has_audience(), "audience " + provider.audience());
+  add(provider.has_jwks(), "keys");
+  add(provider.has_scopes(), "scopes " + provider.scopes());
+  add(provider.has_label(), "label " + provider.label());
+  add(provider.has_session_ms(), fmt::format("session {} ms", provider.session_ms()));
+  return detail;
+}
+
+// Describes the values that a change sets, or the key that is removed.
+std::string detail_of(const wire::UsersRequest& users) {
+  if (users.has_remove_key()) return "key " + number(users.remove_key().number());
+  if (users.has_log_out()) return "key " + number(users.log_out());
+  if (users.has_log_in()) {
+    return fmt::format("provider {}, subject {}", users.log_in().provider(),
+                       users.log_in().subject());
+  }
+  if (users.has_add_provider()) return detail_of(users.add_provider());
+  if (users.has_set_provider()) return detail_of(users.set_provider());
+  if (users.has_add_role()) return detail_of(users.add_role());
+  if (users.has_set_role()) return detail_of(users.set_role());
+  if (users.has_set()) return detail_of(users.set());
+  std::string detail = users.has_add() ? detail_of(users.add()) : std::string();
+  if (users.key_lifetime_ms() == 0) return detail;
+  return fmt::format("{}{}expires in {} ms", detail, detail.empty() ? "" : "; ",
+                     users.key_lifetime_ms());
 }
 
 AuditedAction audited_action_of(const wire::UsersRequest& users) {
@@ -71,7 +129,9 @@ AuditedAction audited_action_of(const wire::UsersRequest& users) {
   // Exactly one of these fields is set.
   return {.action = change,
           .name = users.add().name() + users.set().name() + users.remove() + users.add_key() +
-                  users.remove_key().user(),
+                  users.remove_key().user() + users.add_role().name() + users.set_role().name() +
+                  users.remove_role() + users.add_provider().name() + users.set_provider().name() +
+                  users.remove_provider() + users.log_in().display_name(),
           .detail = detail_of(users)};
 }
 
@@ -194,8 +254,24 @@ bool ServiceHandler::is_revoked(const net::Login& login) const {
 
 void ServiceHandler::greet(const net::RequestContext& context, net::Reply reply) {
   // A node that is starting does not know its users yet, and refuses each request.
-  if (!open_) return reply({}, {});
+  if (!open_ && !context.jwt) return reply({}, {});
   Caller caller = caller_of(context, {});
+  if (!context.jwt) return authorize_client(caller, std::move(reply));
+  if (!open_)
+    return reply(failure(Error(Errc::kUnavailable, "the node is starting; retry")).response, {});
+  sso_.verify_jwt(caller, context.jwt->token,
+                  [this, caller, jwt = context.jwt, reply = std::move(reply)](
+                      const Result<sso::SsoService::LoginPtr>& login) mutable {
+                    if (!login) {
+                      log_.note_refusal(caller, "login", login.error());
+                      return reply(failure(login.error()).response, {});
+                    }
+                    caller.login = jwt->login = *login;
+                    authorize_client(caller, std::move(reply));
+                  });
+}
+
+void ServiceHandler::authorize_client(const Caller& caller, net::Reply reply) {
   authorize_hello(context_.router, context_.access, caller,
                   [this, caller, reply = std::move(reply)](const Result<void>& allowed) mutable {
                     if (!allowed) {

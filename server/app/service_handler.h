@@ -17,6 +17,7 @@
 #include "server/process/latencies.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
+#include "server/sso/sso_service.h"
 
 namespace lignum::server {
 
@@ -27,8 +28,9 @@ namespace lignum::server {
 // arguments must outlive it.
 class ServiceHandler final : public net::RequestHandler {
  public:
-  ServiceHandler(const ServiceContext& context, AccessLog& log, Latencies& latencies)
-      : context_(context), log_(log), latencies_(latencies) {}
+  ServiceHandler(const ServiceContext& context, AccessLog& log, Latencies& latencies,
+                 sso::SsoService& sso)
+      : context_(context), log_(log), latencies_(latencies), sso_(sso) {}
   // Starts accepting requests. Thread-safe.
   void open() { open_ = true; }
   // True if the key of `login` is no longer valid, so its connections must be closed.
@@ -53,11 +55,14 @@ class ServiceHandler final : public net::RequestHandler {
   };
 
  private:
+  // Continues greet() once the login is known.
+  void authorize_client(const Caller& caller, net::Reply reply);
   [[nodiscard]] AuditedAction stream_action(std::uint64_t id, bool appends) const;
 
   const ServiceContext& context_;
   AccessLog& log_;
   Latencies& latencies_;
+  sso::SsoService& sso_;
   std::atomic<bool> open_ = false;
 };
 

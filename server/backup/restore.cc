@@ -33,6 +33,7 @@
 #include "server/group/host/data_directory.h"
 #include "server/group/host/group_files.h"
 #include "server/state/meta/meta_state.h"
+#include "server/state/meta/user_table.h"
 #include "server/state/shard/consumer_table.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/shard_state_codec.h"
@@ -266,7 +267,7 @@ class Restore {
     for (const schema::StatePair& pair : state.pairs()) {
       if (pair.key().starts_with('u')) {
         TRY(restore_user(pair));
-      } else {
+      } else if (options_.keep_user_keys || !pair.key().starts_with(kProviderKeyPrefix)) {
         TRY(metadata_.restore(pair.key(), pair.value()));
       }
     }
@@ -284,6 +285,8 @@ class Restore {
     if (!user.ParseFromString(pair.value())) {
       return fail(Errc::kCorrupt, "cannot decode a user in the cluster metadata of the backup");
     }
+    // An external user cannot log in without its provider.
+    if (!options_.keep_user_keys && user.has_identity()) return {};
     if (!options_.keep_user_keys) user.clear_keys();
     outcome_.users.push_back(pair.key().substr(1));
     return metadata_.restore(pair.key(), user.SerializeAsString());

@@ -43,8 +43,8 @@ struct RestoreOptions {
   };
   // Options for the logs that are written.
   SegmentStoreOptions segments;
-  // If false, users keep their permissions but lose their keys. Set it only for a backup that is
-  // verified not to be forged.
+  // If false, users keep their permissions but lose their keys, and the providers of single
+  // sign-on are dropped. Set it only for a backup that is verified not to be forged.
   bool keep_user_keys = false;
 };
 

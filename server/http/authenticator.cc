@@ -5,6 +5,7 @@
 #include <openssl/evp.h>
 
 #include <algorithm>
+#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
@@ -15,6 +16,7 @@
 #include <ranges>
 #include <string>
 #include <string_view>
+#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -26,11 +28,15 @@
 #include "raft/base/time.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
+#include "server/access/external_identity.h"
 #include "server/group/router.h"
 #include "server/http/exchange.h"
 #include "server/http/request.h"
+#include "server/http/routes.h"
 #include "server/service/authorization.h"
+#include "server/service/dispatch.h"
 #include "server/settings/options.h"
+#include "server/sso/jwt.h"
 #include "storage/text/encoding.h"
 
 namespace lignum::server::http {
@@ -38,6 +44,7 @@ namespace lignum::server::http {
 namespace {
 
 constexpr Duration kConfirmWithin = 5 * kSecond;
+constexpr std::size_t kForwardedGroupsMax = 1000;
 
 // The messages in access_table.cc are written for `logctl`.
 constexpr const char* kLoginWanted =
@@ -73,6 +80,46 @@ bool is_status_request(const Request& request) {
 bool has_body(const Request& request) {
   const std::string_view length = request.header("content-length");
   return (!length.empty() && length != "0") || !request.header("transfer-encoding").empty();
+}
+
+// True for a step of a login whose body is small enough for an unauthenticated client.
+bool is_small_login(const Request& request) {
+  const std::string_view length = request.header("content-length");
+  std::size_t bytes = 0;
+  const auto parsed = std::from_chars(length.data(), length.data() + length.size(), bytes);
+  return is_sso_login(request) && request.header("transfer-encoding").empty() &&
+         parsed.ec == std::errc() && bytes <= net::kUnauthenticatedBytesMax;
+}
+
+// Returns the JWT in the Authorization header, or an empty string.
+std::string_view bearer_jwt(const Request& request) {
+  constexpr std::string_view kScheme = "bearer ";
+  const std::string_view header = request.header("authorization");
+  if (!equal_ignoring_case(header.substr(0, kScheme.size()), kScheme)) return {};
+  const std::string_view token = strip_left(header.substr(kScheme.size()), " ");
+  return sso::looks_like_jwt(token) ? token : std::string_view();
+}
+
+// Returns the value of the session cookie, or an empty string if another site may have caused the
+// request. SameSite admits other hosts of the same domain, and other ports. The server has already
+// refused a foreign Origin.
+std::string_view session_key(const Request& request, const ServiceContext& node) {
+  const std::string_view cookies = request.header("cookie");
+  const std::string_view site = request.header("sec-fetch-site");
+  const bool only_reads = request.method == "GET" || request.method == "HEAD";
+  const bool is_own = site.empty() ? only_reads || !request.header("origin").empty()
+                                   : site == "same-origin" || (site == "none" && only_reads);
+  if (cookies.empty() || !is_own) return {};
+  const std::string prefix = session_cookie_name(node) + "=";
+  for (const auto part : cookies | std::views::split(';')) {
+    const std::string_view cookie = strip(std::string_view(part), " ");
+    if (cookie.starts_with(prefix)) return cookie.substr(prefix.size());
+  }
+  return {};
+}
+
+std::unexpected<Error> unverified_user_error() {
+  return fail(Errc::kUnavailable, "this node has not verified the external user yet; retry");
 }
 
 // Returns nothing if `text` is not base64. Unlike decode_base64(), accepts noncanonical input.
@@ -111,12 +158,81 @@ Result<std::shared_ptr<const net::Login>> login_of(std::string_view authorizatio
                     std::string_view(text).substr(colon + 1));
 }
 
+std::string session_cookie_name(const ServiceContext& node) {
+  return "lignum_session_" + encode_hex(std::string_view(node.info.cluster_id).substr(0, 4));
+}
+
+Result<void> Authenticator::identify(Exchange& exchange) const {
+  const Request& request = exchange.request();
+  TRY_ASSIGN(login, login_of(request.header("authorization")));
+  exchange.set_login(login);
+  if (login == nullptr) {
+    const std::string_view key = session_key(request, node_);
+    if (!key.empty()) exchange.set_login(make_login({}, key));
+    return {};
+  }
+  if (sso_ == nullptr) return {};
+  if (const std::string_view jwt = bearer_jwt(request); !jwt.empty()) {
+    auto verified = sso_->find_jwt(jwt);
+    if (verified == nullptr) return unverified_user_error();
+    exchange.set_login(std::move(verified));
+    return {};
+  }
+  TRY_ASSIGN(identity, proxied_identity(exchange));
+  if (!identity) return {};
+  const auto known = sso_->find_proxied(*identity);
+  if (known == nullptr) return unverified_user_error();
+  exchange.set_login(std::make_shared<const net::Login>(
+      net::Login{.user = login->user, .key = login->key, .external_user = known->external_user}));
+  return {};
+}
+
+Result<std::optional<ExternalIdentity>> Authenticator::proxied_identity(
+    const Exchange& exchange) const {
+  const Request& request = exchange.request();
+  const auto& login = exchange.caller().login;
+  const auto names_user = [](const auto& header) { return header.first == "x-forwarded-user"; };
+  const auto names = std::ranges::count_if(request.headers, names_user);
+  if (login == nullptr || names == 0) return std::nullopt;
+  const auto users = node_.router.users();
+  const User* const proxy = find_key_owner(*users, *login);
+  // Many proxies send these headers to every backend, so they mean nothing from other users.
+  if (proxy == nullptr || !proxy->may(Permission::kImpersonate, {})) return std::nullopt;
+  if (is_revoked(node_.router, *login)) return std::nullopt;
+  if (names > 1) {
+    return fail(Errc::kUnauthenticated,
+                "the request has several X-Forwarded-User headers; the proxy must replace the "
+                "client's");
+  }
+  const std::string name(request.header("x-forwarded-user"));
+  ExternalIdentity identity{.provider = proxy->name,
+                            .subject = name,
+                            .display_name = name,
+                            .claims = {{.name = "sub", .value = name}}};
+  TRY(check_identity(identity));
+  for (const auto& [header, value] : request.headers) {
+    if (header != "x-forwarded-groups") continue;
+    for (const auto part : value | std::views::split(',')) {
+      const std::string_view group = strip(std::string_view(part));
+      if (group.empty()) continue;
+      if (identity.claims.size() > kForwardedGroupsMax) {
+        return fail(Errc::kUnauthenticated,
+                    fmt::format("X-Forwarded-Groups has more than {} groups", kForwardedGroupsMax));
+      }
+      identity.claims.push_back({.name = "groups", .value = std::string(group)});
+    }
+  }
+  std::ranges::sort(identity.claims);
+  return identity;
+}
+
 Result<void> Authenticator::admit(Exchange& exchange, Permission permission) const {
   Result<void> admitted = check_head(exchange, permission);
   const Caller& caller = exchange.caller();
   // The first test covers a change of the users since the check.
   const bool has_account = (admitted && permission != Permission::kNothing) || !requires_login() ||
-                           acting_user(*node_.router.users(), caller) != nullptr;
+                           (acting_user(*node_.router.users(), caller) != nullptr &&
+                            !is_revoked(node_.router, *caller.login));
   using Direction = net::Account::Direction;
   exchange.set_account(
       {.name = has_account ? account_name(node_.router, caller) : "",
@@ -124,8 +240,21 @@ Result<void> Authenticator::admit(Exchange& exchange, Permission permission) con
   return admitted;
 }
 
-void Authenticator::confirm(const Caller& caller, Error refusal,
+void Authenticator::confirm(const Exchange& exchange, Error refusal,
                             AuthorizationCallback confirmed) const {
+  const Caller& caller = exchange.caller();
+  if (sso_ != nullptr && caller.login != nullptr && caller.login->external_user.empty()) {
+    const std::string_view jwt = bearer_jwt(exchange.request());
+    auto identity = proxied_identity(exchange).value_or(std::nullopt);
+    if (!jwt.empty() || identity) {
+      auto verified = [confirmed = std::move(confirmed)](
+                          const Result<sso::SsoService::LoginPtr>& login) mutable {
+        confirmed(login ? Result<void>() : std::unexpected(login.error()));
+      };
+      if (identity) return sso_->admit_proxied(caller, *std::move(identity), std::move(verified));
+      return sso_->verify_jwt(caller, std::string(jwt), std::move(verified));
+    }
+  }
   // Shorter than the login deadline, so that the client still gets the reply.
   constexpr Duration kWithin = net::kLoginDeadline - kSecond;
   confirm_refusal(
@@ -139,13 +268,13 @@ bool Authenticator::requires_login() const {
 
 Result<void> Authenticator::check_head(Exchange& exchange, Permission permission) const {
   const Request& request = exchange.request();
-  auto login = login_of(request.header("authorization"));
-  if (login) exchange.set_login(*login);
+  const Result<void> identified = identify(exchange);
   // Unauthenticated clients must not fill the node's memory, so a body requires a login on every
-  // route.
-  const bool is_public = permission == Permission::kNothing && !has_body(request);
+  // route but those of the login itself.
+  const bool is_public =
+      permission == Permission::kNothing && (!has_body(request) || is_small_login(request));
   if (!is_public) {
-    if (!login) return std::unexpected(login.error());
+    TRY(identified);
     const Requirement requirement{.permission = Permission::kLogin,
                                   .status_only = is_status_request(request)};
     // This comes first, because a node that has just started learns here that users exist.
@@ -207,9 +336,9 @@ Result<void> Authenticator::check_any_stream(const Caller& caller, Permission pe
   if (user == nullptr || std::ranges::any_of(user->rules, grants)) return {};
   return fail(Errc::kPermissionDenied,
               fmt::format("user '{0}' may not {1} any stream; an administrator can allow it "
-                          "with: logctl users set {0} --{2} NAME",
+                          "with: {3} --{2} NAME",
                           user->name, permission == Permission::kWrite ? "write to" : "read",
-                          permission_name(permission)));
+                          permission_name(permission), user->grant_command()));
 }
 
 Result<void> Authenticator::check(const Caller& caller, const Requirement& requirement,

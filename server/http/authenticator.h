@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -20,9 +21,11 @@
 #include "raft/base/mutex.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
+#include "server/access/external_identity.h"
 #include "server/http/exchange.h"
 #include "server/service/authorization.h"
 #include "server/service/dispatch.h"
+#include "server/sso/sso_service.h"
 
 namespace lignum::server::http {
 
@@ -38,19 +41,23 @@ enum class Freshness : std::uint8_t {
 class Authenticator {
  public:
   // `node` must outlive this object. `host_names` lists the names, or patterns with '*', under
-  // which unauthenticated clients may reach the node, in addition to localhost.
-  explicit Authenticator(const ServiceContext& node, std::vector<std::string> host_names = {})
-      : node_(node), host_names_(std::move(host_names)) {}
+  // which unauthenticated clients may reach the node, in addition to localhost. Without `sso`,
+  // JWTs and the headers of proxies are not recognized.
+  explicit Authenticator(const ServiceContext& node, std::vector<std::string> host_names = {},
+                         sso::SsoService* sso = nullptr)
+      : node_(node), host_names_(std::move(host_names)), sso_(sso) {}
+
+  [[nodiscard]] const ServiceContext& node() const { return node_; }
 
   // Decides from the request head and the cached rules whether a request may be served.
   // `permission` is what its route requires. Sets the caller's login and, even for a refused
   // request, the account that is charged for the request's resources: the user of a verified key,
   // or the client address if no login is required.
   [[nodiscard]] Result<void> admit(Exchange& exchange, Permission permission) const;
-  // Refreshes this node's rules after admit() has returned `refusal`. If `confirmed` receives no
-  // error, the caller should run admit() again. `confirmed` is called once, on any thread. Never
-  // blocks.
-  void confirm(const Caller& caller, Error refusal, AuthorizationCallback confirmed) const;
+  // Refreshes this node's rules after admit() has returned `refusal`, or verifies the external user
+  // that the request names. If `confirmed` receives no error, the caller should run admit() again.
+  // `confirmed` is called once, on any thread. Never blocks.
+  void confirm(const Exchange& exchange, Error refusal, AuthorizationCallback confirmed) const;
   // False if unauthenticated clients are served.
   [[nodiscard]] bool requires_login() const;
   // Checks that the caller satisfies `requirement`.
@@ -61,6 +68,12 @@ class Authenticator {
   [[nodiscard]] std::string user_of(const Caller& caller) const;
 
  private:
+  // Sets the caller's login from the Authorization header or the session cookie, and from the
+  // headers of a proxy. Fails with kUnavailable if confirm() must verify an external user first.
+  [[nodiscard]] Result<void> identify(Exchange& exchange) const;
+  // Returns the user that the request names if the caller is a proxy with a valid key.
+  [[nodiscard]] Result<std::optional<ExternalIdentity>> proxied_identity(
+      const Exchange& exchange) const;
   // Rejects DNS rebinding: a web page can make its own host name resolve to this node.
   [[nodiscard]] Result<void> check_host(const Request& request) const;
   [[nodiscard]] Result<void> check_head(Exchange& exchange, Permission permission) const;
@@ -71,7 +84,12 @@ class Authenticator {
 
   const ServiceContext& node_;
   const std::vector<std::string> host_names_;
+  sso::SsoService* const sso_;
 };
+
+// Returns the name of the cookie that holds a session's key. It differs between clusters, because
+// browsers send cookies to all ports of a host.
+[[nodiscard]] std::string session_cookie_name(const ServiceContext& node);
 
 // Parses an Authorization header: "Basic" with a name and a key, or "Bearer KEY". Returns null if
 // the header is absent, and kUnauthenticated for any other form.

@@ -60,6 +60,10 @@ class Connection : public std::enable_shared_from_this<Connection> {
   [[nodiscard]] Result<void> charge_to(const std::string& name);
   // Takes a login slot and starts the login deadline, unless the connection has one already.
   void clear_account();
+  // Moves the login deadline, if the connection has one. It can still be evicted.
+  void extend_login_deadline(Clock::time_point deadline) {
+    if (slot_) login_deadline_ = deadline;
+  }
   // Charges the buffered input, and `bytes` for the parsed head of the current request. Errors:
   // kTooLarge or kOverloaded.
   [[nodiscard]] Result<void> charge_head(std::size_t bytes);

@@ -151,7 +151,13 @@ std::string Exchange::head_of(const Reply& reply) const {
   head += date_header();
   if (bytes > 0) head += fmt::format("Content-Type: {}\r\n", reply.type);
   if (reply.status != 204) head += fmt::format("Content-Length: {}\r\n", bytes);
-  for (const auto& [name, value] : reply.headers) head += fmt::format("{}: {}\r\n", name, value);
+  // A browser answers the challenge Basic with a password dialog, even for a script's request.
+  const bool from_script =
+      !request_.header("x-requested-with").empty() || request_.header("sec-fetch-mode") == "cors";
+  for (const auto& [name, value] : reply.headers) {
+    const bool replaced = from_script && name == "WWW-Authenticate";
+    head += fmt::format("{}: {}\r\n", name, replaced ? "Bearer realm=\"Lignum\"" : value);
+  }
   if (!options_.keep_alive) head += "Connection: close\r\n";
   return head + "\r\n";
 }

@@ -64,6 +64,7 @@ class Exchange {
         stopping_(stopping) {}
 
   [[nodiscard]] Request& request() { return request_; }
+  [[nodiscard]] const Request& request() const { return request_; }
   [[nodiscard]] const Options& options() const { return options_; }
   [[nodiscard]] const Caller& caller() const { return options_.caller; }
   // Records the credentials that the client has presented.
@@ -92,6 +93,8 @@ class Exchange {
   // Closes the connection instead of finishing the reply, so that the client can detect the
   // truncation.
   void abort() { broken_ = true; }
+  // Closes the connection after the reply, which must not have begun.
+  void close_after_reply() { options_.keep_alive = false; }
 
   // Switches the connection to another protocol; it serves no further HTTP requests. Returns its
   // transport, which stays valid as long as the exchange.

@@ -33,6 +33,7 @@
 
 #include "net/tls/tls_server.h"
 #include "net/wire/resource_budget.h"
+#include "net/wire/unauthenticated_limits.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "server/access/caller.h"
@@ -64,6 +65,8 @@ constexpr std::chrono::seconds kFollowWaitMax{1};
 constexpr std::chrono::seconds kCheckClientEvery{1};
 // Longer than Application::confirm() takes, unless a reactor hangs.
 constexpr std::chrono::seconds kConfirmMax{10};
+// How long a step of a login may wait for a provider.
+constexpr std::chrono::seconds kLoginStepMax{40};
 constexpr std::size_t kCallerNameMax = 100;
 // The head is read in small chunks, so that little of the body is buffered before its memory is
 // granted.
@@ -252,6 +255,8 @@ class HttpSession {
     const Result<void> assigned = assign_connection();
     const Result<void> charged = charge_head();
     if (!charged) co_return std::unexpected(charged.error());
+    if (step && server_.application.is_login(exchange_->request()))
+      co_return co_await serve_login();
     // Probes are answered even if the account has no connection left.
     std::optional<Reply> reply;
     if (step) reply = server_.application.serve_inline(*exchange_);
@@ -337,7 +342,8 @@ class HttpSession {
     if (admitted) co_return admitted;
     const Result<void> charged = charge_head();
     if (!charged) co_return charged;
-    // The cached users may be stale, so refresh them and check again.
+    // The cached users may be stale, or a JWT needs to be verified. Then check again.
+    const Clock::time_point started = Clock::now();
     const auto result = std::make_shared<std::optional<Result<void>>>();
     application.confirm(
         *exchange_, admitted.error(),
@@ -347,11 +353,35 @@ class HttpSession {
         });
     co_await connection_->wait_until([&result] { return result->has_value(); },
                                      Clock::now() + kConfirmMax);
+    // A provider may have used up the time for the login, and the client needs the reply.
+    const bool was_slow = Clock::now() - started > net::kLoginDeadline - kLinger;
+    if (was_slow) connection_->extend_login_deadline(Clock::now() + kLinger);
     admitted =
         result->value_or(fail(Errc::kUnavailable, "cannot look up permissions now; retry later"));
     if (admitted) admitted = application.admit(*exchange_);
     if (!admitted) application.on_refusal(*exchange_, admitted.error());
     co_return admitted;
+  }
+
+  // Takes nothing from the pools: admit() has limited the body, and the login slot covers it.
+  asio::awaitable<Result<bool>> serve_login() {
+    head_bytes_ += parser_->content_length().value_or(0);
+    const Result<void> step = co_await read_body();
+    if (!step) co_return std::unexpected(step.error());
+    exchange_->request().body = std::move(parser_->get().body());
+    const auto reply = std::make_shared<std::optional<Reply>>();
+    server_.application.start_login(
+        *exchange_, [reply, tasks = server_.tasks, wake = connection_->waker()](Reply made) {
+          tasks->post([reply, made = std::move(made)] { *reply = made; });
+          wake();
+        });
+    co_await connection_->wait_until([&reply] { return reply->has_value(); },
+                                     Clock::now() + kLoginStepMax);
+    connection_->extend_login_deadline(Clock::now() + kLinger);
+    const Error late(Errc::kUnavailable, "the login has timed out; retry");
+    // Otherwise these requests could keep a login slot forever.
+    exchange_->close_after_reply();
+    co_return co_await send_reply(reply->value_or(reply_to(late)));
   }
 
   asio::awaitable<Result<void>> read_body_and_serve() {

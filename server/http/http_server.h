@@ -58,6 +58,11 @@ class Application {
   virtual void on_http2(const Caller& /*caller*/) {}
   // Returns the reply if the request needs no worker, such as a health probe.
   [[nodiscard]] virtual std::optional<Reply> serve_inline(Exchange& exchange) = 0;
+  // True for a step of a login. Its small body needs no account, and start_login() serves it.
+  [[nodiscard]] virtual bool is_login(const Request& /*request*/) const { return false; }
+  // Calls `replied` once, on any thread. It must not use `exchange` after it has returned.
+  virtual void start_login(Exchange& /*exchange*/,
+                           std::move_only_function<void(Reply)> /*replied*/) {}
   // True for a request that follows new records, and so runs until its client disconnects.
   [[nodiscard]] virtual bool follows(const Request& request) const = 0;
   // Runs on a worker thread and may block. It must reply.

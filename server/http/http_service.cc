@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <functional>
 #include <future>
 #include <memory>
 #include <optional>
@@ -21,6 +22,7 @@
 #include "server/access/caller.h"
 #include "server/access/rate_limits.h"
 #include "server/group/router.h"
+#include "server/http/api/sso_login.h"
 #include "server/http/authenticator.h"
 #include "server/http/authorized_client.h"
 #include "server/http/exchange.h"
@@ -133,7 +135,7 @@ class HttpService::Impl final : public Application {
     return authenticator_.admit(exchange, required_permission(exchange.request()));
   }
   void confirm(const Exchange& exchange, Error refusal, Confirmed confirmed) override {
-    authenticator_.confirm(exchange.caller(), std::move(refusal), std::move(confirmed));
+    authenticator_.confirm(exchange, std::move(refusal), std::move(confirmed));
   }
   void on_refusal(Exchange& exchange, const Error& refusal) override {
     deps_.log.note_refusal(exchange.caller(), action_of(exchange.request()), refusal);
@@ -143,6 +145,13 @@ class HttpService::Impl final : public Application {
   }
   std::optional<Reply> serve_inline(Exchange& exchange) override {
     return serve_public(exchange.request(), *readiness_, !exchange.account().name.empty());
+  }
+  [[nodiscard]] bool is_login(const Request& request) const override {
+    return is_sso_login(request);
+  }
+  void start_login(Exchange& exchange, std::move_only_function<void(Reply)> replied) override {
+    serve_sso_login({.node = deps_.node, .sso = deps_.sso, .log = deps_.log}, exchange,
+                    std::move(replied));
   }
   [[nodiscard]] bool follows(const Request& request) const override { return is_follow(request); }
   void serve(Exchange& exchange) override { serve_caller(exchange); }
@@ -245,7 +254,7 @@ class HttpService::Impl final : public Application {
 
   const Deps deps_;
   InternalClients& clients_{deps_.clients};
-  const Authenticator authenticator_{deps_.node, deps_.host_names};
+  const Authenticator authenticator_{deps_.node, deps_.host_names, &deps_.sso};
   KnownStreams streams_{deps_.log};
   RecentLines recent_lines_;
   Rejections rejections_;

@@ -17,6 +17,7 @@
 #include "server/process/latencies.h"
 #include "server/service/dispatch.h"
 #include "server/syslog/counters.h"
+#include "server/sso/sso_service.h"
 
 namespace lignum::server::http {
 
@@ -39,6 +40,7 @@ class HttpService {
     const syslog::Counters* syslog = nullptr;
     // The version that Elasticsearch clients see (the setting elasticsearch.version).
     std::string elasticsearch_version;
+    sso::SsoService& sso;
     // The host names, or patterns with '*', under which unauthenticated clients may reach this
     // node, in addition to localhost.
     std::vector<std::string> host_names;

@@ -74,6 +74,13 @@ constexpr std::array kRoutes = {
     route("GET", "/loki/api/v1/patterns", Permission::kLogin, serve_loki_index),
     route("GET", "/loki/api/v1/status/buildinfo", Permission::kLogin, serve_loki_index),
     route("GET", "/v1/cluster", Permission::kLogin, serve_cluster_state),
+    route("GET", "/v1/sso", Permission::kNothing, nullptr),
+    route("POST", "/v1/sso/*/start", Permission::kNothing, nullptr),
+    route("POST", "/v1/sso/*/code", Permission::kNothing, nullptr),
+    route("POST", "/v1/sso/*/device", Permission::kNothing, nullptr),
+    route("POST", "/v1/sso/*/token", Permission::kNothing, nullptr),
+    route("GET", "/v1/whoami", Permission::kLogin, serve_whoami),
+    route("POST", "/v1/logout", Permission::kLogin, serve_logout),
     route("GET", "/livez", Permission::kNothing, nullptr),
     route("GET", "/readyz", Permission::kNothing, nullptr),
     route("GET", "/metrics", Permission::kLogin, serve_metrics),
@@ -170,6 +177,11 @@ Permission required_permission(const Request& request) {
   if (found->path == "/readyz" && request.flag("verbose").value_or(false))
     return Permission::kLogin;
   return is_follow(request) ? Permission::kRead : found->permission;
+}
+
+bool is_sso_login(const Request& request) {
+  const Route* const found = route_of(request);
+  return found != nullptr && found->path.starts_with("/v1/sso");
 }
 
 bool is_follow(const Request& request) {

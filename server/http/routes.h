@@ -58,6 +58,10 @@ using HandlerResult = Result<std::optional<Reply>>;
 [[nodiscard]] HandlerResult serve_loki_index(const HandlerContext& backend, Exchange& exchange);
 // GET /v1/cluster
 [[nodiscard]] HandlerResult serve_cluster_state(const HandlerContext& backend, Exchange& exchange);
+// GET /v1/whoami
+[[nodiscard]] HandlerResult serve_whoami(const HandlerContext& backend, Exchange& exchange);
+// POST /v1/logout
+[[nodiscard]] HandlerResult serve_logout(const HandlerContext& backend, Exchange& exchange);
 // GET /metrics
 [[nodiscard]] HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange);
 
@@ -85,6 +89,9 @@ struct Route {
 // Returns the permission that a request requires. A live tail requires kRead on at least one
 // stream.
 [[nodiscard]] Permission required_permission(const Request& request);
+
+// True for the routes that serve_sso_login() serves instead of serve_public() or a handler.
+[[nodiscard]] bool is_sso_login(const Request& request);
 
 // True if the request is a live tail.
 [[nodiscard]] bool is_follow(const Request& request);

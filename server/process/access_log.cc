@@ -80,7 +80,7 @@ void AccessLog::note_at(MonotonicTime now, const Caller& caller, const Event& ev
   if (caller.login) who = find_key_owner_(*caller.login);
   // The token takes precedence; a login is not verified in that case.
   if (caller.has_token) who = {.user = "token"};
-  const bool identified = caller.has_token || who.key > 0;
+  const bool identified = caller.has_token || who.key > 0 || who.external;
   const bool audited = event.changes && !event.refused && (identified || event.failure.empty());
   const std::string_view address = caller.address;
   if (!audited || event.frequent) {

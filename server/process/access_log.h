@@ -59,6 +59,8 @@ class AccessLog {
   struct KeyOwner {
     std::string user;
     std::uint32_t key = 0;
+    // True for a verified JWT or the user of a proxy, which have no key.
+    bool external = false;
   };
   using FindKeyOwner = std::function<KeyOwner(const net::Login&)>;
   // `logging` must outlive it.

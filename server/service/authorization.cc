@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <expected>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -24,6 +25,7 @@
 #include "server/group/meta/meta_group.h"
 #include "server/group/router.h"
 #include "server/state/meta/user_table.h"
+#include "storage/text/units.h"
 
 namespace lignum::server {
 
@@ -47,6 +49,31 @@ Result<void> check_token(const Router& router, const Caller& caller) {
               "'token' from another node to its data directory, and restart it");
 }
 
+// A connection is closed within 10 s after its JWT has expired, and the client then connects with
+// a new one. Its requests must not fail meanwhile.
+constexpr Duration kJwtGrace = 15 * kSecond;
+
+Result<void> check_expiry(const Router& router, const AccessTable& users, const Caller& caller) {
+  if (caller.login == nullptr || caller.has_token) return {};
+  const std::optional<WallTime> expires = expiry_of(users, *caller.login);
+  const Duration grace = caller.login->jwt_expires ? kJwtGrace : Duration::zero();
+  if (!expires || router.now().wall - grace < *expires) return {};
+  const std::string when = rfc3339(*expires, Zone::kUtc);
+  const User* const owner = find_key_owner(users, *caller.login);
+  if (owner == nullptr) return fail(Errc::kUnauthenticated, "the JWT expired at " + when);
+  if (owner->kind == UserKind::kExternal) {
+    return fail(Errc::kUnauthenticated,
+                fmt::format("the session expired at {}; log in again (in a terminal: logctl login "
+                            "--sso ADDRESS)",
+                            when));
+  }
+  return fail(
+      Errc::kUnauthenticated,
+      fmt::format("this key of user '{0}' expired at {1}. An administrator can create a new "
+                  "key with: logctl users key add {0}",
+                  owner->name, when));
+}
+
 // Checks that this node knows enough about the token and the users to decide about the caller.
 Result<void> check_current(const Router& router, const AccessPolicy& policy,
                            const AccessTable& users, const Caller& caller,
@@ -56,6 +83,7 @@ Result<void> check_current(const Router& router, const AccessPolicy& policy,
   // Health probes call in this way, without a connection.
   if (is_node && caller.address.empty() && requirement.status_only) return {};
   TRY(check_token(router, caller));
+  TRY(check_expiry(router, users, caller));
   if (policy.insecure || (caller.has_token && !caller.acts_for_others)) return {};
   if (users.empty()) {
     // The checkpoint of a node that has just started may predate the first user. The node must not
@@ -87,8 +115,8 @@ Result<void> check_permission(const AccessTable& users, const AccessPolicy& poli
                                                            : requirement.permission);
   return fail(Errc::kPermissionDenied,
               fmt::format("user '{}' may not {} this stream; an administrator can allow it with: "
-                          "logctl users set {} --{} STREAM",
-                          user->name, missing, user->name, missing));
+                          "{} --{} STREAM",
+                          user->name, missing, user->grant_command(), missing));
 }
 
 // A writer may create a stream only with the default settings.
@@ -98,6 +126,15 @@ Requirement create_requirement(const wire::CreateStreamRequest& create) {
                      create.config().empty();
   return Requirement{.permission = plain ? Permission::kWrite : Permission::kManage,
                      .name = create.name()};
+}
+
+Requirement users_requirement(const wire::UsersRequest& request) {
+  if (request.has_log_in()) return Requirement{.permission = Permission::kToken};
+  // Every user may see their own permissions, and end their own session.
+  const bool is_own =
+      request.has_log_out() || (request.change_case() == wire::UsersRequest::CHANGE_NOT_SET &&
+                                request.listing() == wire::UsersRequest::USERS);
+  return Requirement{.permission = is_own ? Permission::kLogin : Permission::kChangeUsers};
 }
 
 Requirement shards_requirement(const wire::ShardsRequest& request) {
@@ -128,7 +165,10 @@ void refresh_users(const Router& router) {
 }
 
 bool is_revoked(const Router& router, const net::Login& login) {
-  return router.knows_users() && find_user(*router.users(), login) == nullptr;
+  const auto users = router.users();
+  const std::optional<WallTime> expires = expiry_of(*users, login);
+  if (expires && router.now().wall >= *expires) return true;
+  return router.knows_users() && find_user(*users, login) == nullptr;
 }
 
 bool requires_login(const Router& router, const AccessPolicy& policy) {
@@ -163,7 +203,7 @@ net::Identity identify(const Router& router, const AccessPolicy& policy, const C
 }
 
 void note_key_use(const Router& router, const AccessTable& users, const net::Login& login) {
-  const User* const user = find_user(users, login);
+  const User* const user = find_key_owner(users, login);
   const UserKey* const key = user == nullptr ? nullptr : find_key(*user, login);
   const Now now = router.now();
   const bool due = key != nullptr && now.wall - key->used >= kKeyUseStep;
@@ -224,11 +264,8 @@ Result<Requirement> requirement_of(const wire::Request& request, const net::Rout
       return Requirement{.permission = Permission::kAdmin};
     case Body::kShards:
       return shards_requirement(request.shards());
-    case Body::kUsers: {
-      // Every user may see their own permissions.
-      const bool changes = request.users().change_case() != wire::UsersRequest::CHANGE_NOT_SET;
-      return Requirement{.permission = changes ? Permission::kChangeUsers : Permission::kLogin};
-    }
+    case Body::kUsers:
+      return users_requirement(request.users());
     case Body::kConsumers: {
       const std::string& name = request.consumers().name();
       // A listing omits entries on which the user has no permission.

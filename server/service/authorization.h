@@ -46,10 +46,10 @@ inline constexpr int kResolveNamesMax = 256;
                                                  const net::RoutingTable& table);
 
 // Checks that `caller` meets `requirement`, by calling check_access() with the rules that this node
-// currently knows. Costs a few map lookups. Thread-safe. Fails with kUnavailable if the metadata
-// group has not confirmed the users since startup, or within AccessPolicy::staleness_max. If
-// `requirement` has an id, a refusal reveals the stream's name only to a user with another
-// permission on it.
+// currently knows. Costs a few map lookups. Thread-safe. Fails with kUnauthenticated if the login
+// has expired by this node's clock, and with kUnavailable if the metadata group has not confirmed
+// the users since startup, or within AccessPolicy::staleness_max. If `requirement` has an id, a
+// refusal reveals the stream's name only to a user with another permission on it.
 [[nodiscard]] Result<void> check_requirement(const Router& router, const AccessPolicy& policy,
                                              const Caller& caller, const Requirement& requirement);
 // Like check_requirement(), for a request. Also returns the errors of requirement_of().
@@ -74,7 +74,8 @@ void note_key_use(const Router& router, const AccessTable& users, const net::Log
 // about once a second, so that requests need not wait for a confirmation. Thread-safe.
 void refresh_users(const Router& router);
 
-// True if the key of `login` does not exist (any more). May be called from any thread.
+// True if the key of `login` does not exist (any more), or the login has expired. May be called
+// from any thread.
 [[nodiscard]] bool is_revoked(const Router& router, const net::Login& login);
 
 // False if the users were confirmed too long ago (AccessPolicy::staleness_max).

@@ -141,7 +141,9 @@ Respond checked_again(const ServiceContext& context, const Call& call, Respond r
   return [&context, requested = std::move(requested), users = context.router.users(),
           respond = std::move(respond)](ServiceReply reply) mutable {
     const Router& router = context.router;
+    const auto& login = requested->caller.login;
     const bool unchanged = router.users() == users && !router.rejects_token() &&
+                           !(login && is_revoked(router, *login)) &&
                            (users->empty() || trusts_users(router, context.access));
     if (reply.response.has_failure() || unchanged) return respond(std::move(reply));
     Check check = [&context, requested] {

@@ -105,6 +105,9 @@ void serve_remove_node(const Router& router, const Call& call, Respond respond);
 // Lists users. Administrators also change them, and get their keys.
 
 void serve_users(const ServiceContext& context, const Call& call, Respond respond);
+// If this node leads the metadata group, removes the keys and external users that expired long
+// enough ago (server/state/meta/user_table.h). Does not block. Called about once a minute.
+void remove_expired_users(const Router& router);
 
 // Lists the load of shards, moves a shard, or shows and configures the balancer.
 void serve_shards(const ServiceContext& context, const Call& call, Respond respond);

@@ -118,7 +118,8 @@ const std::vector<Layer>& layers() {
       {.name = "server",
        .files = {"server/"},
        .project = {"raft/", "storage/", "net/", "server/"},
-       .third_parties = {"fmt/", "boost/", "google/", "CLI/", "toml++/", "openssl/", "curl/"}},
+       .third_parties = {"fmt/", "boost/", "google/", "CLI/", "toml++/", "openssl/", "curl/",
+                         "cjose/"}},
       {.name = "cli",
        .files = {"cli/"},
        .project = kBase + Names{"raft/entry.h", "storage/", "net/", "cli/"},
@@ -153,9 +154,9 @@ Include parse_include(std::string_view line) {
 // Standard C++ headers have no dot; those of C and POSIX are left to check_adapters.
 bool is_third_party(std::string_view target) {
   static const Names kKnown =
-      kCompression + Names{"fmt/",     "boost/",   "google/", "leveldb/",  "spdlog/", "CLI/",
-                           "toml++/",  "openssl/", "re2/",    "gtest/",    "gmock/",  "benchmark/",
-                           "systemd/", "curl/",    "cctz/",   "utf8proc.h"};
+      kCompression + Names{"fmt/",     "boost/",   "google/", "leveldb/",   "spdlog/", "CLI/",
+                           "toml++/",  "openssl/", "re2/",    "gtest/",     "gmock/",  "benchmark/",
+                           "systemd/", "curl/",    "cctz/",   "utf8proc.h", "cjose/"};
   return matches(target, kKnown);
 }
 

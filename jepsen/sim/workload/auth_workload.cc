@@ -151,7 +151,7 @@ Payload AuthWorkload::next_command(const std::vector<server::Rule>& rules) const
   for (SimNode* node : nodes_) {
     if (!is_responsive(*node)) continue;
     const auto users = node->host()->router().users();
-    known.insert(users->begin(), users->end());
+    for (const auto& [name, user] : *users) known.put(user);
   }
   if (known.empty()) {
     return server::encode_add_user(

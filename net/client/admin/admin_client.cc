@@ -20,6 +20,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/client/admin/access_admin.h"
 #include "net/client/admin/admin_types.h"
 #include "net/client/call.h"
 #include "net/client/client.h"
@@ -467,48 +468,7 @@ Result<std::string> AdminClient::set_log_level(std::string_view level) {
   return response.set_log_level().previous();
 }
 
-namespace {
-
-// ---- User management.
-
-wire::User encode_user(const User& user) {
-  wire::User out;
-  out.set_name(user.name);
-  for (const AccessRule& rule : user.rules) {
-    wire::Rule& encoded = *out.add_rules();
-    encoded.set_permission(rule.permission);
-    encoded.set_names(rule.names);
-  }
-  out.set_write_rate(user.write_rate);
-  out.set_read_rate(user.read_rate);
-  out.set_search_cpu(user.search_cpu);
-  if (user.max_shards) out.set_max_shards(*user.max_shards);
-  return out;
-}
-
-User decode_user(const wire::User& user) {
-  User out{.name = user.name(),
-           .rules = {},
-           .write_rate = user.write_rate(),
-           .read_rate = user.read_rate(),
-           .search_cpu = user.search_cpu(),
-           .max_shards = user.has_max_shards() ? std::optional(user.max_shards()) : std::nullopt,
-           .keys = {}};
-  for (const wire::Rule& rule : user.rules())
-    out.rules.emplace_back(rule.permission(), rule.names());
-  for (const wire::UserKey& key : user.keys()) {
-    out.keys.push_back({.number = key.number(),
-                        .created = wall_time(key.created_us()),
-                        .used = wall_time(key.used_us())});
-  }
-  return out;
-}
-
-NewKey key_of(const wire::UsersReply& reply) {
-  return {.key = reply.key(), .cluster_key = reply.cluster_key()};
-}
-
-}  // namespace
+namespace {}  // namespace
 
 Result<wire::UsersReply> AdminClient::change_users(wire::UsersRequest change) {
   wire::Request request;

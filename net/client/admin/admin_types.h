@@ -225,7 +225,7 @@ struct Balance {
 
 // Grants `permission` (read, write, manage or group) on the streams that match `names` or, for
 // `group`, on the matching consumer groups. `names` is a single name, or a prefix followed by "*".
-// The `admin` permission allows everything and takes no names.
+// The `admin` permission allows everything and takes no names. `impersonate` takes none either.
 struct AccessRule {
   std::string permission;
   std::string names;
@@ -247,9 +247,23 @@ struct User {
     std::uint32_t number = 0;
     WallTime created{};
     WallTime used{};  // last use, to the hour; WallTime(): never
+    std::optional<WallTime> expires{};
   };
   // Set only by list_users().
   std::vector<Key> keys;
+  // Describes a user of single sign-on, whose rules and quotas are those of its roles.
+  struct External {
+    // The name of a provider or a proxy.
+    std::string provider;
+    std::string subject;
+    std::string display_name;
+    std::vector<std::string> roles;
+    WallTime last_login{};
+  };
+  // Set only by list_users().
+  std::optional<External> external{};
+  // Only of a role (access_admin.h): its conditions, each as PROVIDER:CLAIM=VALUE.
+  std::vector<std::string> matches{};
 };
 
 // A newly created secret key with which a user authenticates. It cannot be retrieved again.
@@ -257,6 +271,7 @@ struct NewKey {
   std::string key;
   // The cluster's public key, as used in connection strings. Empty if the cluster has none yet.
   std::string cluster_key;
+  std::optional<WallTime> expires{};
 };
 
 // A Kafka consumer group with its members and offsets (docs/kafka.md). The strings come from

@@ -407,6 +407,8 @@ ClientOptions options_for(std::vector<std::string> endpoints, const ClientOption
   return {.endpoints = std::move(endpoints),
           .login = access.login,
           .token = access.token,
+          .jwt_file = access.jwt_file,
+          .cluster_keys = access.cluster_keys,
           .insecure = access.insecure,
           .name = access.name,
           .connect_timeout = kReplyTimeout,

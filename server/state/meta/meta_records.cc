@@ -29,6 +29,7 @@
 #include "server/state/meta/move_table.h"
 #include "server/state/meta/placement.h"
 #include "server/state/meta/stream_config.h"
+#include "server/state/meta/user_table.h"
 #include "storage/format/byte_order.h"
 #include "storage/node/state_store.h"
 
@@ -238,7 +239,16 @@ std::uint32_t command_version_of(const Payload& command) {
     case schema::MetaCommand::kAddKey:
     case schema::MetaCommand::kRemoveKey:
     case schema::MetaCommand::kNoteKeyUse:
-      return 2;
+      return user_command_version(parsed);
+    case schema::MetaCommand::kAddRole:
+    case schema::MetaCommand::kSetRole:
+    case schema::MetaCommand::kRemoveRole:
+    case schema::MetaCommand::kAddProvider:
+    case schema::MetaCommand::kSetProvider:
+    case schema::MetaCommand::kRemoveProvider:
+    case schema::MetaCommand::kLogIn:
+    case schema::MetaCommand::kRemoveExpiredUs:
+      return net::kOperationsCommandVersion;
     case schema::MetaCommand::kPlanMove:
     case schema::MetaCommand::kNoteSection:
     case schema::MetaCommand::kForgetSection:
@@ -319,6 +329,7 @@ void MetaState::for_each(
   visit(kClusterKey, cluster_record());
   for (const auto& [group, route] : map_.groups()) visit(group_key(group), group_record(route));
   if (const auto moves = moves_.record()) visit(MoveTable::kKey, *moves);
+  users_.for_each_sso(visit);
   for (const auto& [id, stream] : streams_) visit(stream_key(id), stream_record(stream));
   users_.for_each(visit);
 }
@@ -329,7 +340,7 @@ Result<void> MetaState::restore(std::string_view key, std::string_view value) {
     return restore_group(GroupId(load_be<std::uint32_t>(std::as_bytes(std::span(key)), 1)), value);
   }
   if (key == MoveTable::kKey) return moves_.restore(value);
-  if (key.starts_with('u')) return users_.restore(key, value);
+  if (key.starts_with('s') || key.starts_with('u')) return users_.restore(key, value);
   if (key.size() != kStreamKeyBytes || key[0] != 't') {
     return fail(Errc::kCorrupt, "a key of the cluster metadata has an unknown format");
   }

@@ -145,6 +145,14 @@ MetaOutcome MetaState::execute(const schema::MetaCommand& command, WallTime now)
     case schema::MetaCommand::kRemoveUser:
     case schema::MetaCommand::kAddKey:
     case schema::MetaCommand::kRemoveKey:
+    case schema::MetaCommand::kAddRole:
+    case schema::MetaCommand::kSetRole:
+    case schema::MetaCommand::kRemoveRole:
+    case schema::MetaCommand::kAddProvider:
+    case schema::MetaCommand::kSetProvider:
+    case schema::MetaCommand::kRemoveProvider:
+    case schema::MetaCommand::kLogIn:
+    case schema::MetaCommand::kRemoveExpiredUs:
     case schema::MetaCommand::kNoteKeyUse: {
       const auto changed = users_.apply(command, now);
       return changed ? MetaOutcome(UsersChanged{}) : MetaOutcome(changed.error());

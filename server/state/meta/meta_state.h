@@ -19,6 +19,8 @@
 //     "c"                                ClusterRecord
 //     "g" + group id (big-endian u32)    GroupRecord
 //     "m"                                BalanceRecord
+//     "sp" + provider name               ProviderRecord
+//     "sr" + role name                   UserRecord
 //     "t" + stream id (big-endian u64)   StreamRecord
 //     "u" + user name                    UserRecord
 

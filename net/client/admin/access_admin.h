@@ -1,0 +1,67 @@
+#pragma once
+
+// Manages keys that expire, roles and identity providers (docs/operating/sso.md).
+//
+// The functions block, and need an administrator. `client` must come from Client::connect(), or be
+// another AdminClient. They fail with kUnsupported if the cluster is too old, and changes may fail
+// with kUnknownOutcome.
+
+#include <chrono>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "net/client/client.h"
+#include "raft/base/error.h"
+
+namespace lignum::wire {
+class User;
+class UsersReply;
+}  // namespace lignum::wire
+
+namespace lignum::net {
+
+// Like Client::add_user() and Client::add_key(), but the key expires after `lifetime`.
+[[nodiscard]] Result<NewKey> add_expiring_user(Client& client, const User& user,
+                                               std::chrono::milliseconds lifetime);
+[[nodiscard]] Result<NewKey> add_expiring_key(Client& client, std::string_view user,
+                                              std::chrono::milliseconds lifetime);
+
+// A role is a User with `matches` and without keys. set_role() replaces its rules, quotas and
+// matches.
+[[nodiscard]] Result<std::vector<User>> list_roles(Client& client);
+[[nodiscard]] Result<void> add_role(Client& client, const User& role);
+[[nodiscard]] Result<void> set_role(Client& client, const User& role);
+[[nodiscard]] Result<void> remove_role(Client& client, std::string_view name);
+
+// An OpenID Connect provider. set_provider() leaves absent settings unchanged, and an empty string
+// clears one.
+struct ProviderSettings {
+  std::string name;
+  std::optional<std::string> issuer{}, client_id{}, audience{}, scopes{}, label{};
+  // Never returned by list_providers(). `jwks` is the text of a JWK Set.
+  std::optional<std::string> client_secret{}, jwks{};
+  std::optional<std::chrono::milliseconds> session{};
+  // Set only by list_providers(): whether the provider has a client secret, and a JWK Set.
+  bool confidential = false, static_keys = false;
+};
+
+struct ProviderList {
+  std::vector<ProviderSettings> providers;
+  // The value for ClientOptions::cluster_keys.
+  std::string cluster_key;
+};
+
+[[nodiscard]] Result<ProviderList> list_providers(Client& client);
+[[nodiscard]] Result<void> add_provider(Client& client, const ProviderSettings& provider);
+[[nodiscard]] Result<void> set_provider(Client& client, const ProviderSettings& provider);
+// Also removes the provider's users, which ends their sessions.
+[[nodiscard]] Result<void> remove_provider(Client& client, std::string_view name);
+
+// Conversions that AdminClient shares with these functions.
+[[nodiscard]] wire::User encode_user(const User& user);
+[[nodiscard]] User decode_user(const wire::User& user);
+[[nodiscard]] NewKey key_of(const wire::UsersReply& reply);
+
+}  // namespace lignum::net

@@ -1,0 +1,87 @@
+#pragma once
+
+// Parses and verifies JSON Web Tokens (RFC 7519), following the best practices of RFC 8725. Error
+// messages never quote a token. The functions read no clock and are thread-safe.
+
+#include <boost/json/object.hpp>
+#include <cstddef>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "server/access/external_identity.h"
+
+namespace lignum::server::sso {
+
+// A hello with such a token stays below net::kUnauthenticatedBytesMax.
+inline constexpr std::size_t kJwtBytesMax = std::size_t{15} << 10;
+
+// Returns nullopt unless `text` is a JSON object.
+[[nodiscard]] std::optional<boost::json::object> parse_json_object(std::string_view text);
+// Returns an empty string unless the member exists and is a string.
+[[nodiscard]] std::string string_member(const boost::json::object& object, std::string_view name);
+// True if the member is the string `wanted`, or an array that contains it.
+[[nodiscard]] bool member_contains(const boost::json::object& object, std::string_view name,
+                                   std::string_view wanted);
+
+// Distinguishes a JWT from a user's key.
+[[nodiscard]] bool looks_like_jwt(std::string_view text);
+
+// A well-formed token. Nothing in it can be trusted until KeySet::verify() has succeeded.
+struct Jwt {
+  std::string text;
+  // RS256, PS256 or ES256.
+  std::string algorithm;
+  // May be empty.
+  std::string key_id;
+  std::size_t signature_bytes = 0;
+  boost::json::object claims;
+
+  // Fails with kUnauthenticated.
+  [[nodiscard]] static Result<Jwt> parse(std::string_view text);
+};
+
+// The public keys of an issuer. Immutable.
+class KeySet {
+ public:
+  static constexpr std::size_t kKeysMax = 64;
+
+  // Parses a JWK Set (RFC 7517), and keeps the signature keys that are RSA with 2048 to 8192 bits
+  // or P-256. Fails with kInvalidArgument if there is none, or more than kKeysMax.
+  [[nodiscard]] static Result<KeySet> parse(std::string_view text);
+
+  // True if the set has a key with the token's key ID, if any, for the token's algorithm.
+  [[nodiscard]] bool has_key_for(const Jwt& jwt) const;
+  // Checks the signature. Fails with kUnauthenticated.
+  [[nodiscard]] Result<void> verify(const Jwt& jwt) const;
+
+ private:
+  struct Key;
+
+  std::vector<std::shared_ptr<const Key>> keys_;
+};
+
+struct ExpectedClaims {
+  std::string_view issuer;
+  std::string_view audience;
+  // For an ID token, the audience is the client ID, and the token must have been issued to it.
+  bool is_id_token = false;
+  std::optional<std::string_view> nonce{};
+};
+
+// Checks issuer, audience, subject, nonce and validity period, and returns when the token expires.
+// Fails with kUnauthenticated.
+[[nodiscard]] Result<WallTime> check_claims(const Jwt& jwt, const ExpectedClaims& expected,
+                                            WallTime now);
+
+// Converts verified claims. Strings, integers and booleans become claims, also within arrays and
+// objects. An e-mail address that the provider marks as unverified is omitted. Fails like
+// check_identity().
+[[nodiscard]] Result<ExternalIdentity> identity_of(std::string_view provider,
+                                                   boost::json::object claims);
+
+}  // namespace lignum::server::sso

@@ -1,0 +1,357 @@
+#include "server/sso/oidc_client.h"
+
+#include <fmt/format.h>
+#include <openssl/rand.h>
+
+#include <algorithm>
+#include <array>
+#include <boost/json/object.hpp>
+#include <boost/json/serialize.hpp>
+#include <boost/json/value.hpp>
+#include <chrono>
+#include <cstddef>
+#include <expected>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+
+#include "net/wire/client_credentials.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/base/time.h"
+#include "server/access/external_identity.h"
+#include "server/process/outbound_http.h"
+#include "server/sso/jwt.h"
+#include "storage/text/encoding.h"
+#include "storage/text/utf8.h"
+
+namespace lignum::server::sso {
+
+namespace {
+
+namespace json = boost::json;
+
+constexpr std::size_t kProviderResponseBytesMax = std::size_t{256} << 10;
+
+std::string random_secret() {
+  std::array<unsigned char, 32> bytes{};
+  CHECK(RAND_bytes(bytes.data(), bytes.size()) == 1);
+  return encode_base64url({reinterpret_cast<const char*>(bytes.data()), bytes.size()});
+}
+
+std::string percent_encode(std::string_view text) {
+  std::string out;
+  for (const char c : text) {
+    const char lower = ascii_lower(c);
+    const bool unreserved = (lower >= 'a' && lower <= 'z') || (c >= '0' && c <= '9') ||
+                            std::string_view("-._~").contains(c);
+    out += unreserved ? std::string(1, c) : fmt::format("%{:02X}", static_cast<unsigned char>(c));
+  }
+  return out;
+}
+
+std::string encode_form(std::span<const std::pair<std::string_view, std::string_view>> form) {
+  std::string out;
+  for (const auto& [name, value] : form) {
+    out += fmt::format("{}{}={}", out.empty() ? "" : "&", name, percent_encode(value));
+  }
+  return out;
+}
+
+// Makes a provider's text safe to quote in a message.
+std::string quote_provider(std::string_view text) {
+  constexpr std::size_t kBytesMax = 200;
+  return visible(text.substr(0, utf8_boundary(text, kBytesMax)));
+}
+
+OutboundRequest provider_request(std::string url) {
+  return {.url = std::move(url),
+          .headers = {"Accept: application/json"},
+          .timeout = std::chrono::ceil<std::chrono::milliseconds>(OidcClient::kRequestTimeout),
+          .response_bytes_max = kProviderResponseBytesMax};
+}
+
+}  // namespace
+
+OidcClient::OidcClient(Deps deps) : deps_(std::move(deps)) {}
+
+Error OidcClient::provider_error(std::string_view why) const {
+  return {Errc::kUnavailable, fmt::format("cannot use provider '{}': {}", provider().name, why)};
+}
+
+Result<json::object> OidcClient::get_json(const std::string& url) const {
+  const auto response = deps_.send(provider_request(url));
+  if (!response) return std::unexpected(provider_error(response.error().message()));
+  auto object = response->status == 200 ? parse_json_object(response->body) : std::nullopt;
+  if (object) return *std::move(object);
+  return std::unexpected(provider_error(fmt::format("{} returned status {} and no JSON document",
+                                                    quote_provider(url), response->status)));
+}
+
+Result<OidcClient::Configuration> OidcClient::configuration() {
+  const MonotonicTime now = deps_.now().monotonic;
+  {
+    const MutexLock lock(mutex_);
+    if (configuration_ != nullptr && now < configuration_due_) return configuration_;
+    // Other threads keep using the old one meanwhile.
+    configuration_due_ = now + kRefreshPause;
+  }
+  const std::string& issuer = provider().issuer;
+  auto fetched =
+      get_json(std::string(strip_right(issuer, "/")) + "/.well-known/openid-configuration");
+  if (fetched && string_member(*fetched, "issuer") != issuer) {
+    fetched = std::unexpected(provider_error(
+        fmt::format("it calls itself '{}', which must equal the configured issuer '{}'",
+                    quote_provider(string_member(*fetched, "issuer")), issuer)));
+  }
+  const MutexLock lock(mutex_);
+  if (fetched) {
+    configuration_ = std::make_shared<const json::object>(*std::move(fetched));
+    configuration_due_ = now + kRefreshEvery;
+  } else if (configuration_ == nullptr) {
+    return std::unexpected(fetched.error());
+  }
+  return configuration_;
+}
+
+Result<std::string> OidcClient::endpoint(const json::object& configuration,
+                                         std::string_view name) const {
+  std::string url = string_member(configuration, name);
+  // The page navigates to one of these, so "javascript:" must not pass either.
+  const bool downgrades = provider().issuer.starts_with("https:") && !url.starts_with("https:");
+  if (is_secure_url(url) && !downgrades) return url;
+  return std::unexpected(
+      provider_error(fmt::format("its configuration has no {} with an https:// URL", name)));
+}
+
+std::string OidcClient::scopes(const json::object& configuration) const {
+  if (!provider().scopes.empty()) return provider().scopes;
+  // Some providers need this scope for the claim, and others reject it.
+  return member_contains(configuration, "scopes_supported", "groups")
+             ? "openid profile email groups"
+             : "openid profile email";
+}
+
+Result<json::object> OidcClient::post_form(const json::object& configuration,
+                                           std::string_view endpoint_name, Form form) const {
+  TRY_ASSIGN(url, endpoint(configuration, endpoint_name));
+  OutboundRequest request = provider_request(std::move(url));
+  const std::string id = percent_encode(provider().client_id);
+  const std::string secret = percent_encode(provider().client_secret);
+  std::string body = encode_form(form) + "&client_id=" + id;
+  constexpr std::string_view kMethods = "token_endpoint_auth_methods_supported";
+  const bool posts_secret = member_contains(configuration, kMethods, "client_secret_post") &&
+                            !member_contains(configuration, kMethods, "client_secret_basic");
+  if (!secret.empty() && posts_secret) {
+    body += "&client_secret=" + secret;
+  } else if (!secret.empty()) {
+    request.headers.push_back("Authorization: Basic " + encode_base64(id + ":" + secret));
+  }
+  request.body = std::move(body);
+  const auto response = deps_.send(std::move(request));
+  if (!response) return std::unexpected(provider_error(response.error().message()));
+  auto object = response->status < 500 ? parse_json_object(response->body) : std::nullopt;
+  if (object && (response->status == 200 || object->contains("error"))) return *std::move(object);
+  return std::unexpected(
+      provider_error(fmt::format("its {} returned status {}", endpoint_name, response->status)));
+}
+
+Result<void> OidcClient::check_granted(const json::object& response) const {
+  if (!response.contains("error")) return {};
+  const std::string description = string_member(response, "error_description");
+  return fail(Errc::kUnauthenticated,
+              fmt::format("provider '{}' refused the login: {}", provider().name,
+                          quote_provider(string_member(response, "error") +
+                                         (description.empty() ? "" : " (" + description + ")"))));
+}
+
+Result<AuthorizationRequest> OidcClient::start_code_flow(std::string_view redirect_uri) {
+  TRY_ASSIGN(known, configuration());
+  TRY_ASSIGN(url, endpoint(*known, "authorization_endpoint"));
+  AuthorizationRequest request{.url = url,
+                               .state = random_secret(),
+                               .nonce = random_secret(),
+                               .code_verifier = random_secret()};
+  const net::KeyHash hash = net::hash_key(request.code_verifier);
+  const std::string challenge =
+      encode_base64url({reinterpret_cast<const char*>(hash.data()), hash.size()});
+  const std::string scope = scopes(*known);
+  const Form query = {{"response_type", "code"},      {"client_id", provider().client_id},
+                      {"redirect_uri", redirect_uri}, {"scope", scope},
+                      {"state", request.state},       {"nonce", request.nonce},
+                      {"code_challenge", challenge},  {"code_challenge_method", "S256"}};
+  request.url += (url.contains('?') ? "&" : "?") + encode_form(query);
+  return request;
+}
+
+Result<VerifiedIdentity> OidcClient::redeem_code(const CodeGrant& grant) {
+  TRY_ASSIGN(known, configuration());
+  // A code of another provider must not be sent to this one.
+  const json::value* const names_itself =
+      known->if_contains("authorization_response_iss_parameter_supported");
+  const bool has_issuer =
+      !grant.issuer.empty() || (names_itself != nullptr && *names_itself == true);
+  if (has_issuer && grant.issuer != provider().issuer) {
+    return fail(Errc::kUnauthenticated,
+                fmt::format("the code is not from provider '{}': 'iss' is missing or differs",
+                            provider().name));
+  }
+  TRY_ASSIGN(tokens, post_form(*known, "token_endpoint",
+                               {{"grant_type", "authorization_code"},
+                                {"code", grant.code},
+                                {"redirect_uri", grant.redirect_uri},
+                                {"code_verifier", grant.code_verifier}}));
+  return identify(*known, tokens, grant.nonce);
+}
+
+Result<json::object> OidcClient::start_device_flow() {
+  TRY_ASSIGN(known, configuration());
+  const std::string scope = scopes(*known);
+  TRY_ASSIGN(response, post_form(*known, "device_authorization_endpoint", {{"scope", scope}}));
+  TRY(check_granted(response));
+  json::object started;
+  for (const std::string_view name : {"device_code", "user_code", "verification_uri",
+                                      "verification_uri_complete", "expires_in", "interval"}) {
+    if (const json::value* const value = response.if_contains(name)) started[name] = *value;
+  }
+  // Google uses the name from a draft of the RFC.
+  if (const json::value* const url = response.if_contains("verification_url")) {
+    started.emplace("verification_uri", *url);
+  }
+  return started;
+}
+
+Result<std::variant<VerifiedIdentity, DevicePending>> OidcClient::poll_device_flow(
+    std::string_view device_code) {
+  TRY_ASSIGN(known, configuration());
+  TRY_ASSIGN(tokens, post_form(*known, "token_endpoint",
+                               {{"grant_type", "urn:ietf:params:oauth:grant-type:device_code"},
+                                {"device_code", device_code}}));
+  std::string error = string_member(tokens, "error");
+  if (error == "authorization_pending" || error == "slow_down") {
+    return DevicePending{.reason = std::move(error)};
+  }
+  TRY_ASSIGN(verified, identify(*known, tokens, std::nullopt));
+  return verified;
+}
+
+Result<VerifiedIdentity> OidcClient::identify(const json::object& configuration,
+                                              const json::object& tokens,
+                                              std::optional<std::string_view> nonce) {
+  TRY(check_granted(tokens));
+  const std::string id_token = string_member(tokens, "id_token");
+  if (id_token.empty()) return std::unexpected(provider_error("it returned no ID token"));
+  TRY_ASSIGN(jwt, Jwt::parse(id_token));
+  TRY(verify_signature(jwt, Source::kProvider));
+  TRY_ASSIGN(expires, check_claims(jwt,
+                                   {.issuer = provider().issuer,
+                                    .audience = provider().client_id,
+                                    .is_id_token = true,
+                                    .nonce = nonce},
+                                   deps_.now().wall));
+  // Many providers put the groups only there (OpenID Connect Core, section 5.4).
+  TRY_ASSIGN(more, user_info(configuration, string_member(tokens, "access_token")));
+  if (!more.empty() && string_member(more, "sub") != string_member(jwt.claims, "sub")) {
+    return std::unexpected(provider_error("its userinfo_endpoint describes another subject"));
+  }
+  for (const auto& member : more) jwt.claims.emplace(member.key(), member.value());
+  TRY_ASSIGN(identity, identity_of(provider().name, std::move(jwt.claims)));
+  return VerifiedIdentity{
+      .identity = std::move(identity), .issuer = provider().issuer, .expires = expires};
+}
+
+Result<json::object> OidcClient::user_info(const json::object& configuration,
+                                           const std::string& access_token) const {
+  const auto is_graphic = [](char c) { return c > ' ' && c <= '~'; };
+  if (!configuration.contains("userinfo_endpoint") || access_token.empty() ||
+      !std::ranges::all_of(access_token, is_graphic)) {
+    return json::object();
+  }
+  TRY_ASSIGN(url, endpoint(configuration, "userinfo_endpoint"));
+  OutboundRequest request = provider_request(std::move(url));
+  request.headers.push_back("Authorization: Bearer " + access_token);
+  const auto response = deps_.send(std::move(request));
+  if (!response) return std::unexpected(provider_error(response.error().message()));
+  // A login without these claims would silently lose roles.
+  if (response->status >= 500 || response->status == 429) {
+    return std::unexpected(
+        provider_error(fmt::format("its userinfo_endpoint returned status {}", response->status)));
+  }
+  if (response->status != 200) return json::object();
+  return parse_json_object(response->body).value_or(json::object());
+}
+
+Result<VerifiedIdentity> OidcClient::verify_bearer(const Jwt& jwt) {
+  // The cheap checks come first, so that an expired token causes no request.
+  TRY_ASSIGN(expires,
+             check_claims(jwt, {.issuer = provider().issuer, .audience = provider().audience},
+                          deps_.now().wall));
+  TRY(verify_signature(jwt, Source::kCaller));
+  TRY_ASSIGN(identity, identity_of(provider().name, jwt.claims));
+  return VerifiedIdentity{
+      .identity = std::move(identity), .issuer = provider().issuer, .expires = expires};
+}
+
+Result<void> OidcClient::verify_signature(const Jwt& jwt, Source source) {
+  std::shared_ptr<const KeySet> keys;
+  bool is_due = false;
+  {
+    const MutexLock lock(mutex_);
+    keys = keys_;
+    is_due = !fetching_keys_ && deps_.now().monotonic >= keys_due_;
+  }
+  if (keys != nullptr && !is_due && keys->verify(jwt)) return {};
+  const bool refreshed = refresh_keys(source);
+  std::optional<Error> error;
+  {
+    const MutexLock lock(mutex_);
+    keys = keys_;
+    error = keys_error_;
+  }
+  if (keys != nullptr && (keys->has_key_for(jwt) || !provider().jwks.empty())) {
+    return keys->verify(jwt);
+  }
+  if (error) return std::unexpected(*error);
+  if (refreshed && keys != nullptr) return keys->verify(jwt);
+  // The provider may have just rotated its keys, and clients do not retry a refusal.
+  return fail(Errc::kUnavailable,
+              fmt::format("the JWT's key is not among those of provider '{}', which were fetched "
+                          "less than {} s ago; retry",
+                          provider().name, kRefreshPause / kSecond));
+}
+
+bool OidcClient::refresh_keys(Source source) {
+  {
+    const MutexLock lock(mutex_);
+    while (fetching_keys_) keys_fetched_.wait(mutex_);
+    if (source == Source::kCaller && deps_.now().monotonic < keys_paused_until_) return false;
+    fetching_keys_ = true;
+  }
+  auto fetched = fetch_keys();
+  const MonotonicTime now = deps_.now().monotonic;
+  const MutexLock lock(mutex_);
+  fetching_keys_ = false;
+  keys_fetched_.notify_all();
+  keys_paused_until_ = now + kRefreshPause;
+  keys_due_ = now + (fetched ? kRefreshEvery : kMinute);
+  keys_error_ = fetched ? std::nullopt : std::optional(fetched.error());
+  if (fetched) keys_ = std::make_shared<const KeySet>(*std::move(fetched));
+  return true;
+}
+
+Result<KeySet> OidcClient::fetch_keys() {
+  if (!provider().jwks.empty()) return KeySet::parse(provider().jwks);
+  TRY_ASSIGN(known, configuration());
+  TRY_ASSIGN(url, endpoint(*known, "jwks_uri"));
+  TRY_ASSIGN(document, get_json(url));
+  auto keys = KeySet::parse(json::serialize(document));
+  if (keys) return keys;
+  return std::unexpected(provider_error(keys.error().message()));
+}
+
+}  // namespace lignum::server::sso
