@@ -31,6 +31,7 @@ lignum_library(lignum_cli FRONT_END
     append/destination_stream.cc
     config/cluster_access.cc
     config/contexts.cc
+    config/device_login.cc
     config/flag_value.cc
     config/text_file.cc
     input/input_file.cc
@@ -43,7 +44,7 @@ lignum_library(lignum_cli FRONT_END
     output/terminal.cc
   PUBLIC lignum_client lignum_cluster_view lignum_formats lignum_ingest lignum_query lignum_tail
     lignum_text Boost::json fmt::fmt
-  PRIVATE lignum_backup_runner lignum_bench lignum_verify lignum_tls lignum_words CLI11::CLI11 PkgConfig::RE2 PkgConfig::SYSTEMD PkgConfig::XXHASH
+  PRIVATE lignum_backup_runner lignum_bench lignum_object lignum_verify lignum_tls lignum_words CLI11::CLI11 PkgConfig::RE2 PkgConfig::SYSTEMD PkgConfig::XXHASH
     PkgConfig::CURL tomlplusplus::tomlplusplus)
 target_compile_definitions(lignum_cli PRIVATE LIGNUM_VERSION="${PROJECT_VERSION}")
 

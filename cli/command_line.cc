@@ -33,8 +33,9 @@ Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 permission denied, 5 unavail
 may have been applied), 10 unhealthy, 130 interrupted.
 Endpoints, in order of precedence: --endpoints, --context, LOGCTL_ENDPOINTS, LOGCTL_CONTEXT, the
 current context ('logctl context use'), 127.0.0.1:7400.
-Credentials, in order of precedence: --token-file, --login-file, --context, LOGCTL_LOGIN (a
-connection string), LOGCTL_CONTEXT, the current context ('logctl login').)";
+Credentials, in order of precedence: --token-file, --login-file or --jwt-file, --context,
+LOGCTL_LOGIN (a connection string), LOGCTL_JWT_FILE, LOGCTL_CONTEXT, the current context
+('logctl login').)";
 
 // The parser for one command line, with the global flags and all commands declared.
 class CommandTree {

@@ -26,6 +26,7 @@ namespace lignum::cli {
   X(make_version_command)   \
   X(make_context_command)   \
   X(make_users_command)     \
+  X(make_sso_command)       \
   X(make_login_command)     \
   X(make_backup_command)    \
   X(make_bench_command)     \

@@ -21,6 +21,7 @@
 #include "cli/commands/command_list.h"
 #include "cli/config/cluster_access.h"
 #include "cli/config/contexts.h"
+#include "cli/config/device_login.h"
 #include "cli/config/global_flags.h"
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
@@ -38,13 +39,19 @@ constexpr const char* kLoginHelp = R"(
 Prompts for the connection string, verifies it, stores it in the configuration file, and makes
 the context current. If standard input is not a terminal, the string is read from it.
 
+With --sso, you log in with your company account instead: logctl prints a link to open in any
+browser. ADDRESS is that of the web UI, whose certificate must be trusted by this machine or be
+signed by the CA in --ca-file.
+
 Examples:
   logctl login
+  logctl login --sso https://logs.example.com
   logctl login prod < ada.login
   logctl logout prod)";
 
 struct LoginOptions {
   std::string context;  // empty: the current one
+  std::optional<DeviceLoginOptions> sso{};
 };
 
 struct LogoutOptions {
@@ -79,6 +86,9 @@ Result<ConnectionString> ask_login(Terminal& terminal, const AccessFlags& flags)
     return fail(Errc::kInvalidArgument,
                 "cannot log in with the cluster token; 'logctl --token-file FILE users add NAME "
                 "--admin' prints a connection string");
+  }
+  if (flags.jwt_file) {
+    return fail(Errc::kInvalidArgument, "a JWT needs no login; pass --jwt-file to each command");
   }
   if (flags.login_file) return read_login_file(*flags.login_file);
   std::string text;
@@ -133,6 +143,8 @@ struct LoginInfo {
   // Empty for an administrator.
   std::optional<std::vector<AccessRule>> rules;
   std::vector<ClusterMember> members;
+  // The user's name, unless it is an administrator.
+  std::string user{};
 
   // ", administrator; 3 nodes" or ": read shop-*; 3 nodes".
   [[nodiscard]] std::string text() const {
@@ -149,6 +161,7 @@ Result<LoginInfo> fetch_login_info(Client& client) {
   TRY_ASSIGN(users, client.list_users());
   LoginInfo info{.rules = std::nullopt, .members = std::move(members)};
   const bool admin = users.size() != 1 || print_rules(users.front().rules) == "admin";
+  if (!admin) info.user = users.front().name;
   if (!admin) info.rules = std::move(users.front().rules);
   return info;
 }
@@ -184,11 +197,15 @@ void warn_of_variables(Terminal& terminal, const AccessFlags& flags, const std::
 }
 
 // Verifies the login by connecting to the cluster. Stores nothing if that fails.
-Result<ExitCode> run_login(Terminal& terminal, const GlobalOptions& global,
-                           const std::optional<std::string>& config, const LoginOptions& options) {
+Result<ExitCode> run_login(Runtime& runtime, const LoginOptions& options) {
+  Terminal& terminal = runtime.terminal;
+  const GlobalOptions& global = runtime.global;
+  const std::optional<std::string>& config = runtime.config_file;
   const AccessFlags& flags = global.access_flags;
   TRY_ASSIGN(contexts, load_contexts(config));
-  TRY_ASSIGN(login, ask_login(terminal, flags));
+  TRY_ASSIGN(login, options.sso
+                        ? log_in_with_device_flow(*options.sso, terminal, runtime.interrupted)
+                        : ask_login(terminal, flags));
   std::string name = context_name(options.context, flags, contexts);
   if (name.empty()) name = "default";
   Context& context = contexts.by_name[name];
@@ -240,7 +257,8 @@ Outcome run_whoami(Session& session) {
                     : access.source);
   }
   TRY_ASSIGN(info, fetch_login_info(session.client));
-  const std::string name = access.login ? access.login->user : "the cluster's token";
+  std::string name = access.login ? access.login->user : "the cluster's token";
+  if (!access.jwt_file.empty()) name = info.user.empty() ? "an external user" : info.user;
   session.terminal.data(fmt::format("{}{}; {}\n", name, info.text(), access.source));
   return ExitCode::kOk;
 }
@@ -249,8 +267,14 @@ class LoginCommand final : public Command {
  public:
   void declare(CLI::App& app) override {
     CLI::App* login =
-        app.add_subcommand("login", "Log in with a connection string from 'users add'");
+        app.add_subcommand("login", "Log in with a connection string or a company account");
     login->add_option("CONTEXT", context_, "A name for the cluster [the current context]");
+    CLI::Option* const sso = login->add_option(
+        "--sso", sso_address_, "Log in with single sign-on, at the ADDRESS of the web UI");
+    login->add_option("--provider", sso_.provider, "With --sso: the provider, if there are several")
+        ->needs(sso);
+    login->add_option("--ca-file", sso_.ca_file, "With --sso: the CA certificates to trust")
+        ->needs(sso);
     login->footer(kLoginHelp);
     CLI::App* logout = app.add_subcommand("logout", "Remove a login from this machine");
     logout->add_option("CONTEXT", context_, "The context [the current one]");
@@ -266,13 +290,20 @@ class LoginCommand final : public Command {
         return run_logout(runtime.terminal, runtime.global, runtime.config_file, options);
       };
     }
-    return [options = LoginOptions{.context = context_}](Runtime& runtime) {
-      return run_login(runtime.terminal, runtime.global, runtime.config_file, options);
-    };
+    LoginOptions options{.context = context_};
+    if (sso_address_) {
+      TRY_ASSIGN(url, parse_sso_address(*sso_address_));
+      DeviceLoginOptions sso = sso_;
+      sso.url = std::move(url);
+      options.sso = std::move(sso);
+    }
+    return [options = std::move(options)](Runtime& runtime) { return run_login(runtime, options); };
   }
 
  private:
   std::string context_;
+  std::optional<std::string> sso_address_;
+  DeviceLoginOptions sso_;
 };
 
 }  // namespace

@@ -1,8 +1,9 @@
-// `logctl users`: manages users, their permissions, quotas and keys.
+// `logctl users` and `logctl roles`: manage users and roles, their permissions, quotas and keys.
 
 #include "cli/commands/access_rule_printer.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <CLI/App.hpp>
 #include <algorithm>
@@ -12,6 +13,7 @@
 #include <boost/json/serialize.hpp>
 #include <boost/json/string.hpp>
 #include <charconv>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <limits>
@@ -31,6 +33,7 @@
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
+#include "net/client/admin/access_admin.h"
 #include "net/client/client.h"
 #include "net/client/connection_string.h"
 #include "raft/base/error.h"
@@ -79,7 +82,19 @@ downtime, add a new one, deploy it, and remove the old one when it is no longer 
 
 Examples:
   logctl users key add shop > shop.login
+  logctl users key add ci --expires 90d
   logctl users key rm shop 1)";
+
+constexpr const char* kRolesHelp = R"(
+A role grants its permissions to the people and programs of a provider ('logctl sso') who satisfy
+any of its matches. A match is PROVIDER:CLAIM=VALUE, and VALUE may end with '*'. Changes to the
+permissions apply immediately; a new match may apply only from the next login on.
+
+Examples:
+  logctl roles add shop-devs --read 'shop-*' --match 'corp:groups=shop-devs'
+  logctl roles add agents --write 'k8s-*' --match 'k8s:sub=system:serviceaccount:logs:*'
+  logctl roles set shop-devs --match 'corp:email=ada@example.com' --revoke 'read shop-*'
+  logctl roles ls)";
 
 // The access rules and quotas of a user. An absent quota is left unchanged; 0 means unlimited.
 struct UserSettings {
@@ -94,6 +109,7 @@ struct UserSettings {
 struct UsersAddOptions {
   std::string user;
   UserSettings settings;
+  std::optional<std::chrono::milliseconds> expires{};
 };
 
 struct UsersSetOptions {
@@ -101,6 +117,13 @@ struct UsersSetOptions {
   UserSettings settings;
   // The rules to revoke.
   std::vector<AccessRule> revoked;
+};
+
+struct RoleOptions {
+  // The role's name and the changes to its rules and quotas.
+  UsersSetOptions changes;
+  std::vector<std::string> matches;
+  std::vector<std::string> unmatches;
 };
 
 struct UsersListOptions {
@@ -114,6 +137,7 @@ struct UsersRemoveOptions {
 
 struct KeyAddOptions {
   std::string user;
+  std::optional<std::chrono::milliseconds> expires{};
 };
 
 struct KeyRemoveOptions {
@@ -124,7 +148,9 @@ struct KeyRemoveOptions {
 
 namespace json = boost::json;
 
-Result<User> find_user(const std::vector<User>& users, const std::string& name) {
+// `what` is "user" or "role".
+Result<User> find_user(const std::vector<User>& users, const std::string& name,
+                       std::string_view what = "user") {
   const auto found = std::ranges::find(users, name, &User::name);
   if (found != users.end()) return *found;
   std::vector<std::string> names;
@@ -132,7 +158,7 @@ Result<User> find_user(const std::vector<User>& users, const std::string& name) 
   for (const User& user : users) names.push_back(user.name);
   const auto nearest = closest_match(name, names);
   return fail(Errc::kNotFound,
-              fmt::format("there is no user '{}'{}; 'logctl users ls' lists them", name,
+              fmt::format("there is no {0} '{1}'{2}; 'logctl {0}s ls' lists them", what, name,
                           nearest ? fmt::format("; did you mean '{}'?", *nearest) : ""));
 }
 
@@ -154,7 +180,7 @@ void hint_at_missing_streams(Session& session, const std::vector<AccessRule>& ru
   std::vector<std::string> names;
   for (const StreamDescription& stream : *streams) names.push_back(stream.name);
   for (const AccessRule& rule : rules) {
-    const bool of_streams = rule.permission != "admin" && rule.permission != "group";
+    const bool of_streams = !rule.names.empty() && rule.permission != "group";
     const bool known =
         std::ranges::any_of(names, [&](const auto& name) { return covers(rule, name); });
     if (!of_streams || known || rule.names == "*") continue;
@@ -163,6 +189,15 @@ void hint_at_missing_streams(Session& session, const std::vector<AccessRule>& ru
         fmt::format("no stream matches '{}' yet{}", rule.names,
                     nearest ? fmt::format("; did you mean '{}'?", *nearest) : ""));
   }
+}
+
+// Formats the expiry of a key, to the minute: "2027-03-29 10:00".
+std::string time_of_expiry(std::optional<WallTime> expires, Zone zone) {
+  constexpr std::size_t kMinutes = 16;
+  if (!expires) return "never";
+  std::string text = rfc3339(*expires, zone).substr(0, kMinutes);
+  std::ranges::replace(text, 'T', ' ');
+  return text;
 }
 
 // Prints the connection string, which holds the only copy of the key, and how to use it.
@@ -187,14 +222,18 @@ Outcome tell_key(Session& session, const std::string& user, const NewKey& made) 
                   "Paste it into 'logctl login', pass it to the client library, or set "
                   "LOGCTL_LOGIN for logctl.",
                   user));
+  if (made.expires) {
+    session.terminal.status(
+        fmt::format("The key expires at {}.", time_of_expiry(made.expires, session.global.zone)));
+  }
   return ExitCode::kOk;
 }
 
 std::string rate_text(std::uint64_t rate) { return rate == 0 ? "-" : human_bytes(rate) + "/s"; }
 
-std::string describe(const User& user) {
-  std::string text = fmt::format("user {}: {}", user.name, print_rules(user.rules));
-  if (user.rules.empty()) text = fmt::format("user {} has no permissions", user.name);
+std::string describe(const User& user, std::string_view what = "user") {
+  std::string text = fmt::format("{} {}: {}", what, user.name, print_rules(user.rules));
+  if (user.rules.empty()) text = fmt::format("{} {} has no permissions", what, user.name);
   if (user.write_rate > 0) text += "; writes at most " + rate_text(user.write_rate);
   if (user.read_rate > 0) text += "; reads at most " + rate_text(user.read_rate);
   if (user.search_cpu > 0) text += fmt::format("; searches with {}% of a core", user.search_cpu);
@@ -215,6 +254,7 @@ json::object json_user(const User& user) {
   for (const User::Key& key : user.keys) {
     json::object out = {{"number", key.number}, {"created", rfc3339(key.created, Zone::kUtc)}};
     if (key.used != WallTime()) out["used"] = rfc3339(key.used, Zone::kUtc);
+    if (key.expires) out["expires"] = rfc3339(*key.expires, Zone::kUtc);
     keys.push_back(std::move(out));
   }
   json::object out = {{"name", json::string(user.name)}, {"permissions", std::move(rules)}};
@@ -223,6 +263,12 @@ json::object json_user(const User& user) {
   if (user.search_cpu > 0) out["search_cpu"] = user.search_cpu;
   if (user.max_shards) out["max_shards"] = *user.max_shards;
   out["keys"] = std::move(keys);
+  if (!user.external) return out;
+  out["provider"] = user.external->provider;
+  out["subject"] = user.external->subject;
+  out["display_name"] = user.external->display_name;
+  out["roles"] = json::array(user.external->roles.begin(), user.external->roles.end());
+  out["last_login"] = rfc3339(user.external->last_login, Zone::kUtc);
   return out;
 }
 
@@ -237,19 +283,34 @@ std::string permissions_text(const User& user) {
   std::string text = print_rules(user.rules);
   if (user.search_cpu > 0) text += fmt::format("; search-cpu {}%", user.search_cpu);
   if (user.max_shards) text += fmt::format("; max-shards {}", *user.max_shards);
-  return text;
+  if (!user.external) return text;
+  return fmt::format("{} (roles: {})", text,
+                     user.external->roles.empty()
+                         ? "none"
+                         : fmt::to_string(fmt::join(user.external->roles, ", ")));
 }
 
 // Returns one row per key. The permissions come last, because they can be long.
 std::string table_of(const std::vector<User>& users, Zone zone) {
-  Table table({"USER", "KEY", "LAST USED", "WRITES", "READS", "PERMISSIONS"});
+  const bool any_expires = std::ranges::any_of(users, [](const User& user) {
+    return std::ranges::any_of(user.keys,
+                               [](const User::Key& key) { return key.expires.has_value(); });
+  });
+  // Inserts the column EXPIRES, which most clusters do not need.
+  const auto row = [any_expires](std::vector<std::string> cells, std::string expires) {
+    if (any_expires) cells.insert(cells.begin() + 3, std::move(expires));
+    return cells;
+  };
+  Table table(row({"USER", "KEY", "LAST USED", "WRITES", "READS", "PERMISSIONS"}, "EXPIRES"));
   for (const User& user : users) {
     const bool locked_out = user.keys.empty();
-    table.add({user.name, locked_out ? "none" : std::to_string(user.keys.front().number),
-               locked_out ? "-" : time_of_use(user.keys.front(), zone), rate_text(user.write_rate),
-               rate_text(user.read_rate), permissions_text(user)});
+    table.add(row({user.name, locked_out ? "none" : std::to_string(user.keys.front().number),
+                   locked_out ? "-" : time_of_use(user.keys.front(), zone),
+                   rate_text(user.write_rate), rate_text(user.read_rate), permissions_text(user)},
+                  locked_out ? "-" : time_of_expiry(user.keys.front().expires, zone)));
     for (const User::Key& key : user.keys | std::views::drop(1)) {
-      table.add({"", std::to_string(key.number), time_of_use(key, zone)});
+      table.add(row({"", std::to_string(key.number), time_of_use(key, zone)},
+                    time_of_expiry(key.expires, zone)));
     }
   }
   return table.text();
@@ -276,7 +337,8 @@ Outcome run_users_add(Session& session, const UsersAddOptions& options) {
                   .max_shards = settings.max_shards,
                   .keys = {}};
   TRY_ASSIGN(users, session.client.list_users());
-  const auto made = session.client.add_user(user);
+  const auto made = options.expires ? net::add_expiring_user(session.client, user, *options.expires)
+                                    : session.client.add_user(user);
   if (!made) return explain(made.error(), change_of(options.user, "added"));
   session.terminal.status(describe(user));
   const Outcome told = tell_key(session, options.user, *made);
@@ -285,13 +347,12 @@ Outcome run_users_add(Session& session, const UsersAddOptions& options) {
   return told;
 }
 
-Outcome run_users_set(Session& session, const UsersSetOptions& options) {
-  TRY_ASSIGN(users, session.client.list_users());
-  TRY_ASSIGN(user, find_user(users, options.user));
+// Returns a user or a role with the changes in `options`.
+Result<User> with_changes(User user, const UsersSetOptions& options, std::string_view what) {
   for (const AccessRule& rule : options.revoked) {
     if (std::erase(user.rules, rule) > 0) continue;
     return fail(Errc::kNotFound,
-                fmt::format("user '{}' has no permission '{}'; nothing was changed. It has: {}",
+                fmt::format("{} '{}' has no permission '{}'; nothing was changed. It has: {}", what,
                             user.name, print_rules({rule}), print_rules(user.rules)));
   }
   for (const AccessRule& rule : options.settings.rules) {
@@ -304,6 +365,13 @@ Outcome run_users_set(Session& session, const UsersSetOptions& options) {
   user.read_rate = options.settings.read_rate.value_or(user.read_rate);
   user.search_cpu = options.settings.search_cpu.value_or(user.search_cpu);
   if (options.settings.max_shards) user.max_shards = options.settings.max_shards;
+  return user;
+}
+
+Outcome run_users_set(Session& session, const UsersSetOptions& options) {
+  TRY_ASSIGN(users, session.client.list_users());
+  TRY_ASSIGN(before, find_user(users, options.user));
+  TRY_ASSIGN(user, with_changes(before, options, "user"));
   if (const auto changed = session.client.set_user(user); !changed) {
     return explain(changed.error(), change_of(user.name, "changed"));
   }
@@ -337,11 +405,16 @@ Outcome run_users_remove(Session& session, const UsersRemoveOptions& options) {
     return explain(removed.error(), change_of(user.name, "removed"));
   }
   session.terminal.status(fmt::format("user {} is removed", user.name));
+  if (user.external) {
+    session.terminal.status("it can log in again as long as it matches a role");
+  }
   return ExitCode::kOk;
 }
 
 Outcome run_key_add(Session& session, const KeyAddOptions& options) {
-  const auto made = session.client.add_key(options.user);
+  const auto made = options.expires
+                        ? net::add_expiring_key(session.client, options.user, *options.expires)
+                        : session.client.add_key(options.user);
   if (made) return tell_key(session, options.user, *made);
   return explain(made.error(), {.what = fmt::format("a key of user '{}'", options.user),
                                 .done = "created",
@@ -371,10 +444,96 @@ Outcome run_key_remove(Session& session, const KeyRemoveOptions& options) {
   return ExitCode::kOk;
 }
 
+Change role_change_of(const std::string& role, std::string done) {
+  return {.what = fmt::format("role '{}'", role),
+          .done = std::move(done),
+          .advice = "check with 'logctl roles ls'"};
+}
+
+// Returns `role` with the changes in `options`.
+Result<User> with_changes(const User& role, const RoleOptions& options) {
+  TRY_ASSIGN(changed, with_changes(role, options.changes, "role"));
+  for (const std::string& match : options.unmatches) {
+    if (std::erase(changed.matches, match) > 0) continue;
+    return fail(Errc::kNotFound,
+                fmt::format("role '{}' has no match '{}'; nothing was changed", role.name, match));
+  }
+  for (const std::string& match : options.matches) {
+    if (std::ranges::count(changed.matches, match) == 0) changed.matches.push_back(match);
+  }
+  return changed;
+}
+
+Outcome tell_role(Session& session, const User& role, const RoleOptions& options) {
+  session.terminal.status(
+      fmt::format("{}; {}", describe(role, "role"),
+                  role.matches.empty() ? "it has no members until you add a --match"
+                                       : fmt::format("for {}", fmt::join(role.matches, " or "))));
+  hint_at_missing_streams(session, options.changes.settings.rules);
+  return ExitCode::kOk;
+}
+
+Outcome run_roles_add(Session& session, const RoleOptions& options) {
+  TRY_ASSIGN(role, with_changes({.name = options.changes.user, .rules = {}, .keys = {}}, options));
+  if (const auto added = net::add_role(session.client, role); !added) {
+    return explain(added.error(), role_change_of(role.name, "added"));
+  }
+  return tell_role(session, role, options);
+}
+
+Outcome run_roles_set(Session& session, const RoleOptions& options) {
+  TRY_ASSIGN(roles, net::list_roles(session.client));
+  TRY_ASSIGN(before, find_user(roles, options.changes.user, "role"));
+  TRY_ASSIGN(role, with_changes(before, options));
+  if (const auto changed = net::set_role(session.client, role); !changed) {
+    return explain(changed.error(), role_change_of(role.name, "changed"));
+  }
+  return tell_role(session, role, options);
+}
+
+Outcome run_roles_list(Session& session, const UsersListOptions& options) {
+  TRY_ASSIGN(roles, net::list_roles(session.client));
+  Table table({"ROLE", "MATCHES", "WRITES", "READS", "PERMISSIONS"});
+  for (const User& role : roles) {
+    if (options.format == ListFormat::kJson) {
+      json::object out = json_user(role);
+      out.erase("keys");
+      out["matches"] = json::array(role.matches.begin(), role.matches.end());
+      session.terminal.data(json::serialize(out) + "\n");
+    }
+    table.add({role.name, role.matches.empty() ? "-" : role.matches.front(),
+               rate_text(role.write_rate), rate_text(role.read_rate), permissions_text(role)});
+    for (const std::string& match : role.matches | std::views::drop(1)) table.add({"", match});
+  }
+  if (options.format == ListFormat::kJson) return ExitCode::kOk;
+  if (roles.empty()) {
+    session.terminal.status("no roles yet; see 'logctl roles --help'");
+  } else {
+    session.terminal.data(table.text());
+  }
+  return ExitCode::kOk;
+}
+
+Outcome run_roles_remove(Session& session, const UsersRemoveOptions& options) {
+  TRY_ASSIGN(roles, net::list_roles(session.client));
+  TRY_ASSIGN(role, find_user(roles, options.user, "role"));
+  const std::string what =
+      fmt::format("The members of role {} immediately lose its permissions", role.name);
+  if (!options.yes) TRY(confirm(session.terminal, what, role.name));
+  if (const auto removed = net::remove_role(session.client, role.name); !removed) {
+    return explain(removed.error(), role_change_of(role.name, "removed"));
+  }
+  session.terminal.status(fmt::format("role {} is removed", role.name));
+  return ExitCode::kOk;
+}
+
 // Holds the arguments of one command line between declare() and prepare().
 struct UserArguments {
   std::string user;
   bool admin = false;
+  bool impersonate = false;
+  std::optional<std::string> expires;
+  std::vector<std::string> matches, unmatches;
   std::vector<std::string> read, write, manage, group;
   std::vector<std::string> revoked;
   std::optional<std::string> write_rate, read_rate, search_cpu, max_shards;
@@ -384,6 +543,7 @@ struct UserArguments {
 
   // Adds the commands to `app`, which keeps references to this object.
   void declare(CLI::App& app);
+  void declare_roles(CLI::App& app);
   // Returns the action after `app` has parsed `command`. kInvalidArgument
   // names the wrong flag.
   [[nodiscard]] Result<Action> prepare(const CLI::App& command) const;
@@ -410,8 +570,10 @@ Result<AccessRule> parse_rule(std::string_view text) {
   const std::size_t names = std::min(text.find_first_not_of(' ', space), text.size());
   std::vector<std::string> known(kPermissions.begin(), kPermissions.end());
   known.emplace_back("admin");
+  known.emplace_back("impersonate");
   const bool is_known = std::ranges::find(known, permission) != known.end();
-  if (is_known && (permission == "admin") == (names == text.size())) {
+  if (is_known &&
+      (permission == "admin" || permission == "impersonate") == (names == text.size())) {
     return AccessRule{.permission = permission, .names = std::string(text.substr(names))};
   }
   const auto nearest = is_known ? std::nullopt : closest_match(permission, known);
@@ -422,7 +584,13 @@ Result<AccessRule> parse_rule(std::string_view text) {
 }
 
 void declare_settings(CLI::App* command, UserArguments& arguments) {
-  command->add_option("USER", arguments.user, "The name of the user")->required();
+  if (command->get_parent()->get_name() == "roles") {
+    command->add_option("ROLE", arguments.user, "The name of the role")->required();
+  } else {
+    command->add_option("USER", arguments.user, "The name of the user")->required();
+    command->add_flag("--impersonate", arguments.impersonate,
+                      "Trust this proxy's X-Forwarded-User and X-Forwarded-Groups");
+  }
   command->add_flag("--admin", arguments.admin,
                     "Allow all operations on all streams, and managing users");
   const auto rule = [command](const char* flag, std::vector<std::string>& names, const char* help) {
@@ -463,6 +631,7 @@ Result<std::uint32_t> parse_search_cpu(std::string_view text) {
 Result<UserSettings> settings_of(const UserArguments& arguments) {
   UserSettings settings;
   if (arguments.admin) settings.rules.push_back({.permission = "admin", .names = {}});
+  if (arguments.impersonate) settings.rules.push_back({.permission = "impersonate", .names = {}});
   add_rules("read", arguments.read, settings.rules);
   add_rules("write", arguments.write, settings.rules);
   add_rules("manage", arguments.manage, settings.rules);
@@ -484,7 +653,14 @@ Result<UserSettings> settings_of(const UserArguments& arguments) {
   return settings;
 }
 
-Result<Action> prepare_set(const UserArguments& arguments, UserSettings settings) {
+Result<std::optional<std::chrono::milliseconds>> key_lifetime_of(const UserArguments& arguments) {
+  if (!arguments.expires) return std::nullopt;
+  TRY_ASSIGN(lifetime, flag_value("--expires", parse_wait(*arguments.expires)));
+  return lifetime;
+}
+
+// Fails if the arguments change nothing.
+Result<UsersSetOptions> changes_of(const UserArguments& arguments, UserSettings settings) {
   UsersSetOptions options{.user = arguments.user, .settings = std::move(settings), .revoked = {}};
   for (const std::string& text : arguments.revoked) {
     TRY_ASSIGN(rule, parse_rule(text));
@@ -492,16 +668,19 @@ Result<Action> prepare_set(const UserArguments& arguments, UserSettings settings
   }
   const bool changes = !options.settings.rules.empty() || !options.revoked.empty() ||
                        options.settings.write_rate || options.settings.read_rate ||
-                       options.settings.search_cpu || options.settings.max_shards;
-  if (changes) return with_client(run_users_set, options);
+                       options.settings.search_cpu || options.settings.max_shards ||
+                       !arguments.matches.empty() || !arguments.unmatches.empty();
+  if (changes) return options;
   return fail(Errc::kInvalidArgument,
               "nothing to change: add a permission (--read, --write, --manage, --group, --admin), "
               "--revoke or a quota");
 }
 
 Result<Action> prepare_key(const CLI::App& key, const UserArguments& arguments) {
-  if (key.get_subcommands().front()->get_name() == "add")
-    return with_client(run_key_add, KeyAddOptions{.user = arguments.user});
+  if (key.get_subcommands().front()->get_name() == "add") {
+    TRY_ASSIGN(expires, key_lifetime_of(arguments));
+    return with_client(run_key_add, KeyAddOptions{.user = arguments.user, .expires = expires});
+  }
   constexpr std::uint32_t kMost = std::numeric_limits<std::uint32_t>::max();
   TRY_ASSIGN(number, flag_value("NUMBER", parse_whole_number(arguments.key, kMost)));
   return with_client(run_key_remove, KeyRemoveOptions{.user = arguments.user,
@@ -515,6 +694,8 @@ void UserArguments::declare(CLI::App& app) {
   users->footer(kUsersHelp);
   CLI::App* add = users->add_subcommand("add", "Add a user and print its connection string");
   declare_settings(add, *this);
+  constexpr const char* kExpiresHelp = "The key expires after this time, such as 90d [never]";
+  add->add_option("--expires", expires, kExpiresHelp);
   add->footer(kUsersAddHelp);
   CLI::App* set = users->add_subcommand("set", "Change the permissions and quotas of a user");
   declare_settings(set, *this);
@@ -531,33 +712,77 @@ void UserArguments::declare(CLI::App& app) {
   CLI::App* keys = users->add_subcommand("key", "Add or remove a key of a user");
   keys->require_subcommand(1);
   keys->footer(kUsersKeyHelp);
-  keys->add_subcommand("add", "Add a key and print its connection string")
-      ->add_option("USER", user, "The user")
-      ->required();
+  CLI::App* add_key = keys->add_subcommand("add", "Add a key and print its connection string");
+  add_key->add_option("USER", user, "The user")->required();
+  add_key->add_option("--expires", expires, kExpiresHelp);
   CLI::App* drop = keys->add_subcommand("rm", "Remove a key");
   drop->add_option("USER", user, "The user")->required();
   drop->add_option("NUMBER", key, "The number of the key in 'logctl users ls'")->required();
   drop->add_flag("-y,--yes", yes, "Do not ask for confirmation");
 }
 
+void UserArguments::declare_roles(CLI::App& app) {
+  CLI::App* roles = app.add_subcommand("roles", "Grant permissions to the users of single sign-on");
+  roles->require_subcommand(1);
+  roles->footer(kRolesHelp);
+  const auto repeated = [](CLI::App* command, const char* flag, std::vector<std::string>& values,
+                           const char* help) {
+    command->add_option(flag, values, help)->expected(1)->allow_extra_args(false)->take_all();
+  };
+  CLI::App* add = roles->add_subcommand("add", "Add a role");
+  CLI::App* set =
+      roles->add_subcommand("set", "Change the permissions, quotas and matches of a role");
+  for (CLI::App* const command : {add, set}) {
+    declare_settings(command, *this);
+    repeated(command, "--match", matches, "Who has the role: PROVIDER:CLAIM=VALUE");
+  }
+  repeated(set, "--revoke", revoked, "Revoke a permission, such as 'read app-*' (see 'roles ls')");
+  repeated(set, "--unmatch", unmatches, "Remove a match");
+  roles->add_subcommand("ls", "List roles with their matches and permissions")
+      ->add_option("-o,--output", output, "table or json [table]");
+  CLI::App* remove = roles->add_subcommand("rm", "Remove a role");
+  remove->add_option("ROLE", user, "The role")->required();
+  remove->add_flag("-y,--yes", yes, "Do not ask for confirmation");
+}
+
 Result<Action> UserArguments::prepare(const CLI::App& command) const {
   const CLI::App& change = *command.get_subcommands().front();
   const std::string& name = change.get_name();
+  const bool of_role = command.get_name() == "roles";
   if (name == "key") return prepare_key(change, *this);
   if (name == "rm")
-    return with_client(run_users_remove, UsersRemoveOptions{.user = user, .yes = yes});
+    return with_client(of_role ? run_roles_remove : run_users_remove,
+                       UsersRemoveOptions{.user = user, .yes = yes});
   if (name == "ls") {
     TRY_ASSIGN(format, parse_list_format(output));
-    return with_client(run_users_list, UsersListOptions{.format = format});
+    return with_client(of_role ? run_roles_list : run_users_list,
+                       UsersListOptions{.format = format});
   }
   TRY_ASSIGN(settings, settings_of(*this));
-  if (name == "set") return prepare_set(*this, std::move(settings));
-  return with_client(run_users_add, UsersAddOptions{.user = user, .settings = std::move(settings)});
+  if (name == "set") {
+    TRY_ASSIGN(changes, changes_of(*this, std::move(settings)));
+    if (!of_role) return with_client(run_users_set, changes);
+    return with_client(run_roles_set,
+                       RoleOptions{.changes = changes, .matches = matches, .unmatches = unmatches});
+  }
+  if (of_role) {
+    return with_client(run_roles_add,
+                       RoleOptions{.changes = {.user = user, .settings = settings, .revoked = {}},
+                                   .matches = matches,
+                                   .unmatches = {}});
+  }
+  TRY_ASSIGN(lifetime, key_lifetime_of(*this));
+  return with_client(
+      run_users_add,
+      UsersAddOptions{.user = user, .settings = std::move(settings), .expires = lifetime});
 }
 
 class UsersCommand final : public Command {
  public:
-  void declare(CLI::App& app) override { arguments_.declare(app); }
+  void declare(CLI::App& app) override {
+    arguments_.declare(app);
+    arguments_.declare_roles(app);
+  }
 
   Result<Action> prepare(const CLI::App& parsed, WallTime /*now*/) const override {
     return arguments_.prepare(parsed);

@@ -47,6 +47,19 @@ void add_login(ClusterAccess& access, ConnectionString login, std::string source
   access.source = std::move(source);
 }
 
+Result<void> add_jwt_file(ClusterAccess& access, const std::string& path,
+                          const AccessFlags& flags) {
+  if (!flags.cluster_key) {
+    return fail(Errc::kInvalidArgument,
+                "a JWT needs --cluster-key or LOGCTL_CLUSTER_KEY, so that it is sent only to the "
+                "cluster; 'logctl sso ls' shows the key");
+  }
+  access.jwt_file = path;
+  access.cluster_keys = *flags.cluster_key;
+  access.source = fmt::format("the JWT in {}", path);
+  return {};
+}
+
 Result<ClusterAccess> access_by_flags(const AccessFlags& flags) {
   ClusterAccess access{.endpoints = flags.endpoints.value_or(std::vector<std::string>()),
                        .login = std::nullopt,
@@ -57,6 +70,10 @@ Result<ClusterAccess> access_by_flags(const AccessFlags& flags) {
   if (flags.token_file && flags.login_file) {
     return fail(Errc::kInvalidArgument, "use either --token-file or --login-file");
   }
+  if (flags.jwt_file && (flags.token_file || flags.login_file)) {
+    return fail(Errc::kInvalidArgument, "--jwt-file excludes --token-file and --login-file");
+  }
+  if (flags.jwt_file) TRY(add_jwt_file(access, *flags.jwt_file, flags));
   if (flags.token_file) {
     TRY_ASSIGN(token, flag_value("--token-file", read_token(*flags.token_file)));
     access.token = std::move(token);
@@ -79,6 +96,9 @@ Result<void> add_variables(const AccessFlags& flags, ClusterAccess& access) {
     TRY_ASSIGN(login,
                flag_value("LOGCTL_LOGIN", parse_connection_string(*flags.environment_login)));
     add_login(access, std::move(login), "the login of LOGCTL_LOGIN");
+  }
+  if (!access.identifies() && flags.environment_jwt_file) {
+    TRY(add_jwt_file(access, *flags.environment_jwt_file, flags));
   }
   return {};
 }
@@ -106,6 +126,8 @@ ClientOptions ClusterAccess::client() const {
   ClientOptions options{.endpoints = endpoints,
                         .login = login ? format_connection_string(*login) : std::string(),
                         .token = token,
+                        .jwt_file = jwt_file,
+                        .cluster_keys = cluster_keys,
                         .insecure = insecure,
                         .name = "logctl " LIGNUM_VERSION};
   return options;

@@ -26,12 +26,16 @@ struct AccessFlags {
   std::optional<std::string> environment_context;     // LOGCTL_CONTEXT
   std::optional<std::string> environment_login;       // LOGCTL_LOGIN
   bool insecure = false;                              // --insecure or LOGCTL_INSECURE
+  std::optional<std::string> jwt_file{};              // --jwt-file
+  std::optional<std::string> environment_jwt_file{};  // LOGCTL_JWT_FILE
+  std::optional<std::string> cluster_key{};           // --cluster-key or LOGCTL_CLUSTER_KEY
 };
 
 // The chosen endpoints and credentials.
 struct ClusterAccess {
   std::vector<std::string> endpoints;
-  // At most one of `login` and `token` is set. `login->endpoints` is empty; use `endpoints`.
+  // At most one of `login`, `token` and `jwt_file` is set. `login->endpoints` is empty; use
+  // `endpoints`.
   std::optional<ConnectionString> login;
   std::string token;
   // Allows unencrypted connections to remote nodes without a login.
@@ -40,9 +44,12 @@ struct ClusterAccess {
   std::string source;
   // A warning for the user; the command still runs. Empty: no warning.
   std::string warning;
+  // A file with a JSON Web Token, and the cluster's public keys that go with it.
+  std::string jwt_file{};
+  std::string cluster_keys{};
 
   // Returns true if there are credentials.
-  [[nodiscard]] bool identifies() const { return login || !token.empty(); }
+  [[nodiscard]] bool identifies() const { return login || !token.empty() || !jwt_file.empty(); }
   // Returns client options with these endpoints and credentials.
   [[nodiscard]] ClientOptions client() const;
 };

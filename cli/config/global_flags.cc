@@ -32,6 +32,8 @@ Result<AccessFlags> environment_access() {
   flags.environment_endpoints = variable("LOGCTL_ENDPOINTS");
   flags.environment_context = variable("LOGCTL_CONTEXT");
   flags.environment_login = variable("LOGCTL_LOGIN");
+  flags.environment_jwt_file = variable("LOGCTL_JWT_FILE");
+  flags.cluster_key = variable("LOGCTL_CLUSTER_KEY");
   const std::string insecure = variable("LOGCTL_INSECURE").value_or("false");
   flags.insecure = insecure == "true" || insecure == "1";
   if (flags.insecure || insecure == "false" || insecure == "0") return flags;
@@ -49,6 +51,10 @@ void GlobalFlags::declare(CLI::App& app) {
                  "File with a connection string; overrides the context (LOGCTL_LOGIN: the string)");
   app.add_option("--token-file", token_file,
                  "File with the cluster token, which grants full access");
+  app.add_option("--jwt-file", jwt_file,
+                 "File with a JWT of one of the cluster's providers (LOGCTL_JWT_FILE)");
+  app.add_option("--cluster-key", cluster_key,
+                 "With --jwt-file: the cluster's public key (LOGCTL_CLUSTER_KEY)");
   app.add_flag("--insecure", insecure,
                "Allow unencrypted remote connections without a login (LOGCTL_INSECURE)");
   app.add_option("--timeout", timeout,
@@ -67,6 +73,8 @@ Result<GlobalOptions> GlobalFlags::options() const {
   global.access_flags.context = context;
   global.access_flags.token_file = token_file;
   global.access_flags.login_file = login_file;
+  global.access_flags.jwt_file = jwt_file;
+  if (cluster_key) global.access_flags.cluster_key = cluster_key;
   global.access_flags.insecure = global.access_flags.insecure || insecure;
   if (endpoints) {
     TRY_ASSIGN(parsed, flag_value("--endpoints", parse_endpoints(*endpoints)));

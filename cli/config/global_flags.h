@@ -42,6 +42,9 @@ struct GlobalFlags {
   std::optional<std::string> token_file;
   // A file with a user's connection string.
   std::optional<std::string> login_file;
+  // A file with a JSON Web Token, and the cluster's public key.
+  std::optional<std::string> jwt_file;
+  std::optional<std::string> cluster_key;
   // Allows unencrypted connections to remote nodes without a login.
   bool insecure = false;
   std::optional<std::string> timeout;
