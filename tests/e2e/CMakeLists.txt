@@ -116,6 +116,12 @@ if(TARGET logd AND TARGET logctl)
       --disk-mib 320 --groups 2 --total-mb 360 --protected-mb 36 --rate-mb 12 --min-age 3s
       --search-index false)
     set_tests_properties(disk_limit_load PROPERTIES LABELS e2e TIMEOUT 400 SKIP_RETURN_CODE 77)
+    # sso_People is skipped without oidc-provider; see the script for installation instructions.
+    foreach(test Expiry People Programs Proxies)
+      add_test(NAME sso_${test} COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/sso_test.py
+        ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})
+      set_tests_properties(sso_${test} PROPERTIES LABELS e2e TIMEOUT 300 SKIP_RETURN_CODE 77)
+    endforeach()
     add_test(NAME systemd_units COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/systemd_test.py)
     set_tests_properties(systemd_units PROPERTIES LABELS e2e TIMEOUT 180 SKIP_RETURN_CODE 77)
     # Those with a third-party program are skipped without it.

@@ -67,7 +67,7 @@ class AuthenticatorTest : public ::testing::Test {
   std::string user;
 };
 
-TEST_F(AuthenticatorTest, WithUsersAllButThreeRoutesRequireLogin) {
+TEST_F(AuthenticatorTest, WithUsersOnlyPageProbesAndSsoNeedNoLogin) {
   add_ada();
   int open = 0;
   for (const Route& route : routes()) {
@@ -76,6 +76,11 @@ TEST_F(AuthenticatorTest, WithUsersAllButThreeRoutesRequireLogin) {
     EXPECT_EQ(user, "ada");
     EXPECT_TRUE(admit(route, "Bearer secret"));
     EXPECT_EQ(user, "ada");
+    if (route.path.starts_with("/v1/sso")) {
+      EXPECT_TRUE(admit(route, "", "content-length", "16384"));
+      EXPECT_FALSE(admit(route, "", "content-length", "16385"));
+      continue;
+    }
     if (admit(route, "")) {
       EXPECT_TRUE(route.path == "/" || route.path == "/livez" || route.path == "/readyz");
       ++open;

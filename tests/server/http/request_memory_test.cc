@@ -388,7 +388,8 @@ TEST_F(RequestMemory, PipelinesAreCharged) {
 }
 
 TEST(RequestMemoryTable, CoversEveryPathThatNeedsALogin) {
-  std::set<std::string> covered;
+  // These two take no input.
+  std::set<std::string> covered = {"/v1/whoami", "/v1/logout"};
   for (const auto table : {appends, pushes, native_reads, loki_reads}) {
     for (const Attack& attack : table()) {
       Request request;

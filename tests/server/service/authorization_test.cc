@@ -23,11 +23,13 @@
 #include "raft/base/time.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
+#include "server/access/external_identity.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/service/authorization.h"
 #include "server/service/call.h"
+#include "server/service/request_handlers.h"
 #include "server/state/meta/meta_state.h"
 #include "server/state/meta/user_table.h"
 #include "storage/log/log.h"
@@ -214,6 +216,56 @@ class Access : public testing::NodeTest {
     add_user("outsider", {{.permission = Permission::kRead, .names = "their-*"},
                           {.permission = Permission::kGroup, .names = "app"}});
   }
+  static ExternalIdentity member_of(const std::string& team) {
+    return {.provider = "corp",
+            .subject = team,
+            .display_name = team,
+            .claims = {{.name = "groups", .value = team}}};
+  }
+  // For each test user, creates a role with the same rules, and a member with a session.
+  void prepare_roles() {
+    change(encode_add_provider({.name = "corp", .issuer = "https://id", .client_id = "lignum"}));
+    const auto users = node->host().router().users();
+    for (const auto& [name, user] : *users) {
+      change(
+          encode_add_role({.name = name + "-role",
+                           .rules = user.rules,
+                           .matches = {{.provider = "corp", .claim = "groups", .pattern = name}}}));
+      const UserKey key{.hash = net::hash_key("session of " + name),
+                        .expires = node->world.now.wall + kDay};
+      change(encode_log_in(member_of(name), "https://id", &key));
+    }
+    change(encode_add_key("ada", net::hash_key("expired"), node->world.now.wall));
+  }
+  // Returns callers with a session or a JWT, and some whose credentials have expired.
+  [[nodiscard]] std::vector<TestCaller> external_callers() const {
+    using enum RequiredPermission;
+    const auto with_jwt = [this](const std::string& team, Duration left) {
+      return Caller{.login = std::make_shared<const net::Login>(
+                        net::Login{.external_user = member_of(team).user_name("https://id"),
+                                   .jwt_expires = node->world.now.wall + left})};
+    };
+    const Caller false_proxy{.login = std::make_shared<const net::Login>(net::Login{
+                                 .key = net::hash_key("key of ada"),
+                                 .external_user = member_of("reader").user_name("https://id")})};
+    std::vector<TestCaller> callers = {
+        {.name = "an expired key", .caller = logged_in("ada", "expired")},
+        {.name = "an expired JWT", .caller = with_jwt("ada", -kMinute)},
+        {.name = "a proxy without the permission", .caller = false_proxy},
+        {.name = "a JWT", .caller = with_jwt("writer", kDay), .known = true, .rights = {kWrite}}};
+    const std::map<std::string, std::set<RequiredPermission>> teams = {{"outsider", {}},
+                                                                       {"reader", {kRead}},
+                                                                       {"writer", {kWrite}},
+                                                                       {"manager", {kManage}},
+                                                                       {"ada", {kAdmin}}};
+    for (const auto& [team, rights] : teams) {
+      callers.push_back({.name = "a member of the role of " + team,
+                         .caller = logged_in("", "session of " + team),
+                         .known = true,
+                         .rights = rights});
+    }
+    return callers;
+  }
   void fill_disk(bool full) {
     for (const auto& [group, log] : logs) {
       log->free_space_now = full ? storage::SpaceStatus::kNoSpace : storage::SpaceStatus::kReady;
@@ -250,7 +302,7 @@ class Access : public testing::NodeTest {
     };
     const TestCaller reader = user("reader", {RequiredPermission::kRead});
     const TestCaller nobody{.name = "nobody", .caller = {.encrypted = true}};
-    const std::vector<TestCaller> callers = {
+    std::vector<TestCaller> callers = {
         nobody,
         {.name = "an anonymous local client", .caller = {.local = true}},
         {.name = "a wrong key", .caller = logged_in("reader", "guessed")},
@@ -269,6 +321,7 @@ class Access : public testing::NodeTest {
         {.name = "acts for others without the token",
          .caller = {.acts_for_others = true, .acts_for = Caller::kNode}},
     };
+    for (const TestCaller& external : external_callers()) callers.push_back(external);
     for (const Body body : kinds_of_requests()) {
       const auto found = kinds().find(body);
       ASSERT_NE(found, kinds().end())
@@ -312,11 +365,71 @@ TEST_F(Access, LimitsUserToThousandProducerIdsPerSecond) {
 
 TEST_F(Access, EnforcesPermissionMatrixAlsoAfterRestart) {
   prepare();
+  prepare_roles();
   expect_everything_as_written();
   restart_after_kill();
   expect_everything_as_written();
   disk_full = true;
   expect_everything_as_written();
+}
+
+TEST_F(Access, SingleSignOnRequestsNeedAnAdministratorOrANode) {
+  prepare();
+  prepare_roles();
+  using Change = std::function<void(wire::UsersRequest&)>;
+  const auto refuses = [this](const Caller& caller, const Change& fill) {
+    wire::Request request;
+    fill(*request.mutable_users());
+    return is_refused(node->call_as(caller, request));
+  };
+  const Caller admin = logged_in("", "session of ada");
+  const Caller manager = logged_in("", "session of manager");
+  for (const Change& fill : std::vector<Change>{
+           [](auto& r) { r.mutable_add_role(); }, [](auto& r) { r.mutable_set_role(); },
+           [](auto& r) { r.set_remove_role("x"); }, [](auto& r) { r.mutable_add_provider(); },
+           [](auto& r) { r.mutable_set_provider(); }, [](auto& r) { r.set_remove_provider("x"); },
+           [](auto& r) { r.set_listing(wire::UsersRequest::ROLES); },
+           [](auto& r) { r.set_listing(wire::UsersRequest::PROVIDERS); }}) {
+    EXPECT_TRUE(refuses(manager, fill));
+    EXPECT_FALSE(refuses(admin, fill));
+  }
+  const Change log_in = [](wire::UsersRequest& request) {
+    wire::ExternalLogin& login = *request.mutable_log_in();
+    login.set_provider("corp");
+    login.set_issuer("https://id");
+    login.set_subject("new");
+    login.set_display_name("new");
+    login.add_claims()->set_name("groups");
+    login.mutable_claims(0)->set_value("reader");
+  };
+  EXPECT_TRUE(refuses(admin, log_in));
+  EXPECT_FALSE(refuses(Caller::node(), log_in));
+  const Change log_out = [](auto& r) { r.set_log_out(1); };
+  EXPECT_FALSE(refuses(manager, log_out));
+  EXPECT_TRUE(refuses(manager, log_out)) << "the key is gone";
+}
+
+TEST_F(Access, WaitingReadFailsWhenKeyExpiresAndLeaderRemovesKeyLater) {
+  prepare();
+  make_streams();
+  change(encode_add_key("reader", net::hash_key("short"), node->world.now.wall + kSecond));
+  wire::Request request = testing::read_request(id_of("app"), 0, 0);
+  request.mutable_read()->set_wait_ms(60'000);
+  request.set_deadline_ms(60'000);
+  const auto waiting = node->send_as(logged_in("reader", "short"), request);
+  node->world.advance(2 * kSecond);
+  EXPECT_FALSE(waiting->has_value());
+  node->call_as({.has_token = true}, testing::append_request(id_of("app"), 0),
+                testing::make_batch(1, {}));
+  EXPECT_EQ(code_of(*waiting), Errc::kUnauthenticated);
+  const auto keys_after_removal = [this] {
+    remove_expired_users(node->host().router());
+    node->world.run();
+    return node->host().router().users()->at("reader").keys.size();
+  };
+  EXPECT_EQ(keys_after_removal(), 2U);
+  node->world.now.wall += kExpiredKeyRetention;
+  EXPECT_EQ(keys_after_removal(), 1U);
 }
 
 TEST_F(Access, PermissionsCanBeRevokedOnFullDisk) {

@@ -13,12 +13,14 @@
 #include <variant>
 #include <vector>
 
+#include "net/routing/routing_table.h"
 #include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "server/access/access_table.h"
+#include "server/access/external_identity.h"
 #include "server/state/meta/meta_state.h"
 #include "storage/node/state_store.h"
 #include "tests/server/entries.h"
@@ -221,6 +223,147 @@ TEST_F(UserTableTest, RestoresFromPairs) {
   EXPECT_EQ(*other.users().table(), *state.users().table());
   other.reset();
   EXPECT_TRUE(other.users().table()->empty());
+}
+
+TEST_F(UserTableTest, KeyIndexFollowsEveryChange) {
+  add("ada", {kAdministrator});
+  add("ben");
+  const auto owner = [this](const char* key) {
+    const User* const found = state.users().table()->find_by_key(net::hash_key(key));
+    return found == nullptr ? "" : found->name;
+  };
+  const auto before = state.users().table();
+  apply(encode_add_key("ben", net::hash_key("two")));
+  apply(encode_remove_key("ben", 1));
+  EXPECT_EQ(owner("two"), "ben");
+  EXPECT_EQ(owner("ben"), "");
+  apply(encode_remove_user("ben"));
+  EXPECT_EQ(owner("two"), "");
+  EXPECT_EQ(owner("ada"), "ada");
+  EXPECT_EQ(before->find_by_key(net::hash_key("ben"))->name, "ben");
+}
+
+TEST_F(UserTableTest, OlderNodesNeverSeeExpiryOrImpersonation) {
+  const User proxy{.name = "p", .rules = {{.permission = Permission::kImpersonate}}};
+  for (const Payload& command :
+       {encode_add_key("a", {}, WallTime(kDay)), encode_add_user({}, {}, WallTime(kDay)),
+        encode_add_user(proxy, {}), encode_set_user(proxy), encode_add_role({})}) {
+    EXPECT_EQ(command_version_of(command), net::kOperationsCommandVersion);
+  }
+  EXPECT_EQ(command_version_of(encode_add_key("a", {})), 2U);
+}
+
+class ExternalUsers : public UserTableTest {
+ protected:
+  static constexpr const char* kIssuer = "https://id.example.com";
+
+  ExternalUsers() {
+    add("ada", {kAdministrator});
+    apply(encode_add_provider({.name = "corp", .issuer = kIssuer, .client_id = "lignum"}));
+    apply(encode_add_role(role("shop", "corp:groups=shop-*")));
+  }
+  // A role that may read the stream of its own name.
+  static User role(const std::string& name, std::string_view match, std::uint64_t read_rate = 5) {
+    return {.name = name,
+            .rules = {{.permission = Permission::kRead, .names = name}},
+            .read_rate = read_rate,
+            .matches = {RoleMatch::parse(match).value()}};
+  }
+  static ExternalIdentity person(const std::string& subject, const std::string& group = "shop-a") {
+    return {.provider = "corp",
+            .subject = subject,
+            .display_name = "ben",
+            .claims = {{.name = "groups", .value = group}}};
+  }
+  Refused log_in(const ExternalIdentity& identity) {
+    const UserKey key{.hash = net::hash_key(std::to_string(last)), .expires = WallTime(kHour)};
+    return apply(encode_log_in(identity, kIssuer, &key));
+  }
+  [[nodiscard]] const User* find(const std::string& subject) const {
+    return state.users().table()->find_external(person(subject));
+  }
+};
+
+TEST_F(ExternalUsers, HaveThePermissionsOfTheRolesThatMatchNow) {
+  EXPECT_EQ(log_in(person("1", "shop")).code, Errc::kPermissionDenied);
+  EXPECT_EQ(log_in(person("1")).code, Errc{});
+  apply(encode_add_role(role("web", "corp:groups=shop-a", 9)));
+  EXPECT_TRUE(find("1")->may(Permission::kRead, "shop") &&
+              find("1")->may(Permission::kRead, "web"));
+  EXPECT_EQ(find("1")->read_rate, 9U);
+  apply(encode_set_role(role("shop", "corp:groups=shop-*", 0)));
+  EXPECT_EQ(find("1")->read_rate, 0U);
+  apply(encode_set_role(role("web", "corp:team=shop-a")));
+  EXPECT_FALSE(find("1")->may(Permission::kRead, "web"));
+  apply(encode_remove_role("shop"));
+  apply(encode_add_role(role("shop", "corp:groups=others")));
+  EXPECT_TRUE(find("1")->rules.empty());
+}
+
+TEST_F(ExternalUsers, AreIdentifiedBySubjectAndIssuer) {
+  log_in(person("1"));
+  log_in(person("2"));
+  const std::string name = find("1")->name;
+  EXPECT_NE(find("2")->name, name);
+  ExternalIdentity renamed = person("1");
+  renamed.display_name = "bert";
+  for (std::size_t i = 0; i < kKeysPerUserMax; ++i) EXPECT_EQ(log_in(renamed).code, Errc{});
+  EXPECT_EQ(user(name).keys.front().number, 2U) << "the oldest session has ended";
+  EXPECT_EQ(apply(encode_log_in(person("1"), "https://other", nullptr)).code,
+            Errc::kUnauthenticated);
+  EXPECT_EQ(
+      apply(encode_set_provider({.name = "corp", .issuer = "https://other", .client_id = "x"}))
+          .code,
+      Errc::kInvalidArgument);
+  apply(encode_remove_provider("corp"));
+  EXPECT_EQ(find("1"), nullptr);
+  EXPECT_EQ(log_in(person("1")).code, Errc::kUnauthenticated);
+}
+
+TEST_F(ExternalUsers, GetNoPermanentAccess) {
+  User admins = role("admins", "corp:groups=*");
+  admins.rules = {kAdministrator};
+  apply(encode_add_role(admins));
+  log_in(person("1"));
+  const std::string name = find("1")->name;
+  EXPECT_EQ(apply(encode_add_key(name, net::hash_key("x"))).code, Errc::kInvalidArgument);
+  EXPECT_EQ(apply(encode_add_key("admins", net::hash_key("x"))).code, Errc::kNotFound);
+  EXPECT_EQ(set(name, {}).code, Errc::kInvalidArgument);
+  EXPECT_THAT(apply(encode_remove_user("ada")).message, HasSubstr("only administrator"));
+}
+
+TEST_F(ExternalUsers, AreRemovedOrEvictedWhenIdle) {
+  log_in(person("1"));
+  apply(encode_remove_expired(WallTime(kExpiredKeyRetention)));
+  EXPECT_EQ(find("1")->keys.size(), 1U);
+  apply(encode_remove_expired(WallTime(kExpiredKeyRetention + kHour)));
+  EXPECT_TRUE(find("1")->keys.empty());
+  apply(encode_remove_expired(WallTime(kExternalUserRetention + kHour)));
+  EXPECT_EQ(find("1"), nullptr);
+  EXPECT_EQ(user("ada").keys.size(), 1U);
+
+  for (std::size_t i = 2; i < kUsersMax; ++i) log_in(person(std::to_string(i)));
+  EXPECT_EQ(add("local").code, Errc::kOverloaded);
+  last += static_cast<std::uint64_t>(to_millis(3 * kDay));
+  EXPECT_EQ(add("local").code, Errc{});
+  EXPECT_EQ(find("2"), nullptr);
+  EXPECT_NE(find("3"), nullptr);
+}
+
+TEST_F(ExternalUsers, RestoreFromPairs) {
+  log_in(person("1"));
+  // A user takes the name of a role within one checkpoint.
+  apply(encode_add_role(role("web", "corp:sub=2")));
+  apply(encode_remove_role("web"));
+  add("web");
+  Pairs checkpoint = pairs_of(MetaState());
+  for (const storage::StateWrite& write : state.take_changes()) {
+    if (write.value) checkpoint[write.key] = *write.value;
+  }
+  EXPECT_EQ(checkpoint, pairs_of(state));
+  MetaState other;
+  ASSERT_TRUE(restore_all(other, checkpoint));
+  EXPECT_EQ(*other.users().table(), *state.users().table());
 }
 
 TEST_F(UserTableTest, CorruptPairsAreRejectedOrValid) {
