@@ -28,9 +28,11 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *groups* *add* _COUNT_++
 *logctl* *context* *ls*|*use*|*add*|*show*|*rm*++
 *logctl* *users* *add*|*set*|*ls*|*rm*|*key*++
+*logctl* *roles* *add*|*set*|*ls*|*rm*++
+*logctl* *sso* *add*|*set*|*ls*|*rm*++
 *logctl* *backup* *create*|*ls*|*verify*|*rm* _URL_++
 *logctl* *backup* *key*++
-*logctl* *login* [_CONTEXT_]++
+*logctl* *login* [*--sso* _ADDRESS_] [_CONTEXT_]++
 *logctl* *logout* [_CONTEXT_]++
 *logctl* *whoami*++
 *logctl* *completion* *bash*|*zsh*|*fish*++
@@ -59,6 +61,9 @@ terminal. Ctrl-C also stops it on the nodes; an incomplete count or aggregation 
 	the current context.
 *--token-file* _FILE_
 	File containing the cluster token, which grants full access: _token_ in each data directory.
+*--jwt-file* _FILE_ (*LOGCTL_JWT_FILE*), *--cluster-key* _KEY_ (*LOGCTL_CLUSTER_KEY*)
+	Authenticate with the JSON Web Token in _FILE_, which is read again for each connection. _KEY_ is
+	the cluster's public key, as shown by *logctl sso ls*.
 *--insecure* (*LOGCTL_INSECURE*)
 	Allow unencrypted connections to other machines when no credentials are configured.
 *--timeout* _DURATION_ (*LOGCTL_TIMEOUT*)
@@ -355,7 +360,7 @@ be queried (exit status 5, or 4 without permission on its stream). These command
 
 Once the first user exists, all clients must authenticate.
 
-*users add* _USER_ [*--admin*] [*--read*, *--write*, *--manage*, *--group* _NAMES_]... [*--write-rate*, *--read-rate* _RATE_] [*--search-cpu* _PERCENT_] [*--max-shards* _N_]
+*users add* _USER_ [*--admin*] [*--read*, *--write*, *--manage*, *--group* _NAMES_]... [*--write-rate*, *--read-rate* _RATE_] [*--search-cpu* _PERCENT_] [*--max-shards* _N_] [*--impersonate*] [*--expires* _DURATION_]
 	Add a user and print its connection string, which is a secret and is shown only once. The first
 	user must be an administrator (*--admin*). _NAMES_ is a comma-separated list of names, or of
 	prefixes followed by _\*_. *--group* applies to consumer groups, and the other permissions to
@@ -363,21 +368,48 @@ Once the first user exists, all clients must authenticate.
 	*--search-cpu* limits the CPU time of the user's searches on each node: _50%_ is half a core, and
 	the default is _unlimited_. *--max-shards* limits the total shards of the streams that the user
 	creates; the default is 10000, and administrators have no limit.
-*users set* _USER_ [the same flags] [*--revoke* _'PERMISSION NAMES'_]...
+	*--impersonate* lets a proxy name the user of an HTTP request. *--expires* limits the lifetime of
+	the key.
+*users set* _USER_ [the same flags, except *--expires*] [*--revoke* _'PERMISSION NAMES'_]...
 	Grant or revoke permissions, and change quotas.
 *users ls*
 	List the users with their permissions and keys. Supports *-o* *json*.
-*users key add* _USER_, *users key rm* _USER_ _NUMBER_ [*-y*, *--yes*]
+*users key add* _USER_ [*--expires* _DURATION_], *users key rm* _USER_ _NUMBER_ [*-y*, *--yes*]
 	Create another key and print its connection string; remove a key.
 *users rm* _USER_ [*-y*, *--yes*]
 	Remove a user and its keys.
 *login* [_CONTEXT_]
 	Prompt for a connection string, verify it, and store it in the configuration file. If standard
 	input is not a terminal, the string is read from it. The context becomes the current one.
+*login* *--sso* _ADDRESS_ [*--provider* _NAME_] [*--ca-file* _FILE_] [_CONTEXT_]
+	Log in with single sign-on: print a link to open in a browser, and store a key that expires.
+	_ADDRESS_ is that of the web UI. Its certificate must be trusted by this machine, or be signed by
+	a CA in _FILE_.
 *logout* [_CONTEXT_]
 	Remove the credentials from the configuration file.
 *whoami*
 	Print the user name, and whether the user is an administrator.
+
+# SINGLE SIGN-ON
+
+*sso add* _PROVIDER_ *--issuer* _URL_ [*--client-id* _ID_] [*--client-secret-file* _FILE_] [*--scopes* _SCOPES_] [*--label* _TEXT_] [*--session* _DURATION_] [*--audience* _AUDIENCE_] [*--jwks-file* _FILE_]
+	Trust an OpenID Connect provider. With *--client-id*, people can log in, for 12 hours by default.
+	With *--audience*, programs can present its JWTs. *--jwks-file* replaces the keys that the
+	issuer publishes.
+*sso set* _PROVIDER_ [the same flags, except *--issuer*]
+	Change the specified settings. An empty value clears one.
+*sso ls*
+	List the providers. Supports *-o* *json*.
+*sso rm* _PROVIDER_ [*-y*, *--yes*]
+	Remove a provider and its users.
+*roles add* _ROLE_ [the permissions and quotas of *users add*] [*--match* _PROVIDER:CLAIM=VALUE_]...
+	Grant permissions to the users who satisfy any match. _VALUE_ may end with _\*_.
+*roles set* _ROLE_ [the same flags] [*--revoke* _'PERMISSION NAMES'_]... [*--unmatch* _MATCH_]...
+	Change a role.
+*roles ls*
+	List the roles. Supports *-o* *json*.
+*roles rm* _ROLE_ [*-y*, *--yes*]
+	Remove a role.
 
 # BENCH
 
@@ -502,7 +534,7 @@ the backup keys: *create* encrypts with the first, and *ls* and *verify* decrypt
 # ENVIRONMENT
 
 *LOGCTL_ENDPOINTS*, *LOGCTL_LOGIN*, *LOGCTL_CONTEXT*, *LOGCTL_INSECURE*, *LOGCTL_TIMEOUT*,
-*LOGCTL_CONFIG*, *NO_COLOR*.
+*LOGCTL_JWT_FILE*, *LOGCTL_CLUSTER_KEY*, *LOGCTL_CONFIG*, *NO_COLOR*.
 
 # EXIT STATUS
 
