@@ -245,7 +245,7 @@ TEST_F(ServerSessionTest, UnknownFieldsAreIgnored) {
 }
 
 TEST_F(ServerSessionTest, ALargeMessageBeforeTheHandshakeIsRefused) {
-  put(hello(), 10'000);
+  put(hello(), kUnauthenticatedBytesMax);
   expect_broken(Errc::kTooLarge);
 }
 
