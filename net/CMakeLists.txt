@@ -141,9 +141,10 @@ lignum_library(lignum_tail
   PUBLIC lignum_client lignum_pipeline lignum_text lignum_wire Boost::json
   PRIVATE lignum_formats lignum_query lignum_parse fmt::fmt)
 
-# The combined state of all nodes.
+# The combined state of all nodes, and users and consumer groups as JSON.
 lignum_library(lignum_cluster_view FRONT_END
   SOURCES
+    client/admin/admin_json.cc
     client/admin/cluster_view.cc
   PUBLIC lignum_client Boost::json
   PRIVATE lignum_text fmt::fmt)

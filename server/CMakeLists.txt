@@ -239,6 +239,11 @@ lignum_library(lignum_http FRONT_END
     http/loki/query_api.cc
     http/loki/tail_api.cc
     http/api/metrics.cc
+    http/api/admin_request.cc
+    http/api/consumers.cc
+    http/api/nodes.cc
+    http/api/stream_list.cc
+    http/api/users.cc
     http/ui/page.cc
     http/web_socket.cc
   PUBLIC lignum_service lignum_client lignum_process lignum_rpc lignum_sso lignum_tls
@@ -247,11 +252,11 @@ lignum_library(lignum_http FRONT_END
 # The WebSocket of Boost 1.83 (Debian 13) uses std::aligned_storage, which C++23 deprecates.
 set_source_files_properties(http/web_socket.cc PROPERTIES
   COMPILE_OPTIONS -Wno-deprecated-declarations)
-set(page ${CMAKE_CURRENT_BINARY_DIR}/page.html)
+file(GLOB page_files CONFIGURE_DEPENDS http/ui/index.html http/ui/*/*)
+set(page ${CMAKE_CURRENT_BINARY_DIR}/page.archive)
 add_custom_command(OUTPUT ${page}
   COMMAND ${CMAKE_COMMAND} -DOUTPUT=${page} -P ${CMAKE_CURRENT_SOURCE_DIR}/http/ui/build_page.cmake
-  DEPENDS http/ui/app.css http/ui/app.js http/ui/build_page.cmake http/ui/index.html
-    http/ui/pipelines.js http/ui/start.js
+  DEPENDS http/ui/build_page.cmake ${page_files}
   VERBATIM)
 set_source_files_properties(http/ui/page.cc PROPERTIES
   COMPILE_DEFINITIONS "LIGNUM_PAGE=\"${page}\"" OBJECT_DEPENDS ${page})

@@ -6,13 +6,10 @@
 #include <CLI/App.hpp>
 #include <algorithm>
 #include <array>
-#include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
-#include <boost/json/string.hpp>
 #include <chrono>
 #include <cstddef>
-#include <cstdint>
 #include <expected>
 #include <memory>
 #include <optional>
@@ -29,6 +26,7 @@
 #include "cli/config/text_file.h"
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
+#include "net/client/admin/admin_json.h"
 #include "net/client/client.h"
 #include "net/client/tail/stream_selector.h"
 #include "raft/base/error.h"
@@ -107,107 +105,18 @@ std::string offset_cell(std::optional<Offset> offset) {
   return offset ? std::to_string(offset->value()) : "-";
 }
 
-json::string json_text(const std::string& text) {
-  return json::string(is_utf8(text) ? text : visible(text));
-}
-
-// The lag of a consumer group over a set of shards.
-struct Lag {
-  // The total lag in records, and the largest lag in time.
-  std::uint64_t records = 0;
-  Duration time{};
-  // At least one shard has a committed offset.
-  bool committed = false;
-  // A shard has records but no offset, so the real lag may be larger.
-  bool partial = false;
-  bool unavailable = false;
-
-  [[nodiscard]] bool known() const { return committed && !unavailable; }
-};
-
-Lag lag_of(std::span<const Shard> shards) {
-  Lag lag;
-  for (const Shard& shard : shards) {
-    lag.records += shard.lag_records;
-    lag.time = std::max(lag.time, shard.lag);
-    if (shard.committed) lag.committed = true;
-    if (!shard.committed && shard.next > shard.start) lag.partial = true;
-    if (shard.unavailable) lag.unavailable = true;
-  }
-  return lag;
-}
-
-std::chrono::milliseconds lag_time(const Lag& lag) {
-  return std::chrono::ceil<std::chrono::milliseconds>(lag.time);
-}
-
-std::string lag_cell(const Lag& lag, const std::string& value) {
+std::string lag_cell(const ConsumerLag& lag, const std::string& value) {
   if (!lag.known()) return lag.unavailable ? "?" : "-";
   return lag.partial ? value + "+" : value;
 }
 
-std::string records_cell(const Lag& lag) { return lag_cell(lag, grouped(lag.records)); }
+std::string records_cell(const ConsumerLag& lag) { return lag_cell(lag, grouped(lag.records)); }
 
-std::string time_cell(const Lag& lag) {
+std::string time_cell(const ConsumerLag& lag) {
   using std::chrono::seconds;
-  const std::chrono::milliseconds time = lag_time(lag);
+  const std::chrono::milliseconds time = lag.time;
   return lag_cell(lag,
                   human_duration(time < seconds(1) ? time : std::chrono::floor<seconds>(time)));
-}
-
-void add_lag(const Lag& lag, json::object& out) {
-  if (!lag.known()) return;
-  out["lag_records"] = lag.records;
-  out["lag_ms"] = lag_time(lag).count();
-  if (lag.partial) out["lag_partial"] = true;
-}
-
-std::set<std::string> streams_of(const ConsumerGroup& group) {
-  std::set<std::string> streams;
-  for (const Shard& shard : group.shards) streams.insert(shard.stream);
-  return streams;
-}
-
-json::object json_summary(const ConsumerGroup& group) {
-  json::array streams;
-  for (const std::string& stream : streams_of(group)) streams.emplace_back(json_text(stream));
-  json::object out;
-  out["name"] = json_text(group.name);
-  out["state"] = json_text(group.state);
-  out["members"] = group.members.size();
-  out["streams"] = std::move(streams);
-  if (!group.protocol.empty()) out["protocol"] = json_text(group.protocol);
-  if (group.active != WallTime()) out["active"] = rfc3339(group.active, Zone::kUtc);
-  add_lag(lag_of(group.shards), out);
-  return out;
-}
-
-json::object json_details(const ConsumerGroup& group) {
-  json::array members;
-  for (const ConsumerGroup::Member& member : group.members) {
-    json::object out = {{"id", json_text(member.id)},
-                        {"client", json_text(member.client)},
-                        {"host", json_text(member.host)}};
-    if (!member.instance.empty()) out["instance"] = json_text(member.instance);
-    members.push_back(std::move(out));
-  }
-  json::array shards;
-  for (const Shard& shard : group.shards) {
-    json::object out = {{"stream", json_text(shard.stream)}, {"shard", shard.number.value()}};
-    if (shard.committed) out["committed"] = shard.committed->value();
-    if (shard.unavailable) {
-      out["unavailable"] = json_text(shard.unavailable->describe());
-    } else {
-      out.insert({{"start", shard.start.value()}, {"next", shard.next.value()}});
-    }
-    add_lag(lag_of({&shard, 1}), out);
-    if (!shard.member.empty()) out["member"] = json_text(shard.member);
-    shards.push_back(std::move(out));
-  }
-  json::object out = json_summary(group);
-  out["members"] = std::move(members);
-  out["shards"] = std::move(shards);
-  return out;
 }
 
 // Prints why lags are unknown, once for each stream, and returns the exit code for that.
@@ -248,7 +157,7 @@ std::string members_table(const ConsumerGroup& group) {
 std::string shards_table(const ConsumerGroup& group) {
   Table table({"STREAM", "SHARD", "COMMITTED", "END", "LAG", "LAG TIME", "MEMBER"});
   for (const Shard& shard : group.shards) {
-    const Lag lag = lag_of({&shard, 1});
+    const ConsumerLag lag = lag_of({&shard, 1});
     table.add({shard.stream, std::to_string(shard.number.value()), offset_cell(shard.committed),
                shard.unavailable ? "?" : offset_cell(shard.next), records_cell(lag), time_cell(lag),
                cell(shard.member)});
@@ -320,7 +229,7 @@ Outcome run_consumers_list(Session& session, const ConsumersListOptions& options
   const std::vector<ConsumerGroup>& groups = list.groups;
   if (options.format == ListFormat::kJson) {
     for (const ConsumerGroup& group : groups) {
-      session.terminal.data(json::serialize(json_summary(group)) + "\n");
+      session.terminal.data(json::serialize(json_consumer_summary(group)) + "\n");
     }
   } else if (groups.empty()) {
     if (!list.missing) {
@@ -330,7 +239,7 @@ Outcome run_consumers_list(Session& session, const ConsumersListOptions& options
   } else {
     Table table({"CONSUMER GROUP", "STATE", "MEMBERS", "LAG", "LAG TIME", "STREAMS"});
     for (const ConsumerGroup& group : groups) {
-      const Lag lag = lag_of(group.shards);
+      const ConsumerLag lag = lag_of(group.shards);
       table.add({visible(group.name), group.state, std::to_string(group.members.size()),
                  records_cell(lag), time_cell(lag),
                  cell(fmt::format("{}", fmt::join(streams_of(group), ", ")))});
@@ -348,7 +257,7 @@ Outcome run_consumers_describe(Session& session, const ConsumersDescribeOptions&
   TRY_ASSIGN(group, find_consumers(session.client, options.name));
   Terminal& terminal = session.terminal;
   if (options.format == ListFormat::kJson) {
-    terminal.data(json::serialize(json_details(group)) + "\n");
+    terminal.data(json::serialize(json_consumer_details(group)) + "\n");
   } else {
     terminal.data(headline(group, session.global.zone));
     if (!group.members.empty()) terminal.data("\n" + members_table(group));

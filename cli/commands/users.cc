@@ -11,7 +11,6 @@
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
-#include <boost/json/string.hpp>
 #include <charconv>
 #include <chrono>
 #include <cstddef>
@@ -34,6 +33,7 @@
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
 #include "net/client/admin/access_admin.h"
+#include "net/client/admin/admin_json.h"
 #include "net/client/client.h"
 #include "net/client/connection_string.h"
 #include "raft/base/error.h"
@@ -241,35 +241,6 @@ std::string describe(const User& user, std::string_view what = "user") {
   if (user.max_shards && !is_admin)
     text += fmt::format("; creates at most {} shards", *user.max_shards);
   return text;
-}
-
-json::object json_user(const User& user) {
-  json::array rules;
-  for (const AccessRule& rule : user.rules) {
-    json::object out = {{"permission", json::string(rule.permission)}};
-    if (!rule.names.empty()) out["names"] = json::string(rule.names);
-    rules.push_back(std::move(out));
-  }
-  json::array keys;
-  for (const User::Key& key : user.keys) {
-    json::object out = {{"number", key.number}, {"created", rfc3339(key.created, Zone::kUtc)}};
-    if (key.used != WallTime()) out["used"] = rfc3339(key.used, Zone::kUtc);
-    if (key.expires) out["expires"] = rfc3339(*key.expires, Zone::kUtc);
-    keys.push_back(std::move(out));
-  }
-  json::object out = {{"name", json::string(user.name)}, {"permissions", std::move(rules)}};
-  if (user.write_rate > 0) out["write_rate"] = user.write_rate;
-  if (user.read_rate > 0) out["read_rate"] = user.read_rate;
-  if (user.search_cpu > 0) out["search_cpu"] = user.search_cpu;
-  if (user.max_shards) out["max_shards"] = *user.max_shards;
-  out["keys"] = std::move(keys);
-  if (!user.external) return out;
-  out["provider"] = user.external->provider;
-  out["subject"] = user.external->subject;
-  out["display_name"] = user.external->display_name;
-  out["roles"] = json::array(user.external->roles.begin(), user.external->roles.end());
-  out["last_login"] = rfc3339(user.external->last_login, Zone::kUtc);
-  return out;
 }
 
 // Formats the last use of a key, which nodes track to the hour: "Nov 23 10:00".

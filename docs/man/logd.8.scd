@@ -38,6 +38,11 @@ rejected.
 	Address for the HTTP API, metrics and web UI, or *off*. Default: port 7402 on the *--listen*
 	host if that uses port 7400, otherwise off.
 
+*--http-public-url* _URL_ (*LOGD_HTTP_PUBLIC_URL*, _http_public_url_)
+	Address at which users open the web UI through a proxy, such as https://example.com/logs/. The
+	node uses it for links, accepts its host name and origin, and adds the host to the
+	cluster-signed certificate. The proxy must remove the path.
+
 *--data* _DIR_ (*LOGD_DATA*, _data_)
 	Data directory, created if it does not exist. Default: ./lignum-data.
 

@@ -330,7 +330,8 @@ http::HttpServerOptions App::Impl::http_options(const HostPort& address) const {
   return {.host = address.host,
           .port = address.port,
           .tls = keys_.server().get(),
-          .plain_text = is_loopback(address.host) || settings_.options.insecure};
+          .plain_text = is_loopback(address.host) || settings_.options.insecure,
+          .public_url = settings_.options.http_public_url};
 }
 
 void App::Impl::open_startup_http() {

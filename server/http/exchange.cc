@@ -27,6 +27,8 @@ std::string_view reason_of(unsigned status) {
       return "Created";
     case 204:
       return "No Content";
+    case 304:
+      return "Not Modified";
     case 400:
       return "Bad Request";
     case 401:
@@ -150,7 +152,8 @@ std::string Exchange::head_of(const Reply& reply) const {
   std::string head = fmt::format("HTTP/1.1 {} {}\r\n", reply.status, reason_of(reply.status));
   head += date_header();
   if (bytes > 0) head += fmt::format("Content-Type: {}\r\n", reply.type);
-  if (reply.status != 204) head += fmt::format("Content-Length: {}\r\n", bytes);
+  if (reply.status != 204 && reply.status != 304)
+    head += fmt::format("Content-Length: {}\r\n", bytes);
   // A browser answers the challenge Basic with a password dialog, even for a script's request.
   const bool from_script =
       !request_.header("x-requested-with").empty() || request_.header("sec-fetch-mode") == "cors";

@@ -1,8 +1,10 @@
 #include "server/http/handler_context.h"
 
+#include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <expected>
 #include <future>
@@ -17,6 +19,7 @@
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/stream_validation.h"
 #include "server/http/authorized_client.h"
@@ -24,19 +27,60 @@
 
 namespace lignum::server::http {
 
-Result<std::string> ClusterState::json(Client& client, const NodeStat& own) {
+namespace {
+
+// The accounts of a pool are omitted, because all users get the same reply.
+boost::json::array json_pools(const NodeStat& stat) {
+  boost::json::array pools;
+  for (const NodePoolStat& pool : stat.pools) {
+    pools.push_back(boost::json::object{{"name", pool.name},
+                                        {"in_bytes", pool.in_bytes},
+                                        {"size", pool.size},
+                                        {"used", pool.used},
+                                        {"waiting", pool.waiting},
+                                        {"refusals", pool.refusals}});
+  }
+  return pools;
+}
+
+// `cluster` is the result of json_cluster().
+void add_node_resources(const std::vector<NodeView>& nodes, const std::vector<GroupView>& groups,
+                        boost::json::object& cluster) {
+  for (std::size_t i = 0; i < nodes.size(); ++i) {
+    const NodeView& node = nodes[i];
+    boost::json::object& row = cluster["nodes"].as_array().at(i).as_object();
+    if (node.member.draining) row["groups_left"] = groups_left(nodes, groups, node.member.node);
+    if (!node.stat) continue;
+    std::uint64_t disk_bytes = 0;
+    for (const NodeGroupStat& group : node.stat->groups) disk_bytes += group.disk_bytes;
+    row["disk_bytes"] = disk_bytes;
+    row["resident_bytes"] = node.stat->resident_bytes;
+    row["cpu_ms"] = to_millis(node.stat->cpu);
+    row["connections"] = node.stat->connections;
+    row["appended_records"] = node.stat->appended_records;
+    row["appended_bytes"] = node.stat->appended_bytes;
+    row["pools"] = json_pools(*node.stat);
+  }
+}
+
+}  // namespace
+
+Result<std::string> ClusterState::json(Client& client, const NodeStat& own, Detail detail) {
   const MutexLock lock(mutex_);
   const auto now = std::chrono::steady_clock::now();
-  if (!seen_.empty() && now - seen_at_ < kFreshFor) return seen_;
+  if (!seen_.empty() && now - seen_at_ < kFreshFor) return seen_.at(detail);
   TRY_ASSIGN(members, client.members());
   const std::vector<NodeView> nodes = query_all_nodes(members, own.cluster_id, clients_.options());
-  boost::json::object out = json_cluster(nodes, groups_of(nodes));
+  const std::vector<GroupView> groups = groups_of(nodes);
+  boost::json::object out = json_cluster(nodes, groups);
   out["cluster"] = own.cluster_id;
   out["node"] = own.node.value();
   out["version"] = own.version;
-  seen_ = boost::json::serialize(out) + "\n";
+  seen_[Detail::kHealth] = boost::json::serialize(out) + "\n";
+  add_node_resources(nodes, groups, out);
+  seen_[Detail::kResources] = boost::json::serialize(out) + "\n";
   seen_at_ = std::chrono::steady_clock::now();
-  return seen_;
+  return seen_.at(detail);
 }
 
 bool ConsumerLags::in_use() const { return router_.table()->find(kConsumersStream) != nullptr; }

@@ -41,19 +41,23 @@ namespace lignum::server::http {
 // most once per second. Thread-safe.
 class ClusterState {
  public:
+  // kResources adds the memory, CPU time, disk space and pools that each node uses.
+  enum class Detail : std::uint8_t { kHealth, kResources };
+
   // `clients` must outlive this object.
   explicit ClusterState(const InternalClients& clients) : clients_(clients) {}
 
   // Returns the status of all nodes. Blocks for up to two seconds for each unresponsive node.
   // `client` acts for the requesting user, and `own` is the status of this node.
-  [[nodiscard]] Result<std::string> json(Client& client, const NodeStat& own) EXCLUDES(mutex_);
+  [[nodiscard]] Result<std::string> json(Client& client, const NodeStat& own, Detail detail)
+      EXCLUDES(mutex_);
 
  private:
   static constexpr std::chrono::seconds kFreshFor{1};
 
   const InternalClients& clients_;
   Mutex mutex_;
-  std::string seen_ GUARDED_BY(mutex_);
+  std::map<Detail, std::string> seen_ GUARDED_BY(mutex_);
   std::chrono::steady_clock::time_point seen_at_ GUARDED_BY(mutex_);
 };
 

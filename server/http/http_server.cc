@@ -98,7 +98,7 @@ std::string authority_of(std::string_view text) {
 // machine with its stored credentials. Only pages from this server may do so; others may link to
 // the web UI, which needs no login. Requests without these headers, such as image loads in older
 // browsers, are GET and change nothing.
-Result<void> check_origin(const Request& request) {
+Result<void> check_origin(const Request& request, std::string_view public_url) {
   const bool is_page = request.path.size() == 1 && request.path.front().empty();
   const std::string_view site = request.header("sec-fetch-site");
   if (site == "cross-site" && !is_page) {
@@ -108,6 +108,12 @@ Result<void> check_origin(const Request& request) {
   // A proxy may have replaced Host. Pages cannot set Sec-Fetch-Site, and those of other origins
   // cannot add X-Forwarded-Host without a preflight request, which is refused.
   if (origin.empty() || site == "same-origin") return {};
+  if (!public_url.empty()) {
+    const std::string_view own =
+        public_url.substr(0, public_url.find('/', public_url.find("//") + 2));
+    const bool same_scheme = origin.starts_with(own.substr(0, own.find("//") + 2));
+    if (same_scheme && authority_of(origin) == authority_of(own)) return {};
+  }
   for (const std::string_view name : {"host", "x-forwarded-host"}) {
     if (origin.contains("://") && authority_of(origin) == authority_of(request.header(name))) {
       return {};
@@ -115,7 +121,8 @@ Result<void> check_origin(const Request& request) {
   }
   return fail(Errc::kPermissionDenied,
               fmt::format("cross-origin requests from {} are not allowed; if that is the address "
-                          "of a proxy, it must forward the Host header, including the port",
+                          "of a proxy, it must forward the Host header, including the port, or be "
+                          "named in the setting http_public_url",
                           origin));
 }
 
@@ -150,8 +157,7 @@ Result<void> take_head(Parser& parser, Request& request) {
                                  view_of(field.value()));
   }
   parser.get().clear();
-  TRY(set_target(request, view_of(parser.get().target())));
-  return check_origin(request);
+  return set_target(request, view_of(parser.get().target()));
 }
 
 // Reserves space for `more` bytes of a chunked body, and grows `memory` to cover its capacity.
@@ -251,6 +257,7 @@ class HttpSession {
     if (!step) co_return std::unexpected(step.error());
     begin_exchange({.chunks = parser_->get().version() >= 11, .keep_alive = parser_->keep_alive()});
     step = take_head(*parser_, exchange_->request());
+    if (step) step = check_origin(exchange_->request(), server_.options.public_url);
     if (step) step = co_await admit();
     const Result<void> assigned = assign_connection();
     const Result<void> charged = charge_head();

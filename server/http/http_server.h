@@ -29,6 +29,8 @@ struct HttpServerOptions {
   const net::TlsServer* tls = nullptr;
   // Whether plaintext connections are accepted too.
   bool plain_text = true;
+  // The setting http_public_url. Pages of its origin may send requests, whatever their Host header.
+  std::string public_url{};
 };
 
 // Most clients that begin with HTTP/2 are OpenTelemetry exporters, whose default may be gRPC.

@@ -39,6 +39,22 @@ constexpr std::array kRoutes = {
     route("GET", "/v1/streams", Permission::kLogin, list_streams),
     route("GET", "/v1/streams/*", Permission::kLogin, describe_stream),
     route("PUT", "/v1/streams/*", Permission::kLogin, create_stream),
+    route("PATCH", "/v1/streams/*", Permission::kLogin, change_stream),
+    route("DELETE", "/v1/streams/*", Permission::kLogin, delete_stream),
+    route("GET", "/v1/consumers", Permission::kLogin, list_consumer_groups),
+    route("GET", "/v1/consumers/*", Permission::kLogin, describe_consumer_group),
+    route("DELETE", "/v1/consumers/*", Permission::kLogin, delete_consumer_group),
+    route("POST", "/v1/consumers/*/seek", Permission::kLogin, seek_consumer_group),
+    route("GET", "/v1/whoami", Permission::kLogin, describe_caller),
+    route("GET", "/v1/users", Permission::kLogin, list_users),
+    route("POST", "/v1/users", Permission::kLogin, add_user),
+    route("PATCH", "/v1/users/*", Permission::kLogin, change_user),
+    route("DELETE", "/v1/users/*", Permission::kLogin, remove_user),
+    route("POST", "/v1/users/*/keys", Permission::kLogin, add_user_key),
+    route("DELETE", "/v1/users/*/keys/*", Permission::kLogin, remove_user_key),
+    route("PUT", "/v1/nodes/*/drain", Permission::kLogin, drain_node),
+    route("DELETE", "/v1/nodes/*/drain", Permission::kLogin, undrain_node),
+    route("GET", "/ui/*/*", Permission::kNothing, nullptr),
     route("POST", "/v1/producers", Permission::kLogin, new_producer),
     route("POST", "/v1/logs", Permission::kWrite, ingest_otlp_logs),
     route("POST", "/otlp/v1/logs", Permission::kWrite, ingest_otlp_logs),
@@ -196,7 +212,7 @@ std::optional<Reply> serve_public(const Request& request, const Readiness& readi
                                   bool logged_in) {
   const Route* const found = route_of(request);
   if (found == nullptr || found->handler != nullptr) return std::nullopt;
-  if (found->path == "/") return serve_page();
+  if (found->path == "/" || found->path == "/ui/*/*") return serve_page(request);
   if (found->path == "/livez") return Reply{.type = "text/plain", .body = "ok\n"};
   Result<Reply> reply = serve_ready(request, readiness, logged_in);
   return reply ? *std::move(reply) : reply_to(reply.error());

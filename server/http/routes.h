@@ -44,6 +44,38 @@ using HandlerResult = Result<std::optional<Reply>>;
 [[nodiscard]] HandlerResult describe_stream(const HandlerContext& backend, Exchange& exchange);
 // PUT /v1/streams/NAME
 [[nodiscard]] HandlerResult create_stream(const HandlerContext& backend, Exchange& exchange);
+// PATCH /v1/streams/NAME
+[[nodiscard]] HandlerResult change_stream(const HandlerContext& backend, Exchange& exchange);
+// DELETE /v1/streams/NAME
+[[nodiscard]] HandlerResult delete_stream(const HandlerContext& backend, Exchange& exchange);
+// GET /v1/consumers
+[[nodiscard]] HandlerResult list_consumer_groups(const HandlerContext& backend, Exchange& exchange);
+// GET /v1/consumers/NAME
+[[nodiscard]] HandlerResult describe_consumer_group(const HandlerContext& backend,
+                                                    Exchange& exchange);
+// DELETE /v1/consumers/NAME
+[[nodiscard]] HandlerResult delete_consumer_group(const HandlerContext& backend,
+                                                  Exchange& exchange);
+// POST /v1/consumers/NAME/seek
+[[nodiscard]] HandlerResult seek_consumer_group(const HandlerContext& backend, Exchange& exchange);
+// GET /v1/whoami
+[[nodiscard]] HandlerResult describe_caller(const HandlerContext& backend, Exchange& exchange);
+// GET /v1/users
+[[nodiscard]] HandlerResult list_users(const HandlerContext& backend, Exchange& exchange);
+// POST /v1/users
+[[nodiscard]] HandlerResult add_user(const HandlerContext& backend, Exchange& exchange);
+// PATCH /v1/users/NAME
+[[nodiscard]] HandlerResult change_user(const HandlerContext& backend, Exchange& exchange);
+// DELETE /v1/users/NAME
+[[nodiscard]] HandlerResult remove_user(const HandlerContext& backend, Exchange& exchange);
+// POST /v1/users/NAME/keys
+[[nodiscard]] HandlerResult add_user_key(const HandlerContext& backend, Exchange& exchange);
+// DELETE /v1/users/NAME/keys/NUMBER
+[[nodiscard]] HandlerResult remove_user_key(const HandlerContext& backend, Exchange& exchange);
+// PUT /v1/nodes/NODE/drain
+[[nodiscard]] HandlerResult drain_node(const HandlerContext& backend, Exchange& exchange);
+// DELETE /v1/nodes/NODE/drain
+[[nodiscard]] HandlerResult undrain_node(const HandlerContext& backend, Exchange& exchange);
 // POST /v1/logs, and /otlp/v1/logs as in Loki
 [[nodiscard]] HandlerResult ingest_otlp_logs(const HandlerContext& backend, Exchange& exchange);
 // POST /loki/api/v1/push
@@ -65,8 +97,8 @@ using HandlerResult = Result<std::optional<Reply>>;
 // GET /metrics
 [[nodiscard]] HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange);
 
-// GET /. Runs on the I/O thread.
-[[nodiscard]] Reply serve_page();
+// GET / and /ui/DIRECTORY/FILE. Runs on the I/O thread.
+[[nodiscard]] Reply serve_page(const Request& request);
 
 struct Route {
   std::string_view method;

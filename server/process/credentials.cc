@@ -152,6 +152,7 @@ std::vector<std::string> names_of_node(const Options& options) {
   for (const std::string& address : {options.listen, options.advertise, options.http}) {
     if (const auto parsed = parse_host_port(address)) add(parsed->host);
   }
+  if (const auto address = public_address(options)) add(address->host);
   for (const auto name : options.tls_names | std::views::split(',')) {
     add(std::string(name.begin(), name.end()));
   }

@@ -176,6 +176,25 @@ Result<void> check_http(std::string_view text) {
   return text == "auto" || text == "off" ? Result<void>() : check_address(text);
 }
 
+Result<HostPort> address_in_url(std::string_view url) {
+  const bool is_https = url.starts_with("https://");
+  std::string authority(url.substr(std::min(url.find("//") + 2, url.size())));
+  authority.resize(std::min(authority.find('/'), authority.size()));
+  if (!authority.contains(':') || authority.ends_with(']')) authority += is_https ? ":443" : ":80";
+  auto address = parse_host_port(authority);
+  const bool is_plain = url.find_first_of("?#@*\\\"<> ") == std::string_view::npos;
+  if (address && is_plain && (is_https || url.starts_with("http://"))) return address;
+  return invalid(fmt::format(
+      "'{}' is not a URL such as https://example.com/logs/, without a user, query or fragment",
+      url));
+}
+
+Result<std::string> parse_public_url(std::string_view text) {
+  if (text.empty()) return std::string();
+  TRY(address_in_url(text));
+  return std::string(text) + (text.ends_with('/') ? "" : "/");
+}
+
 Result<void> check_data(std::string_view text) {
   if (text.empty()) return invalid("the path must not be empty");
   return {};
@@ -298,6 +317,9 @@ std::vector<Setting> top_level_settings() {
        "address to listen on (HOST:PORT; port 0 picks a free port)"},
       {"http", text(&Options::http, check_http),
        "HTTP address (HOST:PORT), off, or auto: port 7402 if listening on 7400"},
+      // In TOML, `http` cannot be both a value and a table.
+      {"http_public_url", value(&Options::http_public_url, parse_public_url, std::identity()),
+       "URL of the web UI behind a proxy, such as https://example.com/logs/"},
       {"data", text(&Options::data, check_data), "data directory; created if it does not exist"},
       {"join", text(&Options::join, check_optional_address),
        "address of a node in the cluster to join (HOST:PORT)"},
@@ -543,6 +565,11 @@ std::optional<HostPort> http_address(const Options& options) {
   const HostPort listen = *parse_host_port(options.listen);
   if (listen.port != kClientPort) return std::nullopt;
   return HostPort{.host = listen.host, .port = kHttpPort};
+}
+
+std::optional<HostPort> public_address(const Options& options) {
+  if (options.http_public_url.empty()) return std::nullopt;
+  return *address_in_url(options.http_public_url);
 }
 
 std::string advertised_address(const Options& options) {

@@ -42,6 +42,9 @@ struct Options {
   // host:port on which the node serves HTTP, or "off". With "auto", the node uses port 7402 on the
   // host of `listen` if `listen` has port 7400, and otherwise serves no HTTP.
   std::string http = "auto";
+  // The URL at which browsers reach the web UI through a proxy, such as
+  // "https://example.com/logs/". It ends with '/', unless it is empty.
+  std::string http_public_url;
   // The data directory.
   std::string data = "./lignum-data";
   // host:port of a member of the cluster that a node without data joins. If empty, the node starts
@@ -197,5 +200,8 @@ struct HostPort {
 [[nodiscard]] std::vector<std::string> peer_addresses(const Options& options);
 // Returns the HTTP address, or nullopt if HTTP is disabled. `options` must be valid.
 [[nodiscard]] std::optional<HostPort> http_address(const Options& options);
+// Returns the host and port of `http_public_url`, or nullopt if that is empty. `options` must be
+// valid.
+[[nodiscard]] std::optional<HostPort> public_address(const Options& options);
 
 }  // namespace lignum::server

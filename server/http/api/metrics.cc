@@ -33,9 +33,12 @@
 namespace lignum::server::http {
 
 HandlerResult serve_cluster_state(const HandlerContext& backend, Exchange& exchange) {
-  TRY(exchange.request().check_parameters({}));
+  using Detail = ClusterState::Detail;
+  TRY(exchange.request().check_parameters({"resources"}));
+  TRY_ASSIGN(resources, exchange.request().flag("resources"));
   TRY_ASSIGN(body,
-             backend.cluster.json(backend.client, net::stat_of(backend.stat(exchange.caller()))));
+             backend.cluster.json(backend.client, net::stat_of(backend.stat(exchange.caller())),
+                                  resources ? Detail::kResources : Detail::kHealth));
   return Reply{.body = std::move(body)};
 }
 

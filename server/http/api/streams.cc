@@ -1,11 +1,9 @@
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>
-#include <boost/json/string.hpp>
 #include <boost/json/value.hpp>
 #include <boost/system/error_code.hpp>
 #include <chrono>
@@ -21,9 +19,10 @@
 #include "net/client/tail/stream_selector.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
-#include "raft/base/types.h"
+#include "server/http/api/admin_request.h"
 #include "server/http/exchange.h"
 #include "server/http/handler_context.h"
+#include "server/http/json_body.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
 #include "server/process/access_log.h"
@@ -45,26 +44,6 @@ json::object described(const StreamDescription& stream) {
   for (const auto& shard : stream.shards) shards.push_back(json_shard(shard));
   out["shards"] = std::move(shards);
   return out;
-}
-
-void add_counters(const StreamDescription& stream, json::object& out) {
-  std::uint64_t appended = 0;
-  std::uint64_t bytes = 0;
-  WallTime last;
-  for (const auto& shard : stream.shards) {
-    if (shard.unavailable) return;
-    appended += shard.next.value();
-    bytes += shard.bytes;
-    last = std::max(last, shard.last_append);
-  }
-  out["appended"] = appended;
-  out["bytes"] = bytes;
-  if (last != WallTime()) out["last_append"] = rfc3339(last, Zone::kUtc);
-}
-
-std::string text_of(const json::value& value) {
-  if (const json::string* text = value.if_string()) return {text->data(), text->size()};
-  return json::serialize(value);
 }
 
 // One member of the body of PUT.
@@ -121,24 +100,6 @@ Result<StreamOptions> read_settings(std::string_view body) {
 
 }  // namespace
 
-HandlerResult list_streams(const HandlerContext& backend, Exchange& exchange) {
-  const Request& request = exchange.request();
-  TRY(request.check_parameters({"counters"}));
-  TRY_ASSIGN(counters, request.flag("counters"));
-  TRY_ASSIGN(streams, backend.client.visible_streams());
-  if (counters) backend.client.measure_streams(streams);
-  std::string body = R"({"streams":[)";
-  for (const StreamDescription& stream : streams) {
-    json::object out = json_stream(stream);
-    if (counters) add_counters(stream, out);
-    if (!body.ends_with('[')) body += ',';
-    body += json::serialize(out);
-    TRY(backend.memory.scratch(2 * body.size()));
-  }
-  body += "]}\n";
-  return Reply{.body = std::move(body)};
-}
-
 HandlerResult describe_stream(const HandlerContext& backend, Exchange& exchange) {
   TRY(exchange.request().check_parameters({}));
   TRY_ASSIGN(stream, backend.client.describe_stream(exchange.request().path.at(2)));
@@ -158,6 +119,29 @@ HandlerResult create_stream(const HandlerContext& backend, Exchange& exchange) {
   if (stream) backend.log.note(exchange.caller(), {.action = "create stream", .name = name});
   if (!stream) return std::unexpected(stream.error());
   return Reply{.body = json::serialize(json_stream(*stream)) + "\n"};
+}
+
+HandlerResult change_stream(const HandlerContext& backend, Exchange& exchange) {
+  TRY(exchange.request().check_parameters({}));
+  TRY_ASSIGN(body, admin_body(backend, exchange));
+  StreamOptions options;
+  for (const auto& [key, value] : body.root().get_object()) {
+    TRY(take_setting({key.data(), key.size()}, text_of(value), options));
+  }
+  if (options.shards) return fail(Errc::kInvalidArgument, "the shard count cannot be changed");
+  const std::string& name = exchange.request().path.at(2);
+  TRY_ASSIGN(stream,
+             backend.client.change_stream(name, {.retention = options.retention,
+                                                 .retention_bytes = options.retention_bytes}));
+  return admin_reply(json_stream(stream));
+}
+
+HandlerResult delete_stream(const HandlerContext& backend, Exchange& exchange) {
+  TRY(exchange.request().check_parameters({}));
+  const std::string& name = exchange.request().path.at(2);
+  TRY(backend.client.delete_stream(name));
+  backend.streams.forget(name);
+  return admin_reply({});
 }
 
 }  // namespace lignum::server::http

@@ -1,13 +1,12 @@
-# Writes the web page to OUTPUT: index.html, with the styles and scripts in place of the lines that
-# name them. The server sends the page as one response.
-file(READ ${CMAKE_CURRENT_LIST_DIR}/index.html page)
-foreach(name app.css app.js pipelines.js start.js)
-  set(placeholder "/* ${name} */\n")
-  string(FIND "${page}" "${placeholder}" position)
-  if(position EQUAL -1)
-    message(FATAL_ERROR "index.html lacks the line /* ${name} */")
-  endif()
+# Writes the files of the web UI to the archive OUTPUT, which page.cc embeds. Each file is a line
+# "PATH SHA-256 SIZE", followed by its text.
+file(GLOB names RELATIVE ${CMAKE_CURRENT_LIST_DIR} ${CMAKE_CURRENT_LIST_DIR}/index.html
+  ${CMAKE_CURRENT_LIST_DIR}/*/*.css ${CMAKE_CURRENT_LIST_DIR}/*/*.js ${CMAKE_CURRENT_LIST_DIR}/*/*.svg)
+set(archive "")
+foreach(name IN LISTS names)
   file(READ ${CMAKE_CURRENT_LIST_DIR}/${name} text)
-  string(REPLACE "${placeholder}" "${text}" page "${page}")
+  string(SHA256 hash "${text}")
+  string(LENGTH "${text}" size)
+  string(APPEND archive "${name} ${hash} ${size}\n${text}")
 endforeach()
-file(WRITE ${OUTPUT} "${page}")
+file(WRITE ${OUTPUT} "${archive}")

@@ -90,6 +90,7 @@ TEST_F(HttpAccessTest, MetricsShowLagOnlyForPermittedConsumerGroups) {
 
 // Returns the URL of a route, with `stream` in place of "*" and any required parameters.
 std::string address_of(const Route& route, std::string_view stream) {
+  if (route.path.starts_with("/ui/")) return "/ui/app/main.js";
   std::string path(route.path);
   if (path == "/es/**") return route.method == "GET" ? "/es/" : fmt::format("/es/{}/_doc", stream);
   if (const std::size_t star = path.find('*'); star != std::string::npos) {
@@ -126,8 +127,9 @@ TEST_F(HttpAccessTest, NoRouteExposesOrChangesUnauthorizedStreams) {
     if (route.path.starts_with("/v1/sso/")) continue;
     const std::string address = address_of(route, "app");
     SCOPED_TRACE(fmt::format("{} {}", route.method, address));
-    const std::string head =
-        route.path.ends_with("/v1/logs") || route.path.ends_with("push") ? std::string(kJson) : "";
+    const bool is_json =
+        route.path.ends_with("/v1/logs") || route.path.ends_with("push") || route.method == "PATCH";
+    const std::string head = is_json ? std::string(kJson) : "";
     const HttpReply nobody = call(route.method, address, body_of(route), head);
     EXPECT_EQ(nobody.status, route.permission == Permission::kNothing ? 200 : 401) << nobody.body;
     const HttpReply foreign = call(route.method, address, body_of(route), head + outsider);

@@ -82,7 +82,8 @@ TEST_F(AuthenticatorTest, WithUsersOnlyPageProbesAndSsoNeedNoLogin) {
       continue;
     }
     if (admit(route, "")) {
-      EXPECT_TRUE(route.path == "/" || route.path == "/livez" || route.path == "/readyz");
+      EXPECT_TRUE(route.path == "/" || route.path == "/ui/*/*" || route.path == "/livez" ||
+                  route.path == "/readyz");
       ++open;
       // An unauthenticated client cannot consume memory by sending a body to an open route.
       const auto body = admit(route, "", "content-length");
@@ -99,7 +100,7 @@ TEST_F(AuthenticatorTest, WithUsersOnlyPageProbesAndSsoNeedNoLogin) {
       EXPECT_EQ(user, "__anybody");
     }
   }
-  EXPECT_EQ(open, 3);
+  EXPECT_EQ(open, 4);
   EXPECT_THAT(reply_to(admit(routes()[1], "").error()).headers.front().first, "WWW-Authenticate");
 }
 

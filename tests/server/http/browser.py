@@ -1,4 +1,4 @@
-"""Drives headless Chromium for tests of the web UI (page_test.py)."""
+"""Drives headless Chromium for tests of the web UI (page.py)."""
 
 import json
 import os

@@ -149,11 +149,11 @@ class HttpCase(unittest.TestCase):
         """Returns the key."""
         return key_in(cls.logctl("users", "add", name, *rights).stdout)
 
-    def call(self, path, body=None, headers=None, key=None, port=None):
+    def call(self, path, body=None, headers=None, key=None, port=None, method=None):
         """Returns status, headers and body of the reply."""
         connection = http.client.HTTPConnection("127.0.0.1", port or self.node.port(), timeout=60)
         login = {"Authorization": f"Bearer {key}"} if key else {}
-        connection.request("GET" if body is None else "POST", path, body, login | (headers or {}))
+        connection.request(method or ("GET" if body is None else "POST"), path, body, login | (headers or {}))
         reply = connection.getresponse()
         whole = types.SimpleNamespace(status=reply.status, headers=reply.headers, body=reply.read())
         connection.close()

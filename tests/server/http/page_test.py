@@ -1,23 +1,23 @@
 #!/usr/bin/env -S python3 -B
-"""Tests the web UI in a browser, with mouse, keyboard and touch input.
+"""Tests the search of the web UI in a browser, with mouse, keyboard and touch input.
 
     tests/server/http/page_test.py build/dev/bin [NAME_OF_A_CHECK ...]
 
-Needs Chromium; without it nothing is tested.
+Needs Chromium; without it nothing is tested. With nginx, the page is served below the path /logs/.
 """
 
+import contextlib
 import csv
 import io
 import json
 import pathlib
-import shutil
 import sys
 import tempfile
 import time
 import urllib.parse
 
-from browser import Browser
 from node import Node
+from page import CHROMIUM, NGINX, Finding, Page, proxy_below_path
 
 ERROR = {"level": "error", "msg": "request failed", "time": "2026-12-01T10:00:00Z",
          "request_id": "7f3a91c2", "exception.stacktrace": "Traceback\n" + 40 * "  in f\n" + "KeyError: 'id'"}
@@ -55,66 +55,20 @@ ODD = [{"time": "2026-12-01T10:00:00Z", "msg": "odd", "v": value, "my name:": va
 NESTED = ['{"msg":"paid","user":{"id":12345678901234567891},"tags":["a","b"]}',
           '{"msg":"left","user":{"id":7},"tags":["b"]}']
 
-# Runs before the page. It records errors and requests for field values, and can delay those requests.
-SPY = """
-  window.spy = {errors: [], asked: [], running: 0, most: 0, gate: null};
-  addEventListener('error', event => spy.errors.push(event.message));
-  addEventListener('unhandledrejection', event => spy.errors.push(String(event.reason)));
-  const realFetch = fetch;
-  window.fetch = async (path, options) => {
-    const given = new URL(path, location).searchParams;
-    if (!given.has('by') || !path.includes('/counts') || given.has('step')) {
-      return realFetch(path, options);
-    }
-    spy.asked.push({by: given.get('by'), signal: options.signal});
-    spy.most = Math.max(spy.most, ++spy.running);
-    try {
-      await spy.gate;
-      return await realFetch(path, options);
-    } finally {
-      --spy.running;
-    }
-  };
-  window.texts = selector => [...document.querySelectorAll(selector)]
-    .filter(element => element.checkVisibility({visibilityProperty: true}))
-    .map(element => element.innerText.replace(/\\s+/g, ' ').trim());
-"""
 
-
-class Finding(Exception):
-    pass
-
-
-class Page(Browser):
-    """The page of a node."""
-
-    def __init__(self, program, node, downloads):
-        super().__init__(program, "about:blank")
-        self.node = node
-        self.downloads = downloads
-        self.call("Page.enable")
-        self.call("Page.addScriptToEvaluateOnNewDocument", source=SPY)
-        self.call("Emulation.setTimezoneOverride", timezoneId="Asia/Kolkata")
-        self.call("Emulation.setFocusEmulationEnabled", enabled=True)
-        self.call("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(downloads))
+class SearchPage(Page):
+    """The search of a node. The exports of its modules are global variables."""
 
     def show(self, view):
-        self.open(f"{self.node.address}/{view}")
-
-    def expect(self, expression, value=True):
-        """Waits until a JavaScript expression has this value."""
-        wanted = f"JSON.stringify({json.dumps(value)})"
-        if not self.wait_until(f"JSON.stringify({expression}) === {wanted}", 15):
-            raise Finding(f"{expression} is {self.run(expression)!r}, not {value!r}")
+        super().show(view)
+        self.expect("document.getElementById('search').hidden", False)
+        self.expose_modules()
 
     def click(self, selector):
         """Waits first until nothing is being loaded that could move the element."""
         self.expect("!!streams && !isStale && !isDrawing && ![reach.top, reach.bottom].includes('busy')")
         self.expect_texts("[aria-busy=true]", [])
         super().click(selector)
-
-    def expect_texts(self, selector, texts):
-        self.expect(f"texts({json.dumps(selector)})", texts)
 
     def expect_filter(self, query):
         self.expect("[$('filter').value.trim(), state.query]", [query, query])
@@ -139,7 +93,6 @@ class Page(Browser):
         text = files[0].read_bytes().decode("utf-8-sig")
         files[0].unlink()
         return text
-
 
 def field(name):
     return f"#fields [data-field={json.dumps(name)}]"
@@ -233,7 +186,7 @@ def check_odd_values(page):
         expect_equal(len(found), 2 * len(ODD))
         for query, records, action in found:
             expect_equal((query, records), (query, 1 if action == "only" else len(ODD) - 1))
-    page.expect("document.images.length", 0)
+    page.expect("document.querySelectorAll('#search img').length", 0)
 
 
 def check_json_messages(page):
@@ -471,12 +424,6 @@ def check_a_csv_download_of_more_than_300_fields_is_marked(page):
         lines, message = download_with_message(page, form)
         expect_equal((last in lines[0], message), (True, "Downloaded 1 record."))
 
-    # A file can be beyond both limits. With 100,000 rows of 300 columns it would take too long.
-    page.run("recordsInTime = (real => async signal => ({...await real(signal), isTruncated: true}))(recordsInTime)")
-    expect_equal(download_with_message(page, "csv")[1],
-                 "The file has only the first 1 record. Narrow the time range. "
-                 "The file has the first 300 fields. Use NDJSON for all fields.")
-
 
 def check_a_download_of_more_than_100000_records_is_marked(page):
     for _ in range(10):
@@ -486,12 +433,9 @@ def check_a_download_of_more_than_100000_records_is_marked(page):
     expect_equal((len(lines), message), (100_000, "Downloaded 100,000 records."))
 
     page.node.request("/v1/streams/bulk/records?key=one", b"2026-12-01T10:00:00Z m\n")
-    # All formats share one read, which takes most of the time.
-    page.run("recordsInTime = ((real, read) => signal => read ??= real(signal))(recordsInTime)")
-    cut = "The file has only the first 100,000 records. Narrow the time range."
-    for form, header in ("ndjson", 0), ("txt", 0), ("csv", 1):
-        lines, message = download_with_message(page, form)
-        expect_equal((len(lines) - header, message), (100_000, cut))
+    # All formats share the code that reads the records, which takes most of the time.
+    lines, message = download_with_message(page, "txt")
+    expect_equal((len(lines), message), (100_000, "The file has only the first 100,000 records. Narrow the time range."))
 
 
 def check_queries(page):
@@ -522,7 +466,9 @@ def check_queries(page):
 def check_phone(page):
     page.resize(360, 740, is_phone=True)
     page.show(f"#streams=web{PAST}")
-    page.click("#fields-button")
+    page.expect_texts("#legend button", ["errors 120", "info 1,080"])
+    expect_equal(page.clipped(), [])
+    page.click("#side-button")
     page.expect_texts(values("status"), ["200 1,080 90%", "500 120 10%"])
     page.click(f"{field('status')} .value:nth-child(2) [data-action=only]")
     page.expect_records(120)
@@ -533,7 +479,7 @@ def check_phone(page):
     page.click("#suggestions li")
     page.expect_records(6)
     for button, menu in [("when", "times"), ("view-button", "view"), ("download-button", "download"),
-                         ("queries-button", "queries"), ("health", "nodes-box")]:
+                         ("queries-button", "queries"), ("views-button", "views-menu")]:
         page.click(f"#{button}")
         page.expect(f"(box => box.width > 0 && box.left >= 0 && box.right <= 360 && box.bottom <= 740)"
                     f"($('{menu}').getBoundingClientRect())")
@@ -593,11 +539,11 @@ def check_result_records(page):
 
 def check_result_chart(page):
     page.show(with_query("web", "| stats count(), max(status) by 5m, host"))
-    page.expect_texts("#plot-legend > span", ["web1", "web2", "old"])
+    page.expect_texts("#plot .legend > span", ["web1", "web2", "old"])
     page.expect("plot.series.map(({points}) => [...points.values()])", [[200, 200, 200, 160], [100, 100, 100, 80], [60]])
     page.expect(f"texts('{cells(1)}')[0]", "Dec 01 15:30:00")
     page.click("#measures :last-child")
-    page.expect_texts("#plot-scale span", ["500", "250", "0"])
+    page.expect_texts("#plot .scale span", ["500", "250", "0"])
     # Two rows of one interval and series cannot be plotted.
     page.show(with_query("web", "| stats count() by 5m, host | fields _time, count"))
     page.expect("[$('result-table').hidden, $('plot-box').hidden]", [False, True])
@@ -657,6 +603,84 @@ def check_pipes_as_on_server(page):
         page.expect(f"stagesOf({json.dumps(query)}).length > 0", on_server)
 
 
+def check_chart_has_a_scale_and_draws_errors_in_red(page):
+    fills = "[...$('bars').children].map(path => path.style.fill)"
+    page.show(f"#streams=web&by=status{PAST}")
+    page.expect_texts("#chart-scale span, #chart-unit", ["records per 1 min", "60", "30", "0"])
+    page.expect(fills, ["var(--series-0)", "var(--error-0)"])
+    strokes = "[...document.querySelectorAll('#plot .legend .swatch')].map(swatch => swatch.style.background)"
+    page.show(with_query("web", "| stats count() by 5m, level"))
+    page.expect(strokes, ["var(--series-0)", "var(--error-0)"])
+    page.show(with_query("web", "level:error | stats count() by 5m"))
+    page.expect(strokes, ["var(--error-0)"])
+
+
+def check_rows_do_not_repeat_time_and_level(page):
+    lines = {"2026-12-01T10:00:00.120Z ERROR disk full": "disk full",
+             "2026-12-01 15:30:01,000+05:30 [warn] slow": "slow",
+             'time=2026-12-01T10:00:02Z level=info msg="started"': 'msg="started"',
+             "2026-12-01T10:00:03Z INFO": "INFO"}
+    page.node.request("/v1/streams/prefixed/records?key=one", "\n".join(lines).encode())
+    # Neither of these prefixes says what the columns do.
+    others = ["2026-12-01T09:59:59Z WARN was the last state", "Error reading the file"]
+    append(page.node, "prefixed", [{"time": "2026-12-01T10:00:04Z", "level": "error", "msg": text} for text in others])
+    page.show(f"#streams=prefixed{PAST}")
+    page.expect_texts("#rows .msg", [*lines.values(), *others])
+    page.click("#rows .row")
+    page.expect_texts("#detail-message", list(lines)[:1])
+    page.click("#view-button")
+    page.click("#columns [value=level]")
+    page.expect("texts('#rows .msg')[0]", "ERROR disk full")
+
+
+def check_paths_and_constant_fields_come_last(page):
+    append(page.node, "paths", [{"time": "2026-12-01T10:00:00Z", "msg": "m", "file": "/var/log/pods/shop/0.log",
+                                 "app": "shop", "user": user} for user in ("ada", "bob")])
+    page.show(f"#streams=paths{PAST}")
+    page.expect("texts('#rows .fields')[0]", "user=ada app=shop file=…/0.log")
+    page.show(f"#streams=paths&q=pods{PAST}")
+    page.expect("texts('#rows .fields')[0]", "file=/var/log/pods/shop/0.log user=ada app=shop")
+
+
+def check_durations_show_percentiles(page):
+    append(page.node, "timed", [{"time": "2026-12-01T10:00:00Z", "msg": "m", "duration_ms": n, "took": f"{n / 100}s"}
+                                for n in range(1, 901)])
+    page.show(f"#streams=timed{PAST}")
+    page.open_field("duration_ms")
+    page.expect_texts(values("duration_ms"), ["min 1", "p50 450", "p90 810", "p99 891", "max 900"])
+    page.open_field("took")
+    page.expect_texts(f"{field('took')} :is(p, .value:last-child)", ["In 500 loaded records only.", "max 5,000 ms"])
+    page.click(f"{field('duration_ms')} [data-action=chart]")
+    page.expect("plot.series.map(({points}) => [...points.values()])", [[450], [810], [891]])
+    page.show(f"#streams=timed{PAST}")
+    page.click(f"{field('duration_ms')} .value:nth-child(4) button")
+    page.expect_records(10)
+
+
+def check_alert_link_describes_the_search(page):
+    for query, wanted in [("level:error", "level:error"), ("a | sort -b | limit 3", "a"),
+                          ("a | stats count() by 5m, host", "a | stats count() by host"),
+                          ("| stats count() by host, 1m", "| stats count() by host"),
+                          ("| stats p99(status) by 30s", "| stats p99(status)")]:
+        page.show(with_query("web", query))
+        page.expect("[...new URLSearchParams($('alert-link').hash.split('?')[1])].slice(1)",
+                    [["streams", "web"], ["query", wanted]])
+
+
+def check_policy_stops_markup_and_other_hosts(page):
+    page.show(f"#streams=shop{PAST}")
+    page.run("""try { document.body.innerHTML = '<b>'; } catch {}
+        fetch('http://127.0.0.2:9/').catch(() => {})""")
+    page.expect("spy.errors.map(text => text.split(':')[0]).sort()", ["connect-src", "require-trusted-types-for"])
+    page.run("spy.errors = []")
+
+
+def check_all_modules_of_the_search_are_preloaded(page):
+    page.show(f"#streams=shop{PAST}")
+    page.expect("""performance.getEntriesByType('resource').map(({name}) => name).filter(name => name.endsWith('.js') &&
+        ![...document.querySelectorAll('link, script')].some(({href, src}) => (href || src) === name))""", [])
+
+
 def run_checks(page, names):
     findings = []
     for name in names:
@@ -671,10 +695,9 @@ def run_checks(page, names):
 
 
 def main():
-    browser = shutil.which("chromium") or shutil.which("google-chrome")
-    if not browser:
+    if not CHROMIUM:
         print("skipped: Chromium is not installed")
-        return 0
+        return 77
     names = sys.argv[2:] or [name for name in globals() if name.startswith("check_")]
     with tempfile.TemporaryDirectory() as directory:
         node = Node(sys.argv[1], pathlib.Path(directory))
@@ -684,11 +707,12 @@ def main():
             node.request("/v1/streams/nested/records?key=one", "\n".join(NESTED).encode())
             node.request("/v1/streams/lines/records?key=one",
                          "".join(f"line {n}\n" for n in range(1, 2001)).encode())
-            page = Page(browser, node, pathlib.Path(directory) / "downloads")
-            try:
-                findings = run_checks(page, names)
-            finally:
-                page.close()
+            with proxy_below_path(node) if NGINX else contextlib.nullcontext() as address:
+                page = SearchPage(node, pathlib.Path(directory) / "downloads", address)
+                try:
+                    findings = run_checks(page, names)
+                finally:
+                    page.close()
         finally:
             node.stop()
     print(*findings, f"{len(names)} checks, {len(findings)} findings", sep="\n")

@@ -12,7 +12,7 @@ import subprocess
 import unittest
 import unittest.mock
 
-from http_case import HttpCase, code_blocks, main, wait_until
+from http_case import HttpCase, code_blocks, main, programs, wait_until
 from node import Node
 
 NGINX = shutil.which("nginx", path=os.environ["PATH"] + ":/usr/sbin")
@@ -41,7 +41,7 @@ class WithUsers(HttpCase):
     def test_nginx_recipe_passes_large_bodies_followers_and_websockets(self):
         with socket.create_server(("127.0.0.1", 0)) as free:
             port = free.getsockname()[1]
-        recipe, = code_blocks("http.md", "nginx")
+        recipe, _ = code_blocks("http.md", "nginx")
         paths = "".join(f"{kind}_temp_path {kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
         (self.directory / "nginx.conf").write_text(
             f"daemon off; master_process off; pid pid; events {{}} http {{ access_log off; {paths} "
@@ -84,6 +84,31 @@ class WithoutUsers(HttpCase):
         reply = self.call("/v1/streams", headers=PROXIED)
         self.assertEqual(reply.status, 403)
         self.assertIn(b"Add a user first", reply.body)
+
+
+class WithPublicUrl(HttpCase):
+    has_users = False
+
+    @classmethod
+    def flags(cls):
+        return ["--http-public-url", "https://Tools.example.com/logs"]
+
+    def test_its_host_name_is_served(self):
+        for status, host in (200, "tools.example.com"), (403, "example.com"):
+            self.assertEqual(self.call("/v1/streams", headers={"Host": host}).status, status, host)
+
+    def test_only_its_origin_may_write_if_the_proxy_replaces_the_host(self):
+        for status, origin in [(200, "https://tools.example.com"), (403, "http://tools.example.com"),
+                               (403, "https://tools.example.com:8443"), (403, "https://tools.example.com.evil.test")]:
+            self.assertEqual(self.call(RECORDS, b"line", {"Origin": origin}).status, status, origin)
+
+    def test_setting_is_checked_and_printed_as_valid_configuration(self):
+        def logd(*flags):
+            return subprocess.run([programs() / "logd", *flags, "--print-config"], capture_output=True, text=True, check=False)
+        for url in "tools.example.com", "ftp://a/", "https:///logs", "https://a/?b", "https://u@a/", "https://a:x/":
+            self.assertIn("is not a URL such as", logd("--http-public-url", url).stderr, url)
+        (self.directory / "printed.toml").write_text(logd("--http-public-url", "http://[::1]/logs").stdout)
+        self.assertIn('http_public_url = "http://[::1]/logs/"', logd("--config", self.directory / "printed.toml").stdout)
 
 
 class Insecure(HttpCase):

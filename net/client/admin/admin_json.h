@@ -1,0 +1,45 @@
+#pragma once
+
+// Users and consumer groups as JSON, for `logctl` and the HTTP API. docs/cli.md describes the
+// members.
+
+#include <boost/json/object.hpp>
+#include <boost/json/string.hpp>
+#include <chrono>
+#include <cstdint>
+#include <set>
+#include <span>
+#include <string>
+
+#include "net/client/admin/admin_types.h"
+
+namespace lignum {
+
+// The lag of a consumer group over a set of shards.
+struct ConsumerLag {
+  // The total lag in records, and the largest lag in time.
+  std::uint64_t records = 0;
+  std::chrono::milliseconds time{0};
+  // At least one shard has a committed offset.
+  bool committed = false;
+  // A shard has records but no offset, so the real lag may be larger.
+  bool partial = false;
+  bool unavailable = false;
+
+  [[nodiscard]] bool known() const { return committed && !unavailable; }
+};
+
+[[nodiscard]] ConsumerLag lag_of(std::span<const ConsumerGroup::Shard> shards);
+// Returns the names of the streams that the consumer group reads.
+[[nodiscard]] std::set<std::string> streams_of(const ConsumerGroup& group);
+
+// Returns the text as a JSON string. Text that is not UTF-8 is escaped.
+[[nodiscard]] boost::json::string json_text(const std::string& text);
+// Describes a consumer group for a list.
+[[nodiscard]] boost::json::object json_consumer_summary(const ConsumerGroup& group);
+// Describes a consumer group with its members and shards.
+[[nodiscard]] boost::json::object json_consumer_details(const ConsumerGroup& group);
+
+[[nodiscard]] boost::json::object json_user(const User& user);
+
+}  // namespace lignum

@@ -1,0 +1,44 @@
+#include "server/http/api/admin_request.h"
+
+#include <fmt/format.h>
+
+#include <boost/json/object.hpp>
+#include <boost/json/serialize.hpp>
+#include <charconv>
+#include <cstddef>
+#include <cstdint>
+#include <string_view>
+#include <system_error>
+
+#include "raft/base/error.h"
+#include "server/http/exchange.h"
+#include "server/http/handler_context.h"
+#include "server/http/json_body.h"
+#include "server/http/request.h"
+
+namespace lignum::server::http {
+
+Result<JsonBody> admin_body(const HandlerContext& backend, Exchange& exchange) {
+  constexpr std::size_t kAdminBodyMax = std::size_t{256} << 10;
+  const Request& request = exchange.request();
+  if (request.media_type() != "application/json") {
+    return fail(Errc::kUnsupported, "this request needs the header Content-Type: application/json");
+  }
+  Content content(backend.memory);
+  TRY_ASSIGN(text, content.decode(request, kAdminBodyMax));
+  return JsonBody::parse(text.empty() ? "{}" : text, backend.memory);
+}
+
+Reply admin_reply(const boost::json::object& object) {
+  return {.body = boost::json::serialize(object) + "\n",
+          .headers = {{"Cache-Control", "no-store"}}};
+}
+
+Result<std::uint32_t> admin_number(std::string_view what, std::string_view text) {
+  std::uint32_t number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  if (error == std::errc() && end == text.data() + text.size()) return number;
+  return fail(Errc::kInvalidArgument, fmt::format("{}: '{}' is not a whole number", what, text));
+}
+
+}  // namespace lignum::server::http

@@ -1,0 +1,30 @@
+#pragma once
+
+// The request bodies and replies of the administrative routes (docs/http.md, "Administration").
+//
+// These handlers check no permissions. They send their requests through the AuthorizedClient, so
+// the services decide, and log the change, exactly as they do for `logctl`.
+
+#include <boost/json/object.hpp>
+#include <cstdint>
+#include <string_view>
+
+#include "raft/base/error.h"
+#include "server/http/exchange.h"
+#include "server/http/handler_context.h"
+#include "server/http/json_body.h"
+
+namespace lignum::server::http {
+
+// Returns the body, a JSON object of at most 256 KiB; an empty body is an empty object.
+// kUnsupported unless the Content-Type is JSON, which neither a form nor another site's script can
+// send.
+[[nodiscard]] Result<JsonBody> admin_body(const HandlerContext& backend, Exchange& exchange);
+
+// Returns a reply that no cache may store.
+[[nodiscard]] Reply admin_reply(const boost::json::object& object);
+
+// Parses a decimal number. kInvalidArgument names `what`.
+[[nodiscard]] Result<std::uint32_t> admin_number(std::string_view what, std::string_view text);
+
+}  // namespace lignum::server::http

@@ -1,0 +1,159 @@
+// The routes below /v1/consumers (docs/http.md).
+
+#include <fmt/format.h>
+
+#include <boost/json/array.hpp>
+#include <boost/json/object.hpp>
+#include <boost/json/value.hpp>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "net/client/admin/admin_json.h"
+#include "net/client/client.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "server/http/api/admin_request.h"
+#include "server/http/exchange.h"
+#include "server/http/handler_context.h"
+#include "server/http/json_body.h"
+#include "server/http/request.h"
+#include "server/http/routes.h"
+#include "storage/text/units.h"
+
+namespace lignum::server::http {
+
+namespace {
+
+// Proxies rewrite paths that have ".." or an encoded slash, so the parameter `name` can replace the
+// path segment "-". Rejects other parameters, and the empty name, which would select all groups.
+Result<std::string> consumer_group_name(Exchange& exchange) {
+  const Request& request = exchange.request();
+  const std::string& segment = request.path.at(2);
+  TRY(segment == "-" ? request.check_parameters({"name"}) : request.check_parameters({}));
+  std::string name = request.parameter("name").value_or(segment);
+  if (name.empty()) return fail(Errc::kInvalidArgument, "the consumer group needs a name");
+  return name;
+}
+
+// Lists consumer groups, and charges the request for them and for their JSON.
+Result<ConsumerList> charged_consumer_groups(const HandlerContext& backend, std::string_view name) {
+  constexpr std::size_t kEntryBytes = 1024;
+  TRY_ASSIGN(list, backend.client.list_consumers(name));
+  for (const ConsumerGroup& group : list.groups) {
+    const std::size_t shard_bytes = name.empty() ? sizeof(ConsumerGroup::Shard) : kEntryBytes;
+    TRY(backend.memory.add((1 + group.members.size()) * kEntryBytes +
+                           group.shards.size() * shard_bytes));
+  }
+  return list;
+}
+
+struct SeekBody {
+  ConsumerSeek seek;
+  TailStart to;
+  // The number of members that name a position.
+  int positions = 0;
+};
+
+Result<void> take_seek_position(std::string_view name, const boost::json::value& value,
+                                TailStart& to) {
+  using Kind = TailStart::Kind;
+  const std::string text = text_of(value);
+  if (name == "since") {
+    const WallTime now = std::chrono::floor<Duration>(std::chrono::system_clock::now());
+    TRY_ASSIGN(time, parse_time(text, now));
+    to = {.kind = Kind::kTime, .time = time};
+    return {};
+  }
+  if (name == "from" && (text == "start" || text == "end")) {
+    to = {.kind = text == "start" ? Kind::kEarliest : Kind::kLatest};
+    return {};
+  }
+  const auto number = integer_of(&value);
+  if (!number || *number < 0) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("{}: '{}' must be {}", name, text,
+                            name == "from" ? "start, end or an offset" : "a number of records"));
+  }
+  const auto count = static_cast<std::uint64_t>(*number);
+  to = name == "from" ? TailStart{.kind = Kind::kOffset, .offset = Offset(count)}
+                      : TailStart{.kind = Kind::kLast, .count = count};
+  return {};
+}
+
+Result<void> take_seek_member(std::string_view name, const boost::json::value& value,
+                              SeekBody& body) {
+  if (name == "from" || name == "since" || name == "last") {
+    ++body.positions;
+    return take_seek_position(name, value, body.to);
+  }
+  if (name == "stream") {
+    body.seek.stream = text_of(value);
+  } else if (name == "shard") {
+    TRY_ASSIGN(shard, admin_number(name, text_of(value)));
+    body.seek.shard = ShardNumber(shard);
+  } else if (name == "dry_run") {
+    if (!value.is_bool()) return fail(Errc::kInvalidArgument, "dry_run must be true or false");
+    body.seek.dry_run = value.get_bool();
+  } else {
+    return fail(
+        Errc::kInvalidArgument,
+        fmt::format("unknown member '{}'; use stream, shard, from, since, last or dry_run", name));
+  }
+  return {};
+}
+
+}  // namespace
+
+HandlerResult list_consumer_groups(const HandlerContext& backend, Exchange& exchange) {
+  TRY(exchange.request().check_parameters({}));
+  TRY_ASSIGN(list, charged_consumer_groups(backend, {}));
+  boost::json::object out;
+  boost::json::array& rows = out["consumers"].emplace_array();
+  for (const ConsumerGroup& group : list.groups) rows.push_back(json_consumer_summary(group));
+  if (list.missing) out["warning"] = json_text(list.missing->message());
+  return admin_reply(out);
+}
+
+HandlerResult describe_consumer_group(const HandlerContext& backend, Exchange& exchange) {
+  TRY_ASSIGN(name, consumer_group_name(exchange));
+  TRY_ASSIGN(list, charged_consumer_groups(backend, name));
+  return admin_reply(json_consumer_details(list.groups.at(0)));
+}
+
+HandlerResult delete_consumer_group(const HandlerContext& backend, Exchange& exchange) {
+  TRY_ASSIGN(name, consumer_group_name(exchange));
+  TRY(backend.client.forget_consumers(name));
+  return admin_reply({});
+}
+
+HandlerResult seek_consumer_group(const HandlerContext& backend, Exchange& exchange) {
+  TRY_ASSIGN(name, consumer_group_name(exchange));
+  TRY_ASSIGN(parsed, admin_body(backend, exchange));
+  SeekBody body;
+  body.seek.name = name;
+  for (const auto& [key, value] : parsed.root().get_object()) {
+    TRY(take_seek_member({key.data(), key.size()}, value, body));
+  }
+  if (body.seek.stream.empty() || body.positions != 1) {
+    return fail(Errc::kInvalidArgument,
+                R"(a seek needs a stream and one of from, since and last, such as )"
+                R"({"stream":"app","from":"start"})");
+  }
+  if (body.to.kind == TailStart::Kind::kOffset && !body.seek.shard) {
+    return fail(Errc::kInvalidArgument, "an offset applies to one shard; add the member shard");
+  }
+  TRY_ASSIGN(offsets, backend.client.seek_consumers(body.seek, body.to));
+  boost::json::array rows;
+  for (const ConsumerOffset& moved : offsets) {
+    rows.push_back(
+        boost::json::object{{"shard", moved.shard.value()}, {"offset", moved.offset.value()}});
+  }
+  return admin_reply({{"offsets", std::move(rows)}});
+}
+
+}  // namespace lignum::server::http

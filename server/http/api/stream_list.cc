@@ -1,0 +1,161 @@
+// GET /v1/streams (docs/http.md).
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <boost/json/object.hpp>
+#include <boost/json/serialize.hpp>
+#include <boost/json/string.hpp>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <ranges>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "net/client/proto_convert.h"
+#include "net/client/tail/stream_selector.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "server/http/exchange.h"
+#include "server/http/handler_context.h"
+#include "server/http/request.h"
+#include "server/http/routes.h"
+#include "server/service/authorization.h"
+#include "storage/text/units.h"
+
+namespace lignum::server::http {
+
+namespace {
+
+void add_stream_counters(const StreamDescription& stream, boost::json::object& out) {
+  std::uint64_t appended = 0;
+  std::uint64_t bytes = 0;
+  WallTime last;
+  for (const auto& shard : stream.shards) {
+    if (shard.unavailable) return;
+    appended += shard.next.value();
+    bytes += shard.bytes;
+    last = std::max(last, shard.last_append);
+  }
+  out["appended"] = appended;
+  out["bytes"] = bytes;
+  if (last != WallTime()) out["last_append"] = rfc3339(last, Zone::kUtc);
+}
+
+std::uint64_t measured_bytes(const StreamDescription& stream) {
+  std::uint64_t bytes = 0;
+  for (const auto& shard : stream.shards) bytes += shard.bytes;
+  return bytes;
+}
+
+// Returns those of the comma-separated streams that exist. Unlike a listing, its cost does not
+// depend on the number of streams in the cluster.
+Result<std::vector<StreamDescription>> streams_called(const HandlerContext& backend,
+                                                      std::string_view names) {
+  wire::Request request;
+  wire::ResolveRequest& resolve = *request.mutable_resolve();
+  for (const auto name : std::views::split(names, ',')) {
+    if (resolve.names_size() == kResolveNamesMax) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("only: at most {} streams can be named", kResolveNamesMax));
+    }
+    resolve.add_names(std::string(std::string_view(name)));
+  }
+  std::vector<StreamDescription> streams;
+  while (resolve.names_size() > 0) {
+    TRY_ASSIGN(reply, backend.client.send_request(request, std::nullopt, net::Retry::kIdempotent));
+    for (const wire::StreamInfo& stream : reply.resolve().streams()) {
+      streams.push_back(net::description_of(stream));
+      TRY(backend.memory.add(streams.back().shards.capacity() * sizeof(StreamDescription::Shard)));
+    }
+    // At least one name was looked up.
+    const int left = static_cast<int>(reply.resolve().names_left());
+    resolve.mutable_names()->DeleteSubrange(0, std::max(1, resolve.names_size() - left));
+  }
+  return streams;
+}
+
+// What the parameters ask for.
+struct StreamListing {
+  bool counters = false;
+  bool names = false;
+  bool by_size = false;
+  std::optional<std::string> only;
+  std::optional<std::string> match;
+  std::uint64_t offset = 0;
+  std::optional<std::uint64_t> limit;
+};
+
+Result<StreamListing> stream_listing_of(const Request& request) {
+  TRY(request.check_parameters({"counters", "names", "only", "match", "sort", "offset", "limit"}));
+  TRY_ASSIGN(counters, request.flag("counters"));
+  TRY_ASSIGN(names, request.flag("names"));
+  TRY_ASSIGN(offset, request.number("offset"));
+  TRY_ASSIGN(limit, request.number("limit"));
+  const std::string sort = request.parameter("sort").value_or("name");
+  if (sort != "name" && sort != "bytes") {
+    return fail(Errc::kInvalidArgument, fmt::format("sort: '{}' must be name or bytes", sort));
+  }
+  if (names && counters)
+    return fail(Errc::kInvalidArgument, "names cannot be combined with counters");
+  return StreamListing{.counters = counters,
+                       .names = names,
+                       .by_size = sort == "bytes",
+                       .only = request.parameter("only"),
+                       .match = request.parameter("match"),
+                       .offset = offset.value_or(0),
+                       .limit = limit};
+}
+
+}  // namespace
+
+HandlerResult list_streams(const HandlerContext& backend, Exchange& exchange) {
+  TRY_ASSIGN(listing, stream_listing_of(exchange.request()));
+  std::string body = "{";
+  if (listing.names || listing.only) {
+    // The epoch is read first, so a client that caches the names cannot miss a change.
+    TRY_ASSIGN(epoch, backend.client.wait_for_change(Epoch(0)));
+    body += fmt::format(R"("epoch":{},)", epoch.value());
+  }
+  TRY_ASSIGN(streams, listing.only ? streams_called(backend, *listing.only)
+                                   : backend.client.visible_streams());
+  std::erase_if(streams, [&listing](const StreamDescription& stream) {
+    return listing.match && !matches_pattern(*listing.match, stream.name);
+  });
+  if (listing.limit) body += fmt::format(R"("total":{},)", streams.size());
+  if (listing.by_size) {
+    backend.client.measure_streams(streams);
+    std::ranges::sort(streams, [](const StreamDescription& a, const StreamDescription& b) {
+      return std::pair(measured_bytes(b), std::string_view(a.name)) <
+             std::pair(measured_bytes(a), std::string_view(b.name));
+    });
+  }
+  std::span<StreamDescription> page(streams);
+  page = page.subspan(std::min<std::size_t>(listing.offset, page.size()));
+  page = page.first(std::min<std::size_t>(listing.limit.value_or(page.size()), page.size()));
+  if (listing.counters && !listing.by_size) backend.client.measure_streams(page);
+  body += R"("streams":[)";
+  for (const StreamDescription& stream : page) {
+    if (!body.ends_with('[')) body += ',';
+    if (listing.names) {
+      body += boost::json::serialize(boost::json::string(stream.name));
+    } else {
+      boost::json::object out = json_stream(stream);
+      if (listing.counters) add_stream_counters(stream, out);
+      body += boost::json::serialize(out);
+    }
+    TRY(backend.memory.scratch(2 * body.size()));
+  }
+  body += "]}\n";
+  return Reply{.body = std::move(body)};
+}
+
+}  // namespace lignum::server::http

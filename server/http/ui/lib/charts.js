@@ -1,0 +1,147 @@
+// What all charts share, and the line chart.
+
+import {make, makeSvg, updateChildren} from './dom.js';
+import {formatCompact, formatCount, formatNumber, minute, roundedUp} from './format.js';
+import {axisLabels, clock} from './time.js';
+
+export const kSeriesMax = 8; // series of a chart; the rest are grouped as "others", or omitted
+
+// Returns 'error' or 'warn' if the value of this field stands for a problem.
+function problemOf([name, value]) {
+  if (/(^|[._])(status|code|status_?code)$/i.test(name) && /^[45](\d\d|xx)$/.test(value)) {
+    return value[0] === '5' ? 'error' : 'warn';
+  }
+  if (/^(err|error|crit|critical|alert|fatal|panic|fail|failed|failure)$/i.test(value))
+    return 'error';
+  return /^warn(ing)?$/i.test(value) ? 'warn' : undefined;
+}
+
+// Returns a color for each series, given its labels as an object. Problems get shades of red and
+// amber. Nothing else does, and nothing is green, so no color suggests what is not so.
+export function colorsOf(series) {
+  const kShades = 3;
+  const used = {error: 0, warn: 0, series: 0};
+  const problems = series.map(labels => Object.entries(labels).map(problemOf).find(Boolean));
+  return problems.map(problem => {
+    const kind = problem && used[problem] < kShades ? problem : 'series';
+    return `var(--${kind}-${used[kind]++})`;
+  });
+}
+
+// Returns the horizontal lines of a y axis, with their labels.
+export function scaleLines(values, yOf) {
+  const label = value =>
+    (value < 0 ? '-' : '') +
+    (Math.abs(value) < 1000
+      ? formatNumber(Math.abs(value))
+      : formatCompact(Math.abs(value)).replace('.0', ''));
+  return values.map(value =>
+    make('div', {style: `top: ${yOf(value).toFixed(1)}px`}, make('span', {}, label(value))),
+  );
+}
+
+const seriesLabel = ({color, label}) => [
+  make('span', {class: 'swatch', style: `background: ${color}`}),
+  make('span', {class: 'cut'}, label),
+];
+
+function linePaths({points, color}, {xOf, yOf, step, width}) {
+  const d = [...points]
+    .sort(([a], [b]) => a - b)
+    .map(([time, value], i, sorted) => {
+      // An interval without a value interrupts the line.
+      const continues = i && time - sorted[i - 1][0] < 1.5 * step;
+      return `${continues ? 'L' : 'M'}${xOf(time).toFixed(1)} ${yOf(value).toFixed(1)}h0`;
+    })
+    .join('');
+  const isDense = points.size * 8 > width;
+  const dots = isDense ? d.match(/M[^ML]+(?=M|$)/g)?.join('') : d.replaceAll('L', 'M');
+  const style = `stroke: ${color}`;
+  return [
+    makeSvg('path', {d, style}),
+    makeSvg('path', {d: dots || '', style, class: isDense ? 'specks' : 'dots'}),
+  ];
+}
+
+// Turns `box` into a line chart, and returns the function that draws it. That takes
+// {from, to, step, series, description} and optionally {omitted, threshold, bands}. A series is
+// {label, labels, points}, where `points` maps the start of each interval to a value. `omitted`
+// counts further series, and `bands` are the time ranges [from, to] to mark.
+export function makeLineChart(box) {
+  const [legend, scale, tip, axis] = ['legend', 'scale', 'tip', 'axis'].map(name =>
+    make('div', {class: name}),
+  );
+  const svg = makeSvg('svg', {role: 'img'});
+  const area = make('div', {class: 'area'}, scale, svg, tip);
+  tip.hidden = true;
+  box.classList.add('line-chart');
+  box.append(legend, area, axis);
+  let shown = null;
+
+  function draw() {
+    if (!shown || !area.clientWidth) return;
+    const {from, to, step, series, description, omitted, threshold = null, bands = []} = shown;
+    const {clientWidth: width, clientHeight: height} = area;
+    const values = [threshold ?? 0, ...series.flatMap(({points}) => [...points.values()])];
+    const low = -roundedUp(-Math.min(0, ...values)) || 0;
+    const high = roundedUp(Math.max(0, ...values)) || (low ? 0 : 1);
+    const at = time => ((Math.min(to, Math.max(from, time)) - from) / (to - from)) * width;
+    const xOf = time => (at(time) + at(time + step)) / 2;
+    const yOf = value => ((high - value) / (high - low)) * height;
+    const marks = bands.map(
+      ([start, end]) =>
+        `M${at(start).toFixed(1)} 0v${height}h${Math.max(2, at(end) - at(start)).toFixed(1)}V0z`,
+    );
+    updateChildren(svg, [
+      makeSvg('path', {class: 'bands', d: marks.join('')}),
+      series.toReversed().map(one => linePaths(one, {xOf, yOf, step, width})),
+      threshold !== null &&
+        makeSvg('path', {class: 'threshold', d: `M0 ${yOf(threshold).toFixed(1)}H${width}`}),
+    ]);
+    svg.setAttribute('aria-label', description);
+    updateChildren(scale, scaleLines([high, (high + low) / 2, low], yOf));
+    updateChildren(axis, axisLabels(from, to, width));
+    updateChildren(legend, [
+      series.map(one => make('span', {}, seriesLabel(one))),
+      omitted > 0 && make('span', {class: 'soft'}, `and ${formatCount(omitted)} more series`),
+      threshold !== null &&
+        make('span', {class: 'soft'}, make('span', {class: 'swatch threshold'}), 'threshold'),
+      bands.length > 0 &&
+        make('span', {class: 'soft'}, make('span', {class: 'swatch bands'}), 'firing'),
+    ]);
+  }
+
+  area.addEventListener('pointermove', event => {
+    if (!shown) return;
+    const {left, width} = area.getBoundingClientRect();
+    const x = event.clientX - left;
+    const time = shown.from + (x / width) * (shown.to - shown.from);
+    const starts = shown.series.flatMap(({points}) => [...points.keys()]);
+    const start = Math.max(
+      ...starts.filter(start => start <= time && time < start + 1.05 * shown.step),
+    );
+    const found = shown.series.filter(({points}) => points.has(start));
+    tip.hidden = !found.length;
+    if (tip.hidden) return;
+    tip.replaceChildren(
+      make('b', {}, clock(start, {seconds: shown.step % minute > 0})),
+      ...found.map(one =>
+        make(
+          'div',
+          {},
+          seriesLabel(one),
+          make('span', {class: 'count'}, formatNumber(one.points.get(start))),
+        ),
+      ),
+    );
+    tip.style.left =
+      Math.max(0, x + 12 + tip.offsetWidth > width ? x - 12 - tip.offsetWidth : x + 12) + 'px';
+  });
+  area.addEventListener('pointerleave', () => (tip.hidden = true));
+  new ResizeObserver(draw).observe(area);
+  return data => {
+    const colors = colorsOf(data.series.map(({labels}) => labels));
+    shown = {...data, series: data.series.map((one, i) => ({...one, color: colors[i]}))};
+    draw();
+  };
+}

@@ -1,0 +1,264 @@
+// The filter: its terms, its errors and its suggestions.
+
+import {$, make} from '../lib/dom.js';
+import {chart, mostFrequentFirst} from './chart.js';
+import {showLive} from './controls.js';
+import {focusRecords} from './detail.js';
+import {countValues, fieldNames, fields, isCountedOnServer, labelOf, showFields} from './fields.js';
+import {draw, markRowsRefused} from './list.js';
+import {
+  hasOr, hasTerm, kStageExamples, masked, quoted, quotedName, stagesOf, termsOf, withoutTerm,
+} from './query.js';
+import {current} from './reading.js';
+import {showResult} from './result.js';
+import {filterTerms, go, state, withTerms} from './state.js';
+
+const kSuggestionsMax = 30;
+
+// Adds a term to the filter and removes its negation.
+export function addTerm(term, opposite) {
+  if (hasTerm(filterTerms(), term)) return;
+  let query = withoutTerm(filterTerms(), opposite);
+  if (hasOr(query)) query = `(${query})`;
+  // Without AND, two values of one field would mean either, and "error:" would take the term as
+  // value.
+  const name = term.slice(0, masked(term).search(/(?<!!)=(?!~)|$/)).replace(/^"|"$/g, '');
+  const needsAnd = query.includes(name) || /[:=~<>]$/.test(query);
+  go({query: withTerms([query, term].filter(Boolean).join(needsAnd ? ' AND ' : ' ')), at: null});
+}
+
+export const removeTerm = term =>
+  go({query: withTerms(withoutTerm(filterTerms(), term)), at: null});
+
+// Shows a query error. The old records remain, dimmed.
+export function showError(text) {
+  markRowsRefused(text !== '');
+  $('filter-error').hidden = text === '';
+  $('filter-error').textContent = text;
+  $('filter').setAttribute('aria-invalid', text !== '');
+  showLive();
+  draw();
+  if (!text) return;
+  showFields();
+  showResult();
+}
+
+function applyFilter() {
+  const query = $('filter').value.trim();
+  if (query !== state.query) go({query, at: null});
+}
+$('filter-form').addEventListener('submit', event => {
+  event.preventDefault();
+  applyFilter();
+  focusRecords();
+});
+$('filter-clear').onclick = $('nothing-button').onclick = () => go({query: '', at: null});
+
+// ---------------------------------------------------------------- completion
+const examples = {
+  'timeout': 'a word, in the message or a field',
+  '"connection refused"': 'an exact phrase',
+  'level:>=warn': 'a level and above',
+  'host=web1': 'the value of a field',
+  'status:>=500': 'numbers',
+  'timeout OR refused': 'either',
+  '-healthcheck': 'exclude a word',
+  '~"time.?out \\d+ ms"': 'a regular expression',
+  '| top 10 level': 'the most frequent values',
+  '| stats count() by 1m, level': 'a chart and a table',
+};
+const kLevels = ['error', 'warn', 'info', 'debug', 'trace', 'notice', 'critical', 'alert', 'fatal'];
+export const suggestedValues = new Map(); // name -> values returned by the server
+let suggestions = []; // [{label, hint, text, begin, end}]: `text` replaces begin..end
+let active = -1; // index of the highlighted suggestion
+
+// Returns a field's values, most frequent first. Values from the server arrive asynchronously and
+// ignore the filter, which the user is editing.
+function valuesToSuggest(name) {
+  if (name === 'level') return kLevels;
+  if (fields.get(name)?.isMeasure) return [];
+  if (fields.has(name) && isCountedOnServer(name) && chart.hasRange && !suggestedValues.has(name)) {
+    const {signal} = current;
+    suggestedValues.set(name, []);
+    countValues(name, {limit: 1000}, signal).then(
+      ({values}) => {
+        if (signal.aborted) return;
+        suggestedValues.set(
+          name,
+          values.map(([value]) => value),
+        );
+        if (isSuggesting) suggest(suggestions[active]?.text);
+      },
+      () => {},
+    ); // The values of the loaded records remain.
+  }
+  const loaded = mostFrequentFirst(fields.get(name)?.counts || []).map(([value]) => value);
+  return [...new Set([...(suggestedValues.get(name) || []), ...loaded])].filter(
+    value => value !== null,
+  );
+}
+
+// Returns the texts that contain the input, with prefix matches first.
+function matching(texts, typed) {
+  const place = text => text.toLowerCase().indexOf(typed.toLowerCase());
+  const rank = text => (text === typed ? 0 : place(text) ? 2 : 1);
+  return texts.filter(text => place(text) >= 0).sort((a, b) => rank(a) - rank(b));
+}
+
+function suggestionsFor(query, caret) {
+  if (!query) {
+    return Object.entries(examples).map(([text, hint]) => ({
+      label: text,
+      hint,
+      text,
+      begin: 0,
+      end: 0,
+    }));
+  }
+  const ofStage = stageSuggestions(query, caret);
+  if (ofStage) return ofStage;
+  const mask = masked(query);
+  const [term, sign] = mask.slice(0, caret).match(/(?<=^|[\s(])([-!]?)[^\s(]*$/);
+  const begin = caret - term.length + sign.length;
+  const end = caret + mask.slice(caret).search(/[\s)]|$/);
+  const unquoted = text => text.replace(/^(["'`])(.*?)\1?$/, '$2').replace(/\\(["\\])/g, '$1');
+  const operator = mask.slice(begin, caret).match(/[:=!<>~]+/);
+  if (!operator) {
+    const typed = query.slice(begin, caret);
+    // If the term already has an operator, replace only the field name.
+    const nameEnd = caret + mask.slice(caret, end).search(/[:=!<>~]|$/);
+    return matching(fieldNames(), unquoted(typed)).map(name => ({
+      label: name,
+      hint: 'field',
+      begin,
+      end: nameEnd,
+      text: quotedName(name) + (nameEnd < end ? '' : name === 'level' ? ':' : '='),
+    }));
+  }
+  const written = query.slice(begin, begin + operator.index);
+  const name = unquoted(written);
+  const typed = unquoted(query.slice(begin + operator.index + operator[0].length, caret));
+  if (operator[0].includes('~')) return [];
+  const textFor = value => {
+    if (name === 'level' || !operator[0].match(/^:?[!=]?=$/))
+      return written + operator[0] + quoted(value);
+    const terms = termsOf(name, value, {isStrict: written !== name});
+    return terms?.[operator[0].includes('!') ? 'not' : 'only'];
+  };
+  return matching(valuesToSuggest(name), typed)
+    .filter(value => termsOf(name, value))
+    .map(value => ({
+      label: labelOf(value),
+      hint: '',
+      begin,
+      end,
+      text: textFor(value) + (end < query.length ? '' : ' '),
+    }));
+}
+
+let isSuggesting = false;
+// `kept` is the text of the suggestion that remains selected.
+function suggest(kept) {
+  isSuggesting = true;
+  suggestions = suggestionsFor($('filter').value, $('filter').selectionStart).slice(
+    0,
+    kSuggestionsMax,
+  );
+  $('suggestions').replaceChildren(
+    ...suggestions.map((one, i) =>
+      make(
+        'li',
+        {id: 'suggestion' + i, role: 'option', onclick: () => accept(one)},
+        make('code', {class: 'cut'}, one.label),
+        make('span', {class: 'soft cut'}, one.hint),
+      ),
+    ),
+  );
+  activate(suggestions.findIndex(({text}) => text === kept));
+}
+
+function stopSuggesting() {
+  isSuggesting = false;
+  suggestions = [];
+  activate(-1);
+}
+
+function activate(index) {
+  active = index;
+  $('suggestions').hidden = !suggestions.length;
+  $('filter').setAttribute('aria-expanded', suggestions.length > 0);
+  const options = [...$('suggestions').children];
+  for (const [i, option] of options.entries()) option.setAttribute('aria-selected', i === active);
+  if (active < 0) return $('filter').removeAttribute('aria-activedescendant');
+  $('filter').setAttribute('aria-activedescendant', options[active].id);
+  options[active].scrollIntoView({block: 'nearest'});
+}
+
+// Accepting a field name suggests its values. Any other suggestion completes a term, and the filter
+// is applied if its parentheses are balanced. A stage may need more arguments, so it is not
+// applied.
+function accept({text, begin, end, isIncomplete}) {
+  $('filter').setRangeText(text, begin, end, 'end');
+  if (/[:=]$/.test(text)) return suggest();
+  stopSuggesting();
+  if (isIncomplete) return;
+  const mask = masked($('filter').value);
+  if (mask.split('(').length === mask.split(')').length) applyFilter();
+}
+
+$('filter').addEventListener('input', () => suggest());
+$('filter').addEventListener('click', () => suggest());
+$('filter').addEventListener('focus', () => $('filter').value || suggest());
+$('filter').addEventListener('blur', () => {
+  stopSuggesting();
+  applyFilter();
+});
+// Keep the focus in the filter, so that an on-screen keyboard stays open.
+$('suggestions').addEventListener('mousedown', event => event.preventDefault());
+$('filter').addEventListener('keydown', event => {
+  const {key} = event;
+  const {length} = suggestions;
+  if (event.isComposing) return;
+  const hasPrefix = /\S$/.test(masked($('filter').value).slice(0, $('filter').selectionStart));
+  if (key === 'ArrowDown' && !length) suggest();
+  else if (!length) return;
+  else if (key === 'ArrowDown') activate((active + 1) % length);
+  else if (key === 'ArrowUp') activate((active > 0 ? active : length) - 1);
+  else if (key === 'Enter' && active >= 0) accept(suggestions[active]);
+  else if (key === 'Tab' && !event.shiftKey && (active >= 0 || hasPrefix)) {
+    accept(suggestions[Math.max(0, active)]);
+  } else if (key === 'Escape') stopSuggesting();
+  else if (/^(ArrowLeft|ArrowRight|Home|End)$/.test(key)) return stopSuggesting();
+  else return;
+  event.preventDefault();
+  event.stopPropagation();
+});
+
+// Returns the suggestions at `caret`, or null if that is in a filter.
+function stageSuggestions(query, caret) {
+  const stage = stagesOf(query.slice(0, caret)).at(-1);
+  if (!stage) return null;
+  const written = masked(query).slice(stage.begin + 1, caret);
+  const [typed] = written.match(/[\w.@$/]*$/);
+  const place = {
+    begin: caret - typed.length,
+    end: caret + query.slice(caret).search(/[^\w.@$/]|$/),
+    isIncomplete: true,
+  };
+  if (written.trimStart() === typed) {
+    return matching(Object.keys(kStageExamples), typed).map(name => ({
+      ...place,
+      label: name,
+      hint: kStageExamples[name],
+      text: `${written === typed ? ' ' : ''}${name} `,
+    }));
+  }
+  if (stage.name === 'where') return null;
+  if (!typed || /^\d/.test(typed)) return [];
+  return matching(fieldNames(), typed).map(name => ({
+    ...place,
+    label: name,
+    hint: 'field',
+    text: quotedName(name),
+  }));
+}

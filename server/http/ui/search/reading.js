@@ -1,0 +1,352 @@
+// Loads the records of the current state: the live tail, and pages of older or newer records.
+
+import {errorMessageOf, get, pathOf} from '../lib/api.js';
+import {refreshCluster} from '../lib/cluster.js';
+import {$, showToast} from '../lib/dom.js';
+import {second} from '../lib/format.js';
+import {isoTime} from '../lib/time.js';
+import {chart, countLive, drawChart, invalidateCounts, readCounts} from './chart.js';
+import {showControls, showLive} from './controls.js';
+import {choose} from './detail.js';
+import {invalidateValues, sampleFields} from './fields.js';
+import {showError} from './filter.js';
+import {findWords} from './highlight.js';
+import {
+  appendRows, clearRows, draw, following, invalidateRows, isFull, isStale, kRowsMax, kRowsReadMax,
+  list, note, prependRows, receive, rows, topOf, viewHeight, waiting,
+} from './list.js';
+import {recordRecentQuery} from './queries.js';
+import {parse, positionOf, readRecords, rowsOf, timeOf} from './records.js';
+import {invalidateResults, showResult} from './result.js';
+import {filterTerms, hasResult, isByEventTime, isLive, recordQuery, state} from './state.js';
+import {rememberStreams} from './streams.js';
+
+export const kPage = 500; // records per request
+const kHiddenMs = 60e3; // a hidden page stops following after this time
+
+export let source = null; // ends the live tail; `isOpen` while records may come
+export let denied = ''; // the permission error, if any
+let lastId = ''; // the event ID from which a new tail resumes
+let retryTimer;
+let retryMs = second;
+export let current = new AbortController(); // cancels all requests of the current view
+let hintedFor = null; // the signal of `current` when a hint was asked for
+// The paging state of each end of the list: '' (more may exist), 'busy', 'end' or 'full'.
+export const reach = {top: '', bottom: '', cursor: null, since: null};
+
+export function stopReading() {
+  current.abort();
+  clearTimeout(retryTimer);
+  clearTimeout(hiddenTimer);
+  source?.abort();
+  source = null;
+}
+
+// Unlike a retry, a new state forgets that the last one was denied.
+export function showNewState() {
+  denied = '';
+  rememberStreams();
+  show();
+}
+
+// Loads and renders the view that `state` describes.
+export function show() {
+  stopReading();
+  current = new AbortController();
+  lastId = '';
+  Object.assign(reach, {top: '', bottom: '', cursor: null, since: null});
+  showError('');
+  $('nothing-hint').textContent = '';
+  findWords(filterTerms());
+  invalidateRows();
+  invalidateCounts();
+  invalidateValues();
+  invalidateResults();
+  if (state.at) {
+    showAround();
+  } else if (state.since) {
+    readCounts();
+    readNewer();
+  } else {
+    follow();
+  }
+  showControls();
+}
+
+// Parses server-sent events (docs/http.md). EventSource cannot send an Authorization header and
+// does not expose error responses.
+async function* eventsOf(response) {
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = '';
+  for (;;) {
+    const {value, done} = await reader.read();
+    if (done) return;
+    const events = (rest + value).split('\n\n');
+    rest = events.pop();
+    for (const text of events) {
+      const event = {event: 'message', id: '', data: []};
+      for (const line of text.split('\n')) {
+        const [, name, content] = line.match(/^(\w+): (.*)$/) || [];
+        if (name === 'data') event.data.push(content);
+        else if (name) event[name] = content;
+      }
+      yield event;
+    }
+  }
+}
+
+async function follow(after = '') {
+  source?.abort();
+  const tail = new AbortController();
+  source = tail;
+  try {
+    const path = pathOf(state.streams, 'records', {query: recordQuery(), after});
+    const response = await get(path, tail.signal, {Accept: 'text/event-stream'});
+    tail.isOpen = true;
+    retryMs = second;
+    denied = '';
+    setConnected(true);
+    if (!after) startLive();
+    for await (const event of eventsOf(response)) {
+      if (tail !== source) return;
+      if (event.id) lastId = event.id;
+      if (event.data.length) handleEvent(event);
+    }
+    if (tail === source) setConnected(false);
+  } catch (error) {
+    if (tail !== source) return;
+    if (error.status === 400) return showError(error.message);
+    if (error.status === 401) return;
+    if (error.status === 403) deny(error.message);
+    else if (!error.status) setConnected(false);
+    // A stream that does not exist yet may be created.
+    else if (error.status !== 404) note(error.message, 'bad');
+  }
+  if (tail !== source) return;
+  tail.isOpen = false;
+  draw();
+  scheduleReconnect();
+}
+
+function deny(why) {
+  denied = why;
+  Object.assign(chart, {bars: new Map(), isBusy: false});
+  $('chart-note').textContent = '';
+  drawChart();
+  showLive();
+  showResult();
+}
+
+function handleEvent({event, data}) {
+  if (event === 'message') {
+    const arrivals = rowsOf(data);
+    for (const {record} of arrivals) countLive(record);
+    arrived += arrivals.length;
+    return receive(arrivals);
+  }
+  const payload = parse(data[0]);
+  if (event === 'gap') {
+    const {stream, shard, from, to, reason} = payload;
+    note(
+      `Records of ${stream}/${shard} were deleted before they could be shown: ` +
+        `offsets ${from} to ${to}${reason ? `, ${reason}` : ''}`,
+      'bad',
+    );
+  } else if (event === 'waiting') {
+    if (payload.reason) note(`Waiting: ${payload.reason}`, 'bad');
+    else note('Live tail resumed');
+  } else if (event === 'warning') {
+    note(payload.message, 'bad');
+  } else if (event === 'error') {
+    note(payload.error || data[0], 'bad');
+  }
+}
+
+// The tail delivers only new records. Older records are read in reverse, so the newest appear
+// immediately even if few match.
+function startLive() {
+  readCounts();
+  readOlder();
+}
+
+function scheduleReconnect() {
+  clearTimeout(retryTimer);
+  retryTimer = setTimeout(() => (lastId ? follow(lastId) : show()), retryMs);
+  retryMs = Math.min(15 * second, retryMs * 2);
+}
+
+// Runs `read`, which returns the new paging state of `side`.
+async function reading(side, read) {
+  const {signal} = current;
+  reach[side] = 'busy';
+  draw();
+  let result = '';
+  try {
+    result = await read(signal);
+    denied = '';
+    if (!signal.aborted && !hasResult()) recordRecentQuery();
+  } catch (error) {
+    if (signal.aborted) return;
+    if (error.status === 400) showError(error.message);
+    else if (error.status === 403) deny(error.message);
+    else if (error.status !== 404 && error.status !== 401) showToast(errorMessageOf(error));
+  }
+  if (signal.aborted) return;
+  reach[side] = result;
+  if (isStale) clearRows();
+  sampleFields();
+  draw();
+}
+
+// Returns a server timestamp plus one microsecond, formatted as a request parameter.
+function justAfter(time) {
+  const seconds = BigInt(Date.parse(time.slice(0, 19) + 'Z')) / 1000n;
+  const micros = seconds * 1000000n + BigInt(time.slice(20, 26)) + 1n;
+  return `@${micros / 1000000n}.${String(micros % 1000000n).padStart(6, '0')}`;
+}
+
+export async function readOlder() {
+  if (reach.top || state.since || isFull(following ? kRowsMax : kRowsReadMax)) return;
+  const present = () => (isStale ? [] : rows.filter(row => row.record));
+  const oldest = present()[0]?.record;
+  const parameters = {query: recordQuery(), reverse: 'true', limit: kPage};
+  if (oldest) {
+    Object.assign(parameters, {until: oldest.time, by: 'append'});
+    // Records in one batch share an append time. The last page may have ended inside a batch, so
+    // read again from the first record with this time.
+    if (oldest.time !== reach.since) {
+      parameters.until = justAfter(oldest.time);
+      parameters.limit += present().filter(({record}) => record.time === oldest.time).length;
+    }
+  }
+  await reading('top', async signal => {
+    let found = 0;
+    await readRecords(state.streams, parameters, signal, read => {
+      found += read.length;
+      // The tail may have shown some of them already.
+      const shown = [...present(), ...waiting].filter(row => row.record);
+      const positions = new Set(shown.map(({record}) => positionOf(record)));
+      const older = read.filter(({record}) => !positions.has(positionOf(record)));
+      if (older.length && !signal.aborted) prependRows(older);
+    });
+    return found < parameters.limit ? 'end' : '';
+  });
+}
+
+export async function readNewer() {
+  if (reach.bottom || isLive()) return;
+  if (isFull(kRowsReadMax)) {
+    reach.bottom = 'full';
+    return draw();
+  }
+  if (isByEventTime()) return readLater();
+  const parameters = {query: recordQuery(), limit: kPage, cursor: 'true'};
+  if (state.until) parameters.until = isoTime(state.until);
+  if (reach.cursor) parameters.after = reach.cursor;
+  else if (state.at) Object.assign(parameters, {since: reach.since, by: 'append'});
+  else parameters.since = isoTime(state.since);
+  await reading('bottom', async signal => {
+    let found = 0;
+    const cursor = await readRecords(state.streams, parameters, signal, read => {
+      found += read.length;
+      // A cursor does not encode `since`.
+      const matching = read.filter(({record}) => !state.since || timeOf(record) >= state.since);
+      if (matching.length && !signal.aborted) appendRows(matching, kRowsReadMax);
+    });
+    if (signal.aborted) return '';
+    reach.cursor = cursor;
+    return found < kPage || !cursor ? 'end' : '';
+  });
+}
+
+// Reads the next page in event-time order. This order has no cursor, so each page starts at the
+// millisecond in which the previous page ended.
+async function readLater() {
+  const present = isStale ? [] : rows.filter(row => row.record).map(row => row.record);
+  const since = present.length ? timeOf(present.at(-1)) : state.since;
+  const known = new Set(present.filter(record => timeOf(record) === since).map(positionOf));
+  const parameters = {
+    query: recordQuery(),
+    order: state.order,
+    since: isoTime(since),
+    until: isoTime(state.until),
+    limit: kPage + known.size,
+  };
+  await reading('bottom', async signal => {
+    let found = 0;
+    await readRecords(state.streams, parameters, signal, read => {
+      found += read.length;
+      const later = read.filter(({record}) => !known.has(positionOf(record)));
+      if (later.length && !signal.aborted) appendRows(later, kRowsReadMax);
+    });
+    return found < parameters.limit ? 'end' : '';
+  });
+}
+
+// Shows a record with its context, in append order.
+async function showAround() {
+  const {signal} = current;
+  const [, stream, shard, offset] = state.at.match(/^(.+)\/(\d+)\/(\d+)$/) || [];
+  let record = null;
+  await reading('bottom', async () => {
+    if (!stream) return 'end';
+    const take = read => (record = read[0].record);
+    await readRecords(stream, {shard, from: offset, limit: 1}, signal, take);
+    return record?.offset === Number(offset) ? '' : 'end';
+  });
+  if (signal.aborted) return;
+  if (reach.bottom) return showToast('This record no longer exists');
+  if (!record) return;
+  reach.since = record.time;
+  chart.center = timeOf(record);
+  readCounts();
+  let row;
+  // A large batch shares one append time, so the record may be on a later page.
+  while (!row && !reach.bottom && !signal.aborted) {
+    await readNewer();
+    row = rows.find(row => row.record && positionOf(row.record) === state.at);
+  }
+  if (!row || signal.aborted) return;
+  choose(row);
+  await readOlder();
+  if (!signal.aborted) list.scrollTop = topOf(row) - viewHeight / 3;
+}
+
+// A hidden page closes its connection, because browsers allow only six per host.
+let hiddenTimer;
+export function followIfVisible() {
+  clearTimeout(hiddenTimer);
+  if (document.hidden) {
+    hiddenTimer = setTimeout(() => {
+      if (!source || !following) return;
+      source.abort();
+      source = null;
+    }, kHiddenMs);
+    return;
+  }
+  if (!source && isLive()) show();
+}
+
+// Asks the server why the query has no results, for example because of an unknown field.
+export async function askForHint() {
+  const {signal} = current;
+  if (hintedFor === signal) return;
+  hintedFor = signal;
+  try {
+    const response = await get(pathOf(state.streams, 'hint', {query: recordQuery()}), signal);
+    const {hint} = await response.json();
+    if (!signal.aborted) $('nothing-hint').textContent = hint ? `Hint: ${hint}` : '';
+  } catch {
+    // Hints are best effort.
+  }
+}
+
+export let isConnected = true; // whether the live tail is connected
+export let arrived = 0; // records received by the live tail
+
+function setConnected(is) {
+  if (isConnected === is) return;
+  isConnected = is;
+  showLive();
+  refreshCluster();
+}

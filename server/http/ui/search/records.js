@@ -1,0 +1,180 @@
+// Reads records, and finds their messages and fields.
+
+import {get, pathOf} from '../lib/api.js';
+import {showToast} from '../lib/dom.js';
+import {second, stripAnsi} from '../lib/format.js';
+
+export function parse(line) {
+  try {
+    return JSON.parse(line);
+  } catch {
+    return {msg: line, fields: {}, level: null};
+  }
+}
+
+export const rowsOf = lines =>
+  lines.filter(Boolean).map(line => ({record: parse(line), size: line.length}));
+
+export const gapText = ({stream, shard, from, to, reason}) =>
+  `Offsets ${from} to ${to - 1} of ${stream}/${shard} ` +
+  (reason === 'trimmed' ? 'were deleted' : 'cannot be read');
+
+// Reads records and passes their rows to `take` as they arrive. Returns the cursor to resume from.
+export async function readRecords(names, parameters, signal, take) {
+  const response = await get(pathOf(names, 'records', parameters), signal);
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = '';
+  let cursor = null;
+  for (;;) {
+    const {value, done} = await reader.read();
+    const lines = (rest + (value || '')).split('\n');
+    rest = done ? '' : lines.pop();
+    const isNotice = line => /^\{"(gap|warning)":/.test(line);
+    for (const {gap, warning} of lines.filter(isNotice).map(parse)) {
+      showToast(gap ? gapText(gap) : warning.message);
+    }
+    const found = rowsOf(lines.filter(line => !isNotice(line)));
+    if (found.at(-1)?.record.cursor) cursor = found.pop().record.cursor;
+    if (found.length) take(found);
+    if (done) return cursor;
+  }
+}
+
+export const positionOf = record => `${record.stream}/${record.shard}/${record.offset}`;
+export const timeOf = ({event_time: time}) =>
+  /^\d+$/.test(time) ? Number(time) : Date.parse(time);
+
+export const kBinary = '(binary) ';
+// The file position that the agent records for its own use.
+export const kPosition = 'file_position';
+// The path of the log file, as the agent, Promtail and Filebeat call it.
+export const kPathFields = ['file', 'filename', 'log.file.path'];
+// Members of a JSON message that duplicate the record's built-in attributes.
+const kBuiltinMembers = /^(msg|message|level|time|ts|timestamp|@timestamp)$/;
+
+export const textOf = value =>
+  typeof value === 'string' ? value : value === null ? '' : kBinary + value?.base64;
+
+export function jsonOf(text) {
+  if (!text.startsWith('{')) return null;
+  // Preserve all digits of large numbers such as IDs.
+  const exact = (key, value, context) =>
+    Math.abs(value) > Number.MAX_SAFE_INTEGER && context?.source && typeof value === 'number'
+      ? JSON.rawJSON(context.source)
+      : value;
+  try {
+    return JSON.parse(text, /\d{16}/.test(text) ? exact : undefined);
+  } catch {
+    return null;
+  }
+}
+
+// Flattens JSON into fields: {"user":{"id":7}} becomes user.id=7.
+function membersOf(value, name = '') {
+  if (JSON.isRawJSON?.(value)) return [[name, value.rawJSON]];
+  if (value === null || typeof value !== 'object') return [[name, String(value)]];
+  if (Array.isArray(value)) return value.flatMap(item => membersOf(item, name));
+  const inner = key => (name ? `${name}.${key}` : key);
+  return Object.entries(value).flatMap(([key, member]) => membersOf(member, inner(key)));
+}
+
+// The logfmt pairs of a message, as [name, value] (docs/query.md).
+function pairsOf(message) {
+  if (message.startsWith('{') || !message.includes('=')) return [];
+  const token =
+    /"(?:[^"\\]|\\.)*"|([\w.\/@$\x80-\uffff-]+)=(?!=)(?:"((?:[^"\\]|\\.?)*)"?|([^ \t\r\n]*))|[^ \t\r\n]+/gs;
+  const unescaped = text =>
+    text.replace(/\\(["\\\/bfnrt]|u[\da-fA-F]{4})/g, one => JSON.parse(`"${one}"`));
+  return [...stripAnsi(message).matchAll(token)]
+    .filter(([, name]) => name)
+    .map(([, name, inQuotes, bare]) => [name, bare ?? unescaped(inQuotes)]);
+}
+
+// Returns {message, fields, inMessage}. `fields` maps each name, as a query writes it, to its
+// values. If the message is JSON with a member msg, `message` is this member. Otherwise `inMessage`
+// names the fields that can be read in `message`.
+const partsCache = new WeakMap();
+export function partsOf(record) {
+  if (partsCache.has(record)) return partsCache.get(record);
+  const parts = {message: textOf(record.msg), fields: new Map(), inMessage: new Set()};
+  const add = ([name, value]) =>
+    parts.fields.get(name)?.push(value) || parts.fields.set(name, [value]);
+  if (record.key !== null && record.key !== undefined) add(['key', textOf(record.key)]);
+  for (const [name, values] of Object.entries(record.fields || {})) {
+    for (const text of [values].flat().map(textOf)) {
+      const members = membersOf(jsonOf(text) || {}, name);
+      (members.length ? members : [[name, text]]).forEach(add);
+    }
+  }
+  const json = jsonOf(parts.message) || {};
+  const inner = [json.msg, json.message].find(text => typeof text === 'string');
+  const pairs = pairsOf(parts.message).filter(
+    ([name]) => !Object.hasOwn(record.fields || {}, name),
+  );
+  const members = [...membersOf(json), ...pairs];
+  for (const member of members.filter(([name]) => !kBuiltinMembers.test(name))) {
+    add(member);
+    if (!inner) parts.inMessage.add(member[0]);
+  }
+  if (inner) parts.message = inner;
+  partsCache.set(record, parts);
+  return parts;
+}
+
+export const valuesOf = (record, name) =>
+  name === 'level' ? [record.level].filter(Boolean) : partsOf(record).fields.get(name) || [];
+
+// At most `max` characters of the message.
+export const messageOf = (record, max = Infinity) =>
+  stripAnsi(partsOf(record).message.slice(0, max));
+
+// Maps each level to its color group.
+const groups = {
+  error: 'error',
+  critical: 'error',
+  alert: 'error',
+  fatal: 'error',
+  warn: 'warn',
+  notice: 'info',
+  info: 'info',
+  debug: 'debug',
+  trace: 'debug',
+};
+export const groupOf = level => groups[level] || 'none';
+
+const kMonth = '(?:Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec)';
+const kLeadingTime = new RegExp(
+  String.raw`^(?:(?:time|ts|t|timestamp)=)?["[]?` +
+    String.raw`(?:\d{4}[-/]\d\d[-/]\d\d[T ]|${kMonth} +\d\d? |[IWEF]\d{4} )\d\d:(\d\d):(\d\d)(?:[.,]\d+)?` +
+    String.raw`(?:Z| ?[+-]\d\d:?\d\d| UTC| GMT)?["\]]?[:,]?\s+(?:[-|]\s+)?`,
+);
+// A bare word counts only in capitals: "Error reading the file" is a sentence.
+const kLeadingLevel = /^(?:(?:level|lvl)="?(\w+)"?|\[ ?(\w+) *\]:?|(\w+):|([A-Z]+))\s+(?:[-|]\s+)?/;
+const kLevelNames = {
+  warning: 'warn',
+  err: 'error',
+  crit: 'critical',
+  dbg: 'debug',
+  inf: 'info',
+  wrn: 'warn',
+};
+
+// Returns the number of characters at the start of `text` that only repeat the record's time and
+// level. `parts` says which of the two may be omitted.
+export function repeatedLength(record, text, parts) {
+  const timeAt = at => {
+    const [found, minutes, seconds] = text.slice(at, at + 80).match(kLeadingTime) || [];
+    // The line may use any zone, and zones differ by multiples of 15 minutes.
+    const difference =
+      (minutes * 60 + Number(seconds) - Math.floor(timeOf(record) / second)) % (15 * 60);
+    return parts.time && difference === 0 ? found.length : 0;
+  };
+  const levelAt = at => {
+    const [found, ...words] = text.slice(at, at + 40).match(kLeadingLevel) || [];
+    const word = words.find(Boolean)?.toLowerCase();
+    return parts.level && word && (kLevelNames[word] || word) === record.level ? found.length : 0;
+  };
+  let length = timeAt(0);
+  length += length ? levelAt(length) : levelAt(0) + timeAt(levelAt(0));
+  return length < text.length ? length : 0;
+}

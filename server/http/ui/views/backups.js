@@ -1,0 +1,96 @@
+// The view of scheduled backups, as the nodes report them.
+
+import {getJson} from '../lib/api.js';
+import {make} from '../lib/dom.js';
+import {duration, exactDuration} from '../lib/format.js';
+import {fullTime, now} from '../lib/time.js';
+import {
+  badge, card, copyable, emptyState, heading, notice, sentence, table, tiles, watch,
+} from './parts.js';
+
+const isOverdue = backup => backup.age_ms > 2 * backup.every_ms;
+const newestText = backup => (backup.exists ? `${duration(backup.age_ms)} ago` : 'None yet');
+
+// Returns [text, tone].
+function backupState({answers, backup}) {
+  if (!answers) return ['not responding', 'bad'];
+  if (!backup) return ['not configured', 'warn'];
+  if (backup.progress) return ['running', 'good'];
+  if (backup.error) return ['failed', 'bad'];
+  return isOverdue(backup) ? ['overdue', 'bad'] : ['idle', ''];
+}
+
+function backupDetail({answers, backup}, to) {
+  if (answers && !backup)
+    return 'No backups run while this node is the metadata leader. Set backup.to on it.';
+  const elsewhere = backup && backup.to !== to && `uses another location, ${backup.to}`;
+  return [backup?.progress, backup?.error, elsewhere].filter(Boolean).map(sentence).join('. ');
+}
+
+export function mount(element, signal) {
+  element.append(
+    heading({title: 'Backups', text: 'The metadata leader backs up the cluster on a schedule.'}),
+  );
+  watch(element, signal, async request => {
+    const {backup, nodes} = await getJson('v1/cluster', request);
+    if (!backup) {
+      return card(
+        null,
+        emptyState(
+          'No backups are scheduled',
+          'Give every node the same directory or S3 bucket. After the first backup, only new records are copied.',
+          copyable('logd --backup-to s3://BUCKET/lignum --backup-every 6h'),
+        ),
+      );
+    }
+    const running = nodes.find(node => node.backup?.progress);
+    const hasProblem =
+      isOverdue(backup) || backup.missing || nodes.some(node => node.backup?.error);
+    const due = backup.exists ? backup.every_ms - backup.age_ms : 0;
+    return [
+      tiles(
+        [
+          'Last complete backup',
+          newestText(backup),
+          isOverdue(backup)
+            ? 'overdue'
+            : backup.exists && `began ${fullTime(now() - backup.age_ms)}`,
+          hasProblem ? 'bad' : backup.exists ? 'good' : '',
+        ],
+        [
+          'Next backup',
+          running ? 'Running' : due > 0 ? `in ${duration(due)}` : 'Due',
+          running ? running.backup.progress : `every ${exactDuration(backup.every_ms)}`,
+        ],
+        ['Location', /^s3:/.test(backup.to) ? 'S3' : 'Directory', backup.to],
+      ),
+      backup.missing && notice(`The newest backup is incomplete: ${backup.missing}`, 'bad'),
+      card(
+        'Nodes',
+        table(
+          [
+            ['Node', node => `Node ${node.node}`],
+            ['State', node => badge(...backupState(node))],
+            ['Newest backup', node => node.backup && newestText(node.backup)],
+            ['Details', node => backupDetail(node, backup.to), 'wide'],
+          ],
+          nodes,
+          {keyOf: ({node}) => node},
+        ),
+      ),
+      card(
+        'Restoring',
+        make(
+          'div',
+          {class: 'card-body'},
+          make(
+            'p',
+            {},
+            'A restore creates a new cluster, so it runs on the command line: see docs/operating/backup.md. To list the backups:',
+          ),
+          copyable(`logctl backup ls ${backup.to}`),
+        ),
+      ),
+    ];
+  });
+}

@@ -1,0 +1,214 @@
+// The view of the nodes and their resources.
+
+import {call, errorMessageOf, getJson, pathTo} from '../lib/api.js';
+import {clusterHealth, stateOf} from '../lib/cluster.js';
+import {dot, make, showToast} from '../lib/dom.js';
+import {bytes, duration, formatCompact, formatCount, plural, second, sum} from '../lib/format.js';
+import {refusal} from '../lib/session.js';
+import {ask} from './dialogs.js';
+import {
+  action, badge, card, code, facts, heading, meter, notice, perform, sentence, soft, tiles, watch,
+} from './parts.js';
+
+// The pools of docs/limits.md that a node card shows.
+const kPoolLabels = {
+  memory: 'Request memory',
+  workers: 'HTTP workers',
+  follows: 'Live tails',
+  searches: 'Searches',
+  connections: 'Connections',
+};
+
+const usageTone = share => (share >= 0.95 ? 'bad' : share >= 0.85 ? 'warn' : '');
+
+function usage(label, text, share, tone = usageTone(share)) {
+  return make(
+    'div',
+    {class: 'usage'},
+    make('span', {}, label),
+    make('span', {class: 'count'}, text),
+    meter(share, tone),
+  );
+}
+
+function diskUsage({disk_bytes: used, disk_free_bytes: free, disk_limit: limit}) {
+  // A node is expected to stay near its limit.
+  if (limit) {
+    return usage(
+      'Disk',
+      `${bytes(limit.used_bytes)} of the limit of ${bytes(limit.limit_bytes)}`,
+      limit.used_bytes / limit.limit_bytes,
+      limit.warning ? 'bad' : '',
+    );
+  }
+  return usage('Disk', `${bytes(used)} used, ${bytes(free)} free`, used / (used + free));
+}
+
+function poolUsage({name, in_bytes: inBytes, size, used, waiting, refusals}) {
+  const format = inBytes ? bytes : formatCount;
+  const notes = [
+    `${format(used)} of ${format(size)}`,
+    waiting && `${formatCount(waiting)} waiting`,
+    refusals && `${formatCount(refusals)} refused`,
+  ];
+  return usage(
+    kPoolLabels[name] || name,
+    notes.filter(Boolean).join(', '),
+    used / size,
+    waiting ? 'warn' : undefined,
+  );
+}
+
+async function askToDrain({node}, refresh) {
+  const path = pathTo('nodes', node, 'drain');
+  try {
+    const {moves} = await call('PUT', path + '?dry_run=true');
+    ask({
+      title: `Drain node ${node}`,
+      submit: 'Drain',
+      text:
+        `${plural(moves.length, 'replica')} will be copied to other nodes, while the cluster keeps serving. ` +
+        'The node stays a member until you remove it with logctl.',
+      run: () => call('PUT', path).then(refresh),
+    });
+  } catch (error) {
+    showToast(sentence(errorMessageOf(error)));
+  }
+}
+
+function nodeCard(node, {load, refresh, isAlone}) {
+  const [tone, state] = stateOf(node);
+  const refused = refusal('admin');
+  const undrain = () =>
+    perform(
+      () => call('DELETE', pathTo('nodes', node.node, 'drain')).then(refresh),
+      `Node ${node.node} takes replicas again`,
+    );
+  const button = node.draining
+    ? action('Stop draining', undrain, {refused})
+    : !isAlone && action('Drain', () => askToDrain(node, refresh), {refused});
+  const left = node.groups_left ? `draining, ${plural(node.groups_left, 'group')} left` : 'drained';
+  const title = [
+    `Node ${node.node}`,
+    badge(tone === 'good' ? 'up' : state === 'draining' ? left : state, tone),
+  ];
+  const problems = [
+    node.error,
+    node.certificate?.error,
+    node.disk_limit?.warning,
+    node.insecure && 'this node serves clients without a login (--insecure)',
+  ];
+  const element = card(
+    title,
+    make(
+      'div',
+      {class: 'card-body'},
+      make('p', {class: 'address'}, code(node.address), node.zone && ` in zone ${node.zone}`),
+      problems.filter(Boolean).map(text => notice(sentence(text), node.answers ? 'warn' : 'bad')),
+      node.answers &&
+        facts(
+          ['Version', node.version],
+          ['Up for', duration(node.uptime_ms)],
+          ['Leads', `${node.leads} of ${plural(node.groups, 'group')}`],
+          ['Entries behind', formatCount(node.behind)],
+          ['Memory', bytes(node.resident_bytes)],
+          ['CPU', load ? `${Math.round(load.cpu)}%` : '…'],
+        ),
+      node.answers && [
+        diskUsage(node),
+        node.pools.filter(pool => kPoolLabels[pool.name] || pool.waiting).map(poolUsage),
+      ],
+    ),
+    button,
+  );
+  element.dataset.key = `node ${node.node}`;
+  return element;
+}
+
+function groupTile({group, leader, starting, voters, answering}) {
+  const tone = starting
+    ? ''
+    : !leader || answering <= voters / 2
+      ? 'bad'
+      : answering < voters
+        ? 'warn'
+        : 'good';
+  return make(
+    'li',
+    {title: `${answering} of ${plural(voters, 'voter')} responding`},
+    make('b', {}, dot(tone), group ? `Group ${group}` : 'Metadata'),
+    soft(starting ? 'starting' : leader ? `node ${leader} leads` : 'no leader'),
+    soft(`${answering} of ${voters} up`),
+  );
+}
+
+export function mount(element, signal) {
+  // Maps a node to its last report, with the rates {cpu, records, bytes} as `load`.
+  const reports = new Map();
+  function updateLoad(node) {
+    const last = reports.get(node.node);
+    const ms = node.uptime_ms - last?.uptime_ms;
+    if (ms === 0) return;
+    const load = ms > 0 && {
+      cpu: (100 * (node.cpu_ms - last.cpu_ms)) / ms,
+      records: ((node.appended_records - last.appended_records) / ms) * second,
+      bytes: ((node.appended_bytes - last.appended_bytes) / ms) * second,
+    };
+    reports.set(node.node, {...node, load});
+  }
+
+  element.append(
+    heading({
+      title: 'Cluster',
+      text: 'The nodes, their resources, and the Raft groups that store the streams.',
+    }),
+  );
+  const refresh = watch(
+    element,
+    signal,
+    async request => {
+      const status = await getJson('v1/cluster?resources=true', request);
+      const {nodes, groups, waits, can_lose: spare} = status;
+      nodes.forEach(updateLoad);
+      const up = nodes.filter(node => node.answers);
+      const loads = up.map(({node}) => reports.get(node).load).filter(Boolean);
+      const [tone, health] = clusterHealth(status);
+      const total = name => sum(up.map(node => node[name]));
+      const tolerance = spare > 0 ? `can lose ${plural(spare, 'node')}` : 'cannot lose a node';
+      return [
+        tiles(
+          [
+            'Health',
+            {good: 'Healthy', warn: 'Degraded', bad: 'Failing'}[tone],
+            tone === 'good' ? tolerance : health,
+            tone,
+          ],
+          ['Nodes', `${up.length} of ${nodes.length} up`, `cluster ${status.cluster.slice(0, 8)}`],
+          [
+            'Appends',
+            loads.length ? `${formatCompact(sum(loads.map(load => load.records)))}/s` : '…',
+            loads.length > 0 && `${bytes(sum(loads.map(load => load.bytes)))}/s`,
+          ],
+          ['On disk', bytes(total('disk_bytes')), `${bytes(total('disk_free_bytes'))} free`],
+        ),
+        // The card of a node that does not respond has the reason.
+        waits
+          .filter(text => !/^node \d+ is not responding/.test(text))
+          .map(text => notice(sentence(text))),
+        make(
+          'div',
+          {class: 'cards', 'data-key': 'nodes'},
+          nodes.map(node =>
+            nodeCard(node, {
+              load: reports.get(node.node).load,
+              refresh,
+              isAlone: nodes.length === 1,
+            }),
+          ),
+        ),
+        card('Raft groups', make('ul', {class: 'groups'}, groups.map(groupTile))),
+      ];
+    },
+    {ms: 2 * second},
+  );
+}

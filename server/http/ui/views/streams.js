@@ -1,0 +1,312 @@
+// The list of streams, and the view of one stream.
+
+import {call, getJson, pathTo, queryOf} from '../lib/api.js';
+import {make, makeSwitch, showToast} from '../lib/dom.js';
+import {bytes, exactBytes, exactDuration, formatCount, plural, second, sum} from '../lib/format.js';
+import {rateText, sparkline, updateRates} from '../lib/rates.js';
+import {may, refusal} from '../lib/session.js';
+import {localSetting} from '../lib/storage.js';
+import {fullTime} from '../lib/time.js';
+import {ask, askToDelete, changedMembers, fieldRow, textField} from './dialogs.js';
+import {
+  action, badge, card, emptyState, facts, heading, kPageRows, meter, notice, pager, searchAddress,
+  soft, table, tiles, timeAgo, viewAddress, watch, watchList,
+} from './parts.js';
+
+const kAllStreams = ['#/streams', 'Streams'];
+
+// The settings of a stream, as PUT and PATCH take them.
+const settingsOf = ({retention_ms: age, retention_bytes: size, evict_after_ms: evict}) => ({
+  retention: age === undefined ? 'forever' : exactDuration(age),
+  retention_bytes: size === undefined ? 'unlimited' : exactBytes(size),
+  evict: evict === undefined ? 'never' : `after:${evict ? exactDuration(evict) : '0s'}`,
+});
+
+function settingFields(values = {}) {
+  const field = (name, label, hint) =>
+    textField(name, label, {
+      hint,
+      value: values[name],
+      ...(values[name] ? {required: ''} : {placeholder: 'default'}),
+    });
+  return [
+    fieldRow(
+      field('retention', 'Keep records for', 'Such as 30d, or forever'),
+      field('retention_bytes', 'Size limit', 'Such as 100GiB, or unlimited'),
+    ),
+    field(
+      'evict',
+      'Eviction',
+      'never, or an age such as after:6h. Older records are deleted early if a node is above its disk limit.',
+    ),
+  ];
+}
+
+function askToCreateStream() {
+  ask({
+    title: 'Create a stream',
+    submit: 'Create',
+    fields: [
+      fieldRow(
+        textField('name', 'Name', {required: '', placeholder: 'shop-orders'}),
+        textField('shards', 'Shards', {
+          inputmode: 'numeric',
+          placeholder: 'default',
+          hint: 'Cannot be changed later',
+        }),
+      ),
+      settingFields(),
+    ],
+    async run({name, ...values}) {
+      await call(
+        'PUT',
+        pathTo('streams', name),
+        Object.fromEntries(Object.entries(values).filter(([, value]) => value)),
+      );
+      location.hash = viewAddress('streams', name);
+    },
+  });
+}
+
+function askToChangeStream(stream, refresh) {
+  const before = settingsOf(stream);
+  ask({
+    title: `Settings of ${stream.name}`,
+    submit: 'Save',
+    fields: settingFields(before),
+    text: 'A lower limit deletes the records beyond it within seconds.',
+    async run(values) {
+      const changes = changedMembers(before, values);
+      if (Object.keys(changes).length) await call('PATCH', pathTo('streams', stream.name), changes);
+      refresh();
+    },
+  });
+}
+
+function askToDeleteStream({name}, size) {
+  askToDelete({
+    title: `Delete the stream ${name}`,
+    name,
+    text: `This permanently deletes ${size}.`,
+    async run() {
+      await call('DELETE', pathTo('streams', name));
+      showToast(`The stream ${name} is deleted`);
+      location.hash = kAllStreams[0];
+    },
+  });
+}
+
+const recordAddress = (name, shard, offset) =>
+  searchAddress({streams: name, at: `${name}/${shard}/${offset}`});
+
+function askForOffset({name, shards}) {
+  const number = {type: 'number', min: 0, required: ''};
+  ask({
+    title: 'Go to an offset',
+    submit: 'Show',
+    fields: fieldRow(
+      textField('shard', 'Shard', {...number, max: shards.length - 1, value: 0}),
+      textField('offset', 'Offset', {...number, autofocus: ''}),
+    ),
+    run: ({shard, offset}) => (location.hash = recordAddress(name, shard, offset)),
+  });
+}
+
+function retentionText(stream) {
+  const limits = [
+    stream.retention_ms !== undefined && exactDuration(stream.retention_ms),
+    stream.retention_bytes !== undefined && bytes(stream.retention_bytes),
+  ];
+  return limits.filter(Boolean).join(' or ') || 'forever';
+}
+
+function showStreamList(element, signal) {
+  const sort = make(
+    'div',
+    {class: 'switch', role: 'group', 'aria-label': 'Order'},
+    make('button', {value: 'name'}, 'By name'),
+    make('button', {value: 'bytes'}, 'Largest first'),
+  );
+  let order = localSetting('stream-order') === 'bytes' ? 'bytes' : 'name';
+  const create = () =>
+    action('Create stream', askToCreateStream, {
+      kind: 'primary',
+      refused: refusal('write') && refusal('manage'),
+    });
+  element.append(
+    heading({title: 'Streams', text: 'Their size, append rate and retention.', actions: create()}),
+  );
+  const refresh = watchList(element, signal, {
+    noun: 'stream',
+    tools: sort,
+    empty: emptyState(
+      'There are no streams yet',
+      'A stream is also created when its first record arrives.',
+      action('Send a record', '#'),
+    ),
+    async load(request, {find, offset}) {
+      const match = /[*?[]/.test(find) ? find : find && `*${find}*`;
+      const parameters = {counters: true, match, sort: order, offset, limit: kPageRows};
+      const {streams, total} = await getJson('v1/streams' + queryOf(parameters), request);
+      updateRates(streams);
+      return {rows: streams, total};
+    },
+    render(rows) {
+      const most = Math.max(...rows.map(stream => stream.bytes || 0));
+      const size = stream =>
+        stream.bytes === undefined
+          ? badge('unavailable', 'bad')
+          : [bytes(stream.bytes), meter(stream.bytes / most)];
+      return table(
+        [
+          ['Stream', stream => stream.name],
+          ['Size', size, 'number metered'],
+          [
+            'Appended',
+            stream => stream.appended !== undefined && formatCount(stream.appended),
+            'number',
+          ],
+          ['Activity', ({name}) => [sparkline(name), rateText(name) || soft('…')], 'number'],
+          ['Shards', stream => stream.shards, 'number minor'],
+          [
+            'Retention',
+            stream => [
+              retentionText(stream),
+              stream.evict_after_ms !== undefined && soft(', evictable'),
+            ],
+            'minor',
+          ],
+        ],
+        rows,
+        {addressOf: ({name}) => viewAddress('streams', name)},
+      );
+    },
+  });
+  makeSwitch(sort, order, value => {
+    order = localSetting('stream-order', value);
+    refresh();
+  });
+}
+
+function shardTable({name}, shards) {
+  const link = (shard, offset) =>
+    shard.next > shard.start &&
+    (may('read', name)
+      ? make('a', {href: recordAddress(name, shard.shard, offset)}, formatCount(offset))
+      : formatCount(offset));
+  return table(
+    [
+      ['Shard', shard => `Shard ${shard.shard}`],
+      ['Group', shard => shard.group, 'number'],
+      ['First offset', shard => link(shard, shard.start) || soft('–'), 'number'],
+      ['Last offset', shard => link(shard, shard.next - 1) || soft('–'), 'number'],
+      ['Size', shard => !shard.unavailable && bytes(shard.bytes), 'number'],
+      [
+        'Last append',
+        shard =>
+          shard.unavailable
+            ? badge('unavailable', 'bad')
+            : shard.last_append && shard.next
+              ? timeAgo(shard.last_append)
+              : soft('never'),
+      ],
+    ],
+    shards,
+    {keyOf: ({shard}) => shard},
+  );
+}
+
+function showStream(element, signal, name) {
+  const place = {offset: 0};
+  const refresh = watch(
+    element,
+    signal,
+    async request => {
+      const stream = await getJson(pathTo('streams', name), request);
+      const {shards} = stream;
+      const missing = shards.find(shard => shard.unavailable);
+      const total = valueOf => sum(shards.filter(shard => !shard.unavailable).map(valueOf));
+      const [records, size] = [
+        total(shard => shard.next - shard.start),
+        total(shard => shard.bytes),
+      ];
+      const last = shards
+        .map(shard => shard.last_append)
+        .filter(Boolean)
+        .sort()
+        .at(-1);
+      if (!missing)
+        updateRates([
+          {...stream, appended: total(shard => shard.next), bytes: size, last_append: last},
+        ]);
+      const atLeast = missing ? '≥ ' : '';
+      const [manage, read] = [{refused: refusal('manage', name)}, {refused: refusal('read', name)}];
+      const {retention, evict} = settingsOf(stream);
+      return [
+        heading({
+          title: name,
+          parent: kAllStreams,
+          actions: [
+            action(
+              'Delete',
+              () =>
+                askToDeleteStream(
+                  stream,
+                  `${atLeast}${plural(records, 'record')} (${bytes(size)})`,
+                ),
+              {kind: 'danger', ...manage},
+            ),
+            action('Search records', searchAddress({streams: name}), {kind: 'primary', ...read}),
+          ],
+        }),
+        missing && notice(`Shard ${missing.shard} is unavailable: ${missing.unavailable}`, 'bad'),
+        tiles(
+          [
+            'Records',
+            atLeast + formatCount(records),
+            `${formatCount(total(shard => shard.start))} expired or trimmed`,
+          ],
+          ['Size', atLeast + bytes(size), 'before segments are compressed'],
+          ['Activity', [rateText(name) || '…', sparkline(name)], 'records appended'],
+          [
+            'Shards',
+            shards.length,
+            `in ${plural(new Set(shards.map(shard => shard.group)).size, 'Raft group')}`,
+          ],
+        ),
+        card(
+          'Settings',
+          make(
+            'div',
+            {class: 'card-body'},
+            facts(
+              ['Keeps records for', retention],
+              [
+                'Size limit',
+                stream.retention_bytes === undefined ? 'unlimited' : bytes(stream.retention_bytes),
+              ],
+              ['Eviction', evict.replace(':', ' ')],
+              ['Created', fullTime(Date.parse(stream.created))],
+              ...Object.entries(stream.config || {}),
+            ),
+          ),
+          action('Edit', () => askToChangeStream(stream, refresh), manage),
+        ),
+        card(
+          'Shards',
+          [
+            shardTable(stream, shards.slice(place.offset, place.offset + kPageRows)),
+            pager(place, shards.length, refresh),
+          ],
+          action('Go to offset', () => askForOffset(stream), read),
+        ),
+      ];
+    },
+    {ms: 3 * second, fallback: heading({title: name, parent: kAllStreams})},
+  );
+}
+
+export function mount(element, signal, {name}) {
+  if (name) showStream(element, signal, name);
+  else showStreamList(element, signal);
+}
