@@ -58,8 +58,14 @@ using HandlerResult = Result<std::optional<Reply>>;
                                                   Exchange& exchange);
 // POST /v1/consumers/NAME/seek
 [[nodiscard]] HandlerResult seek_consumer_group(const HandlerContext& backend, Exchange& exchange);
-// GET /v1/whoami
-[[nodiscard]] HandlerResult describe_caller(const HandlerContext& backend, Exchange& exchange);
+// GET /v1/roles
+[[nodiscard]] HandlerResult list_roles(const HandlerContext& backend, Exchange& exchange);
+// POST /v1/roles
+[[nodiscard]] HandlerResult add_role(const HandlerContext& backend, Exchange& exchange);
+// PATCH /v1/roles/NAME
+[[nodiscard]] HandlerResult change_role(const HandlerContext& backend, Exchange& exchange);
+// DELETE /v1/roles/NAME
+[[nodiscard]] HandlerResult remove_role(const HandlerContext& backend, Exchange& exchange);
 // GET /v1/users
 [[nodiscard]] HandlerResult list_users(const HandlerContext& backend, Exchange& exchange);
 // POST /v1/users

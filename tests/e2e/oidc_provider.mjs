@@ -1,5 +1,5 @@
 // Runs npm's oidc-provider for sso_test.py, and prints its issuer URL.
-//   node oidc_provider.mjs DIRECTORY-WITH-NODE_MODULES
+//   node oidc_provider.mjs DIRECTORY-WITH-NODE_MODULES [REDIRECT-URI]
 // GET /control/rotate replaces the signing key, /control/fail and /control/hang begin an outage,
 // and /control/recover ends it. Each returns how often the keys were fetched.
 
@@ -12,7 +12,7 @@ const { default: Provider } = await import(
 
 const groups = { ada: ["staff", "shop-devs"], ben: ["staff", "billing-devs"], eve: ["guests"] };
 const person = {
-  redirect_uris: ["https://logs.example.com/"],
+  redirect_uris: [process.argv[3] ?? "https://logs.example.com/"],
   grant_types: ["authorization_code", "urn:ietf:params:oauth:grant-type:device_code"],
 };
 let generation = 0;

@@ -1,4 +1,4 @@
-// GET /v1/whoami and the routes below /v1/users (docs/http.md).
+// The routes below /v1/users and /v1/roles (docs/http.md).
 
 #include <fmt/format.h>
 
@@ -6,6 +6,7 @@
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/value.hpp>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -14,12 +15,12 @@
 #include <utility>
 #include <vector>
 
+#include "net/client/admin/access_admin.h"
 #include "net/client/admin/admin_json.h"
 #include "net/client/client.h"
 #include "net/client/connection_string.h"
 #include "raft/base/error.h"
 #include "server/access/access_table.h"
-#include "server/access/caller.h"
 #include "server/http/api/admin_request.h"
 #include "server/http/authenticator.h"
 #include "server/http/exchange.h"
@@ -32,12 +33,14 @@ namespace lignum::server::http {
 
 namespace {
 
-// Lists the users that the caller may see, and charges the request for them and for their JSON.
-Result<std::vector<lignum::User>> charged_users(const HandlerContext& backend) {
+// Charges the request for a list of users or roles, and for its JSON.
+Result<std::vector<lignum::User>> charged_users(const HandlerContext& backend,
+                                                Result<std::vector<lignum::User>> listed) {
   constexpr std::size_t kEntryBytes = 512;
-  TRY_ASSIGN(users, backend.client.list_users());
+  TRY_ASSIGN(users, std::move(listed));
   for (const lignum::User& user : users) {
-    TRY(backend.memory.add((1 + user.rules.size() + user.keys.size()) * kEntryBytes));
+    TRY(backend.memory.add((1 + user.rules.size() + user.keys.size() + user.matches.size()) *
+                           kEntryBytes));
   }
   return users;
 }
@@ -89,6 +92,33 @@ Result<void> take_user_member(std::string_view name, const boost::json::value& v
   return {};
 }
 
+Result<void> take_role_member(std::string_view name, const boost::json::value& value,
+                              lignum::User& role) {
+  if (name != "matches") return take_user_member(name, value, role);
+  if (!value.is_array()) {
+    return fail(Errc::kInvalidArgument, R"(matches must be a list such as ["corp:groups=devs"])");
+  }
+  role.matches.clear();
+  for (const boost::json::value& match : value.get_array()) role.matches.push_back(text_of(match));
+  return {};
+}
+
+boost::json::object role_json(const lignum::User& role) {
+  boost::json::object out = json_user(role);
+  out.erase("keys");
+  out["matches"] = boost::json::array(role.matches.begin(), role.matches.end());
+  return out;
+}
+
+// Returns the lifetime of a new key, from the member `expires`.
+Result<std::optional<std::chrono::milliseconds>> key_lifetime_in(const JsonBody& body) {
+  const boost::json::value* const given = find_member(body.root(), {"expires"});
+  if (given == nullptr || given->is_null()) return std::nullopt;
+  const auto lifetime = parse_wait(text_of(*given));
+  if (!lifetime) return fail(Errc::kInvalidArgument, "expires: " + lifetime.error().message());
+  return *lifetime;
+}
+
 // Call it before the key is created: after the first user, the caller has no access.
 Result<ConnectionString> connection_string_for(const HandlerContext& backend, std::string user) {
   ConnectionString line{.user = std::move(user), .key = {}, .endpoints = {}, .cluster_keys = {}};
@@ -101,6 +131,7 @@ Result<ConnectionString> connection_string_for(const HandlerContext& backend, st
 
 Reply new_key_reply(ConnectionString line, const NewKey& made) {
   boost::json::object out{{"name", line.user}, {"key", made.key}};
+  if (made.expires) out["expires"] = rfc3339(*made.expires, Zone::kUtc);
   if (!made.cluster_key.empty()) {
     line.key = made.key;
     line.cluster_keys.push_back(made.cluster_key);
@@ -111,30 +142,9 @@ Reply new_key_reply(ConnectionString line, const NewKey& made) {
 
 }  // namespace
 
-HandlerResult describe_caller(const HandlerContext& backend, Exchange& exchange) {
-  TRY(exchange.request().check_parameters({}));
-  const std::string name = backend.authenticator.user_of(exchange.caller());
-  const auto admin = backend.authenticator.check(
-      exchange.caller(), {.permission = Permission::kAdmin}, Freshness::kCached);
-  if (!admin && admin.error().code() != Errc::kPermissionDenied) TRY(admin);
-  boost::json::value user;
-  if (name != Caller::kAnybody) user = name;
-  boost::json::object out;
-  out["user"] = user;
-  out["display_name"] = user;
-  out["admin"] = admin.has_value();
-  out["permissions"] = boost::json::array();
-  // An administrator needs no rules, and would list all users.
-  if (admin) return admin_reply(out);
-  TRY_ASSIGN(users, charged_users(backend));
-  const auto own = std::ranges::find(users, name, &lignum::User::name);
-  if (own != users.end()) out["permissions"] = json_user(*own)["permissions"];
-  return admin_reply(out);
-}
-
 HandlerResult list_users(const HandlerContext& backend, Exchange& exchange) {
   TRY(exchange.request().check_parameters({}));
-  TRY_ASSIGN(users, charged_users(backend));
+  TRY_ASSIGN(users, charged_users(backend, backend.client.list_users()));
   boost::json::object out;
   boost::json::array& rows = out["users"].emplace_array();
   for (const lignum::User& user : users) rows.push_back(json_user(user));
@@ -148,12 +158,14 @@ HandlerResult add_user(const HandlerContext& backend, Exchange& exchange) {
   for (const auto& [key, value] : body.root().get_object()) {
     if (key == "name") {
       user.name = text_of(value);
-    } else {
+    } else if (key != "expires") {
       TRY(take_user_member({key.data(), key.size()}, value, user));
     }
   }
   TRY_ASSIGN(line, connection_string_for(backend, user.name));
-  TRY_ASSIGN(made, backend.client.add_user(user));
+  TRY_ASSIGN(lifetime, key_lifetime_in(body));
+  TRY_ASSIGN(made, lifetime ? net::add_expiring_user(backend.client, user, *lifetime)
+                            : backend.client.add_user(user));
   return new_key_reply(std::move(line), made);
 }
 
@@ -164,7 +176,7 @@ HandlerResult change_user(const HandlerContext& backend, Exchange& exchange) {
   // Other callers do not see all users, and would be told that this one does not exist.
   TRY(backend.authenticator.check(exchange.caller(), {.permission = Permission::kChangeUsers},
                                   Freshness::kNewest));
-  TRY_ASSIGN(users, charged_users(backend));
+  TRY_ASSIGN(users, charged_users(backend, backend.client.list_users()));
   const auto user = std::ranges::find(users, name, &lignum::User::name);
   if (user == users.end()) return fail(Errc::kNotFound, fmt::format("there is no user '{}'", name));
   for (const auto& [key, value] : body.root().get_object()) {
@@ -184,10 +196,14 @@ HandlerResult remove_user(const HandlerContext& backend, Exchange& exchange) {
 HandlerResult add_user_key(const HandlerContext& backend, Exchange& exchange) {
   TRY(exchange.request().check_parameters({}));
   TRY_ASSIGN(body, admin_body(backend, exchange));
-  if (!has_only(body.root(), {})) return fail(Errc::kInvalidArgument, "a key has no settings");
+  if (!has_only(body.root(), {"expires"})) {
+    return fail(Errc::kInvalidArgument, "the only setting of a key is expires");
+  }
+  TRY_ASSIGN(lifetime, key_lifetime_in(body));
   const std::string& name = exchange.request().path.at(2);
   TRY_ASSIGN(line, connection_string_for(backend, name));
-  TRY_ASSIGN(made, backend.client.add_key(name));
+  TRY_ASSIGN(made, lifetime ? net::add_expiring_key(backend.client, name, *lifetime)
+                            : backend.client.add_key(name));
   return new_key_reply(std::move(line), made);
 }
 
@@ -196,6 +212,53 @@ HandlerResult remove_user_key(const HandlerContext& backend, Exchange& exchange)
   const std::string& name = exchange.request().path.at(2);
   TRY_ASSIGN(number, admin_number("key", exchange.request().path.at(4)));
   TRY(backend.client.remove_key(name, number));
+  return admin_reply({});
+}
+
+HandlerResult list_roles(const HandlerContext& backend, Exchange& exchange) {
+  TRY(exchange.request().check_parameters({}));
+  TRY_ASSIGN(roles, charged_users(backend, net::list_roles(backend.client)));
+  boost::json::object out;
+  boost::json::array& rows = out["roles"].emplace_array();
+  for (const lignum::User& role : roles) rows.push_back(role_json(role));
+  return admin_reply(out);
+}
+
+HandlerResult add_role(const HandlerContext& backend, Exchange& exchange) {
+  TRY(exchange.request().check_parameters({}));
+  TRY_ASSIGN(body, admin_body(backend, exchange));
+  lignum::User role;
+  for (const auto& [key, value] : body.root().get_object()) {
+    if (key == "name") {
+      role.name = text_of(value);
+    } else {
+      TRY(take_role_member({key.data(), key.size()}, value, role));
+    }
+  }
+  TRY(net::add_role(backend.client, role));
+  return admin_reply(role_json(role));
+}
+
+HandlerResult change_role(const HandlerContext& backend, Exchange& exchange) {
+  TRY(exchange.request().check_parameters({}));
+  TRY_ASSIGN(body, admin_body(backend, exchange));
+  const std::string& name = exchange.request().path.at(2);
+  // As in change_user().
+  TRY(backend.authenticator.check(exchange.caller(), {.permission = Permission::kChangeUsers},
+                                  Freshness::kNewest));
+  TRY_ASSIGN(roles, charged_users(backend, net::list_roles(backend.client)));
+  const auto role = std::ranges::find(roles, name, &lignum::User::name);
+  if (role == roles.end()) return fail(Errc::kNotFound, fmt::format("there is no role '{}'", name));
+  for (const auto& [key, value] : body.root().get_object()) {
+    TRY(take_role_member({key.data(), key.size()}, value, *role));
+  }
+  TRY(net::set_role(backend.client, *role));
+  return admin_reply(role_json(*role));
+}
+
+HandlerResult remove_role(const HandlerContext& backend, Exchange& exchange) {
+  TRY(exchange.request().check_parameters({}));
+  TRY(net::remove_role(backend.client, exchange.request().path.at(2)));
   return admin_reply({});
 }
 

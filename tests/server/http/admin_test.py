@@ -45,6 +45,9 @@ class Administration(HttpCase):
             ("admin", "POST", "/v1/users/new/keys", {}),
             ("admin", "DELETE", "/v1/users/new/keys/1", None),
             ("admin", "DELETE", "/v1/users/new", None),
+            ("admin", "POST", "/v1/roles", {"name": "role", "permissions": [{"permission": "admin"}]}),
+            ("admin", "PATCH", "/v1/roles/role", {"permissions": [], "matches": []}),
+            ("admin", "DELETE", "/v1/roles/role", None),
             ("admin", "DELETE", "/v1/nodes/1/drain", None)]
         for allowed, method, path, body in requests:
             with self.subTest(f"{method} {path}"):

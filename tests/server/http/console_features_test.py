@@ -194,7 +194,7 @@ class SingleSignOn(PageCase):
         page.submit(write="shop-*")
         page.expect_text("corp:groups=shop-devs read shop-* write shop-*")
         self.show("#/users?roles", self.add_user("reader", "--read", "*"))
-        page.expect("!!document.querySelector('.empty, [data-action=add-role][aria-disabled]')")
+        page.expect_texts(".empty h2", ["No permission"])
         self.show("#/users?roles")
         page.act("remove")
         page.submit(name="shop")
