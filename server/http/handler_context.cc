@@ -54,6 +54,11 @@ void add_node_resources(const std::vector<NodeView>& nodes, const std::vector<Gr
     std::uint64_t disk_bytes = 0;
     for (const NodeGroupStat& group : node.stat->groups) disk_bytes += group.disk_bytes;
     row["disk_bytes"] = disk_bytes;
+    if (const auto& limit = node.stat->disk_limit) {
+      row["disk_limit"] = {{"limit_bytes", limit->limit_bytes},
+                           {"used_bytes", limit->used_bytes},
+                           {"warning", limit->warning}};
+    }
     row["resident_bytes"] = node.stat->resident_bytes;
     row["cpu_ms"] = to_millis(node.stat->cpu);
     row["connections"] = node.stat->connections;

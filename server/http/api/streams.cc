@@ -130,9 +130,9 @@ HandlerResult change_stream(const HandlerContext& backend, Exchange& exchange) {
   }
   if (options.shards) return fail(Errc::kInvalidArgument, "the shard count cannot be changed");
   const std::string& name = exchange.request().path.at(2);
-  TRY_ASSIGN(stream,
-             backend.client.change_stream(name, {.retention = options.retention,
-                                                 .retention_bytes = options.retention_bytes}));
+  TRY_ASSIGN(stream, backend.client.change_stream(name, {.retention = options.retention,
+                                                         .retention_bytes = options.retention_bytes,
+                                                         .evict_after = options.evict_after}));
   return admin_reply(json_stream(stream));
 }
 

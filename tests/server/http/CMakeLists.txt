@@ -19,14 +19,14 @@ endif()
 # These scripts need only Python's standard library.
 find_program(PYTHON3 python3)
 if(PYTHON3 AND TARGET logd)
-  foreach(test admin certificate_expiry console corruption counts isolation logql_model many_streams
-      memory metrics mixed_requests native_port outage page pipelines proxy push quota recipes search_limits
-      security snippets)
+  foreach(test admin certificate_expiry console console_features corruption counts isolation
+      logql_model many_streams memory metrics mixed_requests native_port outage page pipelines proxy
+      push quota recipes search_limits security snippets)
     add_test(NAME http_${test}
       COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
     set_tests_properties(http_${test} PROPERTIES LABELS "http;e2e" TIMEOUT 180)
   endforeach()
-  set_tests_properties(http_console http_many_streams http_page PROPERTIES
+  set_tests_properties(http_console http_console_features http_many_streams http_page PROPERTIES
     TIMEOUT 400 SKIP_RETURN_CODE 77)
   foreach(checks order "parameters;index;tenants;tail" limits_of_counts limits_of_memory)
     list(GET checks 0 name)
