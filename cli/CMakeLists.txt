@@ -42,7 +42,7 @@ lignum_library(lignum_cli FRONT_END
     output/search_progress.cc
     output/table_printer.cc
     output/terminal.cc
-  PUBLIC lignum_client lignum_cluster_view lignum_formats lignum_ingest lignum_query lignum_tail
+  PUBLIC lignum_audit_chain lignum_client lignum_cluster_view lignum_formats lignum_ingest lignum_query lignum_tail
     lignum_text Boost::json fmt::fmt
   PRIVATE lignum_backup_runner lignum_bench lignum_object lignum_verify lignum_tls lignum_words CLI11::CLI11 PkgConfig::RE2 PkgConfig::SYSTEMD PkgConfig::XXHASH
     PkgConfig::CURL tomlplusplus::tomlplusplus)

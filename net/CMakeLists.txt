@@ -141,6 +141,13 @@ lignum_library(lignum_tail
   PUBLIC lignum_client lignum_pipeline lignum_text lignum_wire Boost::json
   PRIVATE lignum_formats lignum_query lignum_parse fmt::fmt)
 
+# The hash chain of the audit log.
+lignum_library(lignum_audit_chain FRONT_END
+  SOURCES
+    client/admin/audit_chain.cc
+  PUBLIC lignum_base lignum_formats
+  PRIVATE lignum_text lignum_tls fmt::fmt)
+
 # The combined state of all nodes, and users and consumer groups as JSON.
 lignum_library(lignum_cluster_view FRONT_END
   SOURCES

@@ -6,6 +6,7 @@ lignum_library(lignum_state
     access/access_table.cc
     access/external_identity.cc
     access/rate_limits.cc
+    state/meta/audit_outbox.cc
     state/meta/cluster_map.cc
     state/meta/meta_records.cc
     state/meta/meta_state.cc
@@ -55,6 +56,7 @@ lignum_library(lignum_group
     group/host/quorum_recovery_report.cc
     group/host/replica_reconciler.cc
     group/membership_reconciler.cc
+    group/meta/audit_ticket.cc
     group/meta/meta_group.cc
     group/meta/replica_allocator.cc
     group/meta/size_retention_messenger.cc
@@ -112,6 +114,9 @@ lignum_library(lignum_jwt
 # Decode, route, encode.
 lignum_library(lignum_service
   SOURCES
+    audit/audit_copier.cc
+    audit/audit_log.cc
+    audit/change_details.cc
     service/append.cc
     service/balancer.cc
     service/bulk.cc
@@ -132,7 +137,7 @@ lignum_library(lignum_service
     service/streams.cc
     service/users.cc
   PUBLIC lignum_group lignum_search lignum_wire_schema
-  PRIVATE lignum_client lignum_jwt lignum_logql lignum_text)
+  PRIVATE lignum_audit_chain lignum_client lignum_jwt lignum_logql lignum_text)
 
 # Serves Kafka clients: their messages, and what these mean to the services.
 lignum_library(lignum_kafka FRONT_END

@@ -28,6 +28,7 @@ namespace lignum::cli {
   X(make_users_command)     \
   X(make_sso_command)       \
   X(make_login_command)     \
+  X(make_audit_command)     \
   X(make_backup_command)    \
   X(make_bench_command)     \
   X(make_nodes_command)     \

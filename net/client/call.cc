@@ -32,6 +32,8 @@ bool is_mutation(const wire::Request& request) {
       return request.consumers().has_set_offsets() || request.consumers().has_forget();
     case wire::Request::kShards:
       return request.shards().has_move() || request.shards().balance().has_on();
+    case wire::Request::kAudit:
+      return request.audit().has_events();
     case wire::Request::kSection:
       return request.section().has_command();
     // Allocating a producer ID or a node ID that is never used has no effect.
@@ -69,6 +71,7 @@ Error deadline_error(std::string text, const std::optional<Error>& cause) {
 std::optional<GroupId> group_of(const wire::Request& request) {
   if (request.has_group()) return GroupId(request.group());
   if (request.shards().has_move() || request.shards().has_balance()) return kMetaGroup;
+  if (request.has_audit()) return kMetaGroup;
   if (request.has_read_group()) return GroupId(request.read_group().group());
   if (request.has_bulk()) return GroupId(request.bulk().group());
   if (request.has_watch()) return GroupId(request.watch().group());

@@ -92,6 +92,12 @@ Result<void> check_user(const User& user, Permission permission, std::string_vie
                             user.name, user.grant_command()));
   }
   TRY(check_stream_name(name));
+  if (permission != Permission::kGroup && name == kAuditStream) {
+    return fail(Errc::kPermissionDenied,
+                fmt::format("user '{}' may not read the audit log; an administrator can allow it "
+                            "with: logctl users set {} --read {}",
+                            user.name, user.name, name));
+  }
   if (permission != Permission::kGroup && is_internal_stream(name)) {
     return fail(Errc::kPermissionDenied,
                 fmt::format("'{}' is internal: only administrators may use it", name));
@@ -142,6 +148,10 @@ std::optional<Permission> parse_permission(std::string_view name) {
   return found == kNames.end() ? std::nullopt : std::optional(found->first);
 }
 
+bool Rule::reads_audit_log() const {
+  return permission == Permission::kRead && names == kAuditStream;
+}
+
 bool Rule::allows(Permission wanted, std::string_view called) const {
   if (permission == Permission::kImpersonate || wanted == Permission::kImpersonate) {
     return wanted == permission;
@@ -149,6 +159,7 @@ bool Rule::allows(Permission wanted, std::string_view called) const {
   if (permission == Permission::kAdmin) return wanted != Permission::kToken;
   const bool any = wanted == Permission::kAnyPermission && permission != Permission::kGroup;
   if (wanted != permission && !any) return false;
+  if (reads_audit_log()) return called == names;
   if (permission != Permission::kGroup && is_internal_stream(called)) return false;
   if (!names.ends_with('*')) return names == called;
   return called.starts_with(std::string_view(names).substr(0, names.size() - 1));
@@ -319,9 +330,28 @@ std::string name_to_act_for(const AccessTable& users, const Caller& caller) {
   return user == nullptr ? Caller::kAnybody : user->name;
 }
 
+bool is_internal_client(const AccessTable& users, const Caller& caller) {
+  if (caller.has_token) return caller.acts_for_others;
+  return users.empty() && caller.protocol == "native" && caller.name == Caller::node().name;
+}
+
+Result<void> check_protected_stream(const AccessTable& users, const Caller& caller,
+                                    Permission permission, std::string_view name) {
+  const bool modifies = permission == Permission::kWrite || permission == Permission::kManage;
+  if (!modifies || (name != kAuditStream && name != kAlertsStream)) return {};
+  const bool is_node = is_internal_client(users, caller) &&
+                       (caller.acts_for == Caller::kNode || caller.acts_for.empty());
+  if (is_node && (name == kAlertsStream || permission == Permission::kWrite)) return {};
+  return fail(Errc::kPermissionDenied,
+              fmt::format("'{}' is written only by the nodes; it cannot be created, appended to, "
+                          "changed, trimmed, erased or deleted",
+                          name));
+}
+
 Result<void> check_access(const AccessTable& users, const AccessPolicy& policy,
                           const Caller& caller, Permission permission, std::string_view name) {
   if (permission == Permission::kNothing) return {};
+  TRY(check_protected_stream(users, caller, permission, name));
   if (caller.acts_for_others) {
     // Only holders of the token may act for others, and each request must name the user.
     if (!caller.has_token || caller.acts_for.empty()) {

@@ -60,8 +60,10 @@ struct Rule {
   Permission permission = Permission::kRead;
   std::string names;
   // Returns true if the rule grants `wanted` on the stream or consumer group named `called`. Only
-  // kAdmin covers the internal streams, such as `__consumer_offsets`.
+  // kAdmin covers the internal streams, such as `__consumer_offsets`, except for reads_audit_log().
   [[nodiscard]] bool allows(Permission wanted, std::string_view called) const;
+  // True if the rule grants kRead on the audit stream by its exact name.
+  [[nodiscard]] bool reads_audit_log() const;
   friend bool operator==(const Rule&, const Rule&) = default;
 };
 
@@ -241,6 +243,16 @@ enum class TokenState : std::uint8_t {
 // Returns the user name that the node puts in Caller::acts_for when it sends requests on behalf of
 // `caller`; Caller::kAnybody if the caller has no valid login.
 [[nodiscard]] std::string name_to_act_for(const AccessTable& users, const Caller& caller);
+
+// True if `caller` is the internal client of a node. Without users that client has no credentials,
+// and is recognized by its name.
+[[nodiscard]] bool is_internal_client(const AccessTable& users, const Caller& caller);
+
+// Protects the audit log and the alert history from every client, including holders of the token.
+// Fails with kPermissionDenied if `permission` is kWrite or kManage and `name` is one of these
+// streams, unless a node acts for itself. Even a node may only append to the audit log.
+[[nodiscard]] Result<void> check_protected_stream(const AccessTable& users, const Caller& caller,
+                                                  Permission permission, std::string_view name);
 
 // Checks that `caller` has `permission` on the stream or consumer group `name`. Fails with
 // kUnauthenticated if the caller must log in first or its login is invalid. Fails with

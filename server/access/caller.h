@@ -10,6 +10,7 @@
 
 #include <memory>
 #include <string>
+#include <string_view>
 
 #include "net/wire/client_credentials.h"
 
@@ -26,6 +27,8 @@ struct Caller {
   // The client's self-reported name, from its connection handshake or the HTTP User-Agent header.
   // Not verified.
   std::string name;
+  // The front end that received the request: "native", "http" or "kafka". Static text.
+  std::string_view protocol = "native";
   // The client runs on this machine.
   bool local = false;
   bool encrypted = false;

@@ -37,6 +37,7 @@
 #include "server/app/front_ends.h"
 #include "server/app/peer_discovery.h"
 #include "server/app/startup.h"
+#include "server/audit/audit_log.h"
 #include "server/backup/backup_schedule.h"
 #include "server/base/env.h"
 #include "server/group/disk_limit.h"
@@ -131,6 +132,7 @@ class App::Impl {
   // Returns the host:port on which clients are served.
   [[nodiscard]] std::string bound_address() const;
   Result<void> announce();
+  [[nodiscard]] AuditLog::Options audit_options();
   [[nodiscard]] NodeInfo node_info();
 
   Settings settings_;
@@ -204,6 +206,7 @@ void App::Impl::watch_directory() {
     refresh_users(host_->router());
     if (host_->router().knows_users()) warn_if_no_users();
     if (++expiry_ticks_ % kTicksPerExpiryCheck == 1) remove_expired_users(host_->router());
+    services_->audit->on_tick();
     services_->balancer->on_tick(*services_);
     front_ends_->clients().on_tick();
     if (syslog_) syslog_->on_tick();
@@ -427,6 +430,7 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
                      .access = access_policy(settings_.options),
                      .budgets = resources_->budgets(),
                      .thread_cpu_time = thread_cpu_time});
+  services_->audit = std::make_shared<AuditLog>(host_->router(), audit_options());
   front_ends_ = std::make_unique<FrontEnds>(FrontEnds::Deps{
       .node = *services_,
       .logging = logging_,
@@ -484,6 +488,16 @@ Result<void> App::Impl::start_groups() {
   refresh_users(host_->router());
   front_ends_->handler().open();
   return {};
+}
+
+AuditLog::Options App::Impl::audit_options() {
+  const Options& options = settings_.options;
+  return {.enabled = options.audit_mode != "off",
+          .without_users = options.audit_mode == "on",
+          .retention_ms = options.audit_retention ? options.audit_retention->count() : -1,
+          .seed = generate_number(),
+          .sanitize = [this](std::string_view text) { return logging_.sanitized(text); },
+          .warn = [this](const std::string& text) { logging_.write(Severity::kWarn, text); }};
 }
 
 NodeInfo App::Impl::node_info() {

@@ -12,12 +12,15 @@
 #include "net/wire/session.h"
 #include "raft/base/time.h"
 #include "server/access/access_table.h"
+#include "server/access/caller.h"
 #include "server/app/service_handler.h"
+#include "server/audit/audit_log.h"
 #include "server/base/env.h"
 #include "server/group/router.h"
 #include "server/kafka/kafka_session.h"
 #include "server/process/access_log.h"
 #include "server/process/internal_client.h"
+#include "server/service/dispatch.h"
 
 namespace lignum::server {
 
@@ -31,10 +34,25 @@ AccessLog::KeyOwner key_owner_of(const Router& router, const net::Login& login) 
   return {.user = user->name, .key = find_key(*user, login)->number};
 }
 
+// Passes on the events that the audit log records best effort. It learns of other changes, and of
+// their failures, from the request itself.
+void note_in_audit_log(const ServiceContext& node, const Caller& caller,
+                       const AccessLog::Event& event) {
+  if (!node.audit) return;
+  if (event.refused) {
+    node.audit->note_refusal(caller,
+                             {.action = event.action, .name = event.name, .detail = event.failure});
+  } else if (event.failure.empty() && (!event.changes || event.frequent)) {
+    node.audit->note(event.changes ? "change" : "login", caller,
+                     {.action = event.action, .name = event.name, .detail = event.detail});
+  }
+}
+
 }  // namespace
 
 FrontEnds::FrontEnds(Deps deps)
-    : access_log_(deps.logging, std::bind_front(key_owner_of, std::cref(deps.node.router))),
+    : access_log_(deps.logging, std::bind_front(key_owner_of, std::cref(deps.node.router)),
+ std::bind_front(note_in_audit_log, std::cref(deps.node))),
       sso_(deps.node, std::move(deps.outbound)),
       handler_(deps.node, access_log_, deps.latencies, sso_),
       broker_{.node = deps.node,

@@ -16,12 +16,15 @@
 #include "net/routing/routing_table.h"
 #include "net/wire/client_credentials.h"
 #include "net/wire/rpc_session.h"
+#include "net/wire/search_request_detection.h"
 #include "net/wire/session_resources.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
+#include "server/audit/audit_log.h"
+#include "server/base/stream_validation.h"
 #include "server/process/access_log.h"
 #include "server/service/authorization.h"
 #include "server/service/call.h"
@@ -202,6 +205,10 @@ AuditedAction audited_action_of(const wire::Request& request, const net::Routing
       return {.action = "read", .name = stream(), .changes = false};
     case Body::kReadGroup:
       return {.action = "back up", .name = number(request.read_group().group()), .changes = false};
+    case Body::kAudit:
+      return {.action = request.audit().has_events() ? "add audit events" : "read",
+              .name = std::string(kAuditStream),
+              .changes = false};
     case Body::kDescribeStream:
       return {
           .action = "describe stream", .name = request.describe_stream().name(), .changes = false};
@@ -310,6 +317,13 @@ void ServiceHandler::serve(Call call, Respond respond) {
   const std::uint64_t stream = request.append().stream() + request.read().stream();
   AuditedAction audited{.action = {}, .changes = false};
   if (stream == 0) audited = audited_action_of(request, *context_.router.table());
+  if (context_.audit && audited.changes) {
+    respond = context_.audit->track_change(
+        call, {.action = audited.action, .name = audited.name, .detail = audited.detail},
+        std::move(respond));
+  } else if (context_.audit && net::is_search(request)) {
+    respond = context_.audit->track_search(call, std::move(respond));
+  }
   Respond noted = [this, audited = std::move(audited), caller = call.caller, append_from, stream,
                    respond = std::move(respond)](ServiceReply result) mutable {
     if (append_from != MonotonicTime()) {

@@ -44,7 +44,8 @@ class ServiceHandler final : public net::RequestHandler {
   void serve(Call call, Respond respond);
   [[nodiscard]] bool is_open() const { return open_; }
 
-  // Describes a request for the access log.
+  // Describes a request for the access log and the audit log. A request that `changes` something
+  // always gets an audit event (server/audit/audit_log.h).
   struct AuditedAction {
     std::string_view action;
     // The object of the action, such as a stream or a user.

@@ -23,6 +23,7 @@
 #include "server/base/halted_error.h"
 #include "server/group/group.h"
 #include "server/group/host/hosted_group.h"
+#include "server/group/meta/meta_group.h"
 #include "server/group/requests.h"
 
 namespace lignum::server {
@@ -185,6 +186,13 @@ std::expected<void, Refusal> Router::on_group(GroupId group,
 void Router::on_meta(std::move_only_function<void(MetaGroup&)> use) const {
   if (meta_->group() == nullptr) return;
   meta_->env().post([this, use = std::move(use)]() mutable { use(*meta_->meta()); });
+}
+
+void Router::on_meta(std::shared_ptr<AuditTicket> audit,
+                     std::move_only_function<void(MetaGroup&)> use) const {
+  on_meta([audit = std::move(audit), use = std::move(use)](MetaGroup& meta) mutable {
+    meta.with_audit(std::move(audit), [&] { use(meta); });
+  });
 }
 
 }  // namespace lignum::server

@@ -33,6 +33,7 @@
 
 namespace lignum::server {
 
+struct AuditTicket;
 class DataGroup;
 class HostedGroup;
 class MetaGroup;
@@ -145,6 +146,10 @@ class Router {
   // Runs `use` on the reactor of the metadata group. If that group is not open yet, `use` is
   // dropped; nothing is served before it is open.
   void on_meta(std::move_only_function<void(MetaGroup&)> use) const;
+  // Like on_meta(), for a request that changes the metadata. The command that `use` proposes
+  // carries the request's audit event (MetaGroup::with_audit()). `audit` may be null.
+  void on_meta(std::shared_ptr<AuditTicket> audit,
+               std::move_only_function<void(MetaGroup&)> use) const;
 
   // The newest table of hosted groups; never null. A hosted group stays valid after it was removed
   // from the table. May be called from any thread.

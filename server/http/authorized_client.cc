@@ -27,6 +27,7 @@
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
+#include "server/audit/audit_log.h"
 #include "server/http/authenticator.h"
 #include "server/http/query_watchdog.h"
 #include "server/service/authorization.h"
@@ -228,6 +229,9 @@ Result<std::unique_ptr<Tail>> AuthorizedClient::tail(TailOptions options) {
     TRY(authenticator_.check(caller_, {.permission = Permission::kRead, .name = stream},
                              Freshness::kNewest));
   }
+  if (const auto& audit = authenticator_.node().audit; audit && !options.streams.empty()) {
+    audit->note_query(caller_, options.streams.front(), options.streams.size());
+  }
   TRY(restrict_to(tail_condition_, options));
   // Many readers share the pool, and few streams need little read-ahead. A search needs more, to
   // keep the results of the ranges that it reads concurrently.
@@ -245,6 +249,7 @@ std::future<net::CallResult> AuthorizedClient::send_request_async(wire::Request 
                                                                   net::Retry retry,
                                                                   Payload payload) {
   request.set_acts_for(user_);
+  set_origin(authenticator_.node().router, caller_, request);
   return client_->send_request_async(std::move(request), shard, retry, std::move(payload));
 }
 

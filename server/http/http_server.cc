@@ -131,6 +131,7 @@ Caller caller_of(const tcp::socket& socket) {
   const tcp::endpoint peer = socket.remote_endpoint(error);
   if (error) return {};
   return {.address = fmt::format("{}:{}", peer.address().to_string(), peer.port()),
+          .protocol = "http",
           .local = peer.address().is_loopback() ||
                    peer.address() == socket.local_endpoint(error).address()};
 }

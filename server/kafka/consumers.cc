@@ -24,9 +24,12 @@
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/base/stream_validation.h"
+#include "server/audit/audit_log.h"
 #include "server/consumers/consumer_membership.h"
 #include "server/consumers/coordinator.h"
 #include "server/group/data/data_group.h"
+#include "server/group/meta/audit_ticket.h"
+#include "server/group/requests.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/consumer_messages.h"
@@ -108,6 +111,41 @@ void with_coordinator(
       [key = home->key, use = std::move(use), back = std::move(back)](DataGroup& group) mutable {
         use(group.coordinator(), key, std::move(back));
       });
+}
+
+// Like with_coordinator(), but first commits the audit event of `change`, whose name is that of the
+// consumer group.
+template <class T>
+void change_consumer_group(
+    Exchange& exchange, const AuditedChange& change,
+    std::move_only_function<void(Coordinator&, const ConsumerKey&, CoordinatorCallback<T>)> use,
+    std::move_only_function<void(CodeResult<T>)> then) {
+  const std::string name(change.name);
+  if (const auto allowed = check_consumer_group(exchange, name); !allowed) {
+    return then(std::unexpected(allowed.error().code));
+  }
+  AuditLog* const audit = exchange.broker().node.audit.get();
+  const auto home = find_home(exchange.table(), name);
+  const auto ticket = audit != nullptr ? audit->begin(exchange.link().caller, {}, change) : nullptr;
+  if (!home || !ticket) return with_coordinator<T>(exchange, name, std::move(use), std::move(then));
+  auto finish = [audit, ticket, then = std::move(then)](CodeResult<T> outcome) mutable {
+    if (!outcome && ticket->state == AuditTicket::State::kStarted) {
+      audit->note_failure(*ticket,
+                          "Kafka error " + std::to_string(std::to_underlying(outcome.error())));
+    }
+    then(std::move(outcome));
+  };
+  using Recorded = std::expected<Done, Refusal>;
+  audit->commit_event(
+      ticket, home->group, exchange.now() + Exchange::kCallTimeout,
+      exchange.back<Recorded>([&exchange, name, use = std::move(use), finish = std::move(finish)](
+                                  const std::optional<Recorded>& recorded) mutable {
+        if (recorded && *recorded) {
+          return with_coordinator<T>(exchange, name, std::move(use), std::move(finish));
+        }
+        const bool elsewhere = !recorded || recorded->error().error.code() == Errc::kNotLeader;
+        finish(std::unexpected(elsewhere ? Code::kNotCoordinator : Code::kCoordinatorNotAvailable));
+      }));
 }
 
 // A rebalance may take minutes, during which the caller can lose its permission.
@@ -532,8 +570,10 @@ void serve(Job<OffsetDelete>& job) {
       job, job.request.topics, job.response.topics,
       [&](std::int32_t /*partition*/, OffsetDelete::Response::Partition& /*answer*/,
           ShardKey shard) { requested[job.table().find(shard.stream)->name].insert(shard); });
-  with_coordinator<Topics>(
-      job, job.request.group,
+  std::string topics;
+  for (const auto& [topic, shards] : requested) topics += (topics.empty() ? "" : ", ") + topic;
+  change_consumer_group<Topics>(
+      job, {.action = "delete offsets", .name = job.request.group, .detail = topics},
       [requested = std::move(requested)](Coordinator& coordinator, const ConsumerKey& key,
                                          CoordinatorCallback<Topics> callback) {
         coordinator.when_current([&coordinator, key, requested, callback = std::move(callback)](
@@ -592,8 +632,8 @@ void serve(Job<DeleteGroups>& job) {
   for (std::size_t i = 0; i < job.request.groups.size(); ++i) {
     DeleteGroups::Response::Group& response = job.response.groups[i];
     response.name = job.request.groups[i];
-    with_coordinator<void>(
-        job, response.name,
+    change_consumer_group<void>(
+        job, {.action = "delete consumers", .name = response.name},
         [](Coordinator& coordinator, const ConsumerKey& key, CoordinatorCallback<void> callback) {
           coordinator.forget(key, std::move(callback));
         },

@@ -67,6 +67,7 @@ KafkaSession::KafkaSession(Broker& broker, std::shared_ptr<net::RpcSession::Shar
                                 .shared = std::move(shared),
                                 .caller = {.address = info.peer,
                                            .name = {},
+                                           .protocol = "kafka",
                                            .local = info.local,
                                            .encrypted = info.encrypted},
                                 .reached_at = info.reached_at,

@@ -25,6 +25,7 @@
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/rate_limits.h"
+#include "server/audit/audit_log.h"
 #include "server/base/env.h"
 #include "server/base/stream_validation.h"
 #include "server/kafka/broker.h"
@@ -235,6 +236,7 @@ void Exchange::call_cluster(net::Call call, Duration time_limit,
                             std::move_only_function<void(Result<wire::Response>)> then) {
   if (call.request.acts_for().empty()) {
     call.request.set_acts_for(name_to_act_for(*router().users(), link_->caller));
+    set_origin(router(), link_->caller, call.request);
   }
   using Result = net::CallResult;
   call.done = [done = std::make_shared<Completion<Result>>(

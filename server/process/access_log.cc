@@ -76,6 +76,7 @@ void AccessLog::note_refusal(const Caller& caller, std::string_view action, cons
 }
 
 void AccessLog::note_at(MonotonicTime now, const Caller& caller, const Event& event) {
+  if (observer_) observer_(caller, event);
   KeyOwner who{.user = "nobody"};
   if (caller.login) who = find_key_owner_(*caller.login);
   // The token takes precedence; a login is not verified in that case.

@@ -1,6 +1,6 @@
 #pragma once
 
-// The access (audit) log of a node.
+// The access log of a node. The audit log of the cluster is in server/audit.
 //
 // The request handlers of all protocols report their events to it.
 
@@ -63,9 +63,10 @@ class AccessLog {
     bool external = false;
   };
   using FindKeyOwner = std::function<KeyOwner(const net::Login&)>;
-  // `logging` must outlive it.
-  AccessLog(Logging& logging, FindKeyOwner find_key_owner)
-      : logging_(logging), find_key_owner_(std::move(find_key_owner)) {}
+  using Observer = std::function<void(const Caller&, const Event&)>;
+  // `logging` must outlive it. `observer`, unless null, gets every event, regardless of the limits.
+  AccessLog(Logging& logging, FindKeyOwner find_key_owner, Observer observer = nullptr)
+      : logging_(logging), find_key_owner_(std::move(find_key_owner)), observer_(std::move(observer)) {}
 
   // Logs an event, subject to the limits above.
   void note(const Caller& caller, const Event& event) EXCLUDES(mutex_);
@@ -82,6 +83,7 @@ class AccessLog {
 
   Logging& logging_;
   const FindKeyOwner find_key_owner_;
+  const Observer observer_;
   Mutex mutex_;
   std::int64_t minute_ GUARDED_BY(mutex_) = -1;
   // Lines of this minute without the port, and how often each was repeated.

@@ -102,6 +102,11 @@ void Logging::redact(std::string secret) {
   secret_ = std::move(secret);
 }
 
+std::string Logging::sanitized(std::string_view text) {
+  const MutexLock lock(mutex_);
+  return sanitize(text);
+}
+
 std::string Logging::sanitize(std::string_view text) const {
   // Keep extra bytes, so that a secret that spans the final cut is still redacted.
   const std::string_view head = text.substr(0, 2 * kTextBytesMax);

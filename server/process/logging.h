@@ -60,6 +60,8 @@ class Logging {
   void audit(std::string_view text) EXCLUDES(mutex_);
   // Redacts `secret` in all later lines. Replaces the previous secret.
   void redact(std::string secret) EXCLUDES(mutex_);
+  // Returns `text` as it would be logged: escaped, redacted and truncated.
+  [[nodiscard]] std::string sanitized(std::string_view text) EXCLUDES(mutex_);
 
   // `level` is trace, debug, info, warn or error; otherwise fails with kInvalidArgument. Returns
   // the previous level.

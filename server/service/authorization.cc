@@ -21,6 +21,7 @@
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/base/env.h"
+#include "server/base/stream_validation.h"
 #include "server/group/host/hosted_group.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/router.h"
@@ -262,6 +263,10 @@ Result<Requirement> requirement_of(const wire::Request& request, const net::Rout
     // See check_request().
     case Body::kSection:
       return Requirement{.permission = Permission::kAdmin};
+    case Body::kAudit:
+      // See check_request().
+      if (request.audit().has_events()) return Requirement{.permission = Permission::kAdmin};
+      return Requirement{.permission = Permission::kRead, .name = std::string(kAuditStream)};
     case Body::kShards:
       return shards_requirement(request.shards());
     case Body::kUsers:
@@ -292,7 +297,7 @@ Result<void> check_request(const Router& router, const AccessPolicy& policy, con
   const auto table = router.table();
   auto requirement = requirement_of(request, *table);
   // Without users, internal clients may have no token.
-  if (request.has_section() && !users->empty())
+  if ((request.has_section() || request.audit().has_events()) && !users->empty())
     requirement = Requirement{.permission = Permission::kToken};
   const bool of_streams = !requirement || request.has_bulk() || request.has_watch();
   const Requirement any_stream{.permission = Permission::kAnyPermission};
@@ -310,6 +315,13 @@ Result<void> check_request(const Router& router, const AccessPolicy& policy, con
     return std::unexpected(requirement.error());
   }
   TRY(check_permission(*users, policy, caller, *requirement));
+  // The requirement of a request for one section names no stream.
+  if (request.has_group() && (request.has_trim() || request.has_erase())) {
+    const StreamId id(request.trim().stream() + request.erase().stream());
+    if (const net::StreamRoute* const stream = table->find(id)) {
+      TRY(check_protected_stream(*users, caller, Permission::kManage, stream->name));
+    }
+  }
   if (caller.login != nullptr) note_key_use(router, *users, *caller.login);
   return {};
 }

@@ -67,6 +67,9 @@ struct Call {
   // Set for a search (a read with a query or a count) before it is passed to the read services
   // (search.h).
   std::shared_ptr<Search> search{};
+  // The audit event of a request that changes something; otherwise null. A service that proposes a
+  // metadata command passes it to Router::on_meta().
+  std::shared_ptr<AuditTicket> audit{};
 };
 
 // Time limit of requests without a deadline.

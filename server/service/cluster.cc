@@ -168,7 +168,7 @@ void serve_join(const ServiceContext& context, const Call& call, Respond respond
                          .address = join.address(),
                          .command_version = join.command_version(),
                          .deadline = call.deadline};
-  context.router.on_meta([&context, request = std::move(request), has_token = call.caller.has_token,
+  context.router.on_meta(call.audit, [&context, request = std::move(request), has_token = call.caller.has_token,
                           respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.add_node(request, [&context, has_token, respond = std::move(respond)](
                                const std::expected<JoinOutcome, Refusal>& joined) mutable {
@@ -193,7 +193,7 @@ void serve_join(const ServiceContext& context, const Call& call, Respond respond
 }
 
 void serve_remove_node(const Router& router, const Call& call, Respond respond) {
-  router.on_meta([node = NodeId(call.request.remove_node().node()), deadline = call.deadline,
+  router.on_meta(call.audit, [node = NodeId(call.request.remove_node().node()), deadline = call.deadline,
                   respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.remove_node(
         node, deadline,
@@ -212,7 +212,7 @@ void serve_drain_node(const Router& router, const Call& call, Respond respond) {
                                  .draining = wanted.draining(),
                                  .dry_run = wanted.dry_run(),
                                  .deadline = call.deadline};
-  router.on_meta([request, respond = std::move(respond)](MetaGroup& meta) mutable {
+  router.on_meta(call.audit, [request, respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.drain_node(request,
                     [respond = std::move(respond)](
                         const std::expected<std::vector<ReplicaMove>, Refusal>& moves) mutable {
@@ -231,7 +231,7 @@ void serve_drain_node(const Router& router, const Call& call, Respond respond) {
 }
 
 void serve_add_groups(const Router& router, const Call& call, Respond respond) {
-  router.on_meta([count = call.request.add_groups().count(), deadline = call.deadline,
+  router.on_meta(call.audit, [count = call.request.add_groups().count(), deadline = call.deadline,
                   respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.add_groups(
         count, deadline,

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <exception>
 #include <expected>
+#include <functional>
 #include <memory>
 #include <new>
 #include <optional>
@@ -18,6 +19,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
+#include "server/audit/audit_log.h"
 #include "server/group/router.h"
 #include "server/service/authorization.h"
 #include "server/service/call.h"
@@ -50,6 +52,10 @@ void serve(const ServiceContext& context, Call call, Respond respond) {
     return respond(failure(formed.error()));
   if (is_for_another_node(context, call))
     return forward_request(context, std::move(call), std::move(respond));
+  if (call.audit && AuditLog::must_record_first(call)) {
+    return context.audit->record_first(std::move(call), std::move(respond),
+                                       std::bind_front(serve, std::cref(context)));
+  }
   call.search = Search::of(context, call);
   const Router& router = context.router;
   using Body = wire::Request::BodyCase;
@@ -99,6 +105,9 @@ void serve(const ServiceContext& context, Call call, Respond respond) {
       return serve_users(context, call, std::move(respond));
     case Body::kReadGroup:
       return serve_read_group(router, context.info, call, std::move(respond));
+    case Body::kAudit:
+      if (!context.audit) break;
+      return context.audit->serve(call, std::move(respond));
     case Body::kConsumers:
       return serve_consumers(context, call, std::move(respond));
     case Body::kShards:

@@ -23,6 +23,8 @@
 
 namespace lignum::server {
 
+class AuditLog;
+
 // The objects that services use. Must outlive all requests.
 struct ServiceContext {
   // Gives access to the routing table and to the Raft groups on this node.
@@ -38,6 +40,8 @@ struct ServiceContext {
   net::Budgets budgets = net::unlimited_budgets();
   // Returns the CPU time of the calling thread. Simulations have none.
   std::function<Duration()> thread_cpu_time = [] { return Duration::zero(); };
+  // Null in simulations, which keep no audit log.
+  std::shared_ptr<AuditLog> audit{};
   // Tracks each user's consumption against its quotas.
   std::shared_ptr<RateLimits> rates = std::make_shared<RateLimits>();
   // Moves shards between groups to even out the load.

@@ -16,6 +16,8 @@
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
+#include "server/audit/audit_log.h"
+#include "server/group/meta/audit_ticket.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "server/service/quota.h"
@@ -25,7 +27,7 @@ namespace lignum::server {
 namespace {
 
 std::string forwarded_user(const ServiceContext& context, const Caller& caller) {
-  if (caller.acts_for_others) return caller.acts_for;
+  if (is_internal_client(*context.router.users(), caller)) return caller.acts_for;
   return caller.has_token ? Caller::kNode : name_to_act_for(*context.router.users(), caller);
 }
 
@@ -54,6 +56,9 @@ void forward_request(const ServiceContext& context, Call call, Respond respond) 
   call.request.clear_forward_to();
   if (net::is_search(call.request)) call.request.set_account(search_account(context, call));
   call.request.set_acts_for(forwarded_user(context, call.caller));
+  set_origin(context.router, call.caller, call.request);
+  // The other node records the event.
+  if (call.audit) call.audit->state = AuditTicket::State::kHandedOver;
   const Errc no_response_code =
       net::is_mutation(call.request) ? Errc::kUnknownOutcome : Errc::kUnavailable;
   net::Call inner{.request = std::move(call.request),

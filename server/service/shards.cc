@@ -145,6 +145,7 @@ class Move : public std::enable_shared_from_this<Move> {
         request_(call.request.shards().move()),
         to_(request_.group()),
         deadline_(call.deadline),
+        audit_(call.audit),
         respond_(std::move(respond)) {}
 
   void begin(MetaGroup& meta) {
@@ -205,7 +206,7 @@ class Move : public std::enable_shared_from_this<Move> {
     wire::Request request;
     request.mutable_section()->set_offer_us(end.closed_time_us());
     send_request(to_, std::move(request), [this](const wire::Response& /*accepted*/) {
-      router_.on_meta([self = shared_from_this()](MetaGroup& meta) { self->plan(meta); });
+      router_.on_meta(audit_, [self = shared_from_this()](MetaGroup& meta) { self->plan(meta); });
     });
   }
 
@@ -268,6 +269,7 @@ class Move : public std::enable_shared_from_this<Move> {
   const wire::MoveShardRequest request_;
   const GroupId to_;
   const MonotonicTime deadline_;
+  const std::shared_ptr<AuditTicket> audit_;
   Respond respond_;
   // The routing table at the start of the move.
   Router::TablePtr table_;
@@ -301,11 +303,13 @@ void serve_shards(const ServiceContext& context, const Call& call, Respond respo
   with_metadata(
       context.router, call.deadline, std::move(respond),
       [&context, call](MetaGroup& meta, Respond back) {
+        meta.with_audit(call.audit, [&] {
         if (call.request.shards().has_move()) {
           return std::make_shared<Move>(context.router, call, std::move(back))->begin(meta);
         }
         serve_balance(context, call.request.shards().balance(), call.deadline, meta,
                       std::move(back));
+        });
       });
 }
 

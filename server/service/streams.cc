@@ -92,6 +92,7 @@ void serve_create_stream(const Router& router, const Call& call, Respond respond
   if (wanted.has_retention_bytes()) request.retention_bytes = wanted.retention_bytes();
   if (wanted.has_evict_after_ms()) request.evict_after_ms = wanted.evict_after_ms();
   router.on_meta(
+      call.audit,
       [request = std::move(request), respond = std::move(respond)](MetaGroup& meta) mutable {
         meta.create_stream(
             request, [respond = std::move(respond)](
@@ -376,6 +377,7 @@ void serve_change_stream(const Router& router, const Call& call, Respond respond
   if (wanted.has_retention_bytes()) request.retention_bytes = wanted.retention_bytes();
   if (wanted.has_evict_after_ms()) request.evict_after_ms = wanted.evict_after_ms();
   router.on_meta(
+      call.audit,
       [request = std::move(request), respond = std::move(respond)](MetaGroup& meta) mutable {
         meta.change_stream(
             request, [respond = std::move(respond)](
@@ -392,7 +394,7 @@ void serve_delete_stream(const Router& router, const Call& call, Respond respond
   // Validate the name first, because it is written to the metadata log.
   const auto valid = check_stream_name(call.request.delete_stream().name());
   if (!valid) return respond(failure(valid.error()));
-  router.on_meta([name = call.request.delete_stream().name(), deadline = call.deadline,
+  router.on_meta(call.audit, [name = call.request.delete_stream().name(), deadline = call.deadline,
                   respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.delete_stream(
         name, deadline,

@@ -321,7 +321,7 @@ void propose_user_change(const ServiceContext& context, const Call& call, Respon
   const Router& router = context.router;
   auto change = change_of(context, call);
   if (!change) return respond(failure(change.error()));
-  router.on_meta([change = std::move(*change), cluster_key = info.cluster_key(),
+  router.on_meta(call.audit, [change = std::move(*change), cluster_key = info.cluster_key(),
                   deadline = call.deadline, respond = std::move(respond)](MetaGroup& meta) mutable {
     Payload command = std::move(change.command);
     meta.change_users(std::move(command), deadline,

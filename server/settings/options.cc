@@ -245,6 +245,17 @@ Result<milliseconds> parse_max_staleness(std::string_view text) {
   return invalid(fmt::format("'{}' is not between 3s and 365d, or off", text));
 }
 
+Result<void> check_audit_mode(std::string_view text) {
+  constexpr std::array<std::string_view, 3> kModes = {"auto", "on", "off"};
+  TRY(index_in(kModes, text));
+  return {};
+}
+
+Result<milliseconds> parse_audit_retention(std::string_view text) {
+  return at_least(parse_period(text), milliseconds(std::chrono::days(90)),
+                  "must be at least 90d, or forever");
+}
+
 Result<milliseconds> parse_maintenance_period(std::string_view text) {
   TRY_ASSIGN(period, parse_period(text));
   if (period >= std::chrono::seconds(1) && period <= std::chrono::days(365)) return period;
@@ -361,6 +372,11 @@ std::vector<Setting> section_settings() {
       {"access.max_staleness",
        value_or("off", &Options::access_max_staleness, parse_max_staleness, exact_period),
        "stop serving users after this long without a metadata quorum (or off)"},
+      {"audit.mode", text(&Options::audit_mode, check_audit_mode),
+       "record who changes what: on, off, or auto: once the cluster has users"},
+      {"audit.retention",
+       value_or("forever", &Options::audit_retention, parse_audit_retention, exact_period),
+       "age at which audit events are deleted (at least 90d, or forever)"},
       {"tls.certificate", text(&Options::tls_certificate),
        "certificate for third-party clients such as curl (PEM; default: signed by the cluster)"},
       {"tls.key", text(&Options::tls_key), "private key for tls.certificate (PEM, unencrypted)"},

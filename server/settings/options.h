@@ -67,6 +67,10 @@ struct Options {
   // accounts) has not confirmed for this long that the node's copy of the accounts is current. If
   // unset, there is no limit.
   std::optional<std::chrono::milliseconds> access_max_staleness = std::chrono::minutes(1);
+  // When the audit log records events: "auto" (once the cluster has users), "on" or "off".
+  std::string audit_mode = "auto";
+  // The age at which audit events are deleted. If unset, they are never deleted.
+  std::optional<std::chrono::milliseconds> audit_retention = std::chrono::days(365);
   // Allows access without encryption or authentication.
   bool insecure = false;
   // PEM files with the certificate for third-party clients, such as browsers, and its private key.

@@ -339,6 +339,9 @@ void MetaGroup::propose(Payload command, MonotonicTime deadline, Reply<Done> rep
   const auto understood =
       check_command_supported(state_->map().nodes(), command_version_of(command));
   if (!understood) return reply(refuse(understood.error()));
+  auto audited = add_audit_event(std::move(command));
+  if (!audited) return reply(refuse(audited.error()));
+  command = *std::move(audited);
   if (!replica_.can_wait()) return reply(refuse(Errc::kOverloaded, "too many pending requests"));
   const storage::SpaceStatus space = replica_.space(command.size(), use);
   if (space != storage::SpaceStatus::kReady) {

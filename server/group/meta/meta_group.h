@@ -36,7 +36,9 @@
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/group/size_retention_state.h"
+#include "server/replica/housekeeper.h"
 #include "server/replica/replica.h"
+#include "server/state/meta/audit_outbox.h"
 #include "server/state/meta/meta_state.h"
 #include "server/state/meta/move_table.h"
 #include "server/state/meta/stream_config.h"
@@ -230,6 +232,13 @@ class MetaGroup final : public Group {
   void change_moves(Payload command, MonotonicTime deadline, Reply<Done> reply);
   // The moves of shards between data groups.
   [[nodiscard]] const MoveTable& moves() const { return state_->moves(); }
+  // Calls `change`. The first command that it proposes before it returns carries the event of
+  // `audit`, so that both commit together. `audit` may be null.
+  void with_audit(std::shared_ptr<AuditTicket> audit, Task change);
+  // Executes an encoded command of the audit outbox (server/state/meta/audit_outbox.h). The errors
+  // are those of AuditOutbox::apply().
+  void change_audit(Payload command, MonotonicTime deadline, EntryUse use, Reply<Done> reply);
+  [[nodiscard]] const AuditOutbox& audit() const { return state_->audit(); }
   // Returns the object that decides which nodes hold each group's replicas. The load balancer
   // supplies that object with the disk usage of the nodes.
   [[nodiscard]] ReplicaAllocator& allocator() { return allocator_; }
@@ -275,6 +284,9 @@ class MetaGroup final : public Group {
   // understand the command, because that member's replica would halt.
   void propose(Payload command, MonotonicTime deadline, Reply<Done> reply,
                EntryUse use = EntryUse::kTakesSpace);
+  // Adds the event of with_audit() to `command`, if there is one and the audit log is active. Fails
+  // like AuditOutbox::check_room().
+  [[nodiscard]] Result<Payload> add_audit_event(Payload command);
   // Gives the current routing table to the router.
   void publish();
   // True if this leader has heard from the node within the last election timeout.
@@ -327,6 +339,8 @@ class MetaGroup final : public Group {
   MetaDefaults defaults_;
   const std::string cluster_key_;
   bool setting_token_ = false;
+  // Set only during with_audit().
+  std::shared_ptr<AuditTicket> audit_ticket_;
   // The last hello of each node. A new metadata leader records them in the cluster metadata.
   std::map<NodeId, net::NodeRoute> last_hellos_;
   // The cluster metadata could not be updated after a hello.

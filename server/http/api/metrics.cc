@@ -20,6 +20,7 @@
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
+#include "server/audit/audit_log.h"
 #include "server/http/api/metrics_writer.h"
 #include "server/http/authenticator.h"
 #include "server/http/exchange.h"
@@ -138,6 +139,14 @@ void add_syslog(MetricsWriter& out, const syslog::Counters* counters) {
   out.begin(MetricType::kCounter, "syslog_refused_connections_total",
             "Syslog connections from addresses that are not allowed, or above the limit");
   add(&Counters::refused_connections);
+}
+
+void add_audit(MetricsWriter& out, const AuditLog* audit) {
+  if (audit == nullptr) return;
+  out.gauge("audit_pending_events", "Committed audit events that are not in the audit log yet",
+            static_cast<double>(audit->pending()));
+  out.counter("audit_dropped_events_total", "Audit events that this node has only counted",
+              static_cast<double>(audit->dropped()));
 }
 
 void add_pools(MetricsWriter& out, const wire::StatReply& stat) {
@@ -337,6 +346,7 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
               static_cast<double>(stat.cpu_us()) * kSecondsPerMicro);
   add_rejections(out, backend.rejections);
   add_syslog(out, backend.syslog);
+  add_audit(out, backend.authenticator.node().audit.get());
   add_pools(out, stat);
   add_disk_limit(out, stat);
   add_certificate(out, stat);

@@ -24,6 +24,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/stream_validation.h"
+#include "server/state/meta/audit_outbox.h"
 #include "server/state/meta/cluster_map.h"
 #include "server/state/meta/meta_state.h"
 #include "server/state/meta/move_table.h"
@@ -102,6 +103,14 @@ std::string stream_record(const net::StreamRoute& stream) {
   encode_moved(stream, record);
   encode_config(stream.config, *record.mutable_config());
   return record.SerializeAsString();
+}
+
+// Older versions reject a rule for the audit stream.
+bool names_audit_stream(const schema::MetaCommand& command) {
+  const schema::UserSettings& user =
+      command.has_add_user() ? command.add_user().user() : command.set_user().user();
+  return std::ranges::any_of(
+      user.rules(), [](const schema::RuleRecord& rule) { return rule.names() == kAuditStream; });
 }
 
 }  // namespace
@@ -227,7 +236,11 @@ std::uint32_t command_version_of(const Payload& command) {
   schema::MetaCommand parsed;
   const Bytes bytes = command.bytes();
   CHECK(parsed.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())));
+  if (parsed.has_audit() || names_audit_stream(parsed)) return net::kOperationsCommandVersion;
   switch (parsed.body_case()) {
+    case schema::MetaCommand::kAddAuditEvents:
+    case schema::MetaCommand::kAuditCopied:
+      return net::kOperationsCommandVersion;
     case schema::MetaCommand::kSetReplicas:
     case schema::MetaCommand::kSetDraining:
     case schema::MetaCommand::kAddGroups:
@@ -313,6 +326,7 @@ std::vector<storage::StateWrite> MetaState::take_changes() {
   if (moves_.take_changed()) {
     writes.push_back({.key = std::string(MoveTable::kKey), .value = moves_.record()});
   }
+  audit_.take_changes(writes);
   for (const StreamId id : std::exchange(changed_streams_, {})) {
     const auto found = streams_.find(id);
     writes.push_back({.key = stream_key(id),
@@ -330,6 +344,7 @@ void MetaState::for_each(
   for (const auto& [group, route] : map_.groups()) visit(group_key(group), group_record(route));
   if (const auto moves = moves_.record()) visit(MoveTable::kKey, *moves);
   users_.for_each_sso(visit);
+  audit_.for_each(visit);
   for (const auto& [id, stream] : streams_) visit(stream_key(id), stream_record(stream));
   users_.for_each(visit);
 }
@@ -339,6 +354,7 @@ Result<void> MetaState::restore(std::string_view key, std::string_view value) {
   if (key.size() == kGroupKeyBytes && key[0] == 'g') {
     return restore_group(GroupId(load_be<std::uint32_t>(std::as_bytes(std::span(key)), 1)), value);
   }
+  if (key.starts_with(AuditOutbox::kKey)) return audit_.restore(key, value);
   if (key == MoveTable::kKey) return moves_.restore(value);
   if (key.starts_with('s') || key.starts_with('u')) return users_.restore(key, value);
   if (key.size() != kStreamKeyBytes || key[0] != 't') {

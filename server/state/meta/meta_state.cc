@@ -12,6 +12,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "net/proto/commands.pb.h"
@@ -86,8 +87,21 @@ Result<void> MetaState::apply(const Entry& entry) {
                 fmt::format("entry {} of the metadata group is not a command this build knows",
                             entry.header.index.value()));
   }
-  last_outcome_ = execute(command, entry.header.append_time);
+  const WallTime now = entry.header.append_time;
+  last_outcome_ = command.has_audit() ? execute_audited(command, now) : execute(command, now);
   return {};
+}
+
+MetaOutcome MetaState::execute_audited(const schema::MetaCommand& command, WallTime now) {
+  if (const auto room = audit_.check_room(command.audit()); !room) return room.error();
+  const Epoch before = epoch_;
+  MetaOutcome outcome = execute(command, now);
+  const auto* const created = std::get_if<StreamCreated>(&outcome);
+  const bool unchanged =
+      std::holds_alternative<Error>(outcome) || (created != nullptr && created->existed);
+  // Some commands keep the changes that they have made before an error.
+  if (!unchanged || epoch_ != before) audit_.add(command.audit());
+  return outcome;
 }
 
 Result<void> MetaState::note_recovery(const Entry& entry) {
@@ -96,6 +110,7 @@ Result<void> MetaState::note_recovery(const Entry& entry) {
   // A recovery that is missing from this log may also have allocated ids.
   const std::uint64_t steps = membership.recovery - recovery_;
   recovery_ = membership.recovery;
+  audit_.note_recovery(steps, entry.header.append_time);
   next_stream_ = StreamId(next_stream_.value() + steps * kStreamsPassedOver);
   next_producer_ =
       ProducerId(next_producer_.value() + static_cast<std::int64_t>(steps) * kProducersPassedOver);
@@ -115,6 +130,11 @@ MetaOutcome MetaState::execute(const schema::MetaCommand& command, WallTime now)
     case schema::MetaCommand::kCompleteBootstrap:
       founders_.clear();
       return map_changed({});
+    case schema::MetaCommand::kAddAuditEvents:
+    case schema::MetaCommand::kAuditCopied: {
+      const auto changed = audit_.apply(command, now);
+      return changed ? MetaOutcome(AuditChanged{}) : MetaOutcome(changed.error());
+    }
     case schema::MetaCommand::kInitCluster:
       return init_cluster(command.init_cluster());
     case schema::MetaCommand::kCreateStream:
@@ -419,6 +439,7 @@ void MetaState::rebuild_for_restore(const ClusterId& cluster, const net::NodeRou
   map_.begin({node}, data_groups_);
   // The new groups have had no recovery.
   recovery_ = 0;
+  audit_.note_restore();
   next_stream_ = StreamId(next_stream_.value() + kStreamsPassedOver);
   next_producer_ = ProducerId(next_producer_.value() + kProducersPassedOver);
   epoch_ = Epoch(epoch_.value() + kEpochsPassedOver);

@@ -21,6 +21,8 @@
 //     "m"                                BalanceRecord
 //     "sp" + provider name               ProviderRecord
 //     "sr" + role name                   UserRecord
+//     "o"                                AuditOutboxRecord
+//     "o" + number (big-endian u64)      AuditEvent
 //     "t" + stream id (big-endian u64)   StreamRecord
 //     "u" + user name                    UserRecord
 
@@ -48,6 +50,7 @@
 #include "raft/entry.h"
 #include "server/access/access_table.h"
 #include "server/base/state_machine.h"
+#include "server/state/meta/audit_outbox.h"
 #include "server/state/meta/cluster_map.h"
 #include "server/state/meta/move_table.h"
 #include "server/state/meta/placement.h"
@@ -172,9 +175,10 @@ struct NodeAdded {
 // A node, or the placement of replicas or shards, was changed.
 struct MapChanged {};
 struct TokenSet {};
+struct AuditChanged {};
 struct UsersChanged {};
 using MetaOutcome =
-    std::variant<ClusterInitialized, StreamCreated, StreamChanged, StreamDeleted,
+    std::variant<ClusterInitialized, StreamCreated, StreamChanged, StreamDeleted, AuditChanged,
                  ProducersAllocated, NodeAdded, MapChanged, TokenSet, UsersChanged, Error>;
 
 class MetaState final : public StateMachine {
@@ -210,6 +214,8 @@ class MetaState final : public StateMachine {
   [[nodiscard]] const UserTable& users() const { return users_; }
   // Returns the state of shard moves between data groups.
   [[nodiscard]] const MoveTable& moves() const { return moves_; }
+  // Returns the audit events that wait to be copied to the audit stream.
+  [[nodiscard]] const AuditOutbox& audit() const { return audit_; }
   // All stream ids assigned so far are below this.
   [[nodiscard]] StreamId next_stream() const { return next_stream_; }
   // Returns the current routing table, an immutable copy of the nodes, streams and placements.
@@ -219,6 +225,8 @@ class MetaState final : public StateMachine {
   [[nodiscard]] ProducerId next_producer() const { return next_producer_; }
 
  private:
+  // Executes a command that has an audit event, and adds the event if anything has changed.
+  [[nodiscard]] MetaOutcome execute_audited(const schema::MetaCommand& command, WallTime now);
   [[nodiscard]] MetaOutcome execute(const schema::MetaCommand& command, WallTime now);
   [[nodiscard]] MetaOutcome init_cluster(const schema::InitCluster& command);
   [[nodiscard]] MetaOutcome create_stream(const schema::CreateStream& command, WallTime now);
@@ -258,6 +266,7 @@ class MetaState final : public StateMachine {
   ProducerId next_producer_{1};
   // The newest recovery number in the log (raft/quorum_loss_recovery.h).
   std::uint64_t recovery_ = 0;
+  AuditOutbox audit_;
   std::map<StreamId, net::StreamRoute> streams_;
   std::map<std::string, StreamId, std::less<>> by_name_;
   // The number of shards in streams_, by creator. Has no zero entries.

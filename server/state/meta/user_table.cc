@@ -201,7 +201,8 @@ Result<void> check_rule(const Rule& rule) {
   if (name.contains('*')) {
     return fail(Errc::kInvalidArgument, "in a rule, '*' may only be the last character of a name");
   }
-  if (rule.permission != Permission::kGroup && is_internal_stream(rule.names)) {
+  if (rule.permission != Permission::kGroup && is_internal_stream(rule.names) &&
+      !rule.reads_audit_log()) {
     return fail(Errc::kInvalidArgument,
                 fmt::format("'{}' is internal; only the permission 'admin' covers it", rule.names));
   }

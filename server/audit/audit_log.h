@@ -1,0 +1,170 @@
+#pragma once
+
+// A node's part of the audit log (docs/design/0042-audit-log.md): it builds the events of requests,
+// and gets them into the outbox, a queue in the cluster metadata.
+//
+// An event takes one of four paths:
+//
+//   in the command   The service passes Call::audit to Router::on_meta(), and the event commits
+//                    with the metadata command.
+//   first            A change outside the metadata, such as a trim, waits until its event commits.
+//   afterwards       Any other change that has succeeded commits its event before the reply.
+//   best effort      Logins, queries, refusals and failures are sent once a second.
+//
+// The token is the cluster's shared secret. Its holders are never refused for the audit log's sake,
+// so that they can repair the cluster.
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "net/proto/client.pb.h"
+#include "net/proto/commands.pb.h"
+#include "raft/base/mutex.h"
+#include "raft/base/random.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "server/access/caller.h"
+#include "server/audit/audit_copier.h"
+#include "server/group/requests.h"
+#include "server/group/router.h"
+#include "server/service/call.h"
+
+namespace lignum::server {
+
+// What a caller does or attempts: "delete stream", the name of the stream, and the new values or
+// the reason for a refusal. The last two may be empty, and any bytes.
+struct AuditedChange {
+  std::string_view action;
+  std::string_view name{};
+  std::string_view detail{};
+};
+
+// Names `caller` as the origin of a request that the node's internal client sends on its behalf.
+// Does nothing for appends and reads.
+void set_origin(const Router& router, const Caller& caller, wire::Request& request);
+
+// Owned by the ServiceContext, and must outlive all requests. Thread-safe; no method blocks.
+// Callbacks run on any thread.
+class AuditLog {
+ public:
+  // The limits for distinct best-effort events per minute: of callers without a valid key, and of
+  // the others, whose queries are counted separately.
+  static constexpr std::size_t kAnonymousEventsMax = 100;
+  static constexpr std::size_t kUserEventsMax = 1000;
+  // The limit for best-effort events that wait in memory, and also for changes whose event could
+  // not be committed in time.
+  static constexpr std::size_t kQueuedMax = 1000;
+
+  struct Options {
+    // If false, this node builds no events. It still copies those of other nodes.
+    bool enabled = true;
+    // Events are recorded even if the cluster has no users.
+    bool without_users = false;
+    // The retention of the audit stream; -1: no limit.
+    std::int64_t retention_ms = -1;
+    // A random number.
+    std::uint64_t seed = 0;
+    // Escapes control characters, and redacts keys and the token.
+    std::function<std::string(std::string_view)> sanitize;
+    // Writes a warning to the node's log.
+    std::function<void(const std::string&)> warn;
+  };
+
+  // `router` must outlive all calls.
+  AuditLog(const Router& router, Options options);
+
+  // Sets `call.audit` for a request that changes something. The caller must send the reply through
+  // the result, which records the event if no service has taken it, or else the failure.
+  [[nodiscard]] Respond track_change(Call& call, const AuditedChange& change, Respond respond);
+  // Returns `respond`, extended to record the search in `call` if it succeeds.
+  [[nodiscard]] Respond track_search(const Call& call, Respond respond);
+
+  // True if `call` is a change outside the metadata whose event was not committed yet.
+  [[nodiscard]] static bool must_record_first(const Call& call);
+  // Commits the event of such an authorized call, and then passes it to `proceed`, or replies with
+  // the error of commit_event().
+  void record_first(Call call, Respond respond, std::function<void(Call, Respond)> proceed);
+
+  // For front ends that make a change without a native request. begin() returns null if the audit
+  // log is disabled. `origin` is used only if `caller` is an internal client.
+  [[nodiscard]] std::shared_ptr<AuditTicket> begin(const Caller& caller, const wire::Origin& origin,
+                                                   const AuditedChange& change) const;
+  // Commits the event with the outcome "started". If the change needs the leader of `group` and
+  // this node is not, fails like that group and records nothing. Fails with kUnavailable if the
+  // event cannot be committed, unless the caller has the token.
+  void commit_event(std::shared_ptr<AuditTicket> ticket, std::optional<GroupId> group,
+                    MonotonicTime deadline, Reply<Done> reply);
+
+  // These record an event best effort. A query names the first of its `streams`.
+  void note(std::string_view kind, const Caller& caller, const AuditedChange& what);
+  void note_refusal(const Caller& caller, const AuditedChange& what);
+  void note_failure(const AuditTicket& ticket, std::string_view reason);
+  void note_query(const Caller& caller, std::string_view stream, std::size_t streams);
+
+  // Serves an AuditRequest.
+  void serve(const Call& call, Respond respond);
+  // Called about once a second. Sends the waiting events, and lets the leader copy the outbox.
+  void on_tick() EXCLUDES(mutex_);
+
+  // The number of events in the outbox, up to a second ago.
+  [[nodiscard]] std::uint64_t pending() const { return copier_.pending(); }
+  // The number of events that this node has only counted since its start.
+  [[nodiscard]] std::uint64_t dropped() const { return dropped_total_; }
+
+ private:
+  // A best-effort event of this minute, and how often it has occurred again.
+  struct Repeated {
+    schema::AuditEvent event;
+    std::uint64_t count = 0;
+  };
+
+  // True if events are recorded, as far as this node knows.
+  [[nodiscard]] bool is_active() const;
+  [[nodiscard]] schema::AuditEvent event_of(const Caller& caller, const wire::Origin& origin,
+                                            const AuditedChange& what) const;
+  [[nodiscard]] std::string clean(std::string_view text, std::size_t bytes_max) const;
+  void finish_change(const AuditTicket& ticket, ServiceReply reply, Respond respond);
+  // Has the leader commit one event. If that fails, an event that is never refused is queued, and
+  // `reply` gets no error.
+  void commit(schema::AuditEvent event, Duration limit, Reply<Done> reply) EXCLUDES(mutex_);
+  void add_events(MetaGroup& meta, const schema::AuditEvents& batch, MonotonicTime deadline,
+                  Respond respond);
+  // Applies the limits to a best-effort event, and queues it.
+  void admit(schema::AuditEvent event) EXCLUDES(mutex_);
+  void enqueue(schema::AuditEvent event) REQUIRES(mutex_);
+  // Queues the repetitions of the last minute, if it has ended.
+  void end_minute(MonotonicTime now) REQUIRES(mutex_);
+  // Sends the oldest batch, unless one is in flight.
+  void send_next_batch() EXCLUDES(mutex_);
+
+  const Router& router_;
+  const Options options_;
+  AuditCopier copier_;
+  std::atomic<std::uint64_t> dropped_total_ = 0;
+  Mutex mutex_;
+  Random ids_ GUARDED_BY(mutex_);
+  // Best-effort events that are in no batch yet.
+  std::deque<schema::AuditEvent> queued_ GUARDED_BY(mutex_);
+  // Batches that are sent until they commit: the events of changes, and at most one best-effort
+  // batch.
+  std::deque<schema::AuditEvents> unsent_ GUARDED_BY(mutex_);
+  bool sending_ GUARDED_BY(mutex_) = false;
+  // For the next batch: see schema::AuditEvents.
+  std::uint64_t dropped_ GUARDED_BY(mutex_) = 0;
+  std::uint64_t skipped_ GUARDED_BY(mutex_) = 0;
+  std::int64_t minute_ GUARDED_BY(mutex_) = -1;
+  // By the serialized event without its time and ports.
+  std::map<std::string, Repeated> seen_ GUARDED_BY(mutex_);
+  // How many of them count against each limit.
+  std::map<std::string_view, std::size_t> used_ GUARDED_BY(mutex_);
+};
+
+}  // namespace lignum::server

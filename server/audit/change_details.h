@@ -1,0 +1,23 @@
+#pragma once
+
+// Describes the values that a request changes, for the field `detail` of its audit event.
+
+#include <cstdint>
+#include <string>
+
+#include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
+#include "server/access/access_table.h"
+
+namespace lignum::server {
+
+// Returns text such as "retention=1h (was 7d)", or an empty string if the action and the name of
+// the request say everything. Old values are taken from `table` and `users`. The request has not
+// been validated, so the text must be escaped. Its length is bounded, except by that of a value.
+[[nodiscard]] std::string change_details(const wire::Request& request,
+                                         const net::RoutingTable& table, const AccessTable& users);
+
+// Returns "7d", or "forever" for a negative value.
+[[nodiscard]] std::string retention_text(std::int64_t retention_ms);
+
+}  // namespace lignum::server
