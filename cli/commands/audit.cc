@@ -168,7 +168,8 @@ class AuditCheck {
   void print_summary(std::uint64_t start, const std::optional<AuditLink>& head) {
     Terminal& terminal = session_.terminal;
     if (!head) return terminal.data("the audit log has no events\n");
-    terminal.data(fmt::format("offsets {} to {} of the audit log are intact\n", start, head->offset));
+    terminal.data(
+        fmt::format("offsets {} to {} of the audit log are intact\n", start, head->offset));
     if (gaps_ > 0) {
       terminal.data(fmt::format("gaps: {}; see 'logctl audit kind=system'\n", gaps_));
     }
@@ -213,8 +214,8 @@ class AuditCommand final : public Command {
     events.positionals = {kAuditStreamName};
     events.is_tail = events.lines || events.follow;
     // The message repeats the first two, and the others matter only to `verify`.
-    const bool piped = std::ranges::any_of(events.filters.matches,
-                                           [](const std::string& text) { return text.contains('|'); });
+    const bool piped = std::ranges::any_of(
+        events.filters.matches, [](const std::string& text) { return text.contains('|'); });
     if (!events.fields && !piped && events.output.starts_with("short")) {
       events.fields = "-action,-name,-seq,-prev";
     }

@@ -183,7 +183,8 @@ void hint_at_missing_streams(Session& session, const std::vector<AccessRule>& ru
     const bool of_streams = !rule.names.empty() && rule.permission != "group";
     const bool known =
         std::ranges::any_of(names, [&](const auto& name) { return covers(rule, name); });
-    if (!of_streams || known || rule.names == "*") continue;
+    // Lists omit the audit log.
+    if (!of_streams || known || rule.names == "*" || rule.names == "__audit") continue;
     const auto nearest = closest_match(rule.names, names);
     session.terminal.status(
         fmt::format("no stream matches '{}' yet{}", rule.names,

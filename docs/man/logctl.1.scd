@@ -30,6 +30,8 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *users* *add*|*set*|*ls*|*rm*|*key*++
 *logctl* *roles* *add*|*set*|*ls*|*rm*++
 *logctl* *sso* *add*|*set*|*ls*|*rm*++
+*logctl* *audit* [_FILTER_...]++
+*logctl* *audit* *verify* [*--head* _HEAD_]++
 *logctl* *backup* *create*|*ls*|*verify*|*rm* _URL_++
 *logctl* *backup* *key*++
 *logctl* *login* [*--sso* _ADDRESS_] [_CONTEXT_]++
@@ -410,6 +412,20 @@ Once the first user exists, all clients must authenticate.
 	List the roles. Supports *-o* *json*.
 *roles rm* _ROLE_ [*-y*, *--yes*]
 	Remove a role.
+
+# AUDIT
+
+The audit log records changes, logins, queries and refusals once the cluster has a user. Reading it
+needs an administrator, or the permission *--read* \_\_audit.
+
+*audit* [_FILTER_...]
+	Print the events that match, such as *kind=change* or *user=ada*. A filter may be a query or a
+	pipeline. *-S*, *--since*, *-U*, *--until*, *-r*, *--reverse*, *-f*, *--follow*, *-o*, *--output*
+	and *--fields* are those of *tail*. *-n*, *--lines* prints only the last events.
+*audit verify* [*--head* _HEAD_]
+	Check that each event has the SHA-256 of its predecessor, and print the head, which is the offset
+	and hash of the newest event. With *--head*, also check that the log contains the head of an
+	earlier run. The exit status is 7 if an event was changed, inserted or removed.
 
 # BENCH
 

@@ -74,6 +74,13 @@ rejected.
 	A node that has not reached a quorum of group 0 for this long, or since startup, stops serving
 	users, because it may have missed a revocation. _off_ disables the limit. Default: 1m.
 
+*--audit-mode* _MODE_ (*LOGD_AUDIT_MODE*, _audit.mode_)
+	When the audit log records events: _on_, _off_, or _auto_, which is once the cluster has a user.
+	Use the same value on all nodes. Default: auto.
+
+*--audit-retention* _DURATION_ (*LOGD_AUDIT_RETENTION*, _audit.retention_)
+	The age at which audit events are deleted: at least 90d, or _forever_. Default: 365d.
+
 *--insecure* (*LOGD_INSECURE*, _insecure_)
 	Accept unencrypted and unauthenticated connections. Use only on fully trusted networks, or
 	while adding users to an existing cluster.

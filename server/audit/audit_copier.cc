@@ -37,7 +37,6 @@
 #include "storage/format/record.h"
 #include "storage/format/record_batch_builder.h"
 #include "storage/format/record_batch_reader.h"
-#include "storage/text/units.h"
 
 namespace lignum::server {
 
@@ -128,7 +127,7 @@ Result<AuditHead> last_audit_record(Bytes batch) {
                             .value = view->value.value_or(Bytes()),
                             .level = view->level(),
                             .fields = fields};
-    last.event = parse_whole_number(audit_field(record, "seq")).value_or(0);
+    last.event = audit_event_number(record);
     last.hash = audit_hash(record);
   }
 }
@@ -173,8 +172,9 @@ class AuditCopier::Round : public std::enable_shared_from_this<Round> {
   void send(net::Call call, Step next) {
     call.request.set_group(group_.value());
     call.done = [self = shared_from_this(), next](net::CallResult result) {
-      self->router_.on_meta(
-          [self, next, result = std::move(result)](MetaGroup& meta) { (*self.*next)(meta, result); });
+      self->router_.on_meta([self, next, result = std::move(result)](MetaGroup& meta) {
+        (*self.*next)(meta, result);
+      });
     };
     router_.send_request(std::move(call), kCopyStepLimit);
   }
@@ -329,8 +329,9 @@ void AuditCopier::note_failure(const Error& error) {
   if (!warn_at_) warn_at_ = now + kCopyFirstWarning;
   if (now < *warn_at_) return;
   warn_at_ = now + kMinute;
-  options_.warn(fmt::format("cannot copy {} audit events to '{}' (at {}, changes need the token): {}",
-                            pending_.load(), kAuditStream, AuditOutbox::kEventsMax, error.message()));
+  options_.warn(
+      fmt::format("cannot copy {} audit events to '{}' (at {}, changes need the token): {}",
+                  pending_.load(), kAuditStream, AuditOutbox::kEventsMax, error.message()));
 }
 
 }  // namespace lignum::server

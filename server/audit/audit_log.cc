@@ -216,9 +216,10 @@ void AuditLog::finish_change(const AuditTicket& ticket, ServiceReply reply, Resp
   schema::AuditEvent event = ticket.event;
   // The change has been made.
   event.set_never_refused(true);
-  commit(std::move(event), kAuditRepairWait,
-         [reply = std::move(reply), respond = std::move(respond)](
-             const std::expected<Done, Refusal>& /*queued*/) mutable { respond(std::move(reply)); });
+  commit(
+      std::move(event), kAuditRepairWait,
+      [reply = std::move(reply), respond = std::move(respond)](
+          const std::expected<Done, Refusal>& /*queued*/) mutable { respond(std::move(reply)); });
 }
 
 bool AuditLog::must_record_first(const Call& call) {
@@ -254,8 +255,10 @@ void AuditLog::commit_event(std::shared_ptr<AuditTicket> ticket, std::optional<G
     const auto back = std::make_shared<Reply<Done>>(std::move(reply));
     const auto sent = router_.on_group(*group, [this, ticket, deadline, back](DataGroup& data) {
       const Replica& replica = data.replica();
-      if (replica.admitting()) return commit_event(ticket, std::nullopt, deadline, std::move(*back));
-      (*back)(std::unexpected(Refusal{.error = replica.refusal(), .leader = replica.other_leader()}));
+      if (replica.admitting())
+        return commit_event(ticket, std::nullopt, deadline, std::move(*back));
+      (*back)(
+          std::unexpected(Refusal{.error = replica.refusal(), .leader = replica.other_leader()}));
     });
     if (!sent) (*back)(std::unexpected(sent.error()));
     return;
@@ -279,7 +282,8 @@ void AuditLog::commit(schema::AuditEvent event, Duration limit, Reply<Done> repl
   }
   net::Call call = audit_call(batch);
   call.done = [this, batch = std::move(batch),
-               back = std::make_shared<Reply<Done>>(std::move(reply))](const net::CallResult& result) {
+               back =
+                   std::make_shared<Reply<Done>>(std::move(reply))](const net::CallResult& result) {
     if (!result.error) return (*back)(Done{});
     if (!batch.events(0).never_refused()) {
       return (*back)(refuse(Errc::kUnavailable,
@@ -313,7 +317,8 @@ Respond AuditLog::track_search(const Call& call, Respond respond) {
           respond = std::move(respond)](ServiceReply reply) mutable {
     const auto table = router_.table();
     const net::StreamRoute* const stream = table->find(first);
-    if (stream != nullptr && !reply.response.has_failure()) note_query(caller, stream->name, streams);
+    if (stream != nullptr && !reply.response.has_failure())
+      note_query(caller, stream->name, streams);
     respond(std::move(reply));
   };
 }
@@ -453,14 +458,15 @@ void AuditLog::serve(const Call& call, Respond respond) {
                    respond = std::move(respond)](MetaGroup& meta) mutable {
     const Replica& replica = meta.replica();
     if (!replica.admitting()) {
-      return respond(failure(Refusal{.error = replica.refusal(), .leader = replica.other_leader()}));
+      return respond(
+          failure(Refusal{.error = replica.refusal(), .leader = replica.other_leader()}));
     }
     if (batch) return add_events(meta, *batch, deadline, std::move(respond));
     copier_.wake();
-    meta.when_current(deadline, [this, &meta,
-                                 respond = std::move(respond)](const Result<void>& current) mutable {
-      respond(current ? audit_status(meta.audit(), is_active()) : failure(current.error()));
-    });
+    meta.when_current(
+        deadline, [this, &meta, respond = std::move(respond)](const Result<void>& current) mutable {
+          respond(current ? audit_status(meta.audit(), is_active()) : failure(current.error()));
+        });
   });
 }
 

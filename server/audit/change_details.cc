@@ -93,7 +93,8 @@ void add_user_quotas(const auto& user, DetailList& list) {
 
 std::string user_settings_text(const User& user) {
   DetailList list;
-  for (const Rule& rule : user.rules) add_rule_text(permission_name(rule.permission), rule.names, list);
+  for (const Rule& rule : user.rules)
+    add_rule_text(permission_name(rule.permission), rule.names, list);
   if (user.rules.empty()) list.add("no permissions");
   add_user_quotas(user, list);
   return list.text;
@@ -101,7 +102,8 @@ std::string user_settings_text(const User& user) {
 
 std::string user_change_text(const wire::UsersRequest& request, const AccessTable& users) {
   const auto old = users.find(request.set().name() + request.remove() + request.add_key());
-  if (request.has_add_key() && old != users.end()) return fmt::format("key {}", old->second.next_key);
+  if (request.has_add_key() && old != users.end())
+    return fmt::format("key {}", old->second.next_key);
   if (request.has_remove() && old != users.end()) return "was " + user_settings_text(old->second);
   if (!request.has_add() && !request.has_set()) return {};
   const wire::User& wanted = request.has_add() ? request.add() : request.set();
@@ -115,8 +117,9 @@ std::string user_change_text(const wire::UsersRequest& request, const AccessTabl
   // As the service does, so that repeated rules cannot push another one out of the event.
   constexpr std::size_t kRulesMax = 1000;
   for (const wire::Rule& encoded : wanted.rules()) {
-    const Rule rule{.permission = parse_permission(encoded.permission()).value_or(Permission::kNothing),
-                    .names = encoded.names()};
+    const Rule rule{
+        .permission = parse_permission(encoded.permission()).value_or(Permission::kNothing),
+        .names = encoded.names()};
     if (user.rules.size() >= kRulesMax) break;
     if (std::ranges::find(user.rules, rule) != user.rules.end()) continue;
     user.rules.insert(rule.permission == Permission::kAdmin ? user.rules.begin() : user.rules.end(),

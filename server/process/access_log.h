@@ -66,7 +66,9 @@ class AccessLog {
   using Observer = std::function<void(const Caller&, const Event&)>;
   // `logging` must outlive it. `observer`, unless null, gets every event, regardless of the limits.
   AccessLog(Logging& logging, FindKeyOwner find_key_owner, Observer observer = nullptr)
-      : logging_(logging), find_key_owner_(std::move(find_key_owner)), observer_(std::move(observer)) {}
+      : logging_(logging),
+        find_key_owner_(std::move(find_key_owner)),
+        observer_(std::move(observer)) {}
 
   // Logs an event, subject to the limits above.
   void note(const Caller& caller, const Event& event) EXCLUDES(mutex_);

@@ -168,42 +168,45 @@ void serve_join(const ServiceContext& context, const Call& call, Respond respond
                          .address = join.address(),
                          .command_version = join.command_version(),
                          .deadline = call.deadline};
-  context.router.on_meta(call.audit, [&context, request = std::move(request), has_token = call.caller.has_token,
-                          respond = std::move(respond)](MetaGroup& meta) mutable {
-    meta.add_node(request, [&context, has_token, respond = std::move(respond)](
-                               const std::expected<JoinOutcome, Refusal>& joined) mutable {
-      if (!joined) return respond(failure(joined.error()));
-      ServiceReply result;
-      wire::JoinReply& reply = *result.response.mutable_join();
-      reply.set_cluster_id(joined->cluster.bytes.data(), joined->cluster.bytes.size());
-      reply.set_node(joined->node.value());
-      if (!has_token) {
-        // Any process on this machine may ask. The file's permissions decide who gets the token.
-        reply.set_token_file(context.info.data_directory + "/" + storage::kTokenFileName);
-        reply.set_cluster_key(context.info.cluster_key());
-      }
-      for (const ReplicaId& member : joined->first_members) {
-        encode_node({.replica = member, .address = {}}, *reply.add_first_members());
-      }
-      const auto table = context.router.table();
-      for (const net::NodeRoute& node : table->nodes()) encode_node(node, *reply.add_nodes());
-      respond(std::move(result));
-    });
-  });
+  context.router.on_meta(
+      call.audit, [&context, request = std::move(request), has_token = call.caller.has_token,
+                   respond = std::move(respond)](MetaGroup& meta) mutable {
+        meta.add_node(request, [&context, has_token, respond = std::move(respond)](
+                                   const std::expected<JoinOutcome, Refusal>& joined) mutable {
+          if (!joined) return respond(failure(joined.error()));
+          ServiceReply result;
+          wire::JoinReply& reply = *result.response.mutable_join();
+          reply.set_cluster_id(joined->cluster.bytes.data(), joined->cluster.bytes.size());
+          reply.set_node(joined->node.value());
+          if (!has_token) {
+            // Any process on this machine may ask. The file's permissions decide who gets the
+            // token.
+            reply.set_token_file(context.info.data_directory + "/" + storage::kTokenFileName);
+            reply.set_cluster_key(context.info.cluster_key());
+          }
+          for (const ReplicaId& member : joined->first_members) {
+            encode_node({.replica = member, .address = {}}, *reply.add_first_members());
+          }
+          const auto table = context.router.table();
+          for (const net::NodeRoute& node : table->nodes()) encode_node(node, *reply.add_nodes());
+          respond(std::move(result));
+        });
+      });
 }
 
 void serve_remove_node(const Router& router, const Call& call, Respond respond) {
-  router.on_meta(call.audit, [node = NodeId(call.request.remove_node().node()), deadline = call.deadline,
-                  respond = std::move(respond)](MetaGroup& meta) mutable {
-    meta.remove_node(
-        node, deadline,
-        [respond = std::move(respond)](const std::expected<Done, Refusal>& outcome) mutable {
-          if (!outcome) return respond(failure(outcome.error()));
-          ServiceReply result;
-          result.response.mutable_remove_node();
-          respond(std::move(result));
-        });
-  });
+  router.on_meta(
+      call.audit, [node = NodeId(call.request.remove_node().node()), deadline = call.deadline,
+                   respond = std::move(respond)](MetaGroup& meta) mutable {
+        meta.remove_node(
+            node, deadline,
+            [respond = std::move(respond)](const std::expected<Done, Refusal>& outcome) mutable {
+              if (!outcome) return respond(failure(outcome.error()));
+              ServiceReply result;
+              result.response.mutable_remove_node();
+              respond(std::move(result));
+            });
+      });
 }
 
 void serve_drain_node(const Router& router, const Call& call, Respond respond) {
@@ -232,7 +235,7 @@ void serve_drain_node(const Router& router, const Call& call, Respond respond) {
 
 void serve_add_groups(const Router& router, const Call& call, Respond respond) {
   router.on_meta(call.audit, [count = call.request.add_groups().count(), deadline = call.deadline,
-                  respond = std::move(respond)](MetaGroup& meta) mutable {
+                              respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.add_groups(
         count, deadline,
         [respond = std::move(respond)](const std::expected<std::uint32_t, Refusal>& now) mutable {

@@ -304,11 +304,11 @@ void serve_shards(const ServiceContext& context, const Call& call, Respond respo
       context.router, call.deadline, std::move(respond),
       [&context, call](MetaGroup& meta, Respond back) {
         meta.with_audit(call.audit, [&] {
-        if (call.request.shards().has_move()) {
-          return std::make_shared<Move>(context.router, call, std::move(back))->begin(meta);
-        }
-        serve_balance(context, call.request.shards().balance(), call.deadline, meta,
-                      std::move(back));
+          if (call.request.shards().has_move()) {
+            return std::make_shared<Move>(context.router, call, std::move(back))->begin(meta);
+          }
+          serve_balance(context, call.request.shards().balance(), call.deadline, meta,
+                        std::move(back));
         });
       });
 }

@@ -91,20 +91,19 @@ void serve_create_stream(const Router& router, const Call& call, Respond respond
   if (wanted.has_retention_ms()) request.retention_ms = wanted.retention_ms();
   if (wanted.has_retention_bytes()) request.retention_bytes = wanted.retention_bytes();
   if (wanted.has_evict_after_ms()) request.evict_after_ms = wanted.evict_after_ms();
-  router.on_meta(
-      call.audit,
-      [request = std::move(request), respond = std::move(respond)](MetaGroup& meta) mutable {
-        meta.create_stream(
-            request, [respond = std::move(respond)](
-                         const std::expected<CreateStreamOutcome, Refusal>& made) mutable {
-              if (!made) return respond(failure(made.error()));
-              ServiceReply result;
-              wire::CreateStreamReply& reply = *result.response.mutable_create_stream();
-              encode_stream(made->stream, *reply.mutable_stream());
-              reply.set_existed(made->existed);
-              respond(std::move(result));
-            });
-      });
+  router.on_meta(call.audit, [request = std::move(request),
+                              respond = std::move(respond)](MetaGroup& meta) mutable {
+    meta.create_stream(request,
+                       [respond = std::move(respond)](
+                           const std::expected<CreateStreamOutcome, Refusal>& made) mutable {
+                         if (!made) return respond(failure(made.error()));
+                         ServiceReply result;
+                         wire::CreateStreamReply& reply = *result.response.mutable_create_stream();
+                         encode_stream(made->stream, *reply.mutable_stream());
+                         reply.set_existed(made->existed);
+                         respond(std::move(result));
+                       });
+  });
 }
 
 void serve_list_streams(const Router& router, const AccessPolicy& access, const Call& call,
@@ -376,18 +375,17 @@ void serve_change_stream(const Router& router, const Call& call, Respond respond
   if (wanted.has_retention_ms()) request.retention_ms = wanted.retention_ms();
   if (wanted.has_retention_bytes()) request.retention_bytes = wanted.retention_bytes();
   if (wanted.has_evict_after_ms()) request.evict_after_ms = wanted.evict_after_ms();
-  router.on_meta(
-      call.audit,
-      [request = std::move(request), respond = std::move(respond)](MetaGroup& meta) mutable {
-        meta.change_stream(
-            request, [respond = std::move(respond)](
-                         const std::expected<net::StreamRoute, Refusal>& changed) mutable {
-              if (!changed) return respond(failure(changed.error()));
-              ServiceReply result;
-              encode_stream(*changed, *result.response.mutable_change_stream()->mutable_stream());
-              respond(std::move(result));
-            });
-      });
+  router.on_meta(call.audit, [request = std::move(request),
+                              respond = std::move(respond)](MetaGroup& meta) mutable {
+    meta.change_stream(
+        request, [respond = std::move(respond)](
+                     const std::expected<net::StreamRoute, Refusal>& changed) mutable {
+          if (!changed) return respond(failure(changed.error()));
+          ServiceReply result;
+          encode_stream(*changed, *result.response.mutable_change_stream()->mutable_stream());
+          respond(std::move(result));
+        });
+  });
 }
 
 void serve_delete_stream(const Router& router, const Call& call, Respond respond) {
@@ -395,7 +393,7 @@ void serve_delete_stream(const Router& router, const Call& call, Respond respond
   const auto valid = check_stream_name(call.request.delete_stream().name());
   if (!valid) return respond(failure(valid.error()));
   router.on_meta(call.audit, [name = call.request.delete_stream().name(), deadline = call.deadline,
-                  respond = std::move(respond)](MetaGroup& meta) mutable {
+                              respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.delete_stream(
         name, deadline,
         [respond = std::move(respond)](const std::expected<StreamId, Refusal>& outcome) mutable {

@@ -322,7 +322,8 @@ void propose_user_change(const ServiceContext& context, const Call& call, Respon
   auto change = change_of(context, call);
   if (!change) return respond(failure(change.error()));
   router.on_meta(call.audit, [change = std::move(*change), cluster_key = info.cluster_key(),
-                  deadline = call.deadline, respond = std::move(respond)](MetaGroup& meta) mutable {
+                              deadline = call.deadline,
+                              respond = std::move(respond)](MetaGroup& meta) mutable {
     Payload command = std::move(change.command);
     meta.change_users(std::move(command), deadline,
                       [change = std::move(change), cluster_key = std::move(cluster_key),

@@ -137,6 +137,11 @@ if(TARGET logd AND TARGET logctl)
         ${CMAKE_CURRENT_SOURCE_DIR}/secrets_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})
       set_tests_properties(secrets_${test} PROPERTIES LABELS e2e TIMEOUT 300)
     endforeach()
+    foreach(test Events Protection Tampering Outages LeaderCrashes)
+      add_test(NAME audit_${test} COMMAND ${PYTHON3} -B
+        ${CMAKE_CURRENT_SOURCE_DIR}/audit_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})
+      set_tests_properties(audit_${test} PROPERTIES LABELS e2e TIMEOUT 300)
+    endforeach()
     foreach(test Membership StreamList Tunnel FollowAfterLoss)
       add_test(NAME operations_${test} COMMAND ${PYTHON3} -B
         ${CMAKE_CURRENT_SOURCE_DIR}/operations_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})

@@ -86,6 +86,7 @@ lignum_test(server_crash_tests
 lignum_test(server_state_tests
   SOURCES
     state/append_admission_test.cc
+    state/audit_outbox_test.cc
     state/record_age_tracker_test.cc
     state/shard_balance_test.cc
     state/meta_state_test.cc

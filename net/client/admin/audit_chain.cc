@@ -3,11 +3,13 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -17,7 +19,6 @@
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/text/encoding.h"
-#include "storage/text/units.h"
 
 namespace lignum {
 
@@ -27,6 +28,13 @@ constexpr std::size_t kAuditHashDigits = 64;
 
 std::string_view chars_of(Bytes bytes) {
   return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
+}
+
+std::optional<std::uint64_t> decimal_in(std::string_view text) {
+  std::uint64_t number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  if (error != std::errc{} || end != text.data() + text.size()) return std::nullopt;
+  return number;
 }
 
 }  // namespace
@@ -52,12 +60,17 @@ std::string_view audit_field(const ReadRecord& record, std::string_view name) {
   return found == record.fields.end() ? std::string_view() : found->value;
 }
 
+std::uint64_t audit_event_number(const ReadRecord& record) {
+  return decimal_in(audit_field(record, "seq")).value_or(0);
+}
+
 Result<AuditLink> AuditLink::parse(std::string_view text) {
   const std::size_t colon = std::min(text.find(':'), text.size());
-  const auto offset = parse_whole_number(text.substr(0, colon));
+  const auto offset = decimal_in(text.substr(0, colon));
   const std::string_view hash = text.substr(std::min(colon + 1, text.size()));
   if (!offset || hash.size() != kAuditHashDigits || !is_lowercase_hex(hash)) {
-    return fail(Errc::kInvalidArgument, "expected OFFSET:HASH, as printed by 'logctl audit verify'");
+    return fail(Errc::kInvalidArgument,
+                "expected OFFSET:HASH, as printed by 'logctl audit verify'");
   }
   return AuditLink{.offset = *offset, .hash = std::string(hash)};
 }
@@ -94,9 +107,10 @@ Result<void> AuditVerifier::add(const ReadRecord& record) {
 Result<void> AuditVerifier::check_anchors(const AuditLink& link) const {
   for (const Anchor& anchor : anchors_) {
     if (anchor.link.offset != link.offset || anchor.link.hash == link.hash) continue;
-    return fail(Errc::kCorrupt,
-                fmt::format("offset {} does not match {}: this record or an earlier one was changed",
-                            link.offset, anchor.source));
+    return fail(
+        Errc::kCorrupt,
+        fmt::format("offset {} does not match {}: this record or an earlier one was changed",
+                    link.offset, anchor.source));
   }
   return {};
 }
@@ -110,10 +124,11 @@ Result<void> AuditVerifier::finish() const {
                               anchor.link.offset, anchor.source));
     }
     if (!anchor.may_expire && (!head_ || anchor.link.offset + 1 < start_)) {
-      return fail(Errc::kTrimmed,
-                  fmt::format("{} cannot be checked, because the audit log now begins at offset {}; "
-                              "unless it is older than audit.retention, records were removed",
-                              anchor.source, start_));
+      return fail(
+          Errc::kTrimmed,
+          fmt::format("{} cannot be checked, because the audit log now begins at offset {}; "
+                      "unless it is older than audit.retention, records were removed",
+                      anchor.source, start_));
     }
   }
   return {};

@@ -1,7 +1,8 @@
 #pragma once
 
-// The hash chain of the audit log (docs/operating/audit.md). The field `prev` of each record has the
-// SHA-256 of the previous record. The nodes build the chain, and `logctl audit verify` checks it.
+// The hash chain of the audit log (docs/operating/audit.md). The field `prev` of each record has
+// the SHA-256 of the previous record. The nodes build the chain, and `logctl audit verify` checks
+// it.
 
 #include <cstdint>
 #include <optional>
@@ -20,6 +21,9 @@ namespace lignum {
 
 // Returns the value of the first field called `name`, or an empty string.
 [[nodiscard]] std::string_view audit_field(const ReadRecord& record, std::string_view name);
+
+// Returns the number of the record's event (the field `seq`), or 0 if it has none.
+[[nodiscard]] std::uint64_t audit_event_number(const ReadRecord& record);
 
 // A record of the audit log. Its hash also identifies all earlier records.
 struct AuditLink {

@@ -209,6 +209,19 @@ groups:
             the disk. Appends resume automatically.
           page: docs/operating/disk-failure.md#the-disk-is-full
 
+      # The audit log
+
+      # Events normally wait for milliseconds.
+      - alert: LignumAuditLogStalled
+        expr: min without (instance) (lignum_audit_pending_events) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $value }} audit events cannot be stored; at 10,000, changes are refused.
+            The log of the metadata leader has the reason.
+          page: docs/operating/audit.md#when-events-cannot-be-stored
+
       # Backups
 
       # One node that has seen a recent backup is enough.

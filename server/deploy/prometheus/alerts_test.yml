@@ -273,6 +273,19 @@ tests:
           - {labels: '{alertname="LignumBackupIsOld"}', value: 1}
           - {labels: '{alertname="LignumBackupIsIncomplete"}', value: 1}
 
+  - name: One node's copy of the audit outbox is stale; later the outbox is stuck
+    interval: 1m
+    input_series:
+      - {series: 'lignum_audit_pending_events{job="lignum", instance="a"}', values: '0x30 7x30'}
+      - {series: 'lignum_audit_pending_events{job="lignum", instance="b"}', values: '7x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 50m
+        exp_samples: [{labels: '{alertname="LignumAuditLogStalled"}', value: 1}]
+
   - name: One consumer group stays behind while the leader changes, one catches up; then the lag is unknown
     interval: 1m
     input_series:

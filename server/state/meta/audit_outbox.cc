@@ -116,9 +116,7 @@ Result<void> AuditOutbox::add_all(const schema::AuditEvents& batch) {
 void AuditOutbox::remove_copied(AuditHead head) {
   if (head.event <= head_.event || head.event > last_event_) return;
   while (!events_.empty() && events_.begin()->first <= head.event) {
-    // An event that no checkpoint has yet needs no deletion.
-    const std::uint64_t number = events_.begin()->first;
-    if (changed_events_.erase(number) == 0) changed_events_.insert(number);
+    changed_events_.insert(events_.begin()->first);
     events_.erase(events_.begin());
   }
   head_ = std::move(head);
@@ -179,8 +177,9 @@ void AuditOutbox::take_changes(std::vector<storage::StateWrite>& writes) {
   }
   for (const std::uint64_t number : std::exchange(changed_events_, {})) {
     const auto found = events_.find(number);
-    writes.push_back({.key = audit_event_key(number),
-                      .value = found == events_.end() ? std::nullopt : std::optional(found->second)});
+    writes.push_back(
+        {.key = audit_event_key(number),
+         .value = found == events_.end() ? std::nullopt : std::optional(found->second)});
   }
 }
 

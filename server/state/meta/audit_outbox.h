@@ -1,10 +1,11 @@
 #pragma once
 
-// The audit outbox: the part of the cluster metadata that holds audit events from their commit until
-// the metadata leader has copied them to the audit stream (docs/design/0042-audit-log.md).
+// The audit outbox: the part of the cluster metadata that holds audit events from their commit
+// until the metadata leader has copied them to the audit stream (docs/design/0042-audit-log.md).
 //
 // Events are numbered from 1, in commit order. The head is the newest event that is known to be in
-// the stream. A best-effort event is one whose loss is acceptable if it is counted, such as a login.
+// the stream. A best-effort event is one whose loss is acceptable if it is counted, such as a
+// login.
 //
 // Owned by MetaState, and deterministic. It has no key-value pairs until its first event.
 

@@ -150,6 +150,7 @@ const std::map<Body, Kind>& kinds() {
       {Body::kShards,
        kind(kAdmin, [](auto& r, auto& name,
                        auto) { r.mutable_shards()->mutable_move()->set_stream(name); })},
+      {Body::kAudit, kind(kToken, [](auto& r, auto&, auto) { r.mutable_audit()->set_events(""); })},
       {Body::kSection, kind(kToken, [](auto& r, auto&, auto) { r.mutable_section(); })},
       {Body::kJoin, kind(kToken, [](auto& r, auto&, auto) { r.mutable_join(); })},
       {Body::kToken, kind(kToken, [](auto& r, auto&, auto) { r.mutable_token(); })},

@@ -1,0 +1,457 @@
+"""The audit log on real processes: its events, its protection, tampering, outages and crashes.
+
+Usage: audit_test.py PROGRAMS [TEST...]
+
+LIGNUM_AUDIT_KILLS sets how often LeaderCrashes kills the metadata leader (default: 2).
+"""
+
+import base64
+import collections
+import datetime
+import hashlib
+import http.client
+import itertools
+import json
+import os
+import pathlib
+import shutil
+import signal
+import struct
+import subprocess
+import sys
+import threading
+import time
+import unittest
+
+import secrets_test
+from secrets_test import CONSUMERS, TRIM, Native, decode, encode, wait_for
+from admin import SET, array, batch_of, sized, varint
+from clients.raw import crc32c, one_partition, pack, text
+
+# Field numbers in client.proto, and error codes.
+FAILURE, ACTS_FOR, GROUP, ORIGIN = 2, 3, 4, 70
+APPEND, CREATE, DELETE, CHANGE, ERASE, AUDIT = 14, 17, 21, 25, 36, 71
+TOPIC_AUTHORIZATION_FAILED = 29
+EXIT_NOT_FOUND, EXIT_PERMISSION, EXIT_CORRUPT = 3, 4, 7
+
+
+def millis(record):
+    return round(datetime.datetime.fromisoformat(record["event_time"]).timestamp() * 1000)
+
+
+def hash_of(record):
+    """Follows docs/operating/audit.md."""
+    items = [str(millis(record)), record["level"], "", record["msg"],
+             *itertools.chain(*record["fields"].items())]
+    return hashlib.sha256(b"".join(b"%d:%s," % (len(item.encode()), item.encode())
+                                   for item in items)).hexdigest()
+
+
+def batch_with(record):
+    headers = [("level", record["level"]), *record["fields"].items()]
+    body = (b"\0\0\0" + sized(None) + sized(record["msg"].encode()) + varint(len(headers))
+            + b"".join(sized(name.encode()) + sized(value.encode()) for name, value in headers))
+    checked = pack("hiqqqhii", 0, 0, millis(record), millis(record), -1, -1, -1, 1)
+    checked += varint(len(body)) + body
+    return pack("qiibI", 0, len(checked) + 9, -1, 2, crc32c(checked)) + checked
+
+
+def failure_of(connection, request, payload=b""):
+    """Sends a native request. Returns its error message, or None."""
+    header = encode({1: 1, **request})
+    prefix = b"LGNM\1\0\0\0" + struct.pack("<II", len(header), len(payload))
+    connection.file.write(prefix + struct.pack("<I", crc32c(prefix + header)) + header + payload)
+    connection.file.flush()
+    reply, _ = map(connection.file.read, struct.unpack("<II", connection.file.read(20)[8:16]))
+    failure = decode(reply).get(FAILURE)
+    return failure and decode(failure)[2].decode()
+
+
+class Case(secrets_test.Case):
+    maxDiff = None
+
+    def records(self, node, *filters):
+        return [json.loads(line) for line in node.logctl("audit", "-o", "json", *filters).splitlines()]
+
+    def events(self, node, *filters):
+        return [record["fields"] for record in self.records(node, *filters)]
+
+    def changes(self, node):
+        return [(event["user"], event["protocol"], event["action"], event["name"], event["outcome"])
+                for event in self.events(node, "kind=change", "outcome!=failed")]
+
+    def as_node(self, node):
+        """Returns a connection on which a holder of the token acts for others, as nodes do."""
+        self.node = node
+        return node.native(hello={5: 1}, context=secrets_test.Audit.token_context(self))
+
+    def run_as(self, node, user, *words):
+        key = node.logctl("cluster", "key").strip()
+        login = f"lignum://{user[0]}:{user[1]}@{node.endpoint}/{key}"
+        return subprocess.run([secrets_test.PROGRAMS / "logctl", *words], capture_output=True,
+                              text=True, timeout=100, check=False,
+                              env={"LOGCTL_LOGIN": login, "HOME": str(self.directory)})
+
+    def http(self, node, user, method, path, body=None):
+        connection = http.client.HTTPConnection("127.0.0.1", node.http_port, timeout=60)
+        self.addCleanup(connection.close)
+        headers = {"User-Agent": "logd"}
+        if user:
+            headers["Authorization"] = "Basic " + base64.b64encode(":".join(user).encode()).decode()
+        connection.request(method, path, body, headers)
+        address = "%s:%d" % connection.sock.getsockname()
+        return connection.getresponse().status, address
+
+    def verified_head(self, node, *flags):
+        return node.logctl("audit", "verify", *flags).rpartition("head: ")[2].strip()
+
+
+class Events(Case):
+    def test_every_change_has_exactly_one_event(self):
+        node = self.start()
+        ada = node.add_user("ada", "--admin")
+        wanted = [("token", "native", "add user", "ada", "done")]
+        for who in ("token", "ada"):
+            def run(action, name, *words, outcome="done", who=who):
+                done = node.run(*words) if who == "token" else self.run_as(node, ada, *words)
+                self.assertEqual(done.returncode, 0, done.stderr)
+                wanted.append((who, "native", action, name, outcome))
+
+            run("create stream", "app", "streams", "create", "app", "--shards", "1")
+            node.logctl("streams", "create", "app", "--shards", "1")
+            node.logctl("append", "app", stdin="a\nb\nhunter2\n")
+            run("change stream", "app", "streams", "set", "app", "--retention", "1h")
+            run("trim", "app/0:1", "streams", "trim", "app/0", "--before", "1", "-y", outcome="started")
+            run("erase records", "app/0", "erase", "app", "--query", "hunter2", "-y", outcome="started")
+            run("seek consumers", "billing", "consumers", "seek", "billing", "app", "--from", "end",
+                outcome="started")
+            run("delete consumers", "billing", "consumers", "delete", "billing", "-y", outcome="started")
+            run("set log level", "error", "node", "log-level", "error", outcome="started")
+            run("add groups", "1", "groups", "add", "1")
+            stream = json.loads(node.logctl("shards", "ls", "app", "-o", "json"))
+            other = 2 if stream["group"] == 1 else 1
+            run("move shard", f"app/0:{other}", "shards", "move", "app/0", "--to", str(other))
+            run("undrain node", "1", "node", "undrain", "1")
+            run("add user", "ben", "users", "add", "ben", "--read", "app")
+            run("change user", "ben", "users", "set", "ben", "--read-rate", "1MiB/s")
+            run("add key", "ben", "users", "key", "add", "ben")
+            run("remove key", "ben", "users", "key", "rm", "ben", "1")
+            run("remove user", "ben", "users", "rm", "ben", "-y")
+            run("delete stream", "app", "streams", "delete", "app", "-y")
+
+        _, address = self.http(node, ada, "PUT", "/v1/streams/web", '{"shards":2}')
+        self.http(node, ada, "POST", "/v1/streams/pushed/records", "line")
+        wanted += [("ada", "http", "create stream", name, "done") for name in ("web", "pushed")]
+
+        kafka = node.kafka(ada)
+        kafka.create("orders", {})
+        kafka.metadata(["automatic"])
+        kafka.change("orders", ("retention.ms", SET, "60000"))
+        self.assertEqual(kafka.delete_records("orders", 0), 0)
+        for _ in range(2):
+            node.logctl("consumers", "seek", "billing", "orders", "--from", "end")
+        kafka.ask(47, 0, text("billing") + one_partition("orders", 0))
+        kafka.ask(42, 0, array([text("billing")]))
+        kafka.ask(20, 0, array([text("orders")]) + pack("i", 30000))
+        wanted += [("ada", "kafka", "create stream", "orders", "done"),
+                   ("ada", "kafka", "create stream", "automatic", "done"),
+                   ("ada", "kafka", "change stream", "orders", "done"),
+                   ("ada", "kafka", "trim", "orders/0:0", "started"),
+                   *[("token", "native", "seek consumers", "billing", "started")] * 2,
+                   ("ada", "kafka", "delete offsets", "billing", "started"),
+                   ("ada", "kafka", "delete consumers", "billing", "started"),
+                   ("ada", "kafka", "delete stream", "orders", "done")]
+        self.assertEqual([change for change in self.changes(node) if change[0] != "__node"], wanted)
+
+        web, = self.events(node, "name=web")
+        self.assertEqual((web["from"], web["key_number"], web["detail"]), (address, "1", "shards=2"))
+        details = {event.get("detail") for event in self.events(node)}
+        self.assertLessEqual({"retention=1h (was 7d)", "records=1, offset 2", "app/0 to offset 3",
+                              "read app, read_rate=1MiB/s (was read app)"}, details)
+        self.assertNotIn("hunter2", node.logctl("audit"))
+        self.verified_head(node)
+
+    def test_client_cannot_choose_its_origin_and_forwarding_keeps_it(self):
+        first = self.start()
+        ada = first.add_user("ada", "--admin")
+        second = self.start("second", "--join", first.endpoint, "--token-file", first.token)
+        forged = {ORIGIN: {1: "10.9.9.9:1", 3: "http"}, ACTS_FOR: "ben"}
+        self.assertIsNone(failure_of(first.native(ada), {**forged, CREATE: {1: "direct"}}))
+        relay = second.native(ada)
+        wait_for(lambda: not failure_of(relay, {**forged, 5: first.endpoint, CREATE: {1: "relayed"}}))
+        direct, relayed = self.events(first, 'action="create stream"')
+        for event in (direct, relayed):
+            self.assertEqual((event["user"], event["protocol"], event["client"]), ("ada", "native", "test"))
+        self.assertEqual(("via" in direct, "via" in relayed), (False, True))
+        self.assertIn(("token", "native", "join", second.endpoint, "done"), self.changes(first))
+
+    def test_logins_queries_refusals_and_failures_are_recorded_or_counted(self):
+        node = self.start()
+        ada = node.add_user("ada", "--admin")
+        ben = node.add_user("ben", "--read", "app")
+        node.logctl("append", "app", "--create", stdin="a\n")
+        self.run_as(node, ben, "read", "app", "--query", "needle")
+        self.run_as(node, ben, "streams", "delete", "app", "-y")
+        self.http(node, ben, "GET", "/v1/streams/app/records?query=needle")
+        failure_of(node.native(ada), {DELETE: {1: "missing"}})
+        self.http(node, (ada[1], "wrong\n"), "GET", "/v1/streams")
+        wanted = {("login", "ben", "native", "login", "done"), ("query", "ben", "native", "query", "done"),
+                  ("query", "ben", "http", "query", "done"),
+                  ("refusal", "ben", "native", "delete stream", "refused"),
+                  ("change", "ada", "native", "delete stream", "failed")}
+        for number in range(250):
+            node.get("/v1/streams", (f"guess{number}", "wrong")).read()
+
+        def accounted():
+            events = self.events(node)
+            guesses = sum(event.get("user", "").startswith("guess") for event in events)
+            dropped = sum(int(event["count"]) for event in events if event["action"] == "drop events")
+            return guesses + dropped == 250 and dropped > 0 and events
+
+        events = wait_for(accounted)
+        self.assertLessEqual(wanted, {tuple(map(event.get, ("kind", "user", "protocol", "action", "outcome")))
+                                      for event in events})
+        for secret in (ada[1], "needle"):
+            self.assertNotIn(secret, str(events))
+        self.assertRegex(node.get("/metrics", ada).read(), rb"\nlignum_audit_dropped_events_total [1-9]")
+
+    def test_settings(self):
+        node = self.start()
+        node.logctl("append", "app", "--create", stdin="a\n")
+        node.logctl("node", "log-level", "info")
+        self.assertEqual(node.run("audit").returncode, EXIT_NOT_FOUND)
+        self.assertEqual(node.run("streams", "describe", "__audit").returncode, EXIT_NOT_FOUND)
+
+        def restart(*flags):
+            node.stop()
+            node.flags = flags
+            return node.start()
+
+        self.assertFalse(restart("--audit-retention", "89d"))
+        restart("--audit-mode", "on")
+        self.http(node, None, "PUT", "/v1/streams/web")
+        self.assertEqual(self.changes(node), [("nobody", "http", "create stream", "web", "done")])
+        self.assertEqual(self.http(node, None, "POST", "/v1/streams/__audit/records", "x")[0], 403)
+        restart("--audit-mode", "off", "--audit-retention", "90d")
+        node.add_user("ada", "--admin")
+        event, = wait_for(lambda: self.events(node)[1:])
+        self.assertEqual(event["detail"], "retention=90d (was 365d)")
+        self.assertIn("not recorded", node.run("audit").stderr)
+
+
+class Protection(Case):
+    def test_no_client_modifies_the_internal_streams(self):
+        node = self.start()
+        ada = node.add_user("ada", "--admin")
+        head = self.verified_head(node)
+        acting = self.as_node(node)
+        stream, group = node.native(ada).stream("__audit")
+        token = node.native(context=secrets_test.Audit.token_context(self))
+        requests = [{**section, **body} for section in ({}, {GROUP: group})
+                    for body in ({TRIM: {1: stream, 3: 1}}, {ERASE: {1: stream, 3: b"\0\1"}})]
+        requests += [{CHANGE: {1: "__audit", 2: 1}}, {DELETE: {1: "__audit"}}]
+        for request in requests:
+            self.assertIn("only by the nodes", failure_of(acting, {ACTS_FOR: "__node", **request}))
+        requests += [{APPEND: {1: stream}}, {DELETE: {1: "__alerts"}}, {CREATE: {1: "__alerts"}}]
+        for connection, extra in ((node.native(ada), {}), (node.native(ada), {ACTS_FOR: "__node"}),
+                                  (token, {}), (acting, {ACTS_FOR: "ada"})):
+            for request in requests:
+                self.assertIn("only by the nodes", failure_of(connection, {**extra, **request}, batch_of()))
+        self.assertIn("cluster token", failure_of(node.native(ada), {AUDIT: {1: b""}}))
+
+        kafka = node.kafka(ada)
+        for topic in ("__audit", "__alerts"):
+            deleted = kafka.ask(20, 0, array([text(topic)]) + pack("i", 30000)).getvalue()
+            self.assertEqual({kafka.produce(topic, batch_of()), kafka.delete_records(topic, 1),
+                              kafka.change(topic, ("retention.ms", SET, "1"))[0], deleted[-1]},
+                             {TOPIC_AUTHORIZATION_FAILED})
+            self.assertEqual(self.http(node, ada, "POST", f"/v1/streams/{topic}/records", "x")[0], 403)
+        self.verified_head(node, "--head", head)
+        self.assertEqual(self.changes(node), [("token", "native", "add user", "ada", "done")])
+
+    def test_reading_needs_the_exact_name(self):
+        node = self.start()
+        node.add_user("ada", "--admin")
+        auditor = node.add_user("auditor", "--read", "__audit")
+        reader = node.add_user("reader", "--read", "*,__*")
+        self.assertNotEqual(node.run("users", "add", "eve", "--manage", "__audit").returncode, 0)
+        for words in (["audit"], ["audit", "verify"], ["audit", "-n", "1"], ["audit", "-r", "-S", "1h"],
+                      ["audit", "| stats count() by user"]):
+            done = self.run_as(node, auditor, *words)
+            self.assertTrue(done.returncode == 0 and done.stdout, done)
+            self.assertEqual(self.run_as(node, reader, *words).returncode, EXIT_PERMISSION)
+        path = "/v1/streams/__audit/records?since=1d&reverse=true&limit=100&query=kind%3Dchange"
+        self.assertIn(b'"msg":"add user ada"', node.get(path, auditor).read())
+        self.assertEqual(node.get(path, reader).status, 403)
+
+
+class Tampering(Case):
+    def test_edited_removed_and_rewritten_events_fail_verification(self):
+        node = self.start()
+        node.add_user("ada", "--admin")
+        self.verified_head(node)
+        node.stop()
+        shutil.copytree(node.data, self.directory / "early")
+        node.start()
+        for name in ("one", "two", "three"):
+            node.logctl("streams", "create", name)
+        head, (first, *later) = self.verified_head(node), self.records(node)
+        self.assertEqual(head, f"3:{hash_of(later[-1])}")
+
+        def verify_with(records):
+            """Replaces the later events, as root on the node can. Returns the two exit codes."""
+            node.stop()
+            shutil.rmtree(node.data)
+            shutil.copytree(self.directory / "early", node.data)
+            node.start()
+            acting = self.as_node(node)
+            stream = json.loads(node.logctl("streams", "describe", "__audit", "-o", "json").splitlines()[0])
+            for record in records:
+                self.assertIsNone(failure_of(acting, {ACTS_FOR: "__node", APPEND: {1: stream["id"]}},
+                                             batch_with(record)))
+            return [node.run("audit", "verify", *flags).returncode for flags in ([], ["--head", head])]
+
+        self.assertEqual(verify_with(later), [0, 0])
+        self.assertEqual(verify_with(later[:2]), [0, EXIT_CORRUPT])
+        self.assertEqual(verify_with([later[0], later[2]]), [EXIT_CORRUPT] * 2)
+        later[1]["fields"]["user"] = "ada"
+        self.assertEqual(verify_with(later), [EXIT_CORRUPT] * 2)
+        self.assertIn("between offsets 2 and 3", node.run("audit", "verify").stderr)
+        later[2]["fields"]["prev"] = hash_of(later[1])
+        self.assertEqual(verify_with(later), [0, EXIT_CORRUPT])
+        self.assertEqual(later[0]["fields"]["prev"], hash_of(first))
+
+
+class Outages(Case):
+    def test_full_outbox_refuses_users_but_not_the_token(self):
+        node = self.start()
+        ada = node.add_user("ada", "--admin")
+        self.verified_head(node)
+        node.stop()
+        log = node.data / "groups/1"
+        shutil.move(log, self.directory / "hidden")
+        self.assertTrue(node.start(), node.log())
+        acting, user = self.as_node(node), node.native(ada)
+        self.assertIsNone(failure_of(user, {31: {4: "ada"}}))
+        for number in range(4):
+            events = b"\x09" + struct.pack("<Q", number) + encode({2: {3: "filler"}}) * 2500
+            self.assertIsNone(failure_of(acting, {ACTS_FOR: "__node", AUDIT: {1: events}}))
+        self.assertIn("audit events are waiting", failure_of(user, {31: {4: "ada"}}))
+        self.assertIn("audit event", failure_of(user, {2: 1000, 23: {1: "error"}}))
+        node.add_user("repair", "--admin")
+        node.logctl("node", "log-level", "info")
+        wait_for(lambda: b"\nlignum_audit_pending_events 10000\n" in node.get("/metrics", ada).read())
+        node.stop()
+        shutil.rmtree(log, ignore_errors=True)
+        shutil.move(self.directory / "hidden", log)
+        node.start()
+        skipped, = wait_for(lambda: self.events(node, 'action="skip changes"'))
+        self.assertGreaterEqual(int(skipped["count"]), 2)
+        self.assertIsNone(failure_of(node.native(ada), {31: {4: "ada"}}))
+        self.assertIn("gaps: ", node.logctl("audit", "verify"))
+
+    def test_token_works_without_a_quorum_and_is_recorded_later(self):
+        first, *others = self.start_three()
+        ada = first.add_user("ada", "--admin")
+        user = first.native(ada)
+        for node in others:
+            node.process.send_signal(signal.SIGSTOP)
+        self.assertIn("audit event", failure_of(user, {2: 1000, 23: {1: "error"}}))
+        token = Native(first, context=self.context_of(first))
+        self.addCleanup(token.file.close)
+        self.assertIsNone(failure_of(token, {2: 1000, 23: {1: "debug"}}))
+        for node in others:
+            node.process.send_signal(signal.SIGCONT)
+        self.assertEqual(len(wait_for(lambda: self.events(first, "name=debug"))), 1)
+        self.assertNotIn("log level error", first.log())
+
+    def context_of(self, node):
+        self.node = node
+        return secrets_test.Audit.token_context(self)
+
+    def test_restored_cluster_continues_the_chain(self):
+        node = self.start()
+        node.add_user("ada", "--admin")
+        head = self.verified_head(node)
+        backups = self.directory / "backups"
+        backups.mkdir()
+        node.logctl("backup", "create", backups)
+        node.logctl("streams", "create", "lost")
+        lost_head = self.verified_head(node)
+        subprocess.run([secrets_test.PROGRAMS / "logd", "restore", backups, "--data",
+                        self.directory / "restored"], check=True, capture_output=True)
+        restored = self.start("restored")
+        restored.logctl("streams", "create", "new")
+        self.assertEqual([record["msg"] for record in self.records(restored)],
+                         ["add user ada", "restore backup", "create stream new"])
+        self.verified_head(restored, "--head", head)
+        self.assertEqual(restored.run("audit", "verify", "--head", lost_head).returncode, EXIT_CORRUPT)
+
+
+class LeaderCrashes(Case):
+    def test_each_change_has_one_event_across_kills_of_the_leader(self):
+        nodes = self.start_three()
+        ada = nodes[0].add_user("ada", "--admin")
+        nodes[0].logctl("streams", "create", "app", "--shards", "1")
+        stream, _ = nodes[0].native(ada).stream("app")
+        stopping, numbers = threading.Event(), itertools.count()
+        created, seeks, leader = [], [], [nodes[0]]
+
+        def change(node):
+            """Sends each request once, so it must have at most one event."""
+            connection = Native(node, hello={4: {1: ada[0], 2: ada[1]}})
+            with connection.file:
+                while not stopping.is_set():
+                    name = f"n{next(numbers)}"
+                    if not failure_of(connection, {2: 5000, CREATE: {1: name, 2: 1}}):
+                        created.append(name)
+                        leader[0] = node
+                    if not failure_of(connection, {2: 5000, CONSUMERS: {1: name, 4: {1: {1: stream, 3: 0}}}}):
+                        seeks.append(name)
+                    time.sleep(0.02)
+
+        def keep_changing(node):
+            while not stopping.is_set():
+                try:
+                    change(node)
+                except (OSError, struct.error):
+                    time.sleep(0.1)
+
+        nodes[0].logctl("consumers", "seek", "first", "app", "--from", "end")
+        threads = [threading.Thread(target=keep_changing, args=[node]) for node in nodes * 2]
+        self.addCleanup(stopping.set)
+        for thread in threads:
+            thread.start()
+
+        def make_progress():
+            wanted = len(created) + 10, len(seeks) + 10
+            wait_for(lambda: len(created) >= wanted[0] and len(seeks) >= wanted[1])
+
+        for _ in range(int(os.environ.get("LIGNUM_AUDIT_KILLS", 2))):
+            make_progress()
+            victim = leader[0]
+            victim.process.kill()
+            victim.process.wait()
+            make_progress()
+            self.assertTrue(victim.start(), victim.log())
+        stopping.set()
+        for thread in threads:
+            thread.join()
+
+        node = leader[0]
+        streams = {json.loads(line)["name"] for line in node.logctl("streams", "ls", "-o", "json").splitlines()}
+        groups = {json.loads(line)["name"] for line in node.logctl("consumers", "ls", "-o", "json").splitlines()}
+        counts = collections.Counter(change[2:4] for change in self.changes(node))
+        self.assertEqual(set(counts.values()), {1})
+        self.assertLessEqual(set(created), streams)
+        self.assertEqual({name for action, name in counts if action == "create stream"}, streams)
+        self.assertLessEqual(set(seeks), groups)
+        self.assertLessEqual(groups, {name for action, name in counts if action == "seek consumers"})
+        numbered = [int(event["seq"]) for event in self.events(node)]
+        self.assertEqual(numbered, list(range(1, len(numbered) + 1)))
+        self.verified_head(node)
+
+
+if __name__ == "__main__":
+    secrets_test.PROGRAMS = pathlib.Path(sys.argv.pop(1)).resolve()
+    unittest.main()
