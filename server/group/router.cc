@@ -83,7 +83,12 @@ net::Section Router::newest_section(const net::StreamRoute& stream, ShardNumber 
 }
 
 void Router::send_request(net::Call call, Duration limit) const {
-  call.request.set_acts_for(Caller::kNode);
+  // A forwarded request keeps its user. Other calls may be copies of a client's request, whose
+  // claims must not get the authority of this node.
+  if (call.address.empty() || call.request.acts_for().empty()) {
+    call.request.set_acts_for(Caller::kNode);
+    call.request.clear_origin();
+  }
   if (internal_client_) return internal_client_(std::move(call), limit);
   net::CallResult result;
   result.error = Error(Errc::kUnavailable, "this node has no internal client to reach other nodes");

@@ -60,7 +60,8 @@ def failure_of(connection, request, payload=b""):
     """Sends a native request. Returns its error message, or None."""
     header = encode({1: 1, **request})
     prefix = b"LGNM\1\0\0\0" + struct.pack("<II", len(header), len(payload))
-    connection.file.write(prefix + struct.pack("<I", crc32c(prefix + header)) + header + payload)
+    connection.file.write(prefix + struct.pack("<I", crc32c(prefix + header + payload))
+                          + header + payload)
     connection.file.flush()
     reply, _ = map(connection.file.read, struct.unpack("<II", connection.file.read(20)[8:16]))
     failure = decode(reply).get(FAILURE)
@@ -77,13 +78,16 @@ class Case(secrets_test.Case):
         return [record["fields"] for record in self.records(node, *filters)]
 
     def changes(self, node):
-        return [(event["user"], event["protocol"], event["action"], event["name"], event["outcome"])
+        return [tuple(map(event.get, ("user", "protocol", "action", "name", "outcome")))
                 for event in self.events(node, "kind=change", "outcome!=failed")]
+
+    def token_context(self, node):
+        self.node = node
+        return secrets_test.Audit.token_context(self)
 
     def as_node(self, node):
         """Returns a connection on which a holder of the token acts for others, as nodes do."""
-        self.node = node
-        return node.native(hello={5: 1}, context=secrets_test.Audit.token_context(self))
+        return node.native(hello={5: 1}, context=self.token_context(node))
 
     def run_as(self, node, user, *words):
         key = node.logctl("cluster", "key").strip()
@@ -135,7 +139,7 @@ class Events(Case):
             run("add user", "ben", "users", "add", "ben", "--read", "app")
             run("change user", "ben", "users", "set", "ben", "--read-rate", "1MiB/s")
             run("add key", "ben", "users", "key", "add", "ben")
-            run("remove key", "ben", "users", "key", "rm", "ben", "1")
+            run("remove key", "ben", "users", "key", "rm", "ben", "1", "-y")
             run("remove user", "ben", "users", "rm", "ben", "-y")
             run("delete stream", "app", "streams", "delete", "app", "-y")
 
@@ -183,7 +187,17 @@ class Events(Case):
         for event in (direct, relayed):
             self.assertEqual((event["user"], event["protocol"], event["client"]), ("ada", "native", "test"))
         self.assertEqual(("via" in direct, "via" in relayed), (False, True))
-        self.assertIn(("token", "native", "join", second.endpoint, "done"), self.changes(first))
+        self.assertEqual([event["user"] for event in self.events(first, "action=join")], ["token"])
+
+    def test_forwarded_request_has_the_permissions_of_its_user(self):
+        first = self.start()
+        first.add_user("ada", "--admin")
+        ben = first.add_user("ben", "--read", "public")
+        for name in ("public", "private"):
+            first.logctl("streams", "create", name)
+        relay = self.start("second", "--join", first.endpoint, "--token-file", first.token).native(ben)
+        listed = wait_for(lambda: b"public" in (reply := relay.ask({5: first.endpoint, 18: b""})[0]) and reply)
+        self.assertNotIn(b"private", listed)
 
     def test_logins_queries_refusals_and_failures_are_recorded_or_counted(self):
         node = self.start()
@@ -246,7 +260,7 @@ class Protection(Case):
         head = self.verified_head(node)
         acting = self.as_node(node)
         stream, group = node.native(ada).stream("__audit")
-        token = node.native(context=secrets_test.Audit.token_context(self))
+        token = node.native(context=self.token_context(node))
         requests = [{**section, **body} for section in ({}, {GROUP: group})
                     for body in ({TRIM: {1: stream, 3: 1}}, {ERASE: {1: stream, 3: b"\0\1"}})]
         requests += [{CHANGE: {1: "__audit", 2: 1}}, {DELETE: {1: "__audit"}}]
@@ -282,7 +296,8 @@ class Protection(Case):
             self.assertEqual(self.run_as(node, reader, *words).returncode, EXIT_PERMISSION)
         path = "/v1/streams/__audit/records?since=1d&reverse=true&limit=100&query=kind%3Dchange"
         self.assertIn(b'"msg":"add user ada"', node.get(path, auditor).read())
-        self.assertEqual(node.get(path, reader).status, 403)
+        self.assertIn(b"may not read the audit log", node.get(path, reader).readline())
+        self.assertEqual(node.get("/v1/streams/__audit/records?last=1", reader).status, 403)
 
 
 class Tampering(Case):
@@ -329,7 +344,9 @@ class Outages(Case):
         self.verified_head(node)
         node.stop()
         log = node.data / "groups/1"
-        shutil.move(log, self.directory / "hidden")
+        shutil.copytree(log, self.directory / "intact")
+        for file in log.iterdir():
+            file.write_bytes(b"x" * 4096)
         self.assertTrue(node.start(), node.log())
         acting, user = self.as_node(node), node.native(ada)
         self.assertIsNone(failure_of(user, {31: {4: "ada"}}))
@@ -342,8 +359,8 @@ class Outages(Case):
         node.logctl("node", "log-level", "info")
         wait_for(lambda: b"\nlignum_audit_pending_events 10000\n" in node.get("/metrics", ada).read())
         node.stop()
-        shutil.rmtree(log, ignore_errors=True)
-        shutil.move(self.directory / "hidden", log)
+        shutil.rmtree(log)
+        shutil.move(self.directory / "intact", log)
         node.start()
         skipped, = wait_for(lambda: self.events(node, 'action="skip changes"'))
         self.assertGreaterEqual(int(skipped["count"]), 2)
@@ -357,17 +374,12 @@ class Outages(Case):
         for node in others:
             node.process.send_signal(signal.SIGSTOP)
         self.assertIn("audit event", failure_of(user, {2: 1000, 23: {1: "error"}}))
-        token = Native(first, context=self.context_of(first))
-        self.addCleanup(token.file.close)
+        token = first.native(context=self.token_context(first))
         self.assertIsNone(failure_of(token, {2: 1000, 23: {1: "debug"}}))
         for node in others:
             node.process.send_signal(signal.SIGCONT)
         self.assertEqual(len(wait_for(lambda: self.events(first, "name=debug"))), 1)
         self.assertNotIn("log level error", first.log())
-
-    def context_of(self, node):
-        self.node = node
-        return secrets_test.Audit.token_context(self)
 
     def test_restored_cluster_continues_the_chain(self):
         node = self.start()
