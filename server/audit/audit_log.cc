@@ -183,11 +183,10 @@ std::shared_ptr<AuditTicket> AuditLog::begin(const Caller& caller, const wire::O
 
 Respond AuditLog::track_change(Call& call, const AuditedChange& change, Respond respond) {
   if (!options_.enabled) return respond;
-  const std::string details = change_details(call.request, *router_.table(), *router_.users());
+  const std::string details =
+      change_details(call.request, change.detail, *router_.table(), *router_.users());
   call.audit = begin(call.caller, call.request.origin(),
-                     {.action = change.action,
-                      .name = change.name,
-                      .detail = details.empty() ? change.detail : details});
+                     {.action = change.action, .name = change.name, .detail = details});
   return [this, ticket = call.audit, respond = std::move(respond)](ServiceReply reply) mutable {
     finish_change(*ticket, std::move(reply), std::move(respond));
   };

@@ -15,6 +15,7 @@
 #include "net/routing/routing_table.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
+#include "server/state/meta/user_table.h"
 #include "storage/format/offset_set.h"
 #include "storage/text/units.h"
 
@@ -84,7 +85,7 @@ void add_rule_text(std::string_view permission, std::string_view names, DetailLi
   list.add(fmt::format("{}{}{}", permission, names.empty() ? "" : " ", names));
 }
 
-void add_user_quotas(const auto& user, DetailList& list) {
+void add_user_quotas(const User& user, DetailList& list) {
   if (user.write_rate != 0) list.set("write_rate", exact_size(user.write_rate) + "/s");
   if (user.read_rate != 0) list.set("read_rate", exact_size(user.read_rate) + "/s");
   if (user.search_cpu != 0) list.set("search_cpu", fmt::format("{}%", user.search_cpu));
@@ -100,13 +101,9 @@ std::string user_settings_text(const User& user) {
   return list.text;
 }
 
-std::string user_change_text(const wire::UsersRequest& request, const AccessTable& users) {
-  const auto old = users.find(request.set().name() + request.remove() + request.add_key());
-  if (request.has_add_key() && old != users.end())
-    return fmt::format("key {}", old->second.next_key);
-  if (request.has_remove() && old != users.end()) return "was " + user_settings_text(old->second);
-  if (!request.has_add() && !request.has_set()) return {};
-  const wire::User& wanted = request.has_add() ? request.add() : request.set();
+// Like the service, it ignores repeated rules.
+User requested_user(const wire::User& wanted) {
+  constexpr std::size_t kRulesMax = 1000;
   User user{.name = {},
             .rules = {},
             .keys = {},
@@ -114,20 +111,33 @@ std::string user_change_text(const wire::UsersRequest& request, const AccessTabl
             .read_rate = wanted.read_rate(),
             .search_cpu = wanted.search_cpu()};
   if (wanted.has_max_shards()) user.max_shards = wanted.max_shards();
-  // As the service does, so that repeated rules cannot push another one out of the event.
-  constexpr std::size_t kRulesMax = 1000;
   for (const wire::Rule& encoded : wanted.rules()) {
+    if (user.rules.size() >= kRulesMax) break;
     const Rule rule{
         .permission = parse_permission(encoded.permission()).value_or(Permission::kNothing),
         .names = encoded.names()};
-    if (user.rules.size() >= kRulesMax) break;
-    if (std::ranges::find(user.rules, rule) != user.rules.end()) continue;
-    user.rules.insert(rule.permission == Permission::kAdmin ? user.rules.begin() : user.rules.end(),
-                      rule);
+    if (std::ranges::find(user.rules, rule) == user.rules.end()) user.rules.push_back(rule);
   }
-  const std::string text = user_settings_text(user);
-  return old == users.end() ? text
-                            : fmt::format("{} (was {})", text, user_settings_text(old->second));
+  return user;
+}
+
+void add_user_change(const wire::UsersRequest& request, const AccessTable& users,
+                     DetailList& list) {
+  if (request.has_add() || request.has_set()) {
+    const User user = requested_user(request.has_add() ? request.add() : request.set());
+    // Repeated rules must not push another one out of the event.
+    if (list.text.size() > kUserBytesMax) {
+      list.text = user_settings_text(user);
+    } else {
+      add_user_quotas(user, list);
+    }
+  }
+  // At most one of them is set.
+  const auto old = users.find(request.set().name() + request.remove() + request.add_key());
+  if (old == users.end()) return;
+  if (request.has_add_key()) return list.add(fmt::format("key {}", old->second.next_key));
+  list.text +=
+      fmt::format("{}(was {})", list.text.empty() ? "" : " ", user_settings_text(old->second));
 }
 
 }  // namespace
@@ -136,11 +146,12 @@ std::string retention_text(std::int64_t retention_ms) {
   return retention_ms < 0 ? "forever" : exact_period(std::chrono::milliseconds(retention_ms));
 }
 
-std::string change_details(const wire::Request& request, const net::RoutingTable& table,
-                           const AccessTable& users) {
-  if (request.has_users()) return user_change_text(request.users(), users);
-  DetailList list;
-  if (request.has_create_stream()) {
+std::string change_details(const wire::Request& request, std::string_view summary,
+                           const net::RoutingTable& table, const AccessTable& users) {
+  DetailList list{.text = std::string(summary)};
+  if (request.has_users()) {
+    add_user_change(request.users(), users, list);
+  } else if (request.has_create_stream()) {
     const wire::CreateStreamRequest& create = request.create_stream();
     if (create.has_shards()) list.set("shards", std::to_string(create.shards()));
     add_stream_settings(create, nullptr, list);

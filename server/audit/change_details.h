@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
@@ -11,10 +12,10 @@
 
 namespace lignum::server {
 
-// Returns text such as "retention=1h (was 7d)", or an empty string if the action and the name of
-// the request say everything. Old values are taken from `table` and `users`. The request has not
-// been validated, so the text must be escaped. Its length is bounded, except by that of a value.
-[[nodiscard]] std::string change_details(const wire::Request& request,
+// Returns `summary`, the detail in the access log, followed by text such as "retention=1h (was
+// 7d)". Old values are taken from `table` and `users`. The request has not been validated, so the
+// caller must escape and truncate the result.
+[[nodiscard]] std::string change_details(const wire::Request& request, std::string_view summary,
                                          const net::RoutingTable& table, const AccessTable& users);
 
 // Returns "7d", or "forever" for a negative value.

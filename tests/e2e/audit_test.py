@@ -189,6 +189,13 @@ class Events(Case):
         self.assertEqual(("via" in direct, "via" in relayed), (False, True))
         self.assertEqual([event["user"] for event in self.events(first, "action=join")], ["token"])
 
+    def test_repeated_rules_cannot_hide_a_permission(self):
+        node = self.start()
+        ada = node.add_user("ada", "--admin")
+        rules = encode({2: {1: "read", 2: "padding"}}) * 1000 + encode({2: {1: "manage", 2: "*"}})
+        self.assertIsNone(failure_of(node.native(ada), {31: {1: encode({1: "eve"}) + rules}}))
+        self.assertEqual(self.events(node, "name=eve")[0]["detail"], "read padding, manage *")
+
     def test_forwarded_request_has_the_permissions_of_its_user(self):
         first = self.start()
         first.add_user("ada", "--admin")
@@ -235,6 +242,7 @@ class Events(Case):
         node.logctl("node", "log-level", "info")
         self.assertEqual(node.run("audit").returncode, EXIT_NOT_FOUND)
         self.assertEqual(node.run("streams", "describe", "__audit").returncode, EXIT_NOT_FOUND)
+        self.assertEqual(node.get("/v1/streams/__audit/records?reverse=true").status, 404)
 
         def restart(*flags):
             node.stop()
@@ -296,8 +304,7 @@ class Protection(Case):
             self.assertEqual(self.run_as(node, reader, *words).returncode, EXIT_PERMISSION)
         path = "/v1/streams/__audit/records?since=1d&reverse=true&limit=100&query=kind%3Dchange"
         self.assertIn(b'"msg":"add user ada"', node.get(path, auditor).read())
-        self.assertIn(b"may not read the audit log", node.get(path, reader).readline())
-        self.assertEqual(node.get("/v1/streams/__audit/records?last=1", reader).status, 403)
+        self.assertEqual(node.get(path, reader).status, 403)
 
 
 class Tampering(Case):
@@ -380,6 +387,24 @@ class Outages(Case):
             node.process.send_signal(signal.SIGCONT)
         self.assertEqual(len(wait_for(lambda: self.events(first, "name=debug"))), 1)
         self.assertNotIn("log level error", first.log())
+
+    def test_recovery_from_a_lost_quorum_is_recorded(self):
+        first, *others = self.start_three()
+        first.add_user("ada", "--admin")
+        head = self.verified_head(first)
+        wait_for(lambda: first.run("verify", "--cluster").returncode == 0)
+        for node in (*others, first):
+            node.stop()
+        recover = [secrets_test.PROGRAMS / "logd", "recover-group", "--data", first.data]
+        report = self.directory / "report"
+        report.write_bytes(subprocess.run(recover, check=True, capture_output=True).stdout)
+        done = subprocess.run([*recover, "--survivors", report], capture_output=True, check=False)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertTrue(first.start(), first.log())
+        first.logctl("streams", "create", "new")
+        self.assertEqual([record["msg"] for record in self.records(first, "user!=__node")],
+                         ["add user ada", "recover metadata", "create stream new"])
+        self.verified_head(first, "--head", head)
 
     def test_restored_cluster_continues_the_chain(self):
         node = self.start()

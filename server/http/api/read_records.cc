@@ -1,3 +1,4 @@
+#include "server/base/stream_validation.h"
 #include "server/http/api/read_records.h"
 
 #include <fmt/format.h>
@@ -121,6 +122,10 @@ Result<void> set_start(const Request& request, std::optional<WallTime> since,
 
 Result<std::unique_ptr<Tail>> open_backwards(Client& client, RecordSelection selection,
                                              net::MemoryMeter& memory) {
+  // Lists omit internal streams, and a reverse tail reports errors only after the reply has begun.
+  for (const std::string& name : selection.options.streams) {
+    if (is_internal_stream(name)) TRY(client.describe_stream(name));
+  }
   TRY_ASSIGN(oldest, first_creation(client, selection.options.streams));
   ReverseTail::Range range;
   const TailStart& start = selection.options.start;
