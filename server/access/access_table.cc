@@ -331,8 +331,9 @@ std::string name_to_act_for(const AccessTable& users, const Caller& caller) {
 }
 
 bool is_internal_client(const AccessTable& users, const Caller& caller) {
-  if (caller.has_token) return caller.acts_for_others;
-  return users.empty() && caller.protocol == "native" && caller.name == Caller::node().name;
+  if (caller.acts_for_others) return caller.has_token;
+  return (caller.has_token || users.empty()) && caller.protocol == "native" &&
+         caller.name == Caller::node().name;
 }
 
 Result<void> check_protected_stream(const AccessTable& users, const Caller& caller,

@@ -24,7 +24,6 @@
 #include "raft/base/types.h"
 #include "server/access/caller.h"
 #include "server/audit/audit_log.h"
-#include "server/base/stream_validation.h"
 #include "server/process/access_log.h"
 #include "server/service/authorization.h"
 #include "server/service/call.h"
@@ -202,13 +201,10 @@ AuditedAction audited_action_of(const wire::Request& request, const net::Routing
     case Body::kOffsets:
     case Body::kBulk:
     case Body::kWatch:
+    case Body::kAudit:
       return {.action = "read", .name = stream(), .changes = false};
     case Body::kReadGroup:
       return {.action = "back up", .name = number(request.read_group().group()), .changes = false};
-    case Body::kAudit:
-      return {.action = request.audit().has_events() ? "add audit events" : "read",
-              .name = std::string(kAuditStream),
-              .changes = false};
     case Body::kDescribeStream:
       return {
           .action = "describe stream", .name = request.describe_stream().name(), .changes = false};

@@ -336,7 +336,8 @@ void AuditLog::note(std::string_view kind, const Caller& caller, const AuditedCh
 
 void AuditLog::note_refusal(const Caller& caller, const AuditedChange& what) {
   // An internal client without credentials is refused for a moment when the first user is added.
-  const bool outdated = caller.acts_for == Caller::kNode && is_internal_client({}, caller);
+  const bool outdated = !caller.has_token && !caller.login && caller.acts_for == Caller::kNode &&
+                        is_internal_client({}, caller);
   if (!is_active() || outdated) return;
   schema::AuditEvent event = event_of(caller, {}, {.action = what.action, .name = what.name});
   event.set_kind("refusal");

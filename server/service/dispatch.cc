@@ -47,15 +47,7 @@ Result<void> check_formed(const Router& router, const wire::Request& request) {
   return std::unexpected(forming_error(router.table()->founders()));
 }
 
-void serve(const ServiceContext& context, Call call, Respond respond) {
-  if (const auto formed = check_formed(context.router, call.request); !formed)
-    return respond(failure(formed.error()));
-  if (is_for_another_node(context, call))
-    return forward_request(context, std::move(call), std::move(respond));
-  if (call.audit && AuditLog::must_record_first(call)) {
-    return context.audit->record_first(std::move(call), std::move(respond),
-                                       std::bind_front(serve, std::cref(context)));
-  }
+void call_service(const ServiceContext& context, Call call, Respond respond) {
   call.search = Search::of(context, call);
   const Router& router = context.router;
   using Body = wire::Request::BodyCase;
@@ -124,6 +116,18 @@ void serve(const ServiceContext& context, Call call, Respond respond) {
       break;
   }
   respond(failure(Error(Errc::kUnsupported, "this server does not support the request")));
+}
+
+void serve(const ServiceContext& context, Call call, Respond respond) {
+  if (const auto formed = check_formed(context.router, call.request); !formed)
+    return respond(failure(formed.error()));
+  if (is_for_another_node(context, call))
+    return forward_request(context, std::move(call), std::move(respond));
+  if (call.audit && AuditLog::must_record_first(call)) {
+    return context.audit->record_first(std::move(call), std::move(respond),
+                                       std::bind_front(call_service, std::cref(context)));
+  }
+  call_service(context, std::move(call), std::move(respond));
 }
 
 // Adds the leader's address to a failure that names a leader.

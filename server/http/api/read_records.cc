@@ -1,4 +1,3 @@
-#include "server/base/stream_validation.h"
 #include "server/http/api/read_records.h"
 
 #include <fmt/format.h>
@@ -37,6 +36,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
+#include "server/base/stream_validation.h"
 #include "server/http/api/pipeline_reader.h"
 #include "server/http/authenticator.h"
 #include "server/http/exchange.h"
