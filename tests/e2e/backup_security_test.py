@@ -57,6 +57,9 @@ class BackupCase(NodeCase):
 
 
 class Backups(BackupCase):
+    # The tests count the records of a backup.
+    flags = ("--audit-mode", "off")
+
     @classmethod
     def setUpClass(cls):
         super().setUpClass()

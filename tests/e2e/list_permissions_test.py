@@ -17,7 +17,7 @@ from admin import Admin
 
 # Some names are prefixes of others, and consumer groups share names with streams.
 STREAMS = {"shop", "shop-eu", "shopping", "bank", "__heartbeat"}
-INTERNAL = "__consumer_offsets"
+INTERNAL = {"__audit", "__consumer_offsets"}
 # The stream in which each consumer group has offsets.
 GROUPS = {"shop": "bank", "shop-eu": "shop-eu", "bank": "shop", "__mirror": "shopping"}
 RULES = [("admin", None), ("read", "shop"), ("read", "shop-*"), ("read", "*"), ("read", "__*"),
@@ -44,7 +44,7 @@ class User:
         return self.covered(STREAMS, "read", "write", "manage")
 
     def topics(self):
-        return self.visible() | self.covered({INTERNAL})
+        return self.visible() | self.covered(INTERNAL)
 
     def readable(self):
         return self.covered(STREAMS, "read")
@@ -177,12 +177,12 @@ class Lists(NodeCase):
         self.check(lambda user: user.kafka.metadata(), User.topics)
 
     def test_kafka_log_dirs(self):
-        everything = {topic: [0] for topic in STREAMS | {INTERNAL}}
+        everything = {topic: [0] for topic in STREAMS | INTERNAL}
         for wanted in (None, everything):
             self.check(lambda user: {topic for topic, _ in user.kafka.log_dirs(wanted)}, User.topics)
 
     def test_kafka_settings(self):
-        self.check(lambda user: filter(user.kafka.settings, STREAMS | {INTERNAL}), User.topics)
+        self.check(lambda user: filter(user.kafka.settings, STREAMS | INTERNAL), User.topics)
 
     def test_kafka_groups(self):
         self.check(lambda user: user.kafka.groups(), User.groups)
