@@ -135,6 +135,8 @@ class Events(Case):
             stream = json.loads(node.logctl("shards", "ls", "app", "-o", "json"))
             other = 2 if stream["group"] == 1 else 1
             run("move shard", f"app/0:{other}", "shards", "move", "app/0", "--to", str(other))
+            # The second one proposes no command, and still gets its event.
+            run("switch balance", "off", "balance", "off")
             run("undrain node", "1", "node", "undrain", "1")
             run("add user", "ben", "users", "add", "ben", "--read", "app")
             run("change user", "ben", "users", "set", "ben", "--read-rate", "1MiB/s")
@@ -405,6 +407,28 @@ class Outages(Case):
         self.assertEqual([record["msg"] for record in self.records(first, "user!=__node")],
                          ["add user ada", "recover metadata", "create stream new"])
         self.verified_head(first, "--head", head)
+
+    def test_stream_that_loses_its_newest_records_says_so(self):
+        node = self.start()
+        node.add_user("ada", "--admin")
+        self.verified_head(node)
+        node.stop()
+        shutil.copytree(node.data, self.directory / "early")
+        node.start()
+        for _ in range(2):
+            node.logctl("users", "key", "add", "ada")
+        self.verified_head(node)
+        node.stop()
+        shutil.rmtree(node.data / "state")
+        for name in ("groups/1", "images/1"):
+            shutil.rmtree(node.data / name)
+            shutil.copytree(self.directory / "early" / name, node.data / name)
+        self.assertTrue(node.start(), node.log())
+        self.assertIn("records were removed", node.run("audit", "verify").stderr)
+        node.logctl("streams", "create", "new")
+        self.assertEqual([(event["action"], event.get("count")) for event in self.events(node)],
+                         [("add user", None), ("lose events", "2"), ("create stream", None)])
+        self.assertIn("gaps: 1", node.logctl("audit", "verify"))
 
     def test_restored_cluster_continues_the_chain(self):
         node = self.start()
