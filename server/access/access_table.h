@@ -244,8 +244,8 @@ enum class TokenState : std::uint8_t {
 // `caller`; Caller::kAnybody if the caller has no valid login.
 [[nodiscard]] std::string name_to_act_for(const AccessTable& users, const Caller& caller);
 
-// True if `caller` is the internal client of a node. Without users that client has no credentials,
-// and is recognized by its name.
+// True if `caller` is an internal client of a node. One that does not act for others is recognized
+// by its name, and needs the token once there are users.
 [[nodiscard]] bool is_internal_client(const AccessTable& users, const Caller& caller);
 
 // Protects the audit log and the alert history from every client, including holders of the token.

@@ -130,8 +130,9 @@ class Router {
   void learn_section(ShardKey shard, const net::Section& section) EXCLUDES(mutex_);
 
   // Sends a request through this node's internal client, which finds leaders and retries. The
-  // request completes within `limit`, and `call.done` runs on an arbitrary thread. May be called
-  // from any thread.
+  // request completes within `limit`, and `call.done` runs on an arbitrary thread. It acts for the
+  // node itself, unless it has both `call.address` and `acts_for`, as a forwarded request does. May
+  // be called from any thread.
   void send_request(net::Call call, Duration limit) const;
   // Set before the groups start. Without a client, send_request() fails with kUnavailable.
   using InternalClient = std::function<void(net::Call, Duration limit)>;
