@@ -46,6 +46,7 @@ else()
   pkg_check_modules(ISAL REQUIRED IMPORTED_TARGET libisal)
   pkg_check_modules(RE2 REQUIRED IMPORTED_TARGET re2)
   pkg_check_modules(UTF8PROC REQUIRED IMPORTED_TARGET libutf8proc)
+  pkg_check_modules(YAML REQUIRED IMPORTED_TARGET yaml-cpp)
   # Debian's cctz has neither a CMake package nor a pkg-config file.
   find_library(CCTZ_LIBRARY cctz REQUIRED)
   pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl>=7.88)

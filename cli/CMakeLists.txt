@@ -35,6 +35,7 @@ lignum_library(lignum_cli FRONT_END
     config/flag_value.cc
     config/text_file.cc
     input/input_file.cc
+    input/loki_rules.cc
     input/multiline.cc
     input/multiline_assembler.cc
     output/exit_code.cc
@@ -45,7 +46,7 @@ lignum_library(lignum_cli FRONT_END
   PUBLIC lignum_audit_chain lignum_client lignum_cluster_view lignum_formats lignum_ingest lignum_query lignum_tail
     lignum_text Boost::json fmt::fmt
   PRIVATE lignum_backup_runner lignum_bench lignum_object lignum_verify lignum_tls lignum_words CLI11::CLI11 PkgConfig::RE2 PkgConfig::SYSTEMD PkgConfig::XXHASH
-    PkgConfig::CURL tomlplusplus::tomlplusplus)
+    PkgConfig::CURL PkgConfig::YAML tomlplusplus::tomlplusplus)
 target_compile_definitions(lignum_cli PRIVATE LIGNUM_VERSION="${PROJECT_VERSION}")
 
 add_executable(logctl main.cc)

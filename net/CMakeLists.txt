@@ -26,7 +26,7 @@ function(lignum_schema_library name)
   target_link_libraries(${name} PUBLIC protobuf::libprotobuf-lite)
 endfunction()
 
-lignum_schema_library(lignum_wire_schema access client cluster consumers counts moves)
+lignum_schema_library(lignum_wire_schema access alerts client cluster consumers counts moves)
 lignum_schema_library(lignum_peer_schema peer)
 
 # Cluster keys and TLS.
@@ -108,7 +108,9 @@ lignum_library(lignum_client
   PRIVATE lignum_wire lignum_formats lignum_routing Boost::headers fmt::fmt Threads::Threads)
 add_library(lignum::client ALIAS lignum_client)
 
-lignum_schema_library(lignum_schema backup commands)
+lignum_schema_library(lignum_schema backup commands rules)
+lignum_schema_library(lignum_alert_schema alert_log)
+target_link_libraries(lignum_alert_schema PUBLIC lignum_schema)
 
 # The hash ring, the partitioner and the routing table.
 lignum_library(lignum_routing

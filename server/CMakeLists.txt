@@ -12,6 +12,7 @@ lignum_library(lignum_state
     state/meta/meta_state.cc
     state/meta/move_table.cc
     state/meta/placement.cc
+    state/meta/rule_table.cc
     state/meta/shard_balance.cc
     state/meta/stream_config.cc
     state/meta/stream_size_retention.cc
@@ -214,6 +215,7 @@ lignum_library(lignum_peers
 lignum_library(lignum_http FRONT_END
   SOURCES
     http/api/json_record_input.cc
+    http/api/alerts.cc
     http/api/request_appender.cc
     http/api/count_records.cc
     http/api/pipeline_reader.cc
@@ -298,6 +300,34 @@ lignum_library(lignum_sso FRONT_END
   PUBLIC lignum_jwt lignum_outbound lignum_process lignum_service
   PRIVATE lignum_client OpenSSL::Crypto)
 
+# The evaluation of alert rules, which is deterministic.
+lignum_library(lignum_alerts
+  SOURCES
+    alerts/backtest.cc
+    alerts/delivery_planner.cc
+    alerts/evaluator.cc
+    alerts/query_set.cc
+    alerts/rule_plan.cc
+    alerts/rule_scanner.cc
+    alerts/rule_state.cc
+    alerts/rule_window.cc
+    alerts/state_log.cc
+  PUBLIC lignum_alert_schema lignum_logql lignum_pipeline lignum_query lignum_state
+  PRIVATE lignum_http_formats lignum_text fmt::fmt)
+
+# Connects it to the cluster, to receivers and to clients.
+lignum_library(lignum_alert_service FRONT_END
+  SOURCES
+    alerts/alert_service.cc
+    alerts/cluster_records.cc
+    alerts/cluster_store.cc
+    alerts/fair_pool.cc
+    alerts/notification_format.cc
+    alerts/rule_json.cc
+    alerts/rule_requests.cc
+  PUBLIC lignum_alerts lignum_outbound lignum_process lignum_service
+  PRIVATE lignum_client lignum_text Boost::json fmt::fmt)
+
 # Scheduled backups, and restoring a backup into a new data directory.
 lignum_library(lignum_restore
   SOURCES
@@ -319,7 +349,8 @@ lignum_library(lignum_app FRONT_END
     process/resource_limits.cc
     app/service_handler.cc
   PUBLIC lignum_process lignum_service
-  PRIVATE lignum_backup_runner lignum_http lignum_kafka lignum_peers lignum_restore lignum_rpc
+  PRIVATE lignum_alert_service
+    lignum_backup_runner lignum_http lignum_kafka lignum_peers lignum_restore lignum_rpc
     lignum_syslog lignum_text)
 
 add_executable(logd main.cc)

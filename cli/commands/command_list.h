@@ -16,6 +16,7 @@ namespace lignum::cli {
   X(make_read_command)      \
   X(make_count_command)     \
   X(make_erase_command)     \
+  X(make_alerts_command)    \
   X(make_streams_command)   \
   X(make_consumers_command) \
   X(make_shards_command)    \

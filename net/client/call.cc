@@ -7,12 +7,21 @@
 #include <utility>
 
 #include "net/proto/access.pb.h"
+#include "net/proto/alerts.pb.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
+
+bool changes_rules(const wire::AlertsRequest& request) {
+  using Alerts = wire::AlertsRequest;
+  const Alerts::Action action = request.action();
+  return action == Alerts::CREATE || action == Alerts::CHANGE || action == Alerts::REPLACE ||
+         action == Alerts::REMOVE || action == Alerts::ADD_RECEIVER ||
+         action == Alerts::SET_RECEIVER || action == Alerts::REMOVE_RECEIVER;
+}
 
 bool is_mutation(const wire::Request& request) {
   switch (request.body_case()) {
@@ -34,6 +43,8 @@ bool is_mutation(const wire::Request& request) {
       return request.shards().has_move() || request.shards().balance().has_on();
     case wire::Request::kAudit:
       return request.audit().has_events();
+    case wire::Request::kAlerts:
+      return changes_rules(request.alerts());
     case wire::Request::kSection:
       return request.section().has_command();
     // Allocating a producer ID or a node ID that is never used has no effect.
@@ -72,6 +83,10 @@ std::optional<GroupId> group_of(const wire::Request& request) {
   if (request.has_group()) return GroupId(request.group());
   if (request.shards().has_move() || request.shards().has_balance()) return kMetaGroup;
   if (request.has_audit()) return kMetaGroup;
+  // Only the metadata leader knows the states of the rules. Any node runs a back-test.
+  if (request.has_alerts() && request.alerts().action() != wire::AlertsRequest::BACKTEST) {
+    return kMetaGroup;
+  }
   if (request.has_read_group()) return GroupId(request.read_group().group());
   if (request.has_bulk()) return GroupId(request.bulk().group());
   if (request.has_watch()) return GroupId(request.watch().group());

@@ -67,6 +67,8 @@ struct Call {
 
 // True if the request changes state, so that a lost response leaves its outcome unknown.
 [[nodiscard]] bool is_mutation(const wire::Request& request);
+// The same for a request about alert rules or receivers.
+[[nodiscard]] bool changes_rules(const wire::AlertsRequest& request);
 
 // Returns the error of an operation whose deadline has passed. `text` says so, and `cause` is the
 // error of the last attempt, if one failed. The code is kTimeout, or kNoSpace if that was the

@@ -34,6 +34,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
+#include "server/alerts/alert_service.h"
 #include "server/app/front_ends.h"
 #include "server/app/peer_discovery.h"
 #include "server/app/startup.h"
@@ -54,6 +55,7 @@
 #include "server/process/credentials.h"
 #include "server/process/latencies.h"
 #include "server/process/logging.h"
+#include "server/process/outbound_http.h"
 #include "server/process/resource_limits.h"
 #include "server/process/supervisor_interface.h"
 #include "server/process/work_pool.h"
@@ -116,6 +118,7 @@ class App::Impl {
   void watch_disk_size();
   // Sets up peer links and the server. Must precede start_groups().
   Result<void> connect_cluster(const Joined& joined, const StartNumber& start);
+  void create_alert_service();
   // Returns once the groups are serving. Corrupt cluster metadata is first repaired from other
   // nodes.
   Result<void> start_groups();
@@ -167,6 +170,7 @@ class App::Impl {
   std::unique_ptr<syslog::SyslogService> syslog_;
   std::unique_ptr<http::HttpService> http_;
   std::unique_ptr<BackupSchedule> backups_;
+  std::unique_ptr<alerts::AlertService> alerts_;
   bool listening_ = false;
   bool serving_ = false;
   // The ready line was written.
@@ -213,6 +217,7 @@ void App::Impl::watch_directory() {
     watch_catch_up();
     if (http_) http_->on_tick();
     if (backups_ && services_) backups_->on_tick(*services_, bound_address(), logging_);
+    alerts_->on_tick();
     certificate_->on_tick(keys_.keys().get(), to_millis(clock_.now().wall));
     return;
   }
@@ -446,6 +451,7 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
       std::make_unique<net::RpcServer>(options, reactors_->contexts(), front_ends_->handler());
   TRY(server_->bind());
   front_ends_->set_endpoint(bound_address());
+  create_alert_service();
   host_->router().set_internal_client(std::bind_front(&FrontEnds::call_cluster, front_ends_.get()));
   const std::vector<boost::asio::io_context*> reactors = reactors_->contexts();
   links_ = std::make_unique<PeerTransport>(PeerTransport::Deps{
@@ -467,6 +473,20 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
       .correct_clock = [this](std::optional<Duration> ahead) { clock_.correct(ahead); },
       .outdated = [this](const Error& why) { end(why); }});
   return {};
+}
+
+void App::Impl::create_alert_service() {
+  const Options& options = settings_.options;
+  alerts_ = std::make_unique<alerts::AlertService>(alerts::AlertService::Deps{
+      .node = *services_,
+      .clients = front_ends_->clients(),
+      .logging = logging_,
+      // The list was validated when the settings were parsed.
+      .outbound = {.allowed = *AddressRange::parse_list(options.outbound_allow),
+                   .ca_file = options.outbound_ca_file},
+      .query_time = options.query_time,
+      .public_url = {}});
+  services_->serve_alerts = std::bind_front(&alerts::AlertService::serve, alerts_.get());
 }
 
 Result<void> App::Impl::start_groups() {
@@ -535,6 +555,7 @@ NodeInfo App::Impl::node_info() {
             const auto keys = keys_.keys();
             return keys ? keys->sign_backup(digest) : std::string();
           },
+      .alerting = [this] { return alerts_->status(); },
       .backup = [this] { return backups_ ? std::optional(backups_->status()) : std::nullopt; },
       .certificate = [this] { return certificate_->status(); },
       .disk_limit = &host_->disk_limit()};
@@ -627,10 +648,12 @@ bool App::Impl::stop() {
   bool in_time = true;
   port_file_.remove();
   if (backups_) backups_->stop();
+  if (alerts_) alerts_->begin_stop();
   startup_http_.reset();
   http_.reset();
   syslog_.reset();
   if (front_ends_) front_ends_->cancel_clients();
+  if (alerts_) alerts_->stop();
   if (server_) {
     sd_notify("STOPPING=1");
     server_->drain();
@@ -651,6 +674,7 @@ bool App::Impl::stop() {
     in_time = server_->wait_closed(left()) && in_time;
   }
   if (reactors_) reactors_->stop();
+  alerts_.reset();
   if (front_ends_) front_ends_->close_clients();
   flush_pool_.reset();
   read_pool_.reset();

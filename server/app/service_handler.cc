@@ -10,6 +10,7 @@
 
 #include "net/client/call.h"
 #include "net/proto/access.pb.h"
+#include "net/proto/alerts.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/consumers.pb.h"
 #include "net/proto/moves.pb.h"
@@ -143,6 +144,26 @@ AuditedAction audited_action_of(const wire::ConsumersRequest& consumers) {
   return {.action = "list consumers", .name = consumers.name(), .changes = false};
 }
 
+// Never includes the JSON, which may have a receiver's URL.
+AuditedAction audited_action_of(const wire::AlertsRequest& alerts) {
+  using Alerts = wire::AlertsRequest;
+  const auto change = [&alerts](std::string_view action) {
+    return AuditedAction{.action = action, .name = alerts.name()};
+  };
+  const Alerts::Action action = alerts.action();
+  if (action == Alerts::CREATE) return change(alerts.metric() ? "add metric" : "add alert");
+  if (action == Alerts::CHANGE || action == Alerts::REPLACE) {
+    return change(alerts.metric() ? "change metric" : "change alert");
+  }
+  if (action == Alerts::REMOVE) return change(alerts.metric() ? "remove metric" : "remove alert");
+  if (action == Alerts::ADD_RECEIVER) return change("add receiver");
+  if (action == Alerts::SET_RECEIVER) return change("change receiver");
+  if (action == Alerts::REMOVE_RECEIVER) return change("remove receiver");
+  return {.action = action == Alerts::TEST_RECEIVER ? "test receiver" : "show alerts",
+          .name = alerts.name(),
+          .changes = false};
+}
+
 AuditedAction audited_action_of(const wire::ShardsRequest& shards) {
   if (shards.has_move()) {
     const wire::MoveShardRequest& move = shards.move();
@@ -194,6 +215,8 @@ AuditedAction audited_action_of(const wire::Request& request, const net::Routing
       return audited_action_of(request.consumers());
     case Body::kShards:
       return audited_action_of(request.shards());
+    case Body::kAlerts:
+      return audited_action_of(request.alerts());
     case Body::kSection:
       return {.action = "move section", .changes = request.section().has_command()};
     case Body::kAppend:

@@ -35,7 +35,7 @@ readonly PACKAGES=(
   libboost1.81-dev libboost-json1.81-dev libboost-container1.81-dev libprotobuf-dev libleveldb-dev
   libcli11-dev libfmt-dev libtomlplusplus-dev libzstd-dev liblz4-dev libsnappy-dev zlib1g-dev
   libxxhash-dev libisal-dev libre2-dev libutf8proc-dev libabsl-dev libssl-dev libcurl4-openssl-dev
-  libsystemd-dev libcap-dev liblzma-dev libcrypt-dev libcjose-dev libjansson-dev
+  libsystemd-dev libcap-dev liblzma-dev libcrypt-dev libcjose-dev libjansson-dev libyaml-cpp-dev
   # These hold license texts that the others refer to.
   base-files gcc-12-base libprotobuf32 libre2-9
 )

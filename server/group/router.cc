@@ -69,6 +69,16 @@ std::optional<net::Section> Router::learned(ShardKey shard, std::uint32_t sectio
   return found == learned_.end() ? std::nullopt : std::optional(found->second);
 }
 
+std::shared_ptr<const RuleSet> Router::rules() const {
+  const MutexLock lock(mutex_);
+  return rules_;
+}
+
+void Router::set_rules(std::shared_ptr<const RuleSet> rules) {
+  const MutexLock lock(mutex_);
+  rules_ = std::move(rules);
+}
+
 std::vector<net::Section> Router::sections(const net::StreamRoute& stream,
                                            ShardNumber shard) const {
   std::vector<net::Section> all = stream.sections(shard);

@@ -37,6 +37,7 @@ struct AuditTicket;
 class DataGroup;
 class HostedGroup;
 class MetaGroup;
+struct RuleSet;
 
 // Finds the group of a request and runs code on that group's reactor. Thread-safe.
 //
@@ -117,6 +118,11 @@ class Router {
   // from any thread.
   [[nodiscard]] bool may_report_key_use(MonotonicTime monotonic) const;
 
+  // The alert rules and their receivers, as far as this node knows; null only until the metadata
+  // group is open. May be called from any thread; set on the metadata group's reactor.
+  [[nodiscard]] std::shared_ptr<const RuleSet> rules() const EXCLUDES(mutex_);
+  void set_rules(std::shared_ptr<const RuleSet> rules) EXCLUDES(mutex_);
+
   // Returns the sections of a shard of `stream`: those in the cluster metadata, and later ones
   // known to the local groups. A shard therefore stays available without the metadata group. May be
   // called from any thread.
@@ -193,6 +199,7 @@ class Router {
   // cluster metadata lists them. Almost always empty.
   std::map<ShardKey, net::Section> learned_ GUARDED_BY(mutex_);
   std::atomic<bool> has_learned_ = false;
+  std::shared_ptr<const RuleSet> rules_ GUARDED_BY(mutex_);
   std::string cluster_token_ GUARDED_BY(mutex_);
   UsersPtr users_ GUARDED_BY(mutex_) = std::make_shared<const AccessTable>();
   HostedGroupsPtr hosted_groups_ GUARDED_BY(mutex_) = std::make_shared<const HostedGroups>();

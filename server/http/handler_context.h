@@ -34,6 +34,7 @@
 #include "server/process/internal_client.h"
 #include "server/process/latencies.h"
 #include "server/syslog/counters.h"
+#include "server/service/dispatch.h"
 
 namespace lignum::server::http {
 
@@ -181,6 +182,8 @@ struct HandlerContext {
   std::function<wire::Response(const Caller&, wire::Request)> call_node;
   const Authenticator& authenticator;
   const Latencies& latencies;
+  // For requests that this node serves itself, and that may take long.
+  const ServiceContext& node;
   // The handlers log administrative changes here, because the rest of the node sees only the
   // internal client, not the request's sender.
   AccessLog& log;

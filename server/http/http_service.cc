@@ -243,6 +243,7 @@ class HttpService::Impl final : public Application {
              },
          .authenticator = authenticator_,
          .latencies = deps_.latencies,
+         .node = deps_.node,
          .log = deps_.log,
          .connections = [this] { return server_.connections(); },
          .memory = memory,

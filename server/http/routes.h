@@ -94,6 +94,20 @@ using HandlerResult = Result<std::optional<Reply>>;
 [[nodiscard]] HandlerResult follow_loki_lines(const HandlerContext& backend, Exchange& exchange);
 // GET or POST /loki/api/v1/labels, /series and others
 [[nodiscard]] HandlerResult serve_loki_index(const HandlerContext& backend, Exchange& exchange);
+// GET /v1/alerts
+[[nodiscard]] HandlerResult list_alerts(const HandlerContext& backend, Exchange& exchange);
+// POST /v1/alerts
+[[nodiscard]] HandlerResult create_alert(const HandlerContext& backend, Exchange& exchange);
+// GET, PATCH or DELETE /v1/alerts/NAME
+[[nodiscard]] HandlerResult serve_alert(const HandlerContext& backend, Exchange& exchange);
+// GET /v1/alerts/NAME/history
+[[nodiscard]] HandlerResult serve_alert_history(const HandlerContext& backend, Exchange& exchange);
+// POST /v1/backtest
+[[nodiscard]] HandlerResult serve_backtest(const HandlerContext& backend, Exchange& exchange);
+// GET /v1/receivers
+[[nodiscard]] HandlerResult list_receivers(const HandlerContext& backend, Exchange& exchange);
+// GET /metrics/logs
+[[nodiscard]] HandlerResult serve_log_metrics(const HandlerContext& backend, Exchange& exchange);
 // GET /v1/cluster
 [[nodiscard]] HandlerResult serve_cluster_state(const HandlerContext& backend, Exchange& exchange);
 // GET /v1/whoami

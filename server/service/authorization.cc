@@ -10,6 +10,7 @@
 #include <string_view>
 #include <utility>
 
+#include "net/proto/alerts.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/moves.pb.h"
 #include "net/routing/routing_table.h"
@@ -136,6 +137,12 @@ Requirement users_requirement(const wire::UsersRequest& request) {
       request.has_log_out() || (request.change_case() == wire::UsersRequest::CHANGE_NOT_SET &&
                                 request.listing() == wire::UsersRequest::USERS);
   return Requirement{.permission = is_own ? Permission::kLogin : Permission::kChangeUsers};
+}
+
+// The service checks who owns a rule, and who may read its streams.
+Requirement alerts_requirement(const wire::AlertsRequest& request) {
+  const bool of_receivers = request.action() > wire::AlertsRequest::LIST_RECEIVERS;
+  return Requirement{.permission = of_receivers ? Permission::kAdmin : Permission::kLogin};
 }
 
 Requirement shards_requirement(const wire::ShardsRequest& request) {
@@ -269,6 +276,8 @@ Result<Requirement> requirement_of(const wire::Request& request, const net::Rout
       return Requirement{.permission = Permission::kRead, .name = std::string(kAuditStream)};
     case Body::kShards:
       return shards_requirement(request.shards());
+    case Body::kAlerts:
+      return alerts_requirement(request.alerts());
     case Body::kUsers:
       return users_requirement(request.users());
     case Body::kConsumers: {

@@ -104,6 +104,9 @@ void call_service(const ServiceContext& context, Call call, Respond respond) {
       return serve_consumers(context, call, std::move(respond));
     case Body::kShards:
       return serve_shards(context, call, std::move(respond));
+    case Body::kAlerts:
+      if (!context.serve_alerts) break;
+      return context.serve_alerts(std::move(call), std::move(respond));
     case Body::kSection:
       return serve_section(context, std::move(call), std::move(respond));
     // The session handles these.

@@ -46,6 +46,8 @@ struct ServiceContext {
   std::shared_ptr<RateLimits> rates = std::make_shared<RateLimits>();
   // Moves shards between groups to even out the load.
   std::shared_ptr<Balancer> balancer = std::make_shared<Balancer>();
+  // Serves requests about alert rules, on other threads (server/alerts). Null in simulations.
+  std::function<void(Call, Respond)> serve_alerts = nullptr;
 };
 
 // Serves one request. `respond` is called exactly once.

@@ -23,6 +23,20 @@ namespace lignum::server {
 
 struct ServiceContext;
 
+// The evaluation of alert rules on this node, for the metrics.
+struct AlertingStatus {
+  // The alert rules and metrics that are not paused.
+  std::size_t rules = 0;
+  // The following three are known only on the node that evaluates them.
+  bool evaluates = false;
+  std::size_t failing = 0;
+  // How long the most delayed evaluation has been due.
+  Duration lag{};
+  // Requests to receivers since the process started.
+  std::uint64_t deliveries = 0;
+  std::uint64_t failed_deliveries = 0;
+};
+
 // Information about the process. Filled in by App, the server's top-level object; the functions are
 // called on reactors (event-loop threads). The token is the cluster's shared secret, from which the
 // cluster's keys are derived.
@@ -58,6 +72,7 @@ struct NodeInfo {
   std::function<std::string(std::string_view digest)> sign_backup = [](std::string_view) {
     return std::string();
   };
+  std::function<AlertingStatus()> alerting = [] { return AlertingStatus(); };
   // Empty if the node makes no backups.
   std::function<std::optional<wire::BackupStatus>()> backup = [] { return std::nullopt; };
   // Empty while the node has no certificate.

@@ -125,7 +125,7 @@ const std::vector<Layer>& layers() {
        .project = kBase + Names{"raft/entry.h", "storage/", "net/", "cli/"},
        // The baseline of the benchmark speaks the wire protocol; Boost.JSON reports by error_code.
        .third_parties = {"fmt/", "boost/json", "boost/system/", "google/", "CLI/", "toml++/",
-                         "curl/", "re2/", "systemd/", "xxhash.h"}},
+                         "curl/", "re2/", "systemd/", "xxhash.h", "yaml-cpp/"}},
   };
   return kLayers;
 }
@@ -156,7 +156,7 @@ bool is_third_party(std::string_view target) {
   static const Names kKnown =
       kCompression + Names{"fmt/",     "boost/",   "google/", "leveldb/",   "spdlog/", "CLI/",
                            "toml++/",  "openssl/", "re2/",    "gtest/",     "gmock/",  "benchmark/",
-                           "systemd/", "curl/",    "cctz/",   "utf8proc.h", "cjose/"};
+                           "systemd/", "curl/",    "cctz/",   "utf8proc.h", "cjose/", "yaml-cpp/"};
   return matches(target, kKnown);
 }
 

@@ -291,6 +291,7 @@ void MetaGroup::publish() {
   router_.set_producers_end(state_->next_producer());
   router_.set_token_state(state_->token_state(cluster_key_));
   router_.set_users(state_->users().table());
+  router_.set_rules(state_->rules().table());
   auto table = state_->table();
   const auto before = router_.table();
   if (before != nullptr && before->epoch() == table->epoch()) return;
@@ -895,6 +896,17 @@ void MetaGroup::change_moves(Payload command, MonotonicTime deadline, Reply<Done
         if (error != nullptr) return reply(refuse(*error));
         if (state_->table()->epoch() != known) reconcile_soon();
         reply(Done{});
+      },
+      EntryUse::kFreesSpace);
+}
+
+void MetaGroup::change_rules(Payload command, MonotonicTime deadline, Reply<Done> reply) {
+  // Use the reserve, so that a rule can be muted while the disk is full.
+  propose(
+      std::move(command), deadline,
+      [this, reply = std::move(reply)](std::expected<Done, Refusal> outcome) mutable {
+        const auto* error = outcome ? std::get_if<Error>(&state_->last_outcome()) : nullptr;
+        reply(error == nullptr ? std::move(outcome) : refuse(*error));
       },
       EntryUse::kFreesSpace);
 }

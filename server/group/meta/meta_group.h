@@ -230,6 +230,9 @@ class MetaGroup final : public Group {
   // Executes an encoded command that changes the moves of shards between data groups
   // (server/state/meta/move_table.h). The errors are those of MoveTable::apply().
   void change_moves(Payload command, MonotonicTime deadline, Reply<Done> reply);
+  // Executes an encoded command that changes alert rules or receivers
+  // (server/state/meta/rule_table.h). The errors are those of RuleTable::apply().
+  void change_rules(Payload command, MonotonicTime deadline, Reply<Done> reply);
   // The moves of shards between data groups.
   [[nodiscard]] const MoveTable& moves() const { return state_->moves(); }
   // Calls `change`. The first command that it proposes before it returns carries the event of

@@ -29,6 +29,7 @@
 #include "server/process/latencies.h"
 #include "server/service/authorization.h"
 #include "server/syslog/counters.h"
+#include "server/service/node_handlers.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::server::http {
@@ -224,6 +225,21 @@ void add_backups(MetricsWriter& out, const wire::StatReply& stat) {
         backup.error().empty() ? 0 : 1);
 }
 
+void add_alerting(MetricsWriter& out, const AlertingStatus& status) {
+  out.gauge("alert_rules", "Alert rules and metrics from logs that are not paused",
+            static_cast<double>(status.rules));
+  out.begin(MetricType::kGauge, "alert_rules_failing",
+            "Rules whose evaluation fails. Reported by the node that evaluates them");
+  if (status.evaluates) out.add(static_cast<double>(status.failing));
+  out.begin(MetricType::kGauge, "alert_evaluation_lag_seconds",
+            "Time for which the most delayed evaluation has been due. Reported by the same node");
+  if (status.evaluates) out.add(to_seconds(status.lag));
+  out.counter("alert_deliveries_total", "Requests to the receivers of alerts",
+              static_cast<double>(status.deliveries));
+  out.counter("alert_failed_deliveries_total", "Requests to the receivers of alerts that failed",
+              static_cast<double>(status.failed_deliveries));
+}
+
 // Prometheus refuses the whole reply if a label is not UTF-8. Backslashes are escaped, too, so
 // that two names never get the same label.
 MetricLabel label_of(const ConsumerGroup& group) {
@@ -351,6 +367,7 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
   add_disk_limit(out, stat);
   add_certificate(out, stat);
   add_backups(out, stat);
+  add_alerting(out, backend.node.info.alerting());
   add_groups(out, stat);
   add_consumers(out, backend, exchange.caller(), stat);
   return Reply{.type = "text/plain; version=0.0.4", .body = out.text()};

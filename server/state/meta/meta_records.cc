@@ -29,6 +29,7 @@
 #include "server/state/meta/meta_state.h"
 #include "server/state/meta/move_table.h"
 #include "server/state/meta/placement.h"
+#include "server/state/meta/rule_table.h"
 #include "server/state/meta/stream_config.h"
 #include "server/state/meta/user_table.h"
 #include "storage/format/byte_order.h"
@@ -267,6 +268,8 @@ std::uint32_t command_version_of(const Payload& command) {
     case schema::MetaCommand::kForgetSection:
     case schema::MetaCommand::kBalanceOff:
       return net::kMovesCommandVersion;
+    case schema::MetaCommand::kRules:
+      return net::kOperationsCommandVersion;
     case schema::MetaCommand::kCreateStream:
       if (parsed.create_stream().has_evict_after_ms()) return net::kOperationsCommandVersion;
       return parsed.create_stream().config().empty() && parsed.create_stream().creator().empty()
@@ -323,6 +326,7 @@ std::vector<storage::StateWrite> MetaState::take_changes() {
   for (const GroupId group : map_.take_changes()) {
     writes.push_back({.key = group_key(group), .value = group_record(map_.groups().at(group))});
   }
+  rules_.take_changes(writes);
   if (moves_.take_changed()) {
     writes.push_back({.key = std::string(MoveTable::kKey), .value = moves_.record()});
   }
@@ -342,9 +346,11 @@ void MetaState::for_each(
     const std::function<void(std::string_view, std::string_view)>& visit) const {
   visit(kClusterKey, cluster_record());
   for (const auto& [group, route] : map_.groups()) visit(group_key(group), group_record(route));
+  rules_.for_each_rule(visit);
   if (const auto moves = moves_.record()) visit(MoveTable::kKey, *moves);
   users_.for_each_sso(visit);
   audit_.for_each(visit);
+  rules_.for_each_receiver(visit);
   for (const auto& [id, stream] : streams_) visit(stream_key(id), stream_record(stream));
   users_.for_each(visit);
 }
@@ -356,6 +362,9 @@ Result<void> MetaState::restore(std::string_view key, std::string_view value) {
   }
   if (key.starts_with(AuditOutbox::kKey)) return audit_.restore(key, value);
   if (key == MoveTable::kKey) return moves_.restore(value);
+  if (key.starts_with(RuleTable::kRulePrefix) || key.starts_with(RuleTable::kReceiverPrefix)) {
+    return rules_.restore(key, value);
+  }
   if (key.starts_with('s') || key.starts_with('u')) return users_.restore(key, value);
   if (key.size() != kStreamKeyBytes || key[0] != 't') {
     return fail(Errc::kCorrupt, "a key of the cluster metadata has an unknown format");

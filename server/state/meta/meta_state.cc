@@ -177,6 +177,10 @@ MetaOutcome MetaState::execute(const schema::MetaCommand& command, WallTime now)
       const auto changed = users_.apply(command, now);
       return changed ? MetaOutcome(UsersChanged{}) : MetaOutcome(changed.error());
     }
+    case schema::MetaCommand::kRules: {
+      const auto changed = rules_.apply(command.rules(), now);
+      return changed ? MetaOutcome(MapChanged{}) : MetaOutcome(changed.error());
+    }
     case schema::MetaCommand::kPlanMove:
     case schema::MetaCommand::kNoteSection:
     case schema::MetaCommand::kForgetSection:
@@ -437,6 +441,8 @@ void MetaState::rebuild_for_restore(const ClusterId& cluster, const net::NodeRou
   cluster_ = cluster;
   map_ = ClusterMap();
   map_.begin({node}, data_groups_);
+  // A test of the restore must not notify the receivers of the running cluster.
+  rules_.pause_alerts();
   // The new groups have had no recovery.
   recovery_ = 0;
   audit_.note_restore();

@@ -18,11 +18,13 @@
 //
 //     "c"                                ClusterRecord
 //     "g" + group id (big-endian u32)    GroupRecord
+//     "l" + rule name                    AlertRule
 //     "m"                                BalanceRecord
 //     "sp" + provider name               ProviderRecord
 //     "sr" + role name                   UserRecord
 //     "o"                                AuditOutboxRecord
 //     "o" + number (big-endian u64)      AuditEvent
+//     "r" + receiver name                AlertReceiver
 //     "t" + stream id (big-endian u64)   StreamRecord
 //     "u" + user name                    UserRecord
 
@@ -54,6 +56,7 @@
 #include "server/state/meta/cluster_map.h"
 #include "server/state/meta/move_table.h"
 #include "server/state/meta/placement.h"
+#include "server/state/meta/rule_table.h"
 #include "server/state/meta/stream_config.h"
 #include "server/state/meta/user_table.h"
 #include "storage/node/state_store.h"
@@ -172,7 +175,7 @@ struct ProducersAllocated {
 struct NodeAdded {
   NodeId id;
 };
-// A node, or the placement of replicas or shards, was changed.
+// A node, the placement of replicas or shards, or an alert rule was changed.
 struct MapChanged {};
 struct TokenSet {};
 struct AuditChanged {};
@@ -216,6 +219,7 @@ class MetaState final : public StateMachine {
   [[nodiscard]] const MoveTable& moves() const { return moves_; }
   // Returns the audit events that wait to be copied to the audit stream.
   [[nodiscard]] const AuditOutbox& audit() const { return audit_; }
+  [[nodiscard]] const RuleTable& rules() const { return rules_; }
   // All stream ids assigned so far are below this.
   [[nodiscard]] StreamId next_stream() const { return next_stream_; }
   // Returns the current routing table, an immutable copy of the nodes, streams and placements.
@@ -273,6 +277,7 @@ class MetaState final : public StateMachine {
   std::map<std::string, std::uint64_t> shards_by_creator_;
   UserTable users_;
   MoveTable moves_;
+  RuleTable rules_;
 
   std::optional<MetaOutcome> last_outcome_;
   // Built on demand after a change: from the previous table and the streams that changed since.

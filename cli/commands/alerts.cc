@@ -1,0 +1,736 @@
+// `logctl alerts`, `logctl metrics` and `logctl receivers`. Flags become the JSON documents of
+// docs/alerts.md, which the node validates.
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <CLI/App.hpp>
+#include <algorithm>
+#include <array>
+#include <boost/json/array.hpp>
+#include <boost/json/object.hpp>
+#include <boost/json/parse.hpp>
+#include <boost/json/serialize.hpp>
+#include <boost/json/value.hpp>
+#include <boost/system/error_code.hpp>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <future>
+#include <iostream>
+#include <memory>
+#include <optional>
+#include <ranges>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "cli/commands/command.h"
+#include "cli/commands/command_list.h"
+#include "cli/config/flag_value.h"
+#include "cli/config/session.h"
+#include "cli/config/text_file.h"
+#include "cli/input/loki_rules.h"
+#include "cli/output/exit_code.h"
+#include "cli/output/terminal.h"
+#include "net/client/admin/admin_client.h"
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "net/proto/alerts.pb.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "storage/query/count_aggregation.h"
+#include "storage/text/encoding.h"
+#include "storage/text/units.h"
+#include "storage/text/utf8.h"
+
+namespace lignum::cli {
+
+namespace {
+
+namespace json = boost::json;
+
+using Alerts = wire::AlertsRequest;
+
+constexpr const char* kAlertsHelp = R"(
+The cluster evaluates each rule every minute, and notifies receivers ('logctl receivers').
+
+Examples:
+  logctl alerts add errors 'shop-*' 'level:error | stats count() by service' \
+      --window 5m --above 10 --for 2m --notify oncall
+  logctl alerts test errors -S 7d     # when would it have fired?
+  logctl alerts ls
+  logctl alerts mute errors 2h)";
+
+constexpr const char* kAlertsAddHelp = R"(
+Without stages, the value is the number of matching records. With 'stats', each row of the result
+fires on its own. Windows use the time at which records were appended.
+
+Examples:
+  logctl alerts add panics app panic --notify oncall
+  logctl alerts add slow web '| stats p99(ms) by path' --above 500 --for 10m --notify oncall
+  logctl alerts add no-backup cron '"backup finished"' --window 26h --absent --notify oncall
+  logctl alerts add errors --logql 'sum(rate({app="shop"} |= "error" [5m])) > 1')";
+
+constexpr const char* kAlertsSetHelp = R"(
+An empty value resets a setting. --notify, --label and --annotation replace the whole list.
+
+Example:
+  logctl alerts set errors --above 20 --for 5m)";
+
+constexpr const char* kAlertsTestHelp = R"(
+Sends nothing. Flags replace the settings of the rule for this test.
+
+Examples:
+  logctl alerts test errors -S 7d --above 20
+  logctl alerts test --streams web --query 'status>=500' --above 100)";
+
+constexpr const char* kAlertsImportHelp = R"(
+Adds or updates one rule for each alerting rule of the file. If one is not supported, nothing is
+imported unless you pass --partial.
+
+Example:
+  logctl alerts import rules.yml --notify oncall)";
+
+constexpr const char* kLogMetricsHelp = R"(
+A metric is an exact counter, which every node serves to Prometheus at /metrics/logs.
+
+Examples:
+  logctl metrics add requests web '| stats count() by status'
+  logctl metrics add sent_bytes web '| stats sum(bytes) by host')";
+
+constexpr const char* kReceiversHelp = R"(
+Only administrators change receivers. A URL is never shown again; '-' reads it from standard input.
+Nodes connect to private and local addresses only if their setting outbound.allow lists them.
+
+Examples:
+  logctl receivers add oncall --alertmanager http://10.0.0.9:9093
+  logctl receivers add chat --slack - < slack-url.txt
+  logctl receivers test oncall)";
+
+// ---------------------------------------------------------------- requests
+
+struct AlertsOptions {
+  Alerts request;
+  ListFormat format = ListFormat::kTable;
+  // For a change: its object, and a past participle.
+  Change change = {};
+  // For an import.
+  std::string file = {};
+  bool partial = false;
+  bool dry_run = false;
+};
+
+Result<json::value> call_alerts(Session& session, const Alerts& body) {
+  auto* const client = dynamic_cast<net::AdminClient*>(&session.client);
+  if (client == nullptr) return fail(Errc::kUnsupported, "this client does not support alerts");
+  wire::Request request;
+  *request.mutable_alerts() = body;
+  net::Retry retry =
+      net::changes_rules(body) ? net::Retry::kUnlessStarted : net::Retry::kIdempotent;
+  if (body.action() == Alerts::BACKTEST) retry = net::Retry::kNever;
+  auto future = client->send_request_async(std::move(request), std::nullopt, retry, {});
+  while (future.wait_for(std::chrono::milliseconds(100)) != std::future_status::ready) {
+    if (session.interrupted && !net::changes_rules(body))
+      return fail(Errc::kCancelled, "interrupted");
+  }
+  const net::CallResult result = future.get();
+  if (result.error) return std::unexpected(*result.error);
+  boost::system::error_code error;
+  json::value reply = json::parse(
+      {reinterpret_cast<const char*>(result.payload.bytes().data()), result.payload.size()}, error);
+  if (!error && reply.is_object()) return reply;
+  return fail(Errc::kProtocol, "the node's reply about alerts is not a JSON object");
+}
+
+// ---------------------------------------------------------------- output
+
+// Returns null for a missing member.
+const json::value& member_in(const json::value& object, std::string_view name) {
+  static const json::value kNull;
+  const json::value* const found =
+      object.is_object() ? object.get_object().if_contains({name.data(), name.size()}) : nullptr;
+  return found == nullptr ? kNull : *found;
+}
+
+const json::array& array_in(const json::value& object, std::string_view name) {
+  static const json::array kEmpty;
+  const json::value& member = member_in(object, name);
+  return member.is_array() ? member.get_array() : kEmpty;
+}
+
+// Formats any value for a table. Null and empty values are `otherwise`.
+std::string alert_cell(const json::value& value, std::string_view otherwise = "-") {
+  std::vector<std::string> parts;
+  if (value.is_string()) parts.push_back(visible(std::string(value.get_string())));
+  if (value.is_number()) parts.push_back(fmt::format("{:.12g}", value.to_number<double>()));
+  if (value.is_bool()) parts.emplace_back(value.get_bool() ? "yes" : "no");
+  for (const json::value& each : value.is_array() ? value.get_array() : json::array()) {
+    parts.push_back(alert_cell(each));
+  }
+  for (const auto& each : value.is_object() ? value.get_object() : json::object()) {
+    parts.push_back(visible(std::string(each.key())) + "=" + alert_cell(each.value(), ""));
+  }
+  const std::string text = fmt::format("{}", fmt::join(parts, value.is_array() ? "," : " "));
+  return text.empty() ? std::string(otherwise) : text;
+}
+
+std::string cell_in(const json::value& object, std::string_view name,
+                    std::string_view otherwise = "-") {
+  return alert_cell(member_in(object, name), otherwise);
+}
+
+std::string time_in(const json::value& object, std::string_view name, Zone zone) {
+  const std::string text = cell_in(object, name);
+  const Result<WallTime> time = parse_calendar_time(text);
+  if (!time) return text;
+  const std::string shown = short_time(*time, zone);
+  return shown.substr(0, shown.rfind('.'));
+}
+
+std::string rule_condition(const json::value& rule) {
+  if (!member_in(rule, "logql").is_null()) return "LogQL";
+  const std::string window = " in " + cell_in(rule, "window");
+  if (!member_in(rule, "absent").is_null()) return "absent" + window;
+  const bool is_below = !member_in(rule, "below").is_null();
+  return (is_below ? "< " + cell_in(rule, "below") : "> " + cell_in(rule, "above")) + window;
+}
+
+std::string rule_state_text(const json::value& rule) {
+  const json::value& status = member_in(rule, "status");
+  std::string state = cell_in(status, "state");
+  const std::string series = cell_in(status, state, "1");
+  if (series != "1") state += " (" + series + ")";
+  return member_in(status, "muted_until").is_null() ? state : state + ", muted";
+}
+
+std::string rules_table(const json::array& rules, bool metric, Zone zone) {
+  Table table({"NAME", "STATE", metric ? "SERIES" : "CONDITION", "STREAMS", "NOTIFY", "OWNER",
+               "LATE", "EVALUATED"});
+  for (const json::value& rule : rules) {
+    const json::value& status = member_in(rule, "status");
+    table.add({cell_in(rule, "name"), rule_state_text(rule),
+               metric ? std::to_string(array_in(status, "series").size()) : rule_condition(rule),
+               cell_in(rule, "streams"), cell_in(rule, "notify"), cell_in(rule, "owner"),
+               cell_in(status, "late"), time_in(status, "evaluated", zone)});
+  }
+  return table.text();
+}
+
+std::string rule_details(const json::value& rule, bool metric, Zone zone) {
+  const json::value& status = member_in(rule, "status");
+  Table settings({"name", cell_in(rule, "name")});
+  settings.add({"state", rule_state_text(rule)});
+  if (!metric) settings.add({"condition", rule_condition(rule)});
+  const auto add = [&settings](std::string_view name, const std::string& text) {
+    if (text != "-") settings.add({std::string(name), text});
+  };
+  for (const char* name : {"streams", "query", "logql", "for", "every", "max_delay", "notify",
+                           "labels", "annotations", "owner"}) {
+    add(name, cell_in(rule, name));
+  }
+  for (const char* name : {"evaluated", "muted_until"}) add(name, time_in(status, name, zone));
+  for (const char* name : {"late", "error", "delivery_error"}) add(name, cell_in(status, name));
+  if (array_in(status, "series").empty()) return settings.text();
+  Table series(metric ? std::vector<std::string>{"VALUE", "LABELS"}
+                      : std::vector<std::string>{"STATE", "SINCE", "VALUE", "LABELS"});
+  for (const json::value& each : array_in(status, "series")) {
+    std::vector<std::string> row = {cell_in(each, "value"), cell_in(each, "labels")};
+    if (!metric) row.insert(row.begin(), {cell_in(each, "state"), time_in(each, "since", zone)});
+    series.add(std::move(row));
+  }
+  return settings.text() + "\n" + series.text();
+}
+
+void print_json_lines(Terminal& terminal, const json::array& values) {
+  for (const json::value& value : values) terminal.data(json::serialize(value) + "\n");
+}
+
+// ---------------------------------------------------------------- commands
+
+Outcome run_rules_list(Session& session, const AlertsOptions& options) {
+  Alerts request = options.request;
+  json::array rules;
+  for (bool more = true; more;) {
+    TRY_ASSIGN(page, call_alerts(session, request));
+    for (const json::value& rule : array_in(page, "rules")) rules.push_back(rule);
+    more = !member_in(page, "more").is_null() && !rules.empty();
+    if (more) request.set_name(cell_in(rules.back(), "name"));
+  }
+  Terminal& terminal = session.terminal;
+  if (options.format == ListFormat::kJson) {
+    print_json_lines(terminal, rules);
+    return ExitCode::kOk;
+  }
+  const char* const kind = request.metric() ? "metrics" : "alerts";
+  if (rules.empty()) terminal.status(fmt::format("no {0}; add one with 'logctl {0} add'", kind));
+  if (!rules.empty()) terminal.data(rules_table(rules, request.metric(), session.global.zone));
+  terminal.flush();
+  for (const json::value& rule : rules) {
+    for (const std::string_view name : {"error", "delivery_error"}) {
+      const std::string error = cell_in(member_in(rule, "status"), name, "");
+      if (error.empty()) continue;
+      terminal.status(fmt::format("{}: {}{}", cell_in(rule, "name"),
+                                  name == "error" ? "" : "cannot notify ", error));
+    }
+  }
+  return ExitCode::kOk;
+}
+
+Outcome run_rule_show(Session& session, const AlertsOptions& options) {
+  TRY_ASSIGN(rule, call_alerts(session, options.request));
+  session.terminal.data(options.format == ListFormat::kJson
+                            ? json::serialize(rule) + "\n"
+                            : rule_details(rule, options.request.metric(), session.global.zone));
+  return ExitCode::kOk;
+}
+
+Outcome run_rule_history(Session& session, const AlertsOptions& options) {
+  TRY_ASSIGN(reply, call_alerts(session, options.request));
+  json::array events = array_in(reply, "events");
+  std::ranges::reverse(events);
+  if (options.format == ListFormat::kJson) {
+    print_json_lines(session.terminal, events);
+    return ExitCode::kOk;
+  }
+  Table table({"TIME", "EVENT", "VALUE", "DETAILS"});
+  for (const json::value& event : events) {
+    table.add({time_in(event, "time", session.global.zone), cell_in(event, "event"),
+               cell_in(event, "value"), cell_in(event, "message", cell_in(event, "labels"))});
+  }
+  session.terminal.data(table.text());
+  return ExitCode::kOk;
+}
+
+// Returns ", and its values were from 0 to 42", or nothing without values.
+std::string backtest_range_text(const json::value& result) {
+  std::vector<double> values;
+  for (const json::value& series : array_in(result, "series")) {
+    for (const json::value& point : array_in(series, "points")) {
+      values.push_back(point.at(1).to_number<double>());
+    }
+  }
+  if (values.empty()) return "; it had no values, so check its query";
+  const auto [least, most] = std::ranges::minmax(values);
+  return fmt::format("; its values were from {:.6g} to {:.6g}", least, most);
+}
+
+Outcome run_backtest(Session& session, const AlertsOptions& options) {
+  TRY_ASSIGN(result, call_alerts(session, options.request));
+  Terminal& terminal = session.terminal;
+  const Zone zone = session.global.zone;
+  const json::array& firing = array_in(result, "firing");
+  if (options.format == ListFormat::kJson) {
+    terminal.data(json::serialize(result) + "\n");
+  } else if (!firing.empty()) {
+    Table table({"FROM", "TO", "PEAK", "LABELS"});
+    for (const json::value& each : firing) {
+      table.add({time_in(each, "from", zone), time_in(each, "to", zone), cell_in(each, "peak"),
+                 cell_in(each, "labels")});
+    }
+    terminal.data(table.text());
+  }
+  terminal.flush();
+  const std::string omitted = cell_in(result, "firing_omitted", "0");
+  terminal.status(fmt::format(
+      "from {} to {}, the rule would have fired {} {}{}{}", time_in(result, "from", zone),
+      time_in(result, "to", zone), firing.size(), firing.size() == 1 ? "time" : "times",
+      omitted == "0" ? "" : " (and " + omitted + " earlier)", backtest_range_text(result)));
+  if (const std::string late = cell_in(result, "late", "0"); late != "0") {
+    terminal.status(
+        fmt::format("records that arrived too late to count: {}; see --max-delay", late));
+  }
+  if (member_in(result, "error").is_null()) return ExitCode::kOk;
+  terminal.error(fmt::format("{} evaluations failed; the last error: {}", cell_in(result, "failed"),
+                             cell_in(result, "error")));
+  return ExitCode::kFailed;
+}
+
+Outcome run_receivers_list(Session& session, const AlertsOptions& options) {
+  TRY_ASSIGN(reply, call_alerts(session, options.request));
+  const json::array& receivers = array_in(reply, "receivers");
+  Table table({"NAME", "KIND"});
+  for (const json::value& each : receivers)
+    table.add({cell_in(each, "name"), cell_in(each, "kind")});
+  if (options.format == ListFormat::kJson) {
+    print_json_lines(session.terminal, receivers);
+  } else if (receivers.empty()) {
+    session.terminal.status("no receivers; add one with 'logctl receivers add'");
+  } else {
+    session.terminal.data(table.text());
+  }
+  return ExitCode::kOk;
+}
+
+// The next step after a change.
+std::string advice_after(const Alerts& request, const json::value& rule) {
+  if (request.action() == Alerts::ADD_RECEIVER || request.action() == Alerts::SET_RECEIVER) {
+    return fmt::format("; try it with 'logctl receivers test {}'", request.name());
+  }
+  if (request.action() != Alerts::CREATE) return {};
+  if (request.metric()) {
+    return fmt::format("; it is served as lignum_log_{}_total at /metrics/logs", request.name());
+  }
+  if (array_in(rule, "notify").empty()) return "; it has no receivers until you set --notify";
+  return fmt::format("; 'logctl alerts test {}' shows when it would have fired", request.name());
+}
+
+Outcome run_alerts_change(Session& session, const AlertsOptions& options) {
+  Alerts request = options.request;
+  json::value document = json::parse(request.json());
+  if (cell_in(document, "url", "") == "-") {
+    std::string url;
+    std::getline(std::cin, url);
+    document.as_object()["url"] = std::string(strip(url));
+    request.set_json(json::serialize(document));
+  }
+  const Result<json::value> reply = call_alerts(session, request);
+  if (!reply && net::changes_rules(request)) return explain(reply.error(), options.change);
+  TRY(reply);
+  session.terminal.status(fmt::format("{} {}{}", options.change.done, options.change.what,
+                                      advice_after(request, *reply)));
+  return ExitCode::kOk;
+}
+
+// Returns the request that imports the rule, once the node has accepted it in a check.
+Result<Alerts> checked_import(Session& session, const LokiRule& rule, const json::object& flags) {
+  TRY_ASSIGN(settings, Result<json::object>(rule.settings));
+  for (const auto& flag : flags) settings[flag.key()] = flag.value();
+  Alerts request;
+  request.set_action(Alerts::CHECK_ONLY);
+  request.set_name(rule.name);
+  request.set_json(json::serialize(settings));
+  Result<json::value> checked = call_alerts(session, request);
+  // Loki permits any interval. The default one divides the windows.
+  if (!checked && checked.error().message().starts_with("every:")) {
+    settings.erase("every");
+    request.set_json(json::serialize(settings));
+    checked = call_alerts(session, request);
+  }
+  TRY(checked);
+  request.set_action(Alerts::REPLACE);
+  return request;
+}
+
+Outcome run_alerts_import(Session& session, const AlertsOptions& options) {
+  TRY_ASSIGN(text, read_text_file(options.file, std::size_t{8} << 20));
+  if (!text) return fail(Errc::kNotFound, fmt::format("{} does not exist", options.file));
+  TRY_ASSIGN(rules, flag_value(options.file, parse_loki_rules(*text)));
+  const json::object flags = json::parse(options.request.json()).as_object();
+  std::vector<Alerts> requests;
+  for (const LokiRule& rule : rules) {
+    Result<Alerts> request = checked_import(session, rule, flags);
+    if (request) {
+      requests.push_back(*std::move(request));
+      continue;
+    }
+    if (request.error().may_retry() || session.interrupted) return std::unexpected(request.error());
+    session.terminal.error(fmt::format("{}:{}: {}: {}", options.file, rule.line, rule.name,
+                                       request.error().message()));
+  }
+  if (requests.size() < rules.size() && !options.partial) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("nothing was imported, because {} of {} rules are not supported; "
+                            "--partial imports the others",
+                            rules.size() - requests.size(), rules.size()));
+  }
+  for (const Alerts& request : options.dry_run ? std::vector<Alerts>() : requests) {
+    const Result<json::value> reply = call_alerts(session, request);
+    if (!reply)
+      return explain(reply.error(), {.what = "alert '" + request.name() + "'", .done = "imported"});
+  }
+  session.terminal.status(fmt::format("{} {} of {} rules",
+                                      options.dry_run ? "would import" : "imported",
+                                      requests.size(), rules.size()));
+  return ExitCode::kOk;
+}
+
+// ---------------------------------------------------------------- flags
+
+// A flag, and the member of the JSON document that it sets.
+struct RuleFlag {
+  enum class Type : std::uint8_t { kText, kNames, kNumber, kPairs };
+  const char* flag;
+  const char* member;
+  Type type;
+  bool is_for_metrics;
+  const char* help;
+};
+
+// NOLINTBEGIN(modernize-use-designated-initializers): a table
+constexpr std::array<RuleFlag, 13> kRuleFlags = {{
+    {"--streams", "streams", RuleFlag::Type::kNames, true,
+     "Names and patterns of streams, separated by commas"},
+    {"--query", "query", RuleFlag::Type::kText, true, "A query, which may end with '| stats ...'"},
+    {"--logql", "logql", RuleFlag::Type::kText, false,
+     "A LogQL metric query, instead of streams, query, window and condition"},
+    {"--window", "window", RuleFlag::Type::kText, false, "How far back each evaluation looks [5m]"},
+    {"--above", "above", RuleFlag::Type::kNumber, false, "Fire if the value is greater [0]"},
+    {"--below", "below", RuleFlag::Type::kNumber, false, "Fire if the value is less"},
+    {"--for", "for", RuleFlag::Type::kText, false, "Fire only after this long [0s]"},
+    {"--every", "every", RuleFlag::Type::kText, true, "The time between evaluations [1m]"},
+    {"--max-delay", "max_delay", RuleFlag::Type::kText, true,
+     "Ignore records that arrive later than this after their event time, or 'forever'"},
+    {"--notify", "notify", RuleFlag::Type::kNames, true, "Receivers, separated by commas"},
+    {"--label", "labels", RuleFlag::Type::kPairs, false,
+     "Add NAME=VALUE to each alert; repeatable"},
+    {"--annotation", "annotations", RuleFlag::Type::kPairs, false,
+     "Send NAME=TEXT with each alert, such as summary='{{ $value }} errors'; repeatable"},
+    {"--owner", "owner", RuleFlag::Type::kText, true, "The user or role whose permissions apply"},
+}};
+// NOLINTEND(modernize-use-designated-initializers)
+
+constexpr std::array<const char*, 3> kReceiverKinds = {"alertmanager", "webhook", "slack"};
+
+CLI::Option* add_text_flag(CLI::App& command, const std::string& name, const std::string& help) {
+  return command.add_option(name)->description(help)->type_name("TEXT")->take_all();
+}
+
+// All values of a flag, or none if the command does not have it.
+std::vector<std::string> values_given(const CLI::App& command, const std::string& name) {
+  const CLI::Option* const option = command.get_option_no_throw(name);
+  return option == nullptr ? std::vector<std::string>() : option->results();
+}
+
+std::optional<std::string> value_given(const CLI::App& command, const std::string& name) {
+  const std::vector<std::string> values = values_given(command, name);
+  return values.empty() ? std::nullopt : std::optional(values.back());
+}
+
+Result<json::value> rule_flag_value(const RuleFlag& flag, const std::vector<std::string>& values) {
+  if (values.back().empty()) return json::value();
+  if (flag.type == RuleFlag::Type::kText) return json::value(json::string(values.back()));
+  if (flag.type == RuleFlag::Type::kNumber) {
+    if (const std::optional<double> number = query::number_in(values.back()))
+      return json::value(*number);
+    return fail(Errc::kInvalidArgument, fmt::format("'{}' is not a number", values.back()));
+  }
+  json::array names;
+  json::object pairs;
+  for (const std::string& value : values) {
+    for (const auto name : std::views::split(value, ',')) {
+      names.emplace_back(std::string(name.begin(), name.end()));
+    }
+    const std::size_t equals = value.find('=');
+    if (flag.type == RuleFlag::Type::kNames) continue;
+    if (equals == std::string::npos) return fail(Errc::kInvalidArgument, "expected NAME=VALUE");
+    pairs[value.substr(0, equals)] = value.substr(equals + 1);
+  }
+  return flag.type == RuleFlag::Type::kNames ? json::value(std::move(names))
+                                             : json::value(std::move(pairs));
+}
+
+Result<json::object> rule_document(const CLI::App& command) {
+  json::object document;
+  for (const RuleFlag& flag : kRuleFlags) {
+    const std::vector<std::string> values = values_given(command, flag.flag);
+    if (values.empty()) continue;
+    TRY_ASSIGN(value, flag_value(flag.flag, rule_flag_value(flag, values)));
+    document[flag.member] = std::move(value);
+  }
+  if (value_given(command, "--absent")) document["absent"] = true;
+  for (const char* const kind : kReceiverKinds) {
+    const std::optional<std::string> url = value_given(command, std::string("--") + kind);
+    if (!url) continue;
+    if (document.contains("url"))
+      return fail(Errc::kInvalidArgument, "a receiver has only one URL");
+    document = {{"kind", kind}, {"url", *url}};
+  }
+  return document;
+}
+
+CLI::App& add_named(CLI::App& parent, const std::string& name, const std::string& help) {
+  CLI::App& command = *parent.add_subcommand(name, help);
+  add_text_flag(command, "NAME", "The name")->required();
+  return command;
+}
+
+void add_rule_flags(CLI::App& command) {
+  const bool metric = command.get_parent()->get_name() == "metrics";
+  for (const RuleFlag& flag : kRuleFlags) {
+    if (metric && !flag.is_for_metrics) continue;
+    std::string names = flag.flag;
+    if (command.get_name() == "add" && names == "--streams") names += ",STREAMS";
+    if (command.get_name() == "add" && names == "--query") names += ",QUERY";
+    add_text_flag(command, names, flag.help);
+    if (names == "--below") command.add_flag("--absent", "Fire if no record matches");
+  }
+}
+
+CLI::App& add_list_format(CLI::App& command) {
+  add_text_flag(command, "-o,--output", "table or json [table]");
+  return command;
+}
+
+// Declares what alerts and metrics have in common.
+CLI::App& declare_rules(CLI::App& app, const std::string& kind, const std::string& help) {
+  CLI::App& family = *app.add_subcommand(kind + "s", help);
+  family.require_subcommand(1);
+  add_rule_flags(add_named(family, "add", "Add one"));
+  add_rule_flags(*add_named(family, "set", "Change its settings")
+                      .footer(kind == "alert" ? kAlertsSetHelp : ""));
+  add_text_flag(add_list_format(*family.add_subcommand("ls", "List them with their states")),
+                "NAME", "Show only this " + kind + ", with its series");
+  add_named(family, "rm", "Delete one");
+  return family;
+}
+
+void declare_alerts(CLI::App& app) {
+  CLI::App& alerts =
+      *declare_rules(app, "alert", "Add, test and list alerts on logs").footer(kAlertsHelp);
+  alerts.get_subcommand("add")->footer(kAlertsAddHelp);
+  CLI::App& test = *alerts.add_subcommand("test", "Show when a rule would have fired");
+  add_text_flag(add_list_format(*test.footer(kAlertsTestHelp)), "NAME", "A saved rule");
+  add_text_flag(test, "-S,--since", "The start of the test [7d]");
+  add_text_flag(test, "-U,--until", "The end of the test [now]");
+  add_rule_flags(test);
+  add_text_flag(
+      add_list_format(add_named(alerts, "history", "Show its state changes and deliveries")),
+      "-n,--lines", "The number of events, up to 1000 [100]");
+  add_text_flag(add_named(alerts, "mute", "Report no new alerts of a rule for some time"),
+                "DURATION", "How long, such as 2h")
+      ->required();
+  add_named(alerts, "unmute", "Report its alerts again");
+  add_named(alerts, "pause", "Stop evaluating a rule, and resolve its alerts");
+  add_named(alerts, "resume", "Evaluate a paused rule again");
+  CLI::App& import = *alerts.add_subcommand("import", "Import a rule file of Loki");
+  add_text_flag(*import.footer(kAlertsImportHelp), "FILE", "The YAML file")->required();
+  add_text_flag(import, "--notify", "Receivers, separated by commas");
+  add_text_flag(import, "--owner", "The user or role whose permissions apply");
+  import.add_flag("--partial", "Import the supported rules even if others are not");
+  import.add_flag("--dry-run", "Only check the rules");
+}
+
+void declare_receivers(CLI::App& app) {
+  CLI::App& receivers = *app.add_subcommand("receivers", "Manage the destinations of alerts");
+  receivers.require_subcommand(1)->footer(kReceiversHelp);
+  for (CLI::App* command : {&add_named(receivers, "add", "Add a receiver"),
+                            &add_named(receivers, "set", "Change the URL of a receiver")}) {
+    add_text_flag(*command, "--alertmanager", "The URL of an Alertmanager");
+    add_text_flag(*command, "--webhook", "A URL that gets Alertmanager's webhook format");
+    add_text_flag(*command, "--slack", "The URL of an incoming webhook of Slack");
+  }
+  add_list_format(*receivers.add_subcommand("ls", "List the receivers"));
+  add_named(receivers, "test", "Send a test alert, and show whether it was accepted");
+  add_named(receivers, "rm", "Delete a receiver");
+}
+
+// A subcommand that changes something.
+struct AlertsChange {
+  std::string_view command;
+  Alerts::Action of_rule;
+  Alerts::Action of_receiver;
+  const char* done;
+};
+
+// NOLINTBEGIN(modernize-use-designated-initializers): a table
+constexpr std::array<AlertsChange, 8> kAlertsChanges = {{
+    {"add", Alerts::CREATE, Alerts::ADD_RECEIVER, "added"},
+    {"set", Alerts::CHANGE, Alerts::SET_RECEIVER, "changed"},
+    {"rm", Alerts::REMOVE, Alerts::REMOVE_RECEIVER, "deleted"},
+    {"test", Alerts::BACKTEST, Alerts::TEST_RECEIVER, "sent the alert LignumTest to"},
+    {"mute", Alerts::CHANGE, {}, "muted"},
+    {"unmute", Alerts::CHANGE, {}, "unmuted"},
+    {"pause", Alerts::CHANGE, {}, "paused"},
+    {"resume", Alerts::CHANGE, {}, "resumed"},
+}};
+// NOLINTEND(modernize-use-designated-initializers)
+
+Result<Action> prepare_backtest(const CLI::App& command, AlertsOptions options, WallTime now) {
+  if (const auto since = value_given(command, "--since")) {
+    TRY_ASSIGN(time, flag_value("--since", parse_time(*since, now)));
+    options.request.set_since_us(to_micros(time));
+  }
+  if (const auto until = value_given(command, "--until")) {
+    TRY_ASSIGN(time, flag_value("--until", parse_time(*until, now)));
+    options.request.set_until_us(to_micros(time));
+  }
+  options.request.set_action(Alerts::BACKTEST);
+  return Action([options = std::move(options)](Runtime& runtime) {
+    // The node ends the test at limits.query_time.
+    return run_with_client(
+        runtime, [&](Session& session) { return run_backtest(session, options); },
+        [](ClientOptions& client) { client.request_timeout = std::chrono::minutes(5); });
+  });
+}
+
+Result<Action> prepare_alerts_change(const std::string& family, const CLI::App& command,
+                                     AlertsOptions options) {
+  const std::string& name = command.get_name();
+  TRY_ASSIGN(document, rule_document(command));
+  if (name == "mute") document["mute"] = value_given(command, "DURATION").value_or("");
+  if (name == "unmute") document["mute"] = nullptr;
+  if (name == "pause" || name == "resume") document["paused"] = name == "pause";
+  const bool of_receiver = family == "receivers";
+  if (document.empty() && (name == "add" || name == "set")) {
+    return fail(
+        Errc::kInvalidArgument,
+        of_receiver ? "give the URL with --alertmanager, --webhook or --slack"
+        : name == "add"
+            ? fmt::format("name the streams, as in: logctl {} add NAME STREAMS QUERY", family)
+            : fmt::format("nothing to change; see 'logctl {} set --help'", family));
+  }
+  const AlertsChange& change = *std::ranges::find(kAlertsChanges, name, &AlertsChange::command);
+  options.request.set_action(of_receiver ? change.of_receiver : change.of_rule);
+  options.request.set_json(json::serialize(document));
+  options.change = {
+      .what = fmt::format("{} '{}'", family.substr(0, family.size() - 1), options.request.name()),
+      .done = change.done,
+      .advice = fmt::format("see 'logctl {} ls'", family)};
+  return with_client(run_alerts_change, std::move(options));
+}
+
+class AlertsCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override {
+    declare_alerts(app);
+    declare_receivers(app);
+    declare_rules(app, "metric", "Count logs for Prometheus").footer(kLogMetricsHelp);
+  }
+
+  Result<Action> prepare(const CLI::App& parsed, WallTime now) const override {
+    const std::string& family = parsed.get_name();
+    const CLI::App& command = *parsed.get_subcommands().front();
+    const std::string& name = command.get_name();
+    TRY_ASSIGN(format, parse_list_format(value_given(command, "--output").value_or("table")));
+    TRY_ASSIGN(document, rule_document(command));
+    AlertsOptions options{.request = {}, .format = format};
+    Alerts& request = options.request;
+    request.set_metric(family == "metrics");
+    request.set_name(value_given(command, "NAME").value_or(""));
+    request.set_json(json::serialize(document));
+    if (name == "ls" && family == "receivers") {
+      request.set_action(Alerts::LIST_RECEIVERS);
+      return with_client(run_receivers_list, options);
+    }
+    if (name == "ls") {
+      request.set_action(request.name().empty() ? Alerts::LIST : Alerts::GET);
+      return with_client(request.name().empty() ? run_rules_list : run_rule_show, options);
+    }
+    if (name == "history") {
+      TRY_ASSIGN(limit,
+                 flag_value("-n", parse_whole_number(
+                                      value_given(command, "--lines").value_or("100"), 1000)));
+      request.set_action(Alerts::HISTORY);
+      request.set_limit(static_cast<std::uint32_t>(limit));
+      return with_client(run_rule_history, options);
+    }
+    if (name == "import") {
+      options.file = value_given(command, "FILE").value_or("");
+      options.partial = value_given(command, "--partial").has_value();
+      options.dry_run = value_given(command, "--dry-run").has_value();
+      return with_client(run_alerts_import, options);
+    }
+    if (name == "test" && family == "alerts") return prepare_backtest(command, options, now);
+    return prepare_alerts_change(family, command, options);
+  }
+};
+
+}  // namespace
+
+std::unique_ptr<Command> make_alerts_command() { return std::make_unique<AlertsCommand>(); }
+
+}  // namespace lignum::cli

@@ -1,0 +1,355 @@
+#include "server/alerts/alert_service.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <atomic>
+#include <chrono>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <iterator>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/proto/alerts.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/base/payload.h"
+#include "raft/base/time.h"
+#include "server/alerts/cluster_records.h"
+#include "server/alerts/cluster_store.h"
+#include "server/alerts/delivery_planner.h"
+#include "server/alerts/evaluator.h"
+#include "server/alerts/fair_pool.h"
+#include "server/alerts/notification_format.h"
+#include "server/alerts/rule_requests.h"
+#include "server/alerts/rule_state.h"
+#include "server/base/env.h"
+#include "server/base/stream_validation.h"
+#include "server/group/requests.h"
+#include "server/process/outbound_http.h"
+#include "server/service/call.h"
+#include "server/service/node_handlers.h"
+#include "storage/text/units.h"
+
+namespace lignum::server::alerts {
+
+class AlertService::Impl {
+ public:
+  explicit Impl(Deps deps) : deps_(std::move(deps)) {}
+
+  void wake() EXCLUDES(mutex_);
+  void serve(Call call, Respond respond);
+  [[nodiscard]] AlertingStatus status() const EXCLUDES(mutex_);
+  void begin_stop() EXCLUDES(mutex_);
+  void stop() EXCLUDES(mutex_);
+
+ private:
+  // True if this node leads, and there are rules, or states of deleted ones.
+  [[nodiscard]] bool should_evaluate() const;
+  void run_evaluator() EXCLUDES(mutex_);
+  // Waits for results or a call of wake(), but no longer than `timeout` if there is one.
+  [[nodiscard]] Evaluator::Inputs wait_for_inputs(std::optional<Duration> timeout) EXCLUDES(mutex_);
+  void start_scans(std::vector<Scan> scans);
+  void start_delivery(Delivery delivery);
+  // Passes results to the evaluator, unless it was replaced since it asked for them.
+  void post(std::uint64_t generation, Evaluator::Inputs results) EXCLUDES(mutex_);
+  void publish(EvaluatorStatus status) EXCLUDES(mutex_);
+  [[nodiscard]] EvaluatorStatus published() const EXCLUDES(mutex_);
+  [[nodiscard]] Result<void> deliver(const Delivery& delivery, std::function<bool()> canceled);
+  [[nodiscard]] Result<void> check_request(const Call& call) const;
+  [[nodiscard]] ServiceReply reply_to(const Call& call);
+  [[nodiscard]] Now now() const { return deps_.node.router.now(); }
+
+  const Deps deps_;
+  ClusterStore store_{deps_.node, deps_.clients};
+  ClusterRecords records_{deps_.node, deps_.clients};
+  std::atomic<bool> stopping_ = false;
+  // Counts the evaluators that have ended. Changed with the mutex.
+  std::atomic<std::uint64_t> generation_ = 0;
+  std::atomic<std::uint64_t> deliveries_ = 0;
+  std::atomic<std::uint64_t> failed_deliveries_ = 0;
+
+  mutable Mutex mutex_;
+  ConditionVariable changed_;
+  bool woken_ GUARDED_BY(mutex_) = false;
+  Evaluator::Inputs results_ GUARDED_BY(mutex_);
+  EvaluatorStatus status_ GUARDED_BY(mutex_);
+  std::thread thread_ GUARDED_BY(mutex_);
+
+  FairPool scan_pool_{{.threads_max = 4, .running_max = 2}};
+  FairPool delivery_pool_{{.threads_max = 16}};
+  // Back-tests and other requests that read records or contact receivers have their own threads.
+  FairPool request_pool_{{.threads_max = 4, .running_max = 2, .queued_max = 64}};
+  FairPool slow_request_pool_{{.threads_max = 4, .running_max = 2, .queued_max = 8}};
+};
+
+bool AlertService::Impl::should_evaluate() const {
+  if (stopping_ || !store_.check_leader()) return false;
+  const auto rules = deps_.node.router.rules();
+  return rules &&
+         (!rules->rules.empty() || deps_.node.router.table()->find(kAlertsStream) != nullptr);
+}
+
+void AlertService::Impl::wake() {
+  if (!should_evaluate()) return;
+  const MutexLock lock(mutex_);
+  if (stopping_) return;
+  if (!thread_.joinable()) thread_ = std::thread([this] { run_evaluator(); });
+  woken_ = true;
+  changed_.notify_all();
+}
+
+Evaluator::Inputs AlertService::Impl::wait_for_inputs(std::optional<Duration> timeout) {
+  const auto deadline = std::chrono::steady_clock::now() + timeout.value_or(Duration::zero());
+  const MutexLock lock(mutex_);
+  while (!stopping_ && !woken_) {
+    if (!timeout) {
+      changed_.wait(mutex_);
+    } else if (!changed_.wait_until(mutex_, deadline)) {
+      break;
+    }
+  }
+  woken_ = false;
+  return std::exchange(results_, {});
+}
+
+void AlertService::Impl::run_evaluator() {
+  std::optional<Evaluator> evaluator;
+  std::optional<Duration> timeout = Duration::zero();
+  while (!stopping_) {
+    Evaluator::Inputs inputs = wait_for_inputs(timeout);
+    if (!should_evaluate()) {
+      evaluator.reset();
+      timeout.reset();
+      publish({});
+      const MutexLock lock(mutex_);
+      ++generation_;
+      results_ = {};
+      continue;
+    }
+    if (!evaluator) {
+      evaluator.emplace(Evaluator::Deps{
+          .store = store_,
+          .cluster = deps_.node.info.cluster_id,
+          .memory_of = [this](const std::string& owner) { return records_.memory_of(owner); }});
+    }
+    inputs.now = now();
+    Evaluator::Outputs outputs = evaluator->step(std::move(inputs));
+    if (stopping_) return;
+    publish(evaluator->status());
+    start_scans(std::move(outputs.scans));
+    for (Delivery& delivery : outputs.deliveries) start_delivery(std::move(delivery));
+    // Evaluations are due at whole seconds.
+    timeout = outputs.again ? Duration::zero()
+                            : kSecond + kMillisecond - now().wall.time_since_epoch() % kSecond;
+  }
+}
+
+void AlertService::Impl::start_scans(std::vector<Scan> scans) {
+  if (scans.empty()) return;
+  const std::uint64_t generation = generation_;
+  // The time in the queue counts, so that an overloaded evaluator fails instead of falling silent.
+  const auto check = [this, generation,
+                      deadline = now().monotonic + deps_.query_time]() -> Result<void> {
+    if (stopping_ || generation != generation_) return fail(Errc::kCancelled, "the node stops");
+    if (now().monotonic < deadline) return {};
+    return fail(Errc::kTimeout,
+                "reading the records took longer than limits.query_time; narrow the streams or "
+                "the query, or delete rules");
+  };
+  ClusterRecords::Grouped grouped = records_.group(std::move(scans));
+  for (SharedScan& shared : grouped.shared) {
+    const std::string owner = shared.owner;
+    std::vector<Scan> requested = shared.scans;
+    const bool submitted =
+        scan_pool_.submit(owner, [this, generation, check, shared = std::move(shared)]() mutable {
+          post(generation, {.now = {}, .scans = records_.read(std::move(shared), check)});
+        });
+    if (submitted) continue;
+    for (Scan& scan : requested) {
+      grouped.failed.push_back(
+          {.scan = std::move(scan), .buckets = fail(Errc::kOverloaded, "cannot start a thread")});
+    }
+  }
+  if (!grouped.failed.empty()) post(generation, {.now = {}, .scans = std::move(grouped.failed)});
+}
+
+void AlertService::Impl::start_delivery(Delivery delivery) {
+  const std::uint64_t generation = generation_;
+  const DeliveryResult sent{.rule = delivery.notification.rule().name(),
+                            .receiver = delivery.receiver->name(),
+                            .number = delivery.notification.number()};
+  const auto finish = [this, generation, sent](const Result<void>& outcome) {
+    DeliveryResult result = sent;
+    if (!outcome) result.error = outcome.error();
+    post(generation, {.now = {}, .deliveries = {std::move(result)}});
+  };
+  const bool submitted = delivery_pool_.submit(
+      sent.receiver, [this, generation, finish, delivery = std::move(delivery)] {
+        // A former leader must not overtake the notifications of the new one.
+        const auto canceled = [this, generation] {
+          return stopping_ || generation != generation_ || !store_.check_leader();
+        };
+        finish(canceled() ? fail(Errc::kCancelled, "the metadata leader has changed")
+                          : deliver(delivery, canceled));
+      });
+  if (!submitted) finish(fail(Errc::kOverloaded, "cannot start a thread"));
+}
+
+Result<void> AlertService::Impl::deliver(const Delivery& delivery, std::function<bool()> canceled) {
+  OutboundRequest request = notification_request(delivery, deps_.public_url, now().wall);
+  request.canceled = std::move(canceled);
+  Result<void> outcome =
+      send_outbound(deps_.outbound, request).and_then([](const OutboundResponse& response) {
+        return check_delivery_status(response.status);
+      });
+  ++deliveries_;
+  if (!outcome) ++failed_deliveries_;
+  return outcome;
+}
+
+void AlertService::Impl::post(std::uint64_t generation, Evaluator::Inputs results) {
+  const MutexLock lock(mutex_);
+  if (generation != generation_) return;
+  std::ranges::move(results.scans, std::back_inserter(results_.scans));
+  std::ranges::move(results.deliveries, std::back_inserter(results_.deliveries));
+  woken_ = true;
+  changed_.notify_all();
+}
+
+void AlertService::Impl::publish(EvaluatorStatus status) {
+  const EvaluatorStatus before = published();
+  if (!status.store_error.empty() && before.store_error.empty()) {
+    deps_.logging.write(Severity::kWarn, "alerts: " + status.store_error);
+  }
+  if (status.states && !before.store_error.empty()) {
+    deps_.logging.write(Severity::kInfo, "alerts: rules are evaluated again");
+  }
+  for (const auto& [rule, error] : status.delivery_errors) {
+    if (before.delivery_errors.contains(rule)) continue;
+    deps_.logging.write(Severity::kWarn,
+                        fmt::format("alerts: cannot notify for rule '{}': {}", rule, error));
+  }
+  const MutexLock lock(mutex_);
+  status_ = std::move(status);
+}
+
+EvaluatorStatus AlertService::Impl::published() const {
+  const MutexLock lock(mutex_);
+  return status_;
+}
+
+AlertingStatus AlertService::Impl::status() const {
+  const EvaluatorStatus known = published();
+  AlertingStatus status{.evaluates = known.states != nullptr,
+                        .deliveries = deliveries_,
+                        .failed_deliveries = failed_deliveries_};
+  if (const auto rules = deps_.node.router.rules()) {
+    for (const auto& [name, rule] : rules->rules) status.rules += rule->paused() ? 0 : 1;
+  }
+  if (!status.evaluates) return status;
+  for (const auto& [name, state] : *known.states) status.failing += state->error().empty() ? 0 : 1;
+  const WallTime time = now().wall;
+  status.lag = time - std::min(time, known.next_evaluation);
+  return status;
+}
+
+Result<void> AlertService::Impl::check_request(const Call& call) const {
+  if (stopping_) return fail(Errc::kShuttingDown, "the node is stopping; use another node");
+  if (call.closed && *call.closed) return fail(Errc::kCancelled, "the client has disconnected");
+  if (now().monotonic < call.deadline) return {};
+  return fail(Errc::kTimeout,
+              call.request.alerts().action() == wire::AlertsRequest::BACKTEST
+                  ? fmt::format("the test took longer than limits.query_time ({}); choose a "
+                                "shorter time range or a narrower query",
+                                exact_period(
+                                    std::chrono::ceil<std::chrono::milliseconds>(deps_.query_time)))
+                  : "the request about alerts did not finish before its deadline");
+}
+
+ServiceReply AlertService::Impl::reply_to(const Call& call) {
+  const auto check = [&] { return check_request(call); };
+  const auto test = [&](const Delivery& delivery) {
+    return deliver(delivery, [&check] { return !check(); });
+  };
+  const Result<std::string> json = serve_rule_request({.node = deps_.node,
+                                                       .store = store_,
+                                                       .records = records_,
+                                                       .status = [this] { return published(); },
+                                                       .deliver = test,
+                                                       .check = check},
+                                                      call);
+  if (!json) {
+    Refusal refusal{.error = json.error()};
+    if (refusal.error.code() == Errc::kNotLeader) refusal.leader = deps_.node.router.meta_leader();
+    return failure(refusal);
+  }
+  if (net::changes_rules(call.request.alerts())) {
+    wake();
+  } else if (call.memory) {
+    if (const auto charged = call.memory->grow(json->size()); !charged)
+      return failure(charged.error());
+  }
+  ServiceReply reply;
+  reply.response.mutable_alerts();
+  reply.payload.push_back(Payload::copy_of(std::as_bytes(std::span(*json))));
+  return reply;
+}
+
+void AlertService::Impl::serve(Call call, Respond respond) {
+  using Action = wire::AlertsRequest;
+  const Action::Action action = call.request.alerts().action();
+  const bool is_slow =
+      action == Action::BACKTEST || action == Action::HISTORY || action == Action::TEST_RECEIVER;
+  call.deadline = std::min(call.deadline, now().monotonic + deps_.query_time);
+  const std::string account = call.account.name;
+  const auto back = std::make_shared<Respond>(std::move(respond));
+  FairPool& pool = is_slow ? slow_request_pool_ : request_pool_;
+  if (pool.submit(account, [this, back, call = std::move(call)] { (*back)(reply_to(call)); }))
+    return;
+  (*back)(failure(stopping_
+                      ? Error(Errc::kShuttingDown, "the node is stopping; use another node")
+                      : Error(Errc::kOverloaded, "too many requests about alerts; retry later")));
+}
+
+void AlertService::Impl::begin_stop() {
+  {
+    const MutexLock lock(mutex_);
+    stopping_ = true;
+    changed_.notify_all();
+  }
+  store_.cancel();
+}
+
+void AlertService::Impl::stop() {
+  begin_stop();
+  std::thread thread;
+  {
+    const MutexLock lock(mutex_);
+    thread.swap(thread_);
+  }
+  if (thread.joinable()) thread.join();
+  for (FairPool* pool : {&request_pool_, &slow_request_pool_, &scan_pool_, &delivery_pool_}) {
+    pool->stop();
+  }
+}
+
+AlertService::AlertService(Deps deps) : impl_(std::make_unique<Impl>(std::move(deps))) {}
+AlertService::~AlertService() { stop(); }
+void AlertService::on_tick() { impl_->wake(); }
+void AlertService::serve(Call call, Respond respond) {
+  impl_->serve(std::move(call), std::move(respond));
+}
+AlertingStatus AlertService::status() const { return impl_->status(); }
+void AlertService::begin_stop() { impl_->begin_stop(); }
+void AlertService::stop() { impl_->stop(); }
+
+}  // namespace lignum::server::alerts

@@ -1,0 +1,59 @@
+#pragma once
+
+// Alerts and metrics from logs (docs/alerts.md): runs the evaluator while this node leads the
+// metadata group, and serves the requests about rules and receivers.
+
+#include <memory>
+#include <string>
+
+#include "raft/base/time.h"
+#include "server/process/logging.h"
+#include "server/process/outbound_http.h"
+#include "server/service/call.h"
+#include "server/service/dispatch.h"
+#include "server/service/node_handlers.h"
+
+namespace lignum::server {
+class InternalClients;
+}
+
+namespace lignum::server::alerts {
+
+// Owned by App. Thread-safe. It has no threads until it is used.
+class AlertService {
+ public:
+  struct Deps {
+    // These must outlive the service.
+    const ServiceContext& node;
+    InternalClients& clients;
+    Logging& logging;
+    OutboundPolicy outbound;
+    // The time limit of one scan, and of a back-test (the setting limits.query_time).
+    Duration query_time{};
+    // The address of the web UI, for links in notifications. May be empty.
+    std::string public_url;
+  };
+
+  explicit AlertService(Deps deps);
+  // Calls stop().
+  ~AlertService();
+  AlertService(const AlertService&) = delete;
+  AlertService& operator=(const AlertService&) = delete;
+
+  // Called about once a second. Starts the evaluator if this node should run it.
+  void on_tick();
+  // Serves a request that dispatch() has authorized. Does not block.
+  void serve(Call call, Respond respond);
+  [[nodiscard]] AlertingStatus status() const;
+  // Cancels all work. Call it before the internal clients are canceled, so that their errors are
+  // not recorded as failures of rules.
+  void begin_stop();
+  // Also waits for the threads. Later requests are refused.
+  void stop();
+
+ private:
+  class Impl;
+  const std::unique_ptr<Impl> impl_;
+};
+
+}  // namespace lignum::server::alerts

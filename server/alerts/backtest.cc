@@ -1,0 +1,155 @@
+#include "server/alerts/backtest.h"
+
+#include <algorithm>
+#include <cmath>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <limits>
+#include <map>
+#include <utility>
+#include <vector>
+
+#include "net/proto/alert_log.pb.h"
+#include "net/wire/resource_budget.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/function_ref.h"
+#include "raft/base/time.h"
+#include "server/alerts/evaluator.h"
+#include "server/alerts/rule_plan.h"
+#include "server/alerts/rule_scanner.h"
+#include "server/alerts/rule_state.h"
+#include "server/alerts/rule_window.h"
+
+namespace lignum::server::alerts {
+
+namespace {
+
+// Collects the results of the evaluations, in order.
+class BacktestRecorder {
+ public:
+  BacktestRecorder(const RulePlan& plan, Backtest result, net::Grant memory)
+      : plan_(plan), result_(std::move(result)), memory_(std::move(memory)) {
+    *entry_.mutable_state()->mutable_rule()->mutable_query() = plan.query();
+  }
+
+  Result<void> add(std::int64_t evaluation, RuleWindow& window) {
+    const WallTime time = plan_.time_of(evaluation);
+    result_.late += window.late_in(evaluation);
+    entry_.clear_events();
+    const Result<Evaluation> evaluated = window.evaluate(evaluation);
+    const Result<void> advanced = evaluated.and_then([&](const Evaluation& each) {
+      return advance_series(time, each.active, Report::kLater, entry_);
+    });
+    if (!advanced) {
+      ++result_.failed;
+      result_.error = advanced.error();
+    }
+    if (!evaluated) return {};
+    take_events(time);
+    for (const auto& [labels, value] : evaluated->values) {
+      const auto firing = firing_.find(labels);
+      const bool fires = firing != firing_.end();
+      if (fires) firing->second.peak = extreme(firing->second.peak, value);
+      if (std::isfinite(value)) TRY(add_point(labels, time, value, fires));
+    }
+    return {};
+  }
+
+  Backtest finish() {
+    for (auto& [labels, firing] : firing_) add_firing(std::move(firing));
+    std::ranges::stable_sort(result_.firing, {}, &Backtest::Firing::from);
+    std::vector<std::pair<std::pair<bool, double>, Backtest::Series*>> ranked;
+    for (auto& [labels, series] : series_) {
+      double rank = -std::numeric_limits<double>::infinity();
+      for (const auto& [time, value] : series.points) {
+        rank = std::max(rank, plan_.alerts_below() ? -value : value);
+      }
+      ranked.emplace_back(std::pair(series.has_fired, rank), &series);
+    }
+    std::ranges::stable_sort(ranked, std::greater(), [](const auto& each) { return each.first; });
+    const std::size_t shown = std::min(ranked.size(), Backtest::kSeriesShownMax);
+    for (std::size_t i = 0; i < shown; ++i) result_.series.push_back(std::move(*ranked[i].second));
+    result_.series_omitted = ranked.size() - shown;
+    return std::move(result_);
+  }
+
+ private:
+  [[nodiscard]] double extreme(double left, double right) const {
+    return plan_.alerts_below() ? std::fmin(left, right) : std::fmax(left, right);
+  }
+
+  void take_events(WallTime time) {
+    for (const schema::AlertEvent& event : entry_.events()) {
+      const Labels labels = decode_labels(event.labels());
+      if (event.kind() == schema::AlertEvent::FIRING) {
+        firing_[labels] = {.labels = labels, .from = time, .peak = event.value()};
+      } else if (event.kind() == schema::AlertEvent::RESOLVED) {
+        Backtest::Firing firing = std::move(firing_.extract(labels).mapped());
+        firing.to = time;
+        add_firing(std::move(firing));
+      }
+    }
+  }
+
+  void add_firing(Backtest::Firing firing) {
+    result_.firing.push_back(std::move(firing));
+    if (result_.firing.size() <= Backtest::kFiringMax) return;
+    result_.firing.pop_front();
+    ++result_.firing_omitted;
+  }
+
+  Result<void> add_point(const Labels& labels, WallTime time, double value, bool fires) {
+    constexpr std::size_t kPointBytes = 64;
+    constexpr std::size_t kLabelBytes = 512;
+    // Series that fire are tracked even after the others have used up their share.
+    constexpr std::size_t kTrackedMax = 250;
+    auto series = series_.find(labels);
+    if (series == series_.end()) {
+      if (series_.size() >= (fires ? 2 : 1) * kTrackedMax) return {};
+      TRY(memory_.grow(kLabelBytes * labels.size()));
+      series = series_.emplace(labels, Backtest::Series{.labels = labels}).first;
+    }
+    series->second.has_fired = series->second.has_fired || fires;
+    const WallTime step = time - (time - result_.from) % result_.step;
+    const auto [point, is_new] = series->second.points.try_emplace(step, value);
+    point->second = extreme(point->second, value);
+    return is_new ? memory_.grow(kPointBytes) : Result<void>();
+  }
+
+  const RulePlan& plan_;
+  Backtest result_;
+  net::Grant memory_;
+  schema::AlertLogEntry entry_;
+  std::map<Labels, Backtest::Firing> firing_;
+  std::map<Labels, Backtest::Series> series_;
+};
+
+}  // namespace
+
+Result<Backtest> run_backtest(
+    BacktestOptions options,
+    FunctionRef<Result<Buckets>(std::int64_t after, std::int64_t last)> scan) {
+  const RulePlan& plan = *options.plan;
+  const std::int64_t evaluations = options.last - options.first + 1;
+  CHECK(evaluations >= 1 && evaluations <= Backtest::kEvaluationsMax);
+  BacktestRecorder recorder(plan,
+                            {.from = plan.time_of(options.first),
+                             .to = plan.time_of(options.last),
+                             .step = ((evaluations - 1) / Backtest::kPointsMax + 1) * plan.every()},
+                            std::move(options.chart_memory));
+  RuleWindow window(options.plan, options.first, std::move(options.window_memory));
+  for (std::int64_t evaluation = options.first; evaluation <= options.last; ++evaluation) {
+    while (window.end() < evaluation) {
+      window.trim_for(evaluation);
+      const std::int64_t last = std::min(window.end() + kScanIntervalsMax, options.last);
+      TRY_ASSIGN(buckets, scan(window.end(), last));
+      TRY(window.extend(last, std::move(buckets)));
+    }
+    TRY(recorder.add(evaluation, window));
+  }
+  return recorder.finish();
+}
+
+}  // namespace lignum::server::alerts

@@ -1,0 +1,256 @@
+#include "server/alerts/cluster_records.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <future>
+#include <limits>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <tuple>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "net/client/asio_client.h"
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
+#include "net/wire/memory_meter.h"
+#include "net/wire/resource_budget.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "server/access/access_table.h"
+#include "server/access/caller.h"
+#include "server/alerts/evaluator.h"
+#include "server/alerts/rule_plan.h"
+#include "server/alerts/rule_scanner.h"
+#include "server/process/internal_client.h"
+#include "server/service/quota.h"
+#include "storage/format/decoded_record.h"
+#include "storage/io/sleep.h"
+#include "storage/query/match_cancellation.h"
+#include "storage/text/units.h"
+
+namespace lignum::server::alerts {
+
+namespace {
+
+constexpr std::chrono::milliseconds kCheckScanEvery{100};
+
+// The memory of a tail, which the client's thread may report after the scan has ended.
+struct ScanTailMemory {
+  explicit ScanTailMemory(net::Grant empty) : grant(std::move(empty)) {}
+  net::Grant grant;
+  net::MemoryMeter meter{grant, {}};
+  net::MemoryCharge charge{meter};
+};
+
+std::string user_for(const std::string& owner) { return owner.empty() ? Caller::kNode : owner; }
+
+}  // namespace
+
+Result<std::vector<std::string>> ClusterRecords::readable_streams(const std::string& owner) const {
+  const auto users = node_.router.users();
+  const auto user = users->find(owner);
+  if (!owner.empty() && user == users->end()) {
+    return fail(Errc::kNotFound,
+                fmt::format("the rule's owner '{}' does not exist; an administrator can name "
+                            "another with --owner",
+                            owner));
+  }
+  const auto table = node_.router.table();
+  std::vector<std::string> names;
+  for (const net::StreamRoute* const stream : table->streams()) {
+    if (owner.empty() || user->second.may(Permission::kRead, stream->name)) {
+      names.push_back(stream->name);
+    }
+  }
+  std::ranges::sort(names);
+  return names;
+}
+
+net::Grant ClusterRecords::memory_of(const std::string& owner) const {
+  // Windows are held for long, and must not take the share of the owner's searches.
+  return *node_.budgets.memory.try_acquire(
+      {.name = user_for(owner) + " (alerts)", .direction = net::Account::Direction::kSearch}, 0);
+}
+
+ClusterRecords::Grouped ClusterRecords::group(std::vector<Scan> scans) const {
+  Grouped grouped;
+  std::map<std::string, Result<std::vector<std::string>>> readable;
+  std::map<std::tuple<std::string, WallTime, WallTime, std::vector<std::string>>, std::size_t>
+      known;
+  for (Scan& scan : scans) {
+    if (!readable.contains(scan.owner)) readable.emplace(scan.owner, readable_streams(scan.owner));
+    auto sources = readable.at(scan.owner).and_then([&scan](const std::vector<std::string>& names) {
+      return scan.plan->resolve(names);
+    });
+    if (!sources) {
+      grouped.failed.push_back(
+          {.scan = std::move(scan), .buckets = std::unexpected(sources.error())});
+      continue;
+    }
+    SharedScan own{.owner = scan.owner,
+                   .from = scan.plan->time_of(scan.after),
+                   .until = scan.plan->time_of(scan.last)};
+    for (const RulePlan::Source& source : *sources) {
+      own.streams.insert(own.streams.end(), source.streams.begin(), source.streams.end());
+    }
+    if (sources->size() > 1) std::ranges::sort(own.streams);
+    own.streams.erase(std::ranges::unique(own.streams).begin(), own.streams.end());
+    const auto [position, is_new] =
+        known.try_emplace({own.owner, own.from, own.until, own.streams}, grouped.shared.size());
+    if (is_new) grouped.shared.push_back(std::move(own));
+    SharedScan& shared = grouped.shared[position->second];
+    shared.rules.push_back({.plan = scan.plan, .sources = *std::move(sources)});
+    shared.scans.push_back(std::move(scan));
+  }
+  return grouped;
+}
+
+std::vector<ScanResult> ClusterRecords::read(SharedScan shared, const Check& check) {
+  Result<std::vector<Buckets>> all = read_closed(shared, check);
+  std::vector<ScanResult> results;
+  results.reserve(shared.scans.size());
+  for (std::size_t i = 0; i < shared.scans.size(); ++i) {
+    results.push_back(
+        {.scan = std::move(shared.scans[i]),
+         .buckets = all ? Result<Buckets>(std::move((*all)[i])) : std::unexpected(all.error())});
+  }
+  return results;
+}
+
+Result<std::vector<Buckets>> ClusterRecords::read_closed(SharedScan& shared, const Check& check) {
+  TRY(check());
+  const std::set<GroupId> groups = groups_of(shared.streams);
+  TRY(close(groups, shared.until, check));
+  net::Grant grant = memory_of(shared.owner);
+  net::MemoryMeter memory(grant, {});
+  RuleScanner scanner(std::move(shared.rules), memory);
+  if (scanner.levels() != 0) TRY(read_records(shared, scanner, check));
+  if (!std::ranges::includes(groups, groups_of(shared.streams))) {
+    // The new group may still give records an append time within the scan.
+    return fail(Errc::kUnavailable, "a shard has moved while it was read; retry");
+  }
+  return scanner.finish();
+}
+
+Result<void> ClusterRecords::read_records(const SharedScan& shared, RuleScanner& scanner,
+                                          const Check& check) {
+  constexpr std::size_t kBufferBytes = std::size_t{8} << 20;
+  const std::string user = user_for(shared.owner);
+  Duration cpu_time = node_.thread_cpu_time();
+  query::MatchGuard guard([&]() -> Result<void> {
+    const Duration before = std::exchange(cpu_time, node_.thread_cpu_time());
+    Duration used = cpu_time - before;
+    while (charge_search_cpu(node_, user, std::exchange(used, {})) > Duration::zero()) {
+      TRY(check());
+      interruptible_sleep(kCheckScanEvery);
+    }
+    return check();
+  });
+  const auto memory = std::make_shared<ScanTailMemory>(memory_of(shared.owner));
+  TailOptions options{
+      .streams = shared.streams,
+      .start = {.kind = TailStart::Kind::kTime, .time = shared.from},
+      .until = shared.until,
+      .level_mask = scanner.levels(),
+      .query = scanner.filter(),
+      .skip_deleted = true,
+      .buffer_bytes_max = std::min(kBufferBytes, node_.budgets.memory.largest_grant() / 16),
+      .on_memory = [memory](std::size_t bytes) { return memory->charge.set(bytes); },
+      .while_opening = check};
+  // The tail must not outlive the client.
+  const std::shared_ptr<net::AsioClient> client = clients_.now();
+  TRY_ASSIGN(tail, client->tail_for(user, std::move(options), user));
+  while (true) {
+    TRY_ASSIGN(item, tail->next(kCheckScanEvery));
+    const auto* const record = std::get_if<ReadRecord>(&item);
+    if (record == nullptr) {
+      TRY(guard.poll());
+      if (std::holds_alternative<Tail::End>(item)) return {};
+    } else if (record->append_time >= shared.from && record->append_time < shared.until) {
+      if (query::may_continue(sizeof *record + record->value.size())) TRY(scanner.add(*record));
+      TRY(guard.status());
+    }
+  }
+}
+
+std::set<GroupId> ClusterRecords::groups_of(const std::vector<std::string>& streams) const {
+  const auto table = node_.router.table();
+  std::set<GroupId> groups;
+  for (const std::string& name : streams) {
+    const net::StreamRoute* const stream = table->find(name);
+    for (std::uint32_t shard = 0; stream != nullptr && shard < stream->shards.size(); ++shard) {
+      groups.insert(node_.router.newest_section(*stream, ShardNumber(shard)).group);
+    }
+  }
+  return groups;
+}
+
+Result<void> ClusterRecords::close(const std::set<GroupId>& groups, WallTime until,
+                                   const Check& check) {
+  std::map<GroupId, std::shared_future<net::CallResult>> closings;
+  for (const GroupId group : groups) closings.emplace(group, begin_closing(group, until));
+  for (const auto& [group, closing] : closings) {
+    while (closing.wait_for(kCheckScanEvery) != std::future_status::ready) TRY(check());
+    const net::CallResult& result = closing.get();
+    if (result.error) {
+      return fail(result.error->code(), fmt::format("cannot read the shards in group {}: {}",
+                                                    group.value(), result.error->message()));
+    }
+    // New records would belong to evaluations that are far in the future.
+    const Duration ahead =
+        wall_time(result.response.read_group().closed_time_us()) - node_.router.now().wall;
+    if (ahead <= kMinute) continue;
+    return fail(Errc::kSkew,
+                fmt::format("the append times of group {} are {} this node's clock; check the "
+                            "clocks of the nodes",
+                            group.value(), clock_distance(ahead)));
+  }
+  return {};
+}
+
+std::shared_future<net::CallResult> ClusterRecords::begin_closing(GroupId group, WallTime until) {
+  // A failure is reused for a moment, so that many scans do not each wait for the same group.
+  constexpr Duration kReuseFailureFor = 12 * kSecond;
+  const MonotonicTime now = node_.router.now().monotonic;
+  const std::shared_ptr<net::AsioClient> client = clients_.now();
+  const MutexLock lock(mutex_);
+  Closing& closing = closings_[group];
+  if (closing.result.valid()) {
+    const bool is_done =
+        closing.result.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
+    const bool has_failed = is_done && closing.result.get().error;
+    const bool has_timed_out = has_failed && closing.result.get().error->code() == Errc::kTimeout;
+    if (has_failed ? has_timed_out && now - closing.started < kReuseFailureFor
+                   : closing.until >= until) {
+      return closing.result;
+    }
+  }
+  wire::Request request;
+  request.set_acts_for(Caller::kNode);
+  request.mutable_read_group()->set_group(group.value());
+  // A range that begins after its end has no batches.
+  wire::GroupBatchRange& range = *request.mutable_read_group()->mutable_batches();
+  range.set_after_us(std::numeric_limits<std::int64_t>::max());
+  range.set_until_us(to_micros(until));
+  closing = {.until = until,
+             .started = now,
+             .result = client->send_request_async(std::move(request), std::nullopt,
+                                                  net::Retry::kIdempotent, {})};
+  return closing.result;
+}
+
+}  // namespace lignum::server::alerts

@@ -1,0 +1,141 @@
+#pragma once
+
+// Evaluates all alert rules and metrics, on the metadata leader (docs/design/0041-alerts.md).
+//
+// Deterministic: the caller passes the time, and performs the scans and deliveries that step() asks
+// for. A scan reads the records of some intervals (rule_plan.h) for one rule.
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "net/proto/alert_log.pb.h"
+#include "net/proto/rules.pb.h"
+#include "net/wire/resource_budget.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "server/alerts/delivery_planner.h"
+#include "server/alerts/rule_plan.h"
+#include "server/alerts/rule_scanner.h"
+#include "server/alerts/rule_state.h"
+#include "server/alerts/rule_window.h"
+#include "server/alerts/state_log.h"
+#include "server/base/env.h"
+#include "server/state/meta/rule_table.h"
+
+namespace lignum::server::alerts {
+
+// The most intervals that one scan reads.
+inline constexpr std::int64_t kScanIntervalsMax = 256;
+
+// Asks for the summaries of the intervals (after, last]. They must be complete: no record may get
+// an append time within them afterwards.
+struct Scan {
+  std::string rule;
+  // The user whose permissions and quotas apply; empty for none.
+  std::string owner;
+  std::shared_ptr<const RulePlan> plan;
+  std::int64_t after = 0;
+  std::int64_t last = 0;
+};
+
+struct ScanResult {
+  Scan scan;
+  Result<Buckets> buckets;
+};
+
+// What the evaluator knows, for listings and metrics.
+struct EvaluatorStatus {
+  // Null while the states are not loaded.
+  std::shared_ptr<const RuleStates> states;
+  // Why they cannot be loaded or stored. Empty otherwise.
+  std::string store_error;
+  std::map<std::string, std::string, std::less<>> delivery_errors;
+  // The time of the earliest evaluation that has not happened yet.
+  WallTime next_evaluation = WallTime::max();
+};
+
+// Used by one thread. A node that stops leading destroys it.
+class Evaluator {
+ public:
+  // Older evaluations are skipped. A counter is exact only if it skips none.
+  static constexpr Duration kAlertCatchUpMax = kHour;
+  static constexpr Duration kMetricCatchUpMax = 7 * kDay;
+
+  struct Deps {
+    // Must outlive the evaluator.
+    AlertStore& store;
+    std::string cluster;
+    // Returns an empty grant that is charged to the owner of a rule.
+    std::function<net::Grant(const std::string& owner)> memory_of;
+  };
+  struct Inputs {
+    Now now;
+    std::vector<ScanResult> scans = {};
+    std::vector<DeliveryResult> deliveries = {};
+  };
+  // Each scan and each delivery must lead to one result in a later step.
+  struct Outputs {
+    std::vector<Scan> scans;
+    std::vector<Delivery> deliveries;
+    // More work is ready, so the next step should follow at once.
+    bool again = false;
+  };
+
+  explicit Evaluator(Deps deps);
+
+  // Call it when results have arrived, and at least once a second. Blocks in the store.
+  [[nodiscard]] Outputs step(Inputs inputs);
+  [[nodiscard]] EvaluatorStatus status() const;
+
+ private:
+  // What is kept in memory for a rule that is not paused.
+  struct Runner {
+    std::shared_ptr<const schema::AlertRule> rule;
+    Result<std::shared_ptr<const RulePlan>> plan;
+    std::optional<RuleWindow> window = std::nullopt;
+    bool scanning = false;
+    // The newest evaluation that was due when the last scan began.
+    std::int64_t due_at_scan = 0;
+    // A power of two, which shrinks if scans take too long.
+    std::int64_t scan_intervals = 16;
+    // The error of the last scan, and when to try again.
+    std::optional<Error> error = std::nullopt;
+    MonotonicTime retry_at{};
+  };
+
+  void take_scan(ScanResult result);
+  void take_delivery(const DeliveryResult& result);
+  // Brings the states and the runners in line with the rules.
+  void reconcile(const RuleSet& rules);
+  void update_state(const schema::AlertRule& rule);
+  void update_runner(const std::shared_ptr<const schema::AlertRule>& rule);
+  void run(Runner& runner, Outputs& outputs);
+  void start_scan(Runner& runner, std::int64_t due, Outputs& outputs) const;
+  void evaluate(Runner& runner, std::int64_t evaluation);
+  // The first evaluation that the rule has not had.
+  [[nodiscard]] std::int64_t expected_evaluation(const Runner& runner) const;
+  // Records an error. It is reported once it has lasted for `grace`.
+  void record_failure(const schema::AlertRule& rule, const Error& error, Duration grace);
+  [[nodiscard]] Report report_of(const schema::AlertRuleState& state, Duration grace) const;
+  // Tracks whether the store works, and reports to all receivers if it does not.
+  void note_store(const Result<void>& outcome, const RuleSet& rules);
+
+  const Deps deps_;
+  StateLog log_;
+  DeliveryPlanner planner_;
+  Now now_;
+  // The rules of the last reconcile(). Null after a load.
+  std::shared_ptr<const RuleSet> reconciled_;
+  std::map<std::string, Runner, std::less<>> runners_;
+  WallTime next_evaluation_ = WallTime::max();
+  // The state of a rule without a name that fails while the store does. It is never stored.
+  schema::AlertLogEntry outage_;
+};
+
+}  // namespace lignum::server::alerts

@@ -1,0 +1,82 @@
+#include "server/alerts/fair_pool.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <string>
+#include <system_error>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "raft/base/mutex.h"
+#include "server/process/work_pool.h"
+
+namespace lignum::server::alerts {
+
+bool FairPool::submit(const std::string& account, Job job) {
+  const MutexLock lock(mutex_);
+  if (stopping_ || accounts_[account].queue.size() >= options_.queued_max) return false;
+  accounts_[account].queue.push_back(std::move(job));
+  std::size_t wanted = 0;
+  for (const auto& [name, each] : accounts_) {
+    wanted += std::min(each.running + each.queue.size(), options_.running_max);
+  }
+  try {
+    if (threads_.size() < std::min(wanted, options_.threads_max)) {
+      threads_.emplace_back([this] { run_thread(); });
+    }
+  } catch (const std::system_error&) {
+    if (threads_.empty()) {
+      accounts_.clear();
+      return false;
+    }
+  }
+  changed_.notify_one();
+  return true;
+}
+
+FairPool::Accounts::iterator FairPool::next_account() {
+  auto best = accounts_.end();
+  for (auto at = accounts_.begin(); at != accounts_.end(); ++at) {
+    if (at->second.queue.empty() || at->second.running >= options_.running_max) continue;
+    if (best == accounts_.end() || at->second.served < best->second.served) best = at;
+  }
+  return best;
+}
+
+void FairPool::run_thread() {
+  lower_thread_priority(kRequestThreadNice);
+  const MutexLock lock(mutex_);
+  while (true) {
+    const auto next = next_account();
+    if (next == accounts_.end()) {
+      if (stopping_) return;
+      changed_.wait(mutex_);
+      continue;
+    }
+    Account& account = next->second;
+    Job job = std::move(account.queue.front());
+    account.queue.pop_front();
+    ++account.running;
+    account.served = ++started_;
+    mutex_.unlock();
+    job();
+    job = nullptr;
+    mutex_.lock();
+    if (--account.running == 0 && account.queue.empty()) accounts_.erase(next);
+    changed_.notify_one();
+  }
+}
+
+void FairPool::stop() {
+  std::vector<std::thread> threads;
+  {
+    const MutexLock lock(mutex_);
+    stopping_ = true;
+    threads.swap(threads_);
+    changed_.notify_all();
+  }
+  for (std::thread& thread : threads) thread.join();
+}
+
+}  // namespace lignum::server::alerts

@@ -1,0 +1,45 @@
+#pragma once
+
+// The JSON documents about rules and receivers, which HTTP and the native protocol share.
+// docs/alerts.md describes them.
+
+#include <cstddef>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "net/proto/alert_log.pb.h"
+#include "net/proto/rules.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "server/alerts/backtest.h"
+#include "server/alerts/evaluator.h"
+#include "server/alerts/rule_plan.h"
+#include "server/state/meta/rule_table.h"
+
+namespace lignum::server::alerts {
+
+// Limit for a document from a client.
+inline constexpr std::size_t kRuleJsonBytesMax = std::size_t{16} << 10;
+
+struct ChangedRule {
+  schema::AlertRule rule;
+  // The document has an owner, which is not null.
+  bool names_owner = false;
+};
+// Returns `rule` with the members of `document`. Validates them, but not the query as a whole
+// (RulePlan::compile()). Fails with kInvalidArgument, naming the member.
+[[nodiscard]] Result<ChangedRule> change_rule(schema::AlertRule rule, std::string_view document,
+                                              WallTime now);
+// Reads `kind` and `url`. The errors never contain the URL.
+[[nodiscard]] Result<schema::AlertReceiver> parse_receiver(const std::string& name,
+                                                           std::string_view document);
+
+// Includes at most `series_max` series, those that fire first.
+[[nodiscard]] std::string rule_json(const schema::AlertRule& rule, const EvaluatorStatus& status,
+                                    std::size_t series_max, WallTime now);
+[[nodiscard]] std::string receivers_json(const RuleSet& rules);
+[[nodiscard]] std::string history_json(std::span<const schema::AlertEvent> events);
+[[nodiscard]] std::string backtest_json(const Backtest& result, const RulePlan& plan);
+
+}  // namespace lignum::server::alerts

@@ -1,0 +1,461 @@
+#include "server/alerts/rule_plan.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <fnmatch.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cmath>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <iterator>
+#include <limits>
+#include <memory>
+#include <numeric>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/proto/rules.pb.h"
+#include "net/wire/memory_meter.h"
+#include "net/wire/resource_budget.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "server/base/stream_validation.h"
+#include "server/http/loki/metric_evaluation.h"
+#include "server/http/loki/replies.h"
+#include "server/logql/logql.h"
+#include "server/logql/metric_expr.h"
+#include "server/logql/range_aggregation.h"
+#include "storage/format/decoded_record.h"
+#include "storage/query/count_aggregation.h"
+#include "storage/query/loki_field_names.h"
+#include "storage/query/pipeline/executor.h"
+#include "storage/query/pipeline/field_reader.h"
+#include "storage/query/pipeline/pipeline.h"
+#include "storage/query/pipeline/stage.h"
+#include "storage/query/pipeline/stage_spec.h"
+#include "storage/query/pipeline/state_codec.h"
+#include "storage/query/query.h"
+#include "storage/text/units.h"
+#include "storage/text/utf8.h"
+
+namespace lignum::server::alerts {
+
+namespace {
+
+using Comparison = http::BinaryOperation::Operator;
+
+constexpr Duration kWindowMax = 7 * kDay;
+constexpr std::int64_t kIntervalsMax = kWindowMax / kMinute;
+// Each step of lag may need an evaluation by event time.
+constexpr std::int64_t kLagStepsMax = 300;
+constexpr std::size_t kLabelValueBytesMax = 256;
+// Limit for the memory of one evaluation.
+constexpr std::size_t kEvaluationBytesMax = std::size_t{128} << 20;
+
+std::unexpected<Error> invalid_rule(std::string message) {
+  return fail(Errc::kInvalidArgument, std::move(message));
+}
+
+// Returns the only grant of a new pool.
+net::Grant limited_grant(std::size_t bytes) {
+  return *net::Budget({.name = "rule", .units = bytes, .bytes = true, .setting = {}})
+              .try_acquire({}, 0);
+}
+
+std::string period_text(Duration duration) {
+  return exact_period(std::chrono::ceil<std::chrono::milliseconds>(duration));
+}
+
+bool is_stream_pattern(std::string_view name) {
+  return name.find_first_of("*?[") != std::string_view::npos;
+}
+
+bool matches_stream(const std::string& pattern, const std::string& name) {
+  return !is_internal_stream(name) && ::fnmatch(pattern.c_str(), name.c_str(), 0) == 0;
+}
+
+void add_label(std::string_view name, std::string_view value, Labels& labels) {
+  std::string valid = query::label_name(name);
+  const bool is_taken = std::ranges::count(labels, valid, &Labels::value_type::first) > 0;
+  if (value.empty() || is_taken) return;
+  labels.emplace_back(std::move(valid),
+                      visible(value.substr(0, utf8_boundary(value, kLabelValueBytesMax))));
+}
+
+// The caller limits the memory, because an approximate state could not be encoded.
+query::PipelineOptions exact_options() {
+  return {.bytes_max = std::numeric_limits<std::size_t>::max()};
+}
+
+class PipelineSummary final : public Summary {
+ public:
+  explicit PipelineSummary(const query::Pipeline& pipeline)
+      : executor_(pipeline, exact_options()) {}
+
+  Result<void> add(const ReadRecord& record) override {
+    TRY(executor_.add(record));
+    return {};
+  }
+  Result<void> merge(std::string_view state) override {
+    return executor_.add_counts({.state = std::string(state)});
+  }
+  [[nodiscard]] std::string encode() const override { return executor_.encode_state(); }
+  [[nodiscard]] std::size_t bytes() const override { return executor_.bytes(); }
+  query::PipelineExecutor& executor() { return executor_; }
+
+ private:
+  query::PipelineExecutor executor_;
+};
+
+Result<void> merge_range_state(std::string_view state, http::RangeSamples& samples) {
+  query::StateReader in(state);
+  return samples.merge_state(in, {});
+}
+
+// LogQL's ranges include their end, and intervals their start. The state of a single point does not
+// depend on the point's time, so the states of different intervals can be merged.
+http::MetricSteps single_point(WallTime end) {
+  return {.start = end - kMillisecond, .end = end - kMillisecond};
+}
+
+class RangeSummary final : public Summary {
+ public:
+  RangeSummary(const http::RangeAggregation& aggregation, WallTime end,
+               const http::LokiQuery* lines)
+      : lines_(lines),
+        samples_(aggregation, single_point(end + aggregation.source.offset), arena_) {}
+
+  Result<void> add(const ReadRecord& record) override {
+    ReadRecord appended = record;
+    appended.event_time = to_millis(record.append_time);
+    return samples_.add(*lines_, appended);
+  }
+  Result<void> merge(std::string_view state) override { return merge_range_state(state, samples_); }
+  [[nodiscard]] std::string encode() const override {
+    query::StateWriter out;
+    samples_.write_state(out);
+    return std::string(out.result());
+  }
+  [[nodiscard]] std::size_t bytes() const override { return arena_.bytes(); }
+
+ private:
+  const http::LokiQuery* const lines_;
+  http::MetricArena arena_{http::MetricLimits()};
+  http::RangeSamples samples_;
+};
+
+Result<std::vector<std::string>> select_named(const schema::AlertQuery& query,
+                                              std::span<const std::string> readable) {
+  std::vector<std::string> streams;
+  for (const std::string& name : query.streams()) {
+    if (is_stream_pattern(name)) {
+      std::ranges::copy_if(readable, std::back_inserter(streams),
+                           [&](const std::string& each) { return matches_stream(name, each); });
+    } else if (std::ranges::binary_search(readable, name)) {
+      streams.push_back(name);
+    } else {
+      return fail(
+          Errc::kNotFound,
+          fmt::format("stream '{}' does not exist, or the rule's owner may not read it", name));
+    }
+  }
+  if (streams.empty()) {
+    return fail(Errc::kNotFound,
+                fmt::format("no stream that the rule's owner may read matches '{}'",
+                            fmt::join(query.streams(), ",")));
+  }
+  std::ranges::sort(streams);
+  streams.erase(std::ranges::unique(streams).begin(), streams.end());
+  return streams;
+}
+
+Result<RulePlan::Source> resolve_lines(http::LokiQuery lines,
+                                       std::span<const std::string> readable) {
+  lines.fall_back_to_fields(readable);
+  std::vector<std::string> streams;
+  for (const std::string& name : readable) {
+    const auto matches = [&name](const std::string& each) { return matches_stream(each, name); };
+    const bool is_named =
+        lines.streams.empty() ? matches("*") : std::ranges::any_of(lines.streams, matches);
+    if (is_named && lines.selects(name)) streams.push_back(name);
+  }
+  if (streams.empty()) {
+    return fail(Errc::kNotFound, "no stream that the rule's owner may read matches the selector");
+  }
+  TRY_ASSIGN(filter, query::Query::parse(lines.query));
+  return RulePlan::Source{
+      .streams = std::move(streams), .filter = std::move(filter), .lines = std::move(lines)};
+}
+
+}  // namespace
+
+RulePlan::RulePlan(schema::AlertQuery query)
+    : query_(std::move(query)), grant_(limited_grant(kParsedBytesMax)) {}
+
+Result<std::shared_ptr<const RulePlan>> RulePlan::compile(schema::AlertQuery query) {
+  const std::shared_ptr<RulePlan> plan(new RulePlan(std::move(query)));
+  TRY(plan->query_.logql() ? plan->parse_logql() : plan->parse_pipeline());
+  TRY(plan->choose_intervals());
+  TRY(plan->choose_delay());
+  return plan;
+}
+
+Result<void> RulePlan::parse_pipeline() {
+  if (query_.streams().empty()) return invalid_rule("a rule needs streams, or a LogQL query");
+  for (const std::string& name : query_.streams()) {
+    if (!is_stream_pattern(name)) TRY(check_stream_name(name));
+  }
+  if (query::Pipeline::memory_bound(query_.text()) > kParsedBytesMax) {
+    return invalid_rule("query: it has too many regular expressions for a rule");
+  }
+  auto parsed = query::Pipeline::parse(query_.text());
+  const bool is_absent = query_.condition() == schema::AlertQuery::ABSENT;
+  if (parsed && parsed->collects() && is_absent) {
+    return invalid_rule("query: a rule for an absence must not aggregate; remove that stage");
+  }
+  if (parsed && !parsed->collects()) {
+    parsed = query::Pipeline::parse(query_.text() + " | stats count()");
+  }
+  if (!parsed) return invalid_rule("query: " + parsed.error().message());
+  pipeline_ = *std::move(parsed);
+  selectors_.emplace_back();
+  is_absence_ = query_.condition() != schema::AlertQuery::ABOVE;
+  comparison_ = {.op = is_absence_ ? Comparison::kLess : Comparison::kGreater};
+  threshold_ = is_absent ? 1 : query_.threshold();
+  return check_pipeline();
+}
+
+Result<void> RulePlan::check_pipeline() const {
+  using Function = query::Aggregate::Function;
+  const auto stages = pipeline_->stages();
+  const auto collector = std::ranges::find_if(stages, &query::StageSpec::collects);
+  const auto* const stats = std::get_if<query::StatsSpec>(&collector->operation);
+  if (stats == nullptr || !pipeline_->is_mergeable()) {
+    return invalid_rule(
+        "query: a rule aggregates with 'stats' or 'top', and cannot use 'limit', 'sort' or "
+        "'patterns' before that");
+  }
+  const query::Columns columns = pipeline_->columns();
+  if (stats->interval || std::ranges::any_of(columns, &query::Column::is_time)) {
+    return invalid_rule("query: a rule cannot group by time or return times; it has a window");
+  }
+  const auto numbers =
+      std::ranges::count(columns, query::Column::Type::kNumber, &query::Column::type);
+  if (numbers != 1) {
+    return invalid_rule(fmt::format(
+        "query: the result has {} columns of numbers, but a rule needs exactly one, as in '| stats "
+        "count() by host'; 'fields' selects columns",
+        numbers));
+  }
+  if (!query_.metric()) return {};
+  const Function function = stats->aggregates.front().function;
+  if (collector + 1 == stages.end() && (function == Function::kCount || function == Function::kSum))
+    return {};
+  return invalid_rule("query: a metric must end with 'stats count()' or 'stats sum(FIELD)'");
+}
+
+Result<void> RulePlan::parse_logql() {
+  auto parsed = http::read_logql(query_.text(), parsed_memory_);
+  if (!parsed_memory_.check()) return invalid_rule("logql: the query is too complex for a rule");
+  if (!parsed) return invalid_rule("logql: " + parsed.error().message());
+  if (!parsed->metric || parsed->metric->scalar() || query_.metric()) {
+    return invalid_rule(
+        R"(logql: a rule needs a metric query, such as sum(count_over_time({app="shop"}[5m])) > 9)");
+  }
+  logql_ = parsed->metric;
+  expression_ = logql_.get();
+  const auto* const operation = std::get_if<http::BinaryOperation>(&logql_->node);
+  if (operation != nullptr && operation->is_comparison() && !operation->returns_bool) {
+    if (const std::optional<double> number = logql_->operands.back().scalar()) {
+      comparison_ = *operation;
+      threshold_ = *number;
+      expression_ = &logql_->operands.front();
+    }
+  }
+  is_absence_ =
+      alerts_below() || (comparison_ && comparison_->op == Comparison::kEqual && holds(0));
+  add_selectors(*expression_);
+  return {};
+}
+
+void RulePlan::add_selectors(const http::MetricExpression& expression) {
+  if (const auto* const aggregation = std::get_if<http::RangeAggregation>(&expression.node)) {
+    selectors_.push_back({.aggregation = aggregation});
+    if (aggregation->function == http::RangeAggregation::Function::kAbsent) is_absence_ = true;
+  }
+  for (const http::MetricExpression& operand : expression.operands) add_selectors(operand);
+}
+
+Result<void> RulePlan::choose_intervals() {
+  const Duration window =
+      query_.window_ms() == 0 ? kDefaultWindow : query_.window_ms() * kMillisecond;
+  // The range and the offset of each selector. The window of a metric is one interval.
+  std::vector<Duration> spans;
+  for (std::size_t i = 0; i < selectors_.size() && !query_.metric(); ++i) {
+    const http::RangeAggregation* const aggregation = selectors_[i].aggregation;
+    spans.push_back(aggregation == nullptr ? window : aggregation->source.range);
+    spans.push_back(aggregation == nullptr ? Duration::zero() : aggregation->source.offset);
+  }
+  for (const Duration span : spans) {
+    if (span < Duration::zero() || span > kWindowMax || span % kSecond != Duration::zero()) {
+      return invalid_rule("a window or an offset must be whole seconds, from 0 to 7d");
+    }
+    every_ = Duration(std::gcd(every_.count(), span.count()));
+  }
+  if (query_.every_ms() != 0) every_ = query_.every_ms() * kMillisecond;
+  if (every_ < kSecond || every_ > kHour || every_ % kSecond != Duration::zero()) {
+    return invalid_rule("every: must be whole seconds, from 1s to 1h");
+  }
+  for (std::size_t i = 0; i < spans.size(); ++i) {
+    if (spans[i] % every_ != Duration::zero()) {
+      return invalid_rule(fmt::format("every: {} must divide the window of {}", period_text(every_),
+                                      period_text(spans[i])));
+    }
+    Selector& selector = selectors_[i / 2];
+    (i % 2 == 0 ? selector.range : selector.offset) = spans[i] / every_;
+    reach_ = std::max(reach_, selector.range + selector.offset);
+  }
+  if (reach_ <= kIntervalsMax) return {};
+  return invalid_rule(fmt::format("every: a window of {} has more than {} intervals of {}",
+                                  period_text(reach_ * every_), kIntervalsMax,
+                                  period_text(every_)));
+}
+
+Result<void> RulePlan::choose_delay() {
+  constexpr std::int64_t kStepsPerWindow = 8;
+  const std::int64_t wanted_ms = query_.max_delay_ms();
+  if (selectors_.empty() || wanted_ms < 0) return {};
+  if (wanted_ms == 0 && (is_absence_ || query_.metric())) return {};
+  const auto [narrowest, widest] = std::ranges::minmax(selectors_, {}, &Selector::range);
+  lag_step_ = std::max<std::int64_t>(1, narrowest.range / kStepsPerWindow);
+  const Duration limit = kLagStepsMax * lag_step_ * every_;
+  const Duration usual = std::min(std::max(widest.range * every_, kDefaultWindow), limit);
+  max_delay_ = wanted_ms == 0 ? usual : wanted_ms * kMillisecond;
+  if (*max_delay_ <= limit) return {};
+  return invalid_rule(
+      fmt::format("max_delay: must be at most {} for this window, or forever", period_text(limit)));
+}
+
+std::int64_t RulePlan::history() const {
+  return reach_ + (max_delay_ && !query_.metric() ? *max_delay_ / every_ + 1 : 0);
+}
+
+std::optional<std::int64_t> RulePlan::lag_of(const ReadRecord& record) const {
+  const TimeMs appended = to_millis(record.append_time);
+  if (!max_delay_ || record.event_time >= appended) return 0;
+  if (record.event_time < appended - to_millis(*max_delay_)) return std::nullopt;
+  if (query_.metric()) return 0;
+  const WallTime event(record.event_time * kMillisecond);
+  return (due_at(record.append_time) - due_at(event)) / lag_step_;
+}
+
+bool RulePlan::holds(double value) const {
+  return !comparison_ || comparison_->apply(value, threshold_) != 0;
+}
+
+std::optional<double> RulePlan::threshold() const {
+  return comparison_ ? std::optional(threshold_) : std::nullopt;
+}
+
+bool RulePlan::alerts_below() const {
+  return comparison_ &&
+         (comparison_->op == Comparison::kLess || comparison_->op == Comparison::kLessOrEqual);
+}
+
+Result<std::vector<RulePlan::Source>> RulePlan::resolve(
+    std::span<const std::string> readable) const {
+  std::vector<Source> sources;
+  if (pipeline_) {
+    TRY_ASSIGN(streams, select_named(query_, readable));
+    sources.push_back({.streams = std::move(streams), .filter = pipeline_->filter()});
+    return sources;
+  }
+  for (const Selector& selector : selectors_) {
+    TRY_ASSIGN(source, resolve_lines(selector.aggregation->source.lines, readable));
+    sources.push_back(std::move(source));
+  }
+  return sources;
+}
+
+std::unique_ptr<Summary> RulePlan::summary(std::size_t selector, std::int64_t interval,
+                                           const http::LokiQuery* lines) const {
+  if (pipeline_) return std::make_unique<PipelineSummary>(*pipeline_);
+  return std::make_unique<RangeSummary>(*selectors_.at(selector).aggregation, time_of(interval),
+                                        lines);
+}
+
+Result<Samples> RulePlan::values(std::int64_t evaluation, WindowReader read) const {
+  return pipeline_ ? pipeline_values(read) : logql_values(evaluation, read);
+}
+
+Result<Samples> RulePlan::pipeline_values(WindowReader read) const {
+  PipelineSummary window(*pipeline_);
+  TRY(read(0, [&window](std::string_view state) -> Result<void> {
+    TRY(window.merge(state));
+    if (window.bytes() <= kEvaluationBytesMax) return {};
+    return fail(Errc::kTooLarge, "the window has too many series; group by fewer fields");
+  }));
+  TRY(window.executor().finish());
+  const query::Columns columns = pipeline_->columns();
+  Samples samples;
+  while (true) {
+    TRY_ASSIGN(row, window.executor().next());
+    if (!row) break;
+    Labels labels;
+    std::optional<double> value;
+    for (const query::Column& column : columns) {
+      const std::string_view cell = query::cell_of(column.name, *row).value_or("");
+      if (column.type == query::Column::Type::kNumber) {
+        value = query::number_in(cell);
+      } else {
+        add_label(column.name, cell, labels);
+      }
+    }
+    if (!value) continue;
+    std::ranges::sort(labels);
+    // Rows can have the same labels, for example after their values were cut.
+    const auto [sample, is_new] = samples.try_emplace(std::move(labels), *value);
+    if (!is_new && query_.metric()) sample->second += *value;
+    if (!is_new && !query_.metric() && !holds(sample->second)) sample->second = *value;
+  }
+  for (const std::string& warning : window.executor().report().warnings) {
+    // Without a memory limit, only the last digits of large numbers are approximate.
+    if (!warning.starts_with("approximate")) return fail(Errc::kTooLarge, warning);
+  }
+  return samples;
+}
+
+Result<Samples> RulePlan::logql_values(std::int64_t evaluation, WindowReader read) const {
+  const auto source = [&](const http::RangeAggregation& aggregation, http::RangeSamples& samples) {
+    const auto selector = std::ranges::find(selectors_, &aggregation, &Selector::aggregation);
+    return read(static_cast<std::size_t>(selector - selectors_.begin()),
+                [&samples](std::string_view state) { return merge_range_state(state, samples); });
+  };
+  net::Grant grant = limited_grant(kEvaluationBytesMax);
+  net::MemoryMeter memory(grant, {});
+  TRY_ASSIGN(all, http::evaluate_metric(*expression_, single_point(time_of(evaluation)), source,
+                                        {.memory = &memory}));
+  Samples samples;
+  for (const http::LokiSeries& series : all) {
+    const double value = series.points.back().value;
+    Labels labels;
+    for (const Field& label : series.labels) add_label(label.name, label.value, labels);
+    std::ranges::sort(labels);
+    if (comparison_ && std::isnan(value) && !holds(value)) continue;
+    const auto [sample, is_new] = samples.try_emplace(std::move(labels), value);
+    if (!is_new && !holds(sample->second)) sample->second = value;
+  }
+  return samples;
+}
+
+}  // namespace lignum::server::alerts

@@ -1,0 +1,150 @@
+#pragma once
+
+// The compiled query of an alert rule or a metric (docs/alerts.md), in either query language.
+//
+// Append time is divided into intervals of the rule's `every`. Interval i ends at i * every, which
+// is also the time of evaluation i. A selector is one filter with its window: a pipeline has one,
+// and LogQL one for each range aggregation. A summary aggregates the records of a selector, and
+// summaries can be merged, so that each record is read once however long the window is.
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "net/proto/rules.pb.h"
+#include "net/wire/memory_meter.h"
+#include "net/wire/resource_budget.h"
+#include "raft/base/error.h"
+#include "raft/base/function_ref.h"
+#include "raft/base/time.h"
+#include "server/logql/logql.h"
+#include "server/logql/metric_expr.h"
+#include "storage/format/decoded_record.h"
+#include "storage/query/pipeline/pipeline.h"
+#include "storage/query/query.h"
+
+namespace lignum::server::alerts {
+
+// Sorted by name. Names follow the rules of Prometheus, and values are printable UTF-8.
+using Labels = http::SeriesLabels;
+// The value of each series at one evaluation.
+using Samples = std::map<Labels, double>;
+
+inline constexpr Duration kDefaultWindow = 5 * kMinute;
+
+// Used by one thread. The plan that made it must outlive it.
+class Summary {
+ public:
+  virtual ~Summary() = default;
+  // The record must match the selector's filter.
+  [[nodiscard]] virtual Result<void> add(const ReadRecord& record) = 0;
+  // Adds the result of another summary's encode().
+  [[nodiscard]] virtual Result<void> merge(std::string_view state) = 0;
+  [[nodiscard]] virtual std::string encode() const = 0;
+  [[nodiscard]] virtual std::size_t bytes() const = 0;
+};
+
+// Immutable and thread-safe.
+class RulePlan {
+ public:
+  // Evaluation i covers the intervals (i - offset - range, i - offset].
+  struct Selector {
+    std::int64_t range = 1;
+    std::int64_t offset = 0;
+    // Null for a pipeline.
+    const http::RangeAggregation* aggregation = nullptr;
+  };
+  // A selector, resolved against the streams that exist.
+  struct Source {
+    // Sorted, and not empty.
+    std::vector<std::string> streams;
+    query::Query filter;
+    http::LokiQuery lines = {};
+  };
+  using StateVisitor = FunctionRef<Result<void>(std::string_view state)>;
+  // Passes the encoded summaries in the window of a selector to the visitor.
+  using WindowReader = FunctionRef<Result<void>(std::size_t selector, StateVisitor)>;
+
+  // Fails with kInvalidArgument, and a message for the author of the rule.
+  [[nodiscard]] static Result<std::shared_ptr<const RulePlan>> compile(schema::AlertQuery query);
+  RulePlan(const RulePlan&) = delete;
+  RulePlan& operator=(const RulePlan&) = delete;
+
+  [[nodiscard]] const schema::AlertQuery& query() const { return query_; }
+  [[nodiscard]] std::span<const Selector> selectors() const { return selectors_; }
+  [[nodiscard]] Duration every() const { return every_; }
+  [[nodiscard]] WallTime time_of(std::int64_t evaluation) const {
+    return WallTime(evaluation * every_);
+  }
+  // The newest evaluation that is due at `time`. A record of that time is in the next interval.
+  [[nodiscard]] std::int64_t due_at(WallTime time) const {
+    return time.time_since_epoch() / every_;
+  }
+  // The number of intervals that the windows of an evaluation reach back.
+  [[nodiscard]] std::int64_t reach() const { return reach_; }
+  // The same, including the windows by event time.
+  [[nodiscard]] std::int64_t history() const;
+
+  // Returns by how many steps of lag_step() intervals a record's event time precedes its append
+  // time, or nothing if it is too late to be counted. Always 0 if the rule has no maximum delay.
+  [[nodiscard]] std::optional<std::int64_t> lag_of(const ReadRecord& record) const;
+  [[nodiscard]] std::int64_t lag_step() const { return lag_step_; }
+
+  // True if the condition holds for a series with this value.
+  [[nodiscard]] bool holds(double value) const;
+  [[nodiscard]] std::optional<double> threshold() const;
+  // True if small values meet the condition.
+  [[nodiscard]] bool alerts_below() const;
+  // True if a lack of records meets the condition.
+  [[nodiscard]] bool is_absence() const { return is_absence_; }
+
+  // Returns one source for each selector. `readable` has the sorted names of the streams that the
+  // rule may read; patterns select no internal ones. Fails with kNotFound if a named stream is not
+  // among them, or if none matches.
+  [[nodiscard]] Result<std::vector<Source>> resolve(std::span<const std::string> readable) const;
+  // Returns an empty summary for the records of `interval`. `lines` must outlive it, and may be
+  // null if it only merges.
+  [[nodiscard]] std::unique_ptr<Summary> summary(std::size_t selector, std::int64_t interval,
+                                                 const http::LokiQuery* lines) const;
+  // Computes the series of one evaluation, whether or not the condition holds for them.
+  [[nodiscard]] Result<Samples> values(std::int64_t evaluation, WindowReader read) const;
+
+ private:
+  // Limit for the estimated memory of a parsed query.
+  static constexpr std::size_t kParsedBytesMax = std::size_t{8} << 20;
+
+  explicit RulePlan(schema::AlertQuery query);
+  [[nodiscard]] Result<void> parse_pipeline();
+  [[nodiscard]] Result<void> check_pipeline() const;
+  [[nodiscard]] Result<void> parse_logql();
+  void add_selectors(const http::MetricExpression& expression);
+  [[nodiscard]] Result<void> choose_intervals();
+  [[nodiscard]] Result<void> choose_delay();
+  [[nodiscard]] Result<Samples> pipeline_values(WindowReader read) const;
+  [[nodiscard]] Result<Samples> logql_values(std::int64_t evaluation, WindowReader read) const;
+
+  const schema::AlertQuery query_;
+  net::Grant grant_;
+  net::MemoryMeter parsed_memory_{grant_, {}};
+  std::optional<query::Pipeline> pipeline_;
+  // For LogQL: the whole query, and its part before a final comparison with a number.
+  std::shared_ptr<const http::MetricExpression> logql_;
+  const http::MetricExpression* expression_ = nullptr;
+  // Without one, the condition holds for every series.
+  std::optional<http::BinaryOperation> comparison_;
+  double threshold_ = 0;
+  bool is_absence_ = false;
+  std::vector<Selector> selectors_;
+  Duration every_ = kMinute;
+  std::int64_t reach_ = 1;
+  std::optional<Duration> max_delay_;
+  std::int64_t lag_step_ = 1;
+};
+
+}  // namespace lignum::server::alerts

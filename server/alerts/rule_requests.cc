@@ -1,0 +1,373 @@
+#include "server/alerts/rule_requests.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/proto/alert_log.pb.h"
+#include "net/proto/alerts.pb.h"
+#include "net/proto/rules.pb.h"
+#include "net/routing/routing_table.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "server/access/access_table.h"
+#include "server/alerts/backtest.h"
+#include "server/alerts/cluster_records.h"
+#include "server/alerts/delivery_planner.h"
+#include "server/alerts/evaluator.h"
+#include "server/alerts/rule_json.h"
+#include "server/alerts/rule_plan.h"
+#include "server/alerts/rule_scanner.h"
+#include "server/alerts/rule_state.h"
+#include "server/base/stream_validation.h"
+#include "server/group/router.h"
+#include "server/service/call.h"
+#include "server/state/meta/rule_table.h"
+#include "storage/query/loki_field_names.h"
+#include "storage/text/units.h"
+
+namespace lignum::server::alerts {
+
+namespace {
+
+using Action = wire::AlertsRequest;
+
+constexpr std::size_t kListBytes = std::size_t{2} << 20;
+constexpr std::size_t kListedSeriesMax = 10;
+constexpr std::ptrdiff_t kRulesPerOwnerMax = 250;
+constexpr std::size_t kHistoryEventsDefault = 100;
+constexpr std::size_t kHistoryEventsMax = 1000;
+
+// One request, with the metadata as of its start.
+class RuleRequest {
+ public:
+  RuleRequest(const RequestDeps& deps, const Call& call)
+      : deps_(deps),
+        request_(call.request.alerts()),
+        name_(request_.name()),
+        users_(deps.node.router.users()),
+        rules_(deps.node.router.rules()),
+        now_(deps.node.router.now().wall),
+        user_(acting_user(*users_, call.caller)),
+        is_admin_(check_access(*users_, deps.node.access, call.caller, Permission::kAdmin, {})) {}
+
+  Result<std::string> serve() {
+    // The user was removed since the request was admitted.
+    if (user_ == nullptr && !is_admin_) return fail(Errc::kUnauthenticated, "log in first");
+    switch (request_.action()) {
+      case Action::LIST:
+        return list();
+      case Action::GET: {
+        TRY_ASSIGN(rule, find());
+        return rule_json(*rule, deps_.status(), SIZE_MAX, now_);
+      }
+      case Action::CREATE:
+      case Action::CHANGE:
+      case Action::REPLACE:
+      case Action::CHECK_ONLY:
+        return put();
+      case Action::REMOVE:
+        return remove();
+      case Action::HISTORY:
+        return history();
+      case Action::BACKTEST:
+        return backtest();
+      case Action::LIST_RECEIVERS:
+        return receivers_json(*rules_);
+      case Action::ADD_RECEIVER:
+      case Action::SET_RECEIVER:
+      case Action::REMOVE_RECEIVER:
+        return change_receiver();
+      case Action::TEST_RECEIVER:
+        return test_receiver();
+      case wire::AlertsRequest_Action_AlertsRequest_Action_INT_MIN_SENTINEL_DO_NOT_USE_:
+      case wire::AlertsRequest_Action_AlertsRequest_Action_INT_MAX_SENTINEL_DO_NOT_USE_:
+        break;
+    }
+    return fail(Errc::kUnsupported, "this node does not support the request about alerts");
+  }
+
+ private:
+  // The owner of the rules that the caller adds.
+  [[nodiscard]] std::string own_name() const { return user_ == nullptr ? "" : user_->name; }
+  // True if the caller may see and change the rules of `owner`.
+  [[nodiscard]] bool acts_for(const std::string& owner) const {
+    return is_admin_ || owner == user_->name;
+  }
+  [[nodiscard]] const char* kind() const { return request_.metric() ? "metric" : "alert"; }
+
+  [[nodiscard]] Result<const schema::AlertRule*> find() const {
+    TRY(check_name(kind(), name_));
+    const auto found = rules_->rules.find(name_);
+    if (found != rules_->rules.end() && found->second->query().metric() == request_.metric() &&
+        acts_for(found->second->owner())) {
+      return found->second.get();
+    }
+    return fail(Errc::kNotFound, fmt::format("{} '{}' does not exist{}", kind(), name_,
+                                             is_admin_ ? "" : ", or belongs to another user"));
+  }
+
+  [[nodiscard]] Result<std::vector<std::string>> streams_of(const RulePlan& plan,
+                                                            const std::string& owner) const {
+    TRY_ASSIGN(readable, deps_.records.readable_streams(owner));
+    TRY_ASSIGN(sources, plan.resolve(readable));
+    std::vector<std::string> streams;
+    for (const RulePlan::Source& source : sources) {
+      streams.insert(streams.end(), source.streams.begin(), source.streams.end());
+    }
+    return streams;
+  }
+
+  [[nodiscard]] bool reads_all_streams_of(const schema::AlertRule& rule) const {
+    const auto plan = RulePlan::compile(rule.query());
+    const auto streams =
+        plan.and_then([&](const auto& each) { return streams_of(*each, rule.owner()); });
+    return streams && std::ranges::all_of(*streams, [this](const std::string& stream) {
+             return user_->may(Permission::kRead, stream);
+           });
+  }
+
+  Result<std::string> list() {
+    const EvaluatorStatus status = deps_.status();
+    const bool metric = request_.metric();
+    std::string out;
+    for (auto at = rules_->rules.upper_bound(name_); at != rules_->rules.end(); ++at) {
+      const schema::AlertRule& rule = *at->second;
+      if (rule.query().metric() != metric) continue;
+      TRY(deps_.check());
+      if (!acts_for(rule.owner()) && !(metric && reads_all_streams_of(rule))) continue;
+      if (out.size() >= kListBytes) return R"({"rules":[)" + out + R"(],"more":true})";
+      out += (out.empty() ? "" : ",") +
+             rule_json(rule, status, metric ? SIZE_MAX : kListedSeriesMax, now_);
+    }
+    return R"({"rules":[)" + out + "]}";
+  }
+
+  // Returns the rule that the document of a change is applied to.
+  [[nodiscard]] Result<schema::AlertRule> base_of_change() const {
+    const bool exists = rules_->rules.contains(name_);
+    if (request_.action() == Action::CHANGE) {
+      TRY_ASSIGN(rule, find());
+      return *rule;
+    }
+    TRY(check_new_name(kind(), name_));
+    const auto replaced = find();
+    if (exists && (request_.action() == Action::CREATE || !replaced)) {
+      return fail(Errc::kAlreadyExists,
+                  fmt::format("an alert or a metric called '{}' exists; change it, or choose "
+                              "another name",
+                              name_));
+    }
+    schema::AlertRule rule = exists ? **replaced : schema::AlertRule();
+    rule.clear_query();
+    rule.clear_labels();
+    rule.clear_annotations();
+    rule.set_name(name_);
+    rule.mutable_query()->set_metric(request_.metric());
+    return rule;
+  }
+
+  [[nodiscard]] Result<void> check_owner(const schema::AlertRule& rule) const {
+    const std::string& owner = rule.owner();
+    if (!acts_for(owner)) {
+      return fail(Errc::kPermissionDenied, "owner: only an administrator can name another user");
+    }
+    if (owner.empty()) return {};
+    TRY(check_name("user", owner));
+    const auto user = users_->find(owner);
+    if (user == users_->end()) {
+      return fail(Errc::kInvalidArgument, fmt::format("owner: there is no user '{}'", owner));
+    }
+    for (const std::string& stream : rule.query().streams()) {
+      if (!check_stream_name(stream) || user->second.may(Permission::kRead, stream)) continue;
+      return fail(Errc::kPermissionDenied,
+                  fmt::format("the rule's owner '{}' may not read {}", owner, stream));
+    }
+    const auto owned = std::ranges::count_if(rules_->rules, [&](const auto& each) {
+      return each.first != name_ && each.second->owner() == owner;
+    });
+    if (is_admin_ || owned < kRulesPerOwnerMax) return {};
+    return fail(Errc::kInvalidArgument,
+                fmt::format("'{}' has {} rules, which is the limit; delete some, or ask an "
+                            "administrator to add this one",
+                            owner, owned));
+  }
+
+  // Returns the changed rule, if it is valid.
+  [[nodiscard]] Result<schema::AlertRule> changed_rule() const {
+    TRY_ASSIGN(base, base_of_change());
+    TRY_ASSIGN(changed, change_rule(base, request_.json(), now_));
+    schema::AlertRule& rule = changed.rule;
+    const auto known = rules_->rules.find(name_);
+    const schema::AlertRule* const before =
+        known == rules_->rules.end() ? nullptr : known->second.get();
+    // Nobody can make a rule read with the permissions of another user.
+    const bool reads_other = before == nullptr || before->query().text() != rule.query().text() ||
+                             !std::ranges::equal(before->query().streams(), rule.query().streams());
+    if (!changed.names_owner) rule.set_owner(reads_other ? own_name() : base.owner());
+    // A rule that is failing can still be muted and paused.
+    if (reads_other || rule.owner() != before->owner()) TRY(check_owner(rule));
+    if (before == nullptr ||
+        before->query().SerializeAsString() != rule.query().SerializeAsString()) {
+      TRY(RulePlan::compile(rule.query()));
+    }
+    if (request_.metric() && query::label_name(name_) != name_) {
+      return fail(Errc::kInvalidArgument,
+                  "the name of a metric has only letters, digits and '_', and no digit first");
+    }
+    TRY(check_rule(rule, *rules_));
+    return std::move(rule);
+  }
+
+  Result<std::string> put() {
+    TRY_ASSIGN(rule, changed_rule());
+    if (request_.action() == Action::CHECK_ONLY) return "{}";
+    schema::RuleCommand command;
+    command.set_expected_changed_us(rule.changed_us());
+    *command.mutable_put_rule() = rule;
+    TRY(deps_.store.propose(std::move(command)));
+    const auto stored = deps_.node.router.rules();
+    const auto found = stored->rules.find(name_);
+    return rule_json(found == stored->rules.end() ? rule : *found->second, deps_.status(), SIZE_MAX,
+                     now_);
+  }
+
+  Result<std::string> remove() {
+    TRY_ASSIGN(rule, find());
+    schema::RuleCommand command;
+    command.set_remove_rule(name_);
+    command.set_expected_changed_us(rule->changed_us());
+    TRY(deps_.store.propose(std::move(command)));
+    return "{}";
+  }
+
+  Result<std::string> history() {
+    TRY_ASSIGN(rule, find());
+    if (request_.limit() > kHistoryEventsMax) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("at most {} events can be requested", kHistoryEventsMax));
+    }
+    // Earlier events have labels from the streams of earlier owners.
+    TRY_ASSIGN(events, deps_.store.history(
+                           *rule, request_.limit() == 0 ? kHistoryEventsDefault : request_.limit(),
+                           [this](const schema::AlertRule& then) { return acts_for(then.owner()); },
+                           deps_.check));
+    return history_json(events);
+  }
+
+  [[nodiscard]] Result<BacktestOptions> backtest_range(std::shared_ptr<const RulePlan> plan) const {
+    TRY_ASSIGN(streams, streams_of(*plan, own_name()));
+    const auto table = deps_.node.router.table();
+    WallTime created = now_;
+    for (const std::string& name : streams) {
+      const net::StreamRoute* const stream = table->find(name);
+      if (stream != nullptr) created = std::min(created, stream->created);
+    }
+    const WallTime until = request_.has_until_us() ? std::clamp(wall_time(request_.until_us()),
+                                                                WallTime(30 * kDay), now_)
+                                                   : now_;
+    const Duration longest = (Backtest::kEvaluationsMax - 1) * plan->every();
+    const WallTime since = request_.has_since_us() ? wall_time(request_.since_us())
+                                                   : until - std::min(7 * kDay, longest);
+    if (since > until) return fail(Errc::kInvalidArgument, "the test must begin before it ends");
+    const std::int64_t last = plan->due_at(until);
+    const std::int64_t first = std::min(plan->due_at(std::max(since, created)) + 1, last);
+    if (last - first >= Backtest::kEvaluationsMax) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("a test has at most {} evaluations, which cover {} for this rule",
+                              grouped(Backtest::kEvaluationsMax),
+                              human_duration(std::chrono::floor<std::chrono::hours>(longest))));
+    }
+    return BacktestOptions{.plan = std::move(plan),
+                           .first = first,
+                           .last = last,
+                           .window_memory = deps_.records.memory_of(own_name()),
+                           .chart_memory = deps_.records.memory_of(own_name())};
+  }
+
+  Result<std::string> backtest() {
+    schema::AlertRule base;
+    if (!name_.empty()) {
+      TRY_ASSIGN(saved, find());
+      base = *saved;
+    }
+    if (request_.metric()) return fail(Errc::kInvalidArgument, "only alerts have a back-test");
+    TRY_ASSIGN(changed, change_rule(std::move(base), request_.json(), now_));
+    TRY_ASSIGN(plan, RulePlan::compile(changed.rule.query()));
+    TRY_ASSIGN(options, backtest_range(plan));
+    const auto scan = [&](std::int64_t after, std::int64_t last) -> Result<Buckets> {
+      ClusterRecords::Grouped grouped = deps_.records.group(
+          {{.rule = {}, .owner = own_name(), .plan = plan, .after = after, .last = last}});
+      if (!grouped.failed.empty()) return std::move(grouped.failed.front().buckets);
+      return std::move(
+          deps_.records.read(std::move(grouped.shared.front()), deps_.check).front().buckets);
+    };
+    TRY_ASSIGN(result, run_backtest(std::move(options), scan));
+    return backtest_json(result, *plan);
+  }
+
+  Result<std::string> change_receiver() {
+    TRY(check_name("receiver", name_));
+    schema::RuleCommand command;
+    if (request_.action() == Action::REMOVE_RECEIVER) {
+      command.set_remove_receiver(name_);
+    } else {
+      TRY_ASSIGN(receiver, parse_receiver(name_, request_.json()));
+      *(request_.action() == Action::ADD_RECEIVER ? command.mutable_add_receiver()
+                                                  : command.mutable_set_receiver()) = receiver;
+    }
+    TRY(deps_.store.propose(std::move(command)));
+    return "{}";
+  }
+
+  Result<std::string> test_receiver() {
+    TRY(check_name("receiver", name_));
+    const auto receiver = rules_->receivers.find(name_);
+    if (receiver == rules_->receivers.end()) {
+      return fail(Errc::kNotFound, fmt::format("receiver '{}' does not exist", name_));
+    }
+    Delivery delivery{.receiver = receiver->second, .notification = {}};
+    schema::AlertNotification& test = delivery.notification;
+    test.set_time_us(to_micros(now_));
+    test.add_series()->set_firing_us(to_micros(now_));
+    test.mutable_rule()->set_name("LignumTest");
+    encode_labels({{"summary", "A test of the receiver " + name_}},
+                  *test.mutable_rule()->mutable_annotations());
+    const Result<void> delivered = deps_.deliver(delivery);
+    if (delivered) return "{}";
+    // Not the code of the error: clients would retry some, or take them for their own.
+    return fail(Errc::kInvalidArgument, fmt::format("receiver '{}' did not accept the test: {}",
+                                                    name_, delivered.error().message()));
+  }
+
+  const RequestDeps& deps_;
+  const wire::AlertsRequest& request_;
+  const std::string& name_;
+  const Router::UsersPtr users_;
+  const std::shared_ptr<const RuleSet> rules_;
+  const WallTime now_;
+  // Null with the token, and without a login.
+  const User* const user_;
+  const bool is_admin_;
+};
+
+}  // namespace
+
+Result<std::string> serve_rule_request(const RequestDeps& deps, const Call& call) {
+  TRY(deps.check());
+  const bool needs_leader = call.request.alerts().action() != Action::BACKTEST;
+  if (needs_leader) TRY(deps.store.check_leader());
+  TRY(deps.store.confirm_metadata());
+  // A node that was replaced as the leader has stale states.
+  if (needs_leader) TRY(deps.store.check_leader());
+  return RuleRequest(deps, call).serve();
+}
+
+}  // namespace lignum::server::alerts

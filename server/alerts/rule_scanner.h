@@ -1,0 +1,87 @@
+#pragma once
+
+// Turns records into the summaries of many rules in one pass. rule_plan.h defines intervals,
+// selectors and summaries.
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "net/wire/memory_meter.h"
+#include "raft/base/error.h"
+#include "server/alerts/query_set.h"
+#include "server/alerts/rule_plan.h"
+#include "storage/format/decoded_record.h"
+
+namespace lignum::server::alerts {
+
+// The summary of the records of one selector, interval and lag (RulePlan::lag_of()).
+struct Bucket {
+  std::int64_t interval = 0;
+  std::size_t selector = 0;
+  std::int64_t lag = 0;
+  std::string state;
+};
+
+// What the records of some intervals mean to one rule.
+struct Buckets {
+  std::vector<Bucket> summaries;
+  // By interval: the number of records that were too late.
+  std::map<std::int64_t, std::uint64_t> late;
+  // The intervals whose records cannot be summarized, however often they are read.
+  std::map<std::int64_t, Error> errors;
+};
+
+// Used by one thread.
+class RuleScanner {
+ public:
+  // Limit for the memory of one summary.
+  static constexpr std::size_t kSummaryBytesMax = std::size_t{16} << 20;
+
+  struct Rule {
+    std::shared_ptr<const RulePlan> plan;
+    std::vector<RulePlan::Source> sources;
+  };
+
+  // `memory` is charged for the summaries, and must outlive the scanner.
+  RuleScanner(std::vector<Rule> rules, net::MemoryMeter& memory);
+
+  // The levels that some rule needs, as level_bit() values.
+  [[nodiscard]] std::uint32_t levels() const;
+  // A query that every needed record matches, for the nodes. Empty if there are too many rules for
+  // that to pay.
+  [[nodiscard]] std::string filter() const;
+
+  // Records should be added in append order. Fails if `memory` refuses a charge.
+  [[nodiscard]] Result<void> add(const ReadRecord& record);
+  // Returns one result for each rule. Call it once.
+  [[nodiscard]] std::vector<Buckets> finish();
+
+ private:
+  // One selector of one rule.
+  struct Target {
+    std::size_t rule = 0;
+    std::size_t selector = 0;
+    // The summaries of this interval, by lag.
+    std::int64_t interval = 0;
+    std::map<std::int64_t, std::unique_ptr<Summary>> open = {};
+  };
+
+  [[nodiscard]] std::vector<query::Query> make_targets();
+  void add_to(Target& target, const ReadRecord& record);
+  void close_interval(Target& target);
+
+  const std::vector<Rule> rules_;
+  std::vector<Buckets> results_;
+  // The targets of each query of filters_. Rules with the same filter share it.
+  std::vector<std::vector<Target>> targets_;
+  QuerySet filters_;
+  std::size_t bytes_ = 0;
+  net::MemoryCharge charge_;
+};
+
+}  // namespace lignum::server::alerts

@@ -1,0 +1,325 @@
+#include "server/alerts/rule_state.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <cmath>
+#include <cstddef>
+#include <map>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/proto/alert_log.pb.h"
+#include "net/proto/rules.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "server/alerts/rule_plan.h"
+#include "server/state/meta/rule_table.h"
+#include "storage/text/units.h"
+#include "storage/text/utf8.h"
+
+namespace lignum::server::alerts {
+
+namespace {
+
+using Event = schema::AlertEvent;
+using SeriesByLabels = std::map<Labels, schema::AlertSeries>;
+
+std::string printable(std::string_view message) {
+  constexpr std::size_t kMessageBytesMax = 512;
+  return visible(message.substr(0, utf8_boundary(message, kMessageBytesMax)));
+}
+
+std::size_t label_bytes(const Labels& labels) {
+  constexpr std::size_t kFramingBytes = 10;
+  std::size_t bytes = 0;
+  for (const auto& [name, value] : labels) bytes += name.size() + value.size() + kFramingBytes;
+  return bytes;
+}
+
+SeriesByLabels take_series(schema::AlertRuleState& state) {
+  SeriesByLabels all;
+  for (schema::AlertSeries& series : *state.mutable_series()) {
+    all[decode_labels(series.labels())].Swap(&series);
+  }
+  state.clear_series();
+  return all;
+}
+
+void add_series_event(Event::Kind kind, WallTime time, const schema::AlertSeries& series,
+                      schema::AlertLogEntry& entry) {
+  add_event(kind, time, {}, entry);
+  Event& event = *entry.mutable_events()->rbegin();
+  *event.mutable_labels() = series.labels();
+  event.set_value(series.value());
+}
+
+void note_dropped(const schema::AlertNotification& notification, std::string_view reason,
+                  WallTime now, schema::AlertLogEntry& entry) {
+  add_event(Event::DROPPED, now,
+            fmt::format("{}: {}", fmt::join(notification.receivers(), ","), reason), entry);
+}
+
+// Adds `notification` to the outbox, unless it has no series or no receivers.
+void enqueue(schema::AlertNotification notification, WallTime now, schema::AlertLogEntry& entry) {
+  if (notification.series().empty() || notification.receivers().empty()) return;
+  schema::AlertRuleState& state = *entry.mutable_state();
+  state.set_notifications(state.notifications() + 1);
+  notification.set_number(state.notifications());
+  auto& outbox = *state.mutable_outbox();
+  outbox.Add(std::move(notification));
+  std::size_t bytes = 0;
+  for (const schema::AlertNotification& each : outbox) bytes += each.ByteSizeLong();
+  while (outbox.size() > 1 &&
+         (bytes > kOutboxBytesMax || std::cmp_greater(outbox.size(), kOutboxNotificationsMax))) {
+    bytes -= outbox.begin()->ByteSizeLong();
+    note_dropped(*outbox.begin(), "too many notifications are waiting", now, entry);
+    outbox.erase(outbox.begin());
+  }
+}
+
+schema::AlertNotification empty_notification(const schema::AlertRuleState& state, WallTime time) {
+  schema::AlertNotification notification;
+  notification.set_time_us(to_micros(time));
+  *notification.mutable_rule() = state.rule();
+  *notification.mutable_receivers() = state.rule().receivers();
+  return notification;
+}
+
+schema::AlertSeries failure_alert(const schema::AlertRuleState& state) {
+  schema::AlertSeries alert;
+  alert.set_error(state.error());
+  alert.set_firing_us(state.failing_us());
+  return alert;
+}
+
+void add_resolved(schema::AlertSeries series, WallTime time,
+                  schema::AlertNotification& notification) {
+  // The clocks of two leaders may differ, and Alertmanager refuses an end before the start.
+  series.set_resolved_us(std::max(to_micros(time), series.firing_us()));
+  *notification.add_series() = std::move(series);
+}
+
+void end_series(const SeriesByLabels& ended, WallTime time, schema::AlertNotification& notification,
+                schema::AlertLogEntry& entry) {
+  for (const auto& [labels, series] : ended) {
+    add_series_event(series.firing_us() == 0 ? Event::CLEARED : Event::RESOLVED, time, series,
+                     entry);
+    if (series.notified()) add_resolved(series, time, notification);
+  }
+}
+
+std::string describe_change(const schema::AlertRule& before, const schema::AlertRule& after) {
+  if (before.created_us() != after.created_us()) return "created";
+  if (before.paused() != after.paused()) return after.paused() ? "paused" : "resumed";
+  if (before.muted_until_us() == after.muted_until_us()) return "changed";
+  if (after.muted_until_us() == 0) return "unmuted";
+  return "muted until " + rfc3339(wall_time(after.muted_until_us()), Zone::kUtc);
+}
+
+bool is_too_old(const schema::AlertNotification& notification, WallTime now) {
+  return now - wall_time(notification.time_us()) > kNotificationAgeMax;
+}
+
+void erase_finished(schema::AlertRuleState& state) {
+  auto& outbox = *state.mutable_outbox();
+  for (auto at = outbox.begin(); at != outbox.end();) {
+    at = at->receivers().empty() ? outbox.erase(at) : at + 1;
+  }
+}
+
+}  // namespace
+
+Labels decode_labels(const LabelList& list) {
+  Labels labels;
+  for (const schema::AlertLabel& label : list) labels.emplace_back(label.name(), label.value());
+  return labels;
+}
+
+void encode_labels(const Labels& labels, LabelList& list) {
+  list.Clear();
+  for (const auto& [name, value] : labels) {
+    schema::AlertLabel& label = *list.Add();
+    label.set_name(name);
+    label.set_value(value);
+  }
+}
+
+void add_event(Event::Kind kind, WallTime time, std::string_view message,
+               schema::AlertLogEntry& entry) {
+  Event& event = *entry.add_events();
+  event.set_kind(kind);
+  event.set_time_us(to_micros(time));
+  event.set_message(printable(message));
+}
+
+Result<void> advance_series(WallTime time, const Samples& active, Report report,
+                            schema::AlertLogEntry& entry) {
+  schema::AlertRuleState& state = *entry.mutable_state();
+  if (active.empty() && state.series().empty()) return {};
+  std::size_t bytes = 0;
+  for (const auto& [labels, value] : active) bytes += label_bytes(labels);
+  if (active.size() > kSeriesMax || bytes > kSeriesLabelBytesMax) {
+    return fail(Errc::kTooLarge,
+                fmt::format("the condition holds for {} series with {} of labels, but a rule has "
+                            "at most {} with {}; group by fewer fields",
+                            active.size(), human_bytes(bytes), kSeriesMax,
+                            human_bytes(kSeriesLabelBytesMax)));
+  }
+  const Duration pending_for = state.rule().query().for_ms() * kMillisecond;
+  schema::AlertNotification notification = empty_notification(state, time);
+  SeriesByLabels before = take_series(state);
+  for (const auto& [labels, value] : active) {
+    schema::AlertSeries& series = *state.add_series();
+    const auto known = before.extract(labels);
+    if (known) {
+      series = known.mapped();
+    } else {
+      encode_labels(labels, *series.mutable_labels());
+      series.set_pending_us(to_micros(time));
+    }
+    series.set_value(value);
+    if (series.firing_us() == 0 && time - wall_time(series.pending_us()) >= pending_for) {
+      series.set_firing_us(to_micros(time));
+      add_series_event(Event::FIRING, time, series, entry);
+    } else if (!known) {
+      add_series_event(Event::PENDING, time, series, entry);
+    }
+    if (series.firing_us() == 0 || series.notified() || report == Report::kLater) continue;
+    series.set_notified(true);
+    *notification.add_series() = series;
+  }
+  end_series(before, time, notification, entry);
+  enqueue(std::move(notification), time, entry);
+  return {};
+}
+
+void add_to_totals(const Samples& values, schema::AlertLogEntry& entry) {
+  const Labels overflow = {{"overflow", "true"}};
+  SeriesByLabels totals = take_series(*entry.mutable_state());
+  std::size_t bytes = 0;
+  for (const auto& [labels, series] : totals) bytes += label_bytes(labels);
+  for (const auto& [labels, value] : values) {
+    const bool is_known = totals.contains(labels);
+    const bool fits =
+        totals.size() < kSeriesMax && bytes + label_bytes(labels) <= kSeriesLabelBytesMax;
+    if (!is_known && fits) bytes += label_bytes(labels);
+    const Labels& key = is_known || fits ? labels : overflow;
+    schema::AlertSeries& total = totals[key];
+    encode_labels(key, *total.mutable_labels());
+    if (std::isfinite(total.value() + value)) total.set_value(total.value() + value);
+  }
+  for (auto& [labels, series] : totals) entry.mutable_state()->add_series()->Swap(&series);
+}
+
+void retire(WallTime now, schema::AlertLogEntry& entry) {
+  schema::AlertRuleState& state = *entry.mutable_state();
+  schema::AlertNotification notification = empty_notification(state, now);
+  const SeriesByLabels ended = take_series(state);
+  if (!state.rule().query().metric()) end_series(ended, now, notification, entry);
+  if (state.failure_notified()) add_resolved(failure_alert(state), now, notification);
+  enqueue(std::move(notification), now, entry);
+  state.clear_error();
+  state.clear_failure_notified();
+  state.clear_late();
+}
+
+void adopt_rule(const schema::AlertRule& rule, WallTime now, schema::AlertLogEntry& entry) {
+  schema::AlertRuleState& state = *entry.mutable_state();
+  const schema::AlertRule before = std::exchange(*state.mutable_rule(), rule);
+  add_event(Event::CHANGED, wall_time(rule.changed_us()), describe_change(before, rule), entry);
+  state.clear_removed();
+  if (before.created_us() != rule.created_us()) state.clear_evaluated_us();
+  schema::AlertNotification notification = current_alerts(state, now);
+  for (const std::string& receiver : rule.receivers()) {
+    if (std::ranges::count(before.receivers(), receiver) == 0) notification.add_receivers(receiver);
+  }
+  enqueue(std::move(notification), now, entry);
+}
+
+void note_failure(const Error& error, WallTime now, Report report, schema::AlertLogEntry& entry) {
+  schema::AlertRuleState& state = *entry.mutable_state();
+  if (state.error().empty()) {
+    state.set_failing_us(to_micros(now));
+    add_event(Event::FAILING, now, error.message(), entry);
+  }
+  // After the clock was set back, the failure would otherwise not be reported for as long.
+  state.set_failing_us(std::min(state.failing_us(), to_micros(now)));
+  state.set_error(error.message().empty() ? error.describe() : printable(error.message()));
+  if (state.failure_notified() || report == Report::kLater) return;
+  state.set_failure_notified(true);
+  schema::AlertNotification notification = empty_notification(state, now);
+  *notification.add_series() = failure_alert(state);
+  enqueue(std::move(notification), now, entry);
+}
+
+void note_recovery(WallTime now, schema::AlertLogEntry& entry) {
+  schema::AlertRuleState& state = *entry.mutable_state();
+  if (state.error().empty()) return;
+  add_event(Event::RECOVERED, now, {}, entry);
+  schema::AlertNotification notification = empty_notification(state, now);
+  if (state.failure_notified()) add_resolved(failure_alert(state), now, notification);
+  enqueue(std::move(notification), now, entry);
+  state.clear_error();
+  state.clear_failure_notified();
+}
+
+schema::AlertNotification current_alerts(const schema::AlertRuleState& state, WallTime now) {
+  schema::AlertNotification notification = empty_notification(state, now);
+  notification.clear_receivers();
+  for (const schema::AlertSeries& series : state.series()) {
+    if (series.notified()) *notification.add_series() = series;
+  }
+  if (state.failure_notified()) *notification.add_series() = failure_alert(state);
+  return notification;
+}
+
+void note_delivery(const DeliveryResult& result, WallTime now, schema::AlertLogEntry& entry) {
+  auto& outbox = *entry.mutable_state()->mutable_outbox();
+  const auto notification =
+      std::ranges::find(outbox, result.number, &schema::AlertNotification::number);
+  if (notification == outbox.end()) return;
+  auto& waiting = *notification->mutable_receivers();
+  const auto receiver = std::ranges::find(waiting, result.receiver);
+  if (receiver == waiting.end()) return;
+  const std::string message =
+      result.receiver + (result.error ? ": " + result.error->message() : std::string());
+  if (!result.error || result.error->code() == Errc::kInvalidArgument) {
+    add_event(result.error ? Event::DROPPED : Event::DELIVERED, now, message, entry);
+    waiting.erase(receiver);
+    erase_finished(*entry.mutable_state());
+  } else if (std::ranges::count(notification->failed(), result.receiver) == 0) {
+    add_event(Event::DELIVERY_FAILED, now, message, entry);
+    notification->add_failed(result.receiver);
+  }
+}
+
+bool has_expired(const schema::AlertRuleState& state, const RuleSet& rules, WallTime now) {
+  return std::ranges::any_of(state.outbox(), [&](const schema::AlertNotification& notification) {
+    return is_too_old(notification, now) ||
+           std::ranges::any_of(notification.receivers(), [&rules](const std::string& receiver) {
+             return !rules.receivers.contains(receiver);
+           });
+  });
+}
+
+void expire_outbox(const RuleSet& rules, WallTime now, schema::AlertLogEntry& entry) {
+  for (schema::AlertNotification& notification : *entry.mutable_state()->mutable_outbox()) {
+    auto& waiting = *notification.mutable_receivers();
+    if (is_too_old(notification, now)) {
+      note_dropped(notification, "not delivered within 24h", now, entry);
+      waiting.Clear();
+    }
+    for (auto at = waiting.begin(); at != waiting.end();) {
+      const bool exists = rules.receivers.contains(*at);
+      if (!exists) add_event(Event::DROPPED, now, *at + ": the receiver was deleted", entry);
+      at = exists ? at + 1 : waiting.erase(at);
+    }
+  }
+  erase_finished(*entry.mutable_state());
+}
+
+}  // namespace lignum::server::alerts

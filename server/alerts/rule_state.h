@@ -1,0 +1,77 @@
+#pragma once
+
+// The state machine of one rule: its series, its failure, and its outbox of notifications.
+//
+// Each function changes the state in a log entry (net/proto/alert_log.proto), and adds the events
+// for the history to the same entry. A change and its notification are therefore stored together,
+// or not at all.
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "net/proto/alert_log.pb.h"
+#include "net/proto/rules.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "server/alerts/rule_plan.h"
+#include "server/state/meta/rule_table.h"
+
+namespace lignum::server::alerts {
+
+// With these limits, an entry fits into a record.
+inline constexpr std::size_t kSeriesMax = 1000;
+inline constexpr std::size_t kSeriesLabelBytesMax = std::size_t{96} << 10;
+inline constexpr std::size_t kOutboxBytesMax = std::size_t{384} << 10;
+inline constexpr std::size_t kOutboxNotificationsMax = 100;
+inline constexpr Duration kNotificationAgeMax = kDay;
+
+using LabelList = google::protobuf::RepeatedPtrField<schema::AlertLabel>;
+[[nodiscard]] Labels decode_labels(const LabelList& list);
+void encode_labels(const Labels& labels, LabelList& list);
+
+void add_event(schema::AlertEvent::Kind kind, WallTime time, std::string_view message,
+               schema::AlertLogEntry& entry);
+
+// Whether series that fire, or a failure, are reported now. If not, they are reported by a later
+// call, provided that they still hold. The end of a reported alert is always reported.
+enum class Report : std::uint8_t { kNow, kLater };
+
+// Advances the series to the evaluation at `time`, at which the condition holds for `active`. Fails
+// with kTooLarge, and changes nothing, if they exceed the limits above.
+[[nodiscard]] Result<void> advance_series(WallTime time, const Samples& active, Report report,
+                                          schema::AlertLogEntry& entry);
+// Adds the values of one interval to the totals of a metric.
+void add_to_totals(const Samples& values, schema::AlertLogEntry& entry);
+// Ends the series and the failure, because the rule stops or its alerts get other labels.
+void retire(WallTime now, schema::AlertLogEntry& entry);
+// Replaces the rule of the state. Receivers that it gains are told about the current alerts.
+void adopt_rule(const schema::AlertRule& rule, WallTime now, schema::AlertLogEntry& entry);
+
+// Records that evaluations fail, and that they succeed again.
+void note_failure(const Error& error, WallTime now, Report report, schema::AlertLogEntry& entry);
+void note_recovery(WallTime now, schema::AlertLogEntry& entry);
+
+// Returns the alerts that were reported and have not ended, as a notification with the number 0.
+[[nodiscard]] schema::AlertNotification current_alerts(const schema::AlertRuleState& state,
+                                                       WallTime now);
+
+// The outcome of sending one notification to one receiver.
+struct DeliveryResult {
+  std::string rule;
+  std::string receiver;
+  std::uint64_t number = 0;
+  // kInvalidArgument if the receiver will never accept this notification.
+  std::optional<Error> error = std::nullopt;
+};
+void note_delivery(const DeliveryResult& result, WallTime now, schema::AlertLogEntry& entry);
+
+// True if the outbox has a notification that is too old, or one for a deleted receiver.
+// expire_outbox() drops them.
+[[nodiscard]] bool has_expired(const schema::AlertRuleState& state, const RuleSet& rules,
+                               WallTime now);
+void expire_outbox(const RuleSet& rules, WallTime now, schema::AlertLogEntry& entry);
+
+}  // namespace lignum::server::alerts

@@ -1,0 +1,83 @@
+#pragma once
+
+// The summaries that the evaluations of one rule need, and the evaluation itself. Both the
+// evaluator and the back-test use it. rule_plan.h defines intervals, selectors and summaries.
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "net/wire/resource_budget.h"
+#include "raft/base/error.h"
+#include "server/alerts/rule_plan.h"
+#include "server/alerts/rule_scanner.h"
+
+namespace lignum::server::alerts {
+
+struct Evaluation {
+  Samples values;
+  // The series for which the condition holds. Empty for a metric.
+  Samples active;
+};
+
+// Holds the intervals (begin, end]. Used by one thread.
+class RuleWindow {
+ public:
+  static constexpr std::size_t kBytesMax = std::size_t{32} << 20;
+
+  // Returns an empty window that ends where the history of evaluation `first` begins. `memory` is
+  // enlarged to cover the summaries.
+  RuleWindow(std::shared_ptr<const RulePlan> plan, std::int64_t first, net::Grant memory);
+
+  [[nodiscard]] std::int64_t end() const { return end_; }
+  // True if `evaluation` is possible once the window has been extended up to it.
+  [[nodiscard]] bool leads_to(std::int64_t evaluation) const;
+  // Adds the intervals (end(), until]. Changes nothing if that exceeds kBytesMax, or the grant
+  // cannot grow.
+  [[nodiscard]] Result<void> extend(std::int64_t until, Buckets buckets);
+  // Frees what `evaluation` and later ones do not need.
+  void trim_for(std::int64_t evaluation);
+
+  // `evaluation` must be at most end(). An error depends only on the records and the rule.
+  [[nodiscard]] Result<Evaluation> evaluate(std::int64_t evaluation);
+  // The number of records of an interval that were too late.
+  [[nodiscard]] std::uint64_t late_in(std::int64_t interval) const;
+
+ private:
+  // Long windows merge this many intervals once, and reuse the result.
+  static constexpr std::int64_t kBlockIntervals = 32;
+
+  // The summaries of one selector and lag.
+  struct Timeline {
+    std::multimap<std::int64_t, std::string> intervals;
+    // By the first interval, a multiple of kBlockIntervals.
+    std::map<std::int64_t, std::string> blocks;
+  };
+  struct Span {
+    std::int64_t after = 0;
+    std::int64_t last = 0;
+  };
+
+  // Computes the series by append time, or else by event time for the window that ends `shift`
+  // steps of lag earlier. Both see only the records that were appended before the evaluation.
+  [[nodiscard]] Result<Samples> values(std::int64_t evaluation, std::optional<std::int64_t> shift);
+  [[nodiscard]] Result<void> visit(std::size_t selector, Timeline& timeline, Span span,
+                                   RulePlan::StateVisitor visitor);
+  // Returns the largest lag of the records in the windows of an evaluation.
+  [[nodiscard]] std::int64_t largest_lag(std::int64_t evaluation) const;
+
+  std::shared_ptr<const RulePlan> plan_;
+  std::int64_t begin_;
+  std::int64_t end_;
+  net::Grant memory_;
+  // By selector and lag.
+  std::map<std::pair<std::size_t, std::int64_t>, Timeline> timelines_;
+  std::map<std::int64_t, std::uint64_t> late_;
+  std::map<std::int64_t, Error> errors_;
+};
+
+}  // namespace lignum::server::alerts
