@@ -556,7 +556,7 @@ void add_rule_flags(CLI::App& command) {
     if (command.get_name() == "add" && names == "--streams") names += ",STREAMS";
     if (command.get_name() == "add" && names == "--query") names += ",QUERY";
     add_text_flag(command, names, flag.help);
-    if (names == "--below") command.add_flag("--absent", "Fire if no record matches");
+    if (names == "--below") command.add_flag("--absent")->description("Fire if no record matches");
   }
 }
 
@@ -600,8 +600,8 @@ void declare_alerts(CLI::App& app) {
   add_text_flag(*import.footer(kAlertsImportHelp), "FILE", "The YAML file")->required();
   add_text_flag(import, "--notify", "Receivers, separated by commas");
   add_text_flag(import, "--owner", "The user or role whose permissions apply");
-  import.add_flag("--partial", "Import the supported rules even if others are not");
-  import.add_flag("--dry-run", "Only check the rules");
+  import.add_flag("--partial")->description("Import the supported rules even if others are not");
+  import.add_flag("--dry-run")->description("Only check the rules");
 }
 
 void declare_receivers(CLI::App& app) {

@@ -13,6 +13,9 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *tail* [*-f*] _STREAM_... [_FILTER_...]++
 *logctl* *count* [*--by* _KEY_] _STREAM_... [_FILTER_...]++
 *logctl* *erase* [*--yes*] _STREAM_... [_FILTER_...]++
+*logctl* *alerts* *add*|*set*|*ls*|*rm*|*test*|*history*|*mute*|*unmute*|*pause*|*resume*|*import*++
+*logctl* *receivers* *add*|*set*|*ls*|*test*|*rm*++
+*logctl* *metrics* *add*|*set*|*ls*|*rm*++
 *logctl* *streams* *create*|*ls*|*describe*|*set*|*trim*|*delete*++
 *logctl* *consumers* *ls*|*describe*|*seek*|*delete*++
 *logctl* *shards* *ls*|*move*++
@@ -316,6 +319,55 @@ filters as *count*, and needs at least one filter or time.
 	Permanently erase the records. Readers no longer get them, Kafka clients get placeholders, every
 	node removes them from its disk, and later backups omit them. Earlier backups still have them.
 	Needs the permissions read and manage. *stat* shows whether a node still has segments to rewrite.
+
+# ALERTS
+
+The cluster evaluates each rule every minute, and notifies its receivers. See docs/alerts.md.
+
+*alerts add* _NAME_ _STREAMS_ [_QUERY_] [_FLAG_...]
+	Add a rule. Its value is the number of matching records, or each row of a final *stats* stage.
+*alerts set* _NAME_ _FLAG_...
+	Change a rule. An empty value resets a setting.
+*alerts ls* [_NAME_]
+	List the rules with their states, or show one with its series. Supports *-o*, *--output* *json*.
+*alerts test* [_NAME_] [*-S*, *--since* _TIME_] [*-U*, *--until* _TIME_] [_FLAG_...]
+	Show when the rule would have fired, by default in the last week. Sends nothing.
+*alerts history* _NAME_ [*-n*, *--lines* _N_]
+	Show its state changes, errors and deliveries.
+*alerts mute* _NAME_ _DURATION_, *alerts unmute* _NAME_
+	Report no new alerts of the rule for some time.
+*alerts pause* _NAME_, *alerts resume* _NAME_, *alerts rm* _NAME_
+	Stop or continue its evaluation, or delete it. Its alerts are resolved.
+*alerts import* _FILE_ [*--notify* _RECEIVERS_] [*--owner* _USER_] [*--partial*] [*--dry-run*]
+	Add or update the alerting rules of a rule file of Loki. Without *--partial*, nothing is imported
+	if a rule is not supported.
+*receivers add* _NAME_ *--alertmanager*|*--webhook*|*--slack* _URL_, *receivers set* _NAME_ ...
+	Add or change a receiver. The URL is never shown again; _-_ reads it from standard input.
+*receivers ls*, *receivers test* _NAME_, *receivers rm* _NAME_
+	List the receivers, send a test alert, or delete one. All but *ls* need an administrator.
+*metrics add* _NAME_ _STREAMS_ [_QUERY_], *metrics set*, *metrics ls*, *metrics rm*
+	Manage the counters that nodes serve at /metrics/logs. They have no window and no condition.
+
+The flags of a rule:
+
+*--streams* _NAMES_, *--query* _QUERY_
+	Names and patterns, separated by commas, and the query.
+*--window* _DURATION_
+	How far back each evaluation looks, in append time. The default is 5m.
+*--above* _N_, *--below* _N_, *--absent*
+	The condition. The default is *--above* 0.
+*--logql* _QUERY_
+	A LogQL metric query, instead of the flags above.
+*--for* _DURATION_
+	Fire only once the condition has held for this long.
+*--notify* _RECEIVERS_, *--label* _NAME=VALUE_, *--annotation* _NAME=TEXT_
+	Where alerts are sent, and what is added to them.
+*--every* _DURATION_
+	The time between evaluations. The default is 1m.
+*--max-delay* _DURATION_|_forever_
+	Ignore records that are appended later than this after their event time.
+*--owner* _USER_
+	The user or role whose permissions apply. Only administrators can name another.
 
 # STREAMS
 

@@ -207,10 +207,9 @@ void AlertService::Impl::start_delivery(Delivery delivery) {
 Result<void> AlertService::Impl::deliver(const Delivery& delivery, std::function<bool()> canceled) {
   OutboundRequest request = notification_request(delivery, deps_.public_url, now().wall);
   request.canceled = std::move(canceled);
+  const Result<OutboundResponse> response = send_outbound(deps_.outbound, request);
   Result<void> outcome =
-      send_outbound(deps_.outbound, request).and_then([](const OutboundResponse& response) {
-        return check_delivery_status(response.status);
-      });
+      response ? check_delivery_status(response->status) : std::unexpected(response.error());
   ++deliveries_;
   if (!outcome) ++failed_deliveries_;
   return outcome;

@@ -4,9 +4,10 @@
 #include <cmath>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
+#include <expected>
 #include <limits>
 #include <map>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -39,9 +40,9 @@ class BacktestRecorder {
     result_.late += window.late_in(evaluation);
     entry_.clear_events();
     const Result<Evaluation> evaluated = window.evaluate(evaluation);
-    const Result<void> advanced = evaluated.and_then([&](const Evaluation& each) {
-      return advance_series(time, each.active, Report::kLater, entry_);
-    });
+    const Result<void> advanced =
+        evaluated ? advance_series(time, evaluated->active, Report::kLater, entry_)
+                  : std::unexpected(evaluated.error());
     if (!advanced) {
       ++result_.failed;
       result_.error = advanced.error();
@@ -59,7 +60,9 @@ class BacktestRecorder {
 
   Backtest finish() {
     for (auto& [labels, firing] : firing_) add_firing(std::move(firing));
-    std::ranges::stable_sort(result_.firing, {}, &Backtest::Firing::from);
+    std::ranges::sort(result_.firing, {}, [](const Backtest::Firing& each) {
+      return std::tie(each.from, each.labels);
+    });
     std::vector<std::pair<std::pair<bool, double>, Backtest::Series*>> ranked;
     for (auto& [labels, series] : series_) {
       double rank = -std::numeric_limits<double>::infinity();
@@ -68,7 +71,10 @@ class BacktestRecorder {
       }
       ranked.emplace_back(std::pair(series.has_fired, rank), &series);
     }
-    std::ranges::stable_sort(ranked, std::greater(), [](const auto& each) { return each.first; });
+    std::ranges::sort(ranked, [](const auto& left, const auto& right) {
+      return std::tie(right.first, left.second->labels) <
+             std::tie(left.first, right.second->labels);
+    });
     const std::size_t shown = std::min(ranked.size(), Backtest::kSeriesShownMax);
     for (std::size_t i = 0; i < shown; ++i) result_.series.push_back(std::move(*ranked[i].second));
     result_.series_omitted = ranked.size() - shown;

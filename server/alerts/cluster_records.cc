@@ -93,9 +93,8 @@ ClusterRecords::Grouped ClusterRecords::group(std::vector<Scan> scans) const {
       known;
   for (Scan& scan : scans) {
     if (!readable.contains(scan.owner)) readable.emplace(scan.owner, readable_streams(scan.owner));
-    auto sources = readable.at(scan.owner).and_then([&scan](const std::vector<std::string>& names) {
-      return scan.plan->resolve(names);
-    });
+    const Result<std::vector<std::string>>& names = readable.at(scan.owner);
+    auto sources = names ? scan.plan->resolve(*names) : std::unexpected(names.error());
     if (!sources) {
       grouped.failed.push_back(
           {.scan = std::move(scan), .buckets = std::unexpected(sources.error())});

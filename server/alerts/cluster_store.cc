@@ -125,7 +125,8 @@ Result<AlertStore::Bounds> ClusterStore::open() {
                           .internal = true},
                          [reply = std::move(reply)](
                              const std::expected<CreateStreamOutcome, Refusal>& made) mutable {
-                           reply(made.transform([](const auto& /*stream*/) { return Done{}; }));
+                           if (!made) return reply(std::unexpected(made.error()));
+                           reply(Done{});
                          });
     }));
   }

@@ -255,17 +255,16 @@ void Evaluator::evaluate(Runner& runner, std::int64_t evaluation) {
   const Report report = report_of(state, Duration::zero());
   // No records arrive while the cluster is down, so a past absence is not worth a notification.
   const bool is_past_absence = plan.is_absence() && evaluation < runner.due_at_scan;
-  bool has_counted = false;
-  const Result<void> applied =
-      runner.window->evaluate(evaluation).and_then([&](const Evaluation& result) -> Result<void> {
-        if (!plan.query().metric()) {
-          return advance_series(time, result.active, is_past_absence ? Report::kLater : report,
-                                entry);
-        }
-        has_counted = std::ranges::any_of(result.values, [](auto& s) { return s.second != 0; });
-        add_to_totals(result.values, entry);
-        return {};
-      });
+  const Result<Evaluation> result = runner.window->evaluate(evaluation);
+  const bool has_counted =
+      result && plan.query().metric() &&
+      std::ranges::any_of(result->values, [](const auto& sample) { return sample.second != 0; });
+  if (has_counted) add_to_totals(result->values, entry);
+  Result<void> applied = result ? Result<void>() : std::unexpected(result.error());
+  if (result && !plan.query().metric()) {
+    applied =
+        advance_series(time, result->active, is_past_absence ? Report::kLater : report, entry);
+  }
   if (applied) {
     note_recovery(now_.wall, entry);
   } else {

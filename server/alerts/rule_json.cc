@@ -247,8 +247,11 @@ json::array texts_json(const TextList& texts) {
 
 json::array series_json(const schema::AlertRuleState& state, std::size_t series_max) {
   std::vector<const schema::AlertSeries*> shown;
-  for (const schema::AlertSeries& series : state.series()) shown.push_back(&series);
-  std::ranges::stable_partition(shown, [](const auto* series) { return series->firing_us() != 0; });
+  for (const bool fires : {true, false}) {
+    for (const schema::AlertSeries& series : state.series()) {
+      if ((series.firing_us() != 0) == fires) shown.push_back(&series);
+    }
+  }
   shown.resize(std::min(shown.size(), series_max));
   json::array all;
   for (const schema::AlertSeries* const series : shown) {

@@ -127,8 +127,8 @@ class RuleRequest {
 
   [[nodiscard]] bool reads_all_streams_of(const schema::AlertRule& rule) const {
     const auto plan = RulePlan::compile(rule.query());
-    const auto streams =
-        plan.and_then([&](const auto& each) { return streams_of(*each, rule.owner()); });
+    if (!plan) return false;
+    const auto streams = streams_of(**plan, rule.owner());
     return streams && std::ranges::all_of(*streams, [this](const std::string& stream) {
              return user_->may(Permission::kRead, stream);
            });

@@ -97,6 +97,9 @@ lignum_test(server_state_tests
   SEPARATE state/producer_eviction_test.cc state/shard_state_test.cc state/state_random_test.cc
   LIBRARIES lignum_state LABELS "unit;stress")
 
+lignum_test(server_alerts_tests
+  SOURCES alerts/evaluator_random_test.cc alerts/evaluator_test.cc process/outbound_test.cc
+  LIBRARIES lignum_alerts lignum_outbound LABELS unit)
 lignum_test(server_consumer_tests
   SOURCES consumers/consumer_membership_random_test.cc consumers/consumer_membership_test.cc
     state/consumer_table_test.cc

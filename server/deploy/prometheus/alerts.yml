@@ -222,6 +222,27 @@ groups:
             The log of the metadata leader has the reason.
           page: docs/operating/audit.md#when-events-cannot-be-stored
 
+      # Alerts on logs
+
+      # Without a metadata leader, no node reports a lag.
+      - alert: LignumRulesAreNotEvaluated
+        expr: >-
+          max without (instance) (lignum_alert_rules) > 0
+          unless min without (instance) (lignum_alert_evaluation_lag_seconds) < 300
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Alerts on logs are not evaluated in time. "logctl alerts ls" shows the reason.
+          page: docs/alerts.md#errors
+
+      - alert: LignumNotificationsAreFailing
+        expr: sum without (instance) (increase(lignum_alert_failed_deliveries_total[5m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A receiver does not accept notifications. "logctl alerts ls" shows the reason.
+          page: docs/alerts.md#receivers
+
       # Backups
 
       # One node that has seen a recent backup is enough.

@@ -20,12 +20,16 @@ class Node:
         self.directory = directory
         self.start("0")
 
-    def start(self, port):
+    def restart(self):
+        """Starts a node that has ended again, on the same ports."""
+        self.start(self.port(), self.endpoint)
+
+    def start(self, port, listen="127.0.0.1:0"):
         log = self.directory / "log"
         with log.open("wb") as output:
             self.process = subprocess.Popen(
                 [*self.wrapper, self.programs / "logd", "--data", self.directory / "data",
-                 "--listen", "127.0.0.1:0", "--http", f"{self.http_host}:{port}", *self.flags],
+                 "--listen", listen, "--http", f"{self.http_host}:{port}", *self.flags],
                 stdout=output, stderr=subprocess.STDOUT)
         deadline = time.monotonic() + 20
         while not (ready := re.search(r"HTTP on [\d.]+:(\d+)", log.read_text())):

@@ -16,6 +16,7 @@
 
 #include "jepsen/sim/env/sim_disk.h"
 #include "net/proto/access.pb.h"
+#include "net/proto/alerts.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
@@ -151,6 +152,10 @@ const std::map<Body, Kind>& kinds() {
        kind(kAdmin, [](auto& r, auto& name,
                        auto) { r.mutable_shards()->mutable_move()->set_stream(name); })},
       {Body::kAudit, kind(kToken, [](auto& r, auto&, auto) { r.mutable_audit()->set_events(""); })},
+      {Body::kAlerts, kind(kAdmin,
+                           [](auto& r, auto&, auto) {
+                             r.mutable_alerts()->set_action(wire::AlertsRequest::ADD_RECEIVER);
+                           })},
       {Body::kSection, kind(kToken, [](auto& r, auto&, auto) { r.mutable_section(); })},
       {Body::kJoin, kind(kToken, [](auto& r, auto&, auto) { r.mutable_join(); })},
       {Body::kToken, kind(kToken, [](auto& r, auto&, auto) { r.mutable_token(); })},

@@ -1,0 +1,350 @@
+#!/usr/bin/env -S python3 -B
+"""Alerts, receivers and metrics from logs, against real nodes and a real Alertmanager.
+
+    tests/e2e/alerts_test.py build/dev/bin [CLASS...]
+
+LIGNUM_LEADER_KILLS sets how often the class Failover kills the metadata leader (default: 2).
+"""
+
+import http.server
+import json
+import os
+import re
+import shutil
+import socket
+import subprocess
+import sys
+import threading
+import time
+import urllib.error
+import urllib.request
+
+from node_case import NodeCase, main
+
+ALERTMANAGER = shutil.which("prometheus-alertmanager") or shutil.which("alertmanager")
+LOCAL = ("--outbound-allow", "127.0.0.1")
+
+
+def free_port():
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        return probe.getsockname()[1]
+
+
+class Receiver(http.server.ThreadingHTTPServer):
+    """Keeps the requests that it gets. `statuses` has the statuses of the next responses, by path."""
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+            self.server.requests.append((self.path, self.headers, body))
+            self.send_response((self.server.statuses.get(self.path) or [200]).pop(0))
+            self.send_header("Location", "/redirected")
+            self.end_headers()
+
+        def log_message(self, *_):
+            pass
+
+    def __init__(self, case):
+        super().__init__(("127.0.0.1", 0), self.Handler)
+        self.requests, self.statuses = [], {}
+        self.url = f"http://127.0.0.1:{self.server_port}"
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+        case.addClassCleanup(self.server_close)
+        case.addClassCleanup(self.shutdown)
+
+    def bodies(self, path):
+        return [body for at, _, body in self.requests if at == path]
+
+    def alerts(self, path, name):
+        return [alert for body in self.bodies(path) for alert in body["alerts"]
+                if alert["labels"]["alertname"] == name]
+
+
+class AlertsCase(NodeCase):
+    flags = LOCAL
+
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.receiver = Receiver(cls)
+
+    def append(self, stream, *records):
+        self.logctl("append", stream, "--json", stdin="".join(json.dumps(r) + "\n" for r in records))
+
+    def hook(self, name, kind="--webhook"):
+        self.logctl("receivers", "add", name, kind, f"{self.receiver.url}/{name}")
+        return name
+
+    def status(self, name):
+        return self.logctl_json("alerts", "ls", name)[0]["status"]
+
+    def refused(self, code, text, *words, **options):
+        done = self.run_logctl(*words, **options)
+        self.assertEqual(done.returncode, code, done.stderr)
+        self.assertIn(text, done.stderr)
+
+    def http(self, method, path, body=None, key=None):
+        """Returns the status and the body."""
+        request = urllib.request.Request(
+            self.node.address + path, None if body is None else json.dumps(body).encode(),
+            {"Authorization": f"Bearer {key}"} if key else {}, method=method)
+        try:
+            reply = urllib.request.urlopen(request, timeout=60)
+        except urllib.error.HTTPError as error:
+            reply = error
+        with reply:
+            text = reply.read().decode()
+            return reply.status, json.loads(text) if text.startswith("{") else text
+
+
+class Rules(AlertsCase):
+    def test_alert_is_retried_resolved_and_in_history_and_backtest(self):
+        self.append("shop-1", {"msg": "started"})
+        self.receiver.statuses["/hook"] = [503]
+        self.logctl("alerts", "add", "errors", "shop-*", "level:error | stats count() by service",
+                    "--window", "4s", "--every", "1s", "--above", "1", "--label", "severity=page",
+                    "--annotation", "summary={{ $value }} errors in {{ $labels.service }}",
+                    "--notify", f"{self.hook('hook')},{self.hook('chat', '--slack')}")
+        self.append("shop-1", *({"level": "error", "msg": "x", "service": service}
+                                for service in ("<!channel>", "<!channel>", "other")))
+        self.wait_until(lambda: len(self.receiver.bodies("/hook")) == 3, "the alert is resolved")
+        first, repeated, resolved = self.receiver.bodies("/hook")
+        self.assertEqual(first, repeated)
+        self.assertNotEqual(first["id"], resolved["id"])
+        self.assertEqual((first["status"], resolved["status"]), ("firing", "resolved"))
+        [alert] = first["alerts"]
+        self.assertEqual(alert["labels"], {"alertname": "errors", "service": "<!channel>", "severity": "page"})
+        self.assertEqual(alert["annotations"], {"summary": "2 errors in <!channel>", "value": "2"})
+        self.assertEqual(self.receiver.bodies("/chat")[0]["text"],
+                         "[FIRING] errors service=&lt;!channel&gt; severity=page: 2 errors in &lt;!channel&gt;")
+        events = self.logctl_json("alerts", "history", "errors")
+        self.assertIn("delivery_failed", [event["event"] for event in events])
+        [firing] = self.logctl_json("alerts", "test", "errors")[0]["firing"]
+        self.assertEqual([e["time"] for e in events if e["event"] in ("firing", "resolved")],
+                         [firing["from"], firing["to"]])
+        self.assertEqual(self.logctl_json("alerts", "test", "errors", "--above", "2")[0]["firing"], [])
+
+    def test_backlog_is_counted_as_late_and_does_not_fire(self):
+        self.append("agent", {"msg": "started"})
+        self.logctl("alerts", "add", "backlog", "agent", "failed", "--every", "1s", "--window", "10s")
+        self.append("agent", *({"msg": "failed", "time": "2026-01-01T10:00:00Z"} for _ in range(50)))
+        self.wait_until(lambda: self.status("backlog")["late"] == 50, "the records are seen")
+        self.assertEqual(self.status("backlog")["state"], "ok")
+
+    def test_http_api_manages_rules(self):
+        self.append("web", {"msg": "started"})
+        rule = {"name": "quiet", "streams": ["web"], "query": "done", "absent": True, "every": "1s"}
+        self.assertEqual(self.http("POST", "/v1/alerts", rule)[0], 200)
+        self.assertEqual(self.http("POST", "/v1/alerts", rule)[0], 409)
+        self.wait_until(lambda: self.http("GET", "/v1/alerts/quiet")[1]["status"]["firing"], "it fires")
+        whole = self.http("GET", "/v1/alerts/quiet")[1]
+        self.assertEqual(self.http("PATCH", "/v1/alerts/quiet", whole)[1] | {"status": 0}, whole | {"status": 0})
+        self.assertTrue(self.http("PATCH", "/v1/alerts/quiet", {"mute": "2h"})[1]["status"]["muted_until"])
+        tested = self.http("POST", "/v1/backtest?since=1h", rule)[1]
+        self.assertEqual((tested["threshold"], tested["series"][0]["points"][0][1], tested["firing"][0]["to"]),
+                         (1, 0, None))
+        self.assertEqual(self.http("PATCH", "/v1/alerts/quiet", {"paused": True})[1]["status"]["state"], "paused")
+        self.wait_until(lambda: self.http("GET", "/v1/alerts/quiet/history?limit=1")[1]["events"][0]
+                        .get("message") == "paused", "the history has the pause")
+        for change in ({"windw": "5m"}, {"above": "1"}, {"above": 1, "below": 2}, {"every": "7s"},
+                       {"notify": ["none"]}, {"labels": {"a": "{{ $value }}"}}, {"query": "| sort a"}):
+            self.assertEqual(self.http("PATCH", "/v1/alerts/quiet", change)[0], 400, change)
+        self.assertEqual(self.http("DELETE", "/v1/alerts/quiet"), (200, {}))
+        self.assertNotIn("quiet", [each["name"] for each in self.http("GET", "/v1/alerts")[1]["rules"]])
+
+    def test_import_is_all_or_nothing_and_rules_fire(self):
+        self.append("api", {"msg": "oops", "pod": "a"})
+        path = self.directory / "rules.yml"
+        path.write_text("""
+groups:
+  - name: api
+    interval: 1s
+    rules:
+      - alert: Oops
+        expr: sum by (pod) (count_over_time({stream="api"} |= "oops" [5m])) > 0
+        annotations: {summary: "{{ $labels.pod }}"}
+      - alert: Oops
+        expr: sum by (pod) (count_over_time({stream="api"} |= "oops" [5m])) > 5
+      - record: api:lines
+        expr: sum(rate({stream="api"}[1m]))
+""")
+        self.refused(2, "rules.yml:11: api_lines: recording rules", "alerts", "import", path)
+        self.refused(3, "does not exist", "alerts", "ls", "Oops")
+        for _ in range(2):
+            self.logctl("alerts", "import", path, "--partial", "--notify", self.hook(f"loki{_}"))
+        self.wait_until(lambda: self.receiver.alerts("/loki1", "Oops"), "the imported rule fires")
+        self.assertEqual(self.receiver.alerts("/loki1", "Oops")[0]["annotations"]["summary"], "a")
+        self.assertEqual(self.logctl_json("alerts", "ls", "Oops-2")[0]["labels"], {"alertname": "Oops"})
+
+    def test_redirect_is_not_followed_and_url_is_not_shown(self):
+        self.receiver.statuses["/s3cret"] = [307]
+        self.logctl("receivers", "add", "moved", "--webhook", "-", stdin=f"{self.receiver.url}/s3cret\n")
+        self.refused(2, "status 307", "receivers", "test", "moved")
+        self.logctl("receivers", "test", "moved")
+        self.assertEqual(self.receiver.bodies("/redirected"), [])
+        self.assertNotIn("s3cret", self.logctl("receivers", "ls", "-o", "json") +
+                         (self.directory / "log").read_text())
+
+
+class Permissions(AlertsCase):
+    def add_user(self, name, *rights):
+        line = self.logctl("users", "add", name, *rights)
+        (self.directory / name).write_text(line)
+        (self.directory / name).chmod(0o600)
+        return self.directory / name, re.search(r":(lgn_[^@]+)@", line)[1]
+
+    def test_rules_run_as_their_owner_and_report_a_lost_permission(self):
+        self.add_user("ada", "--admin")
+        bob, bob_key = self.add_user("bob", "--read", "shop")
+        eve, eve_key = self.add_user("eve", "--read", "web")
+        for stream in ("shop", "web", "secret"):
+            self.append(stream, {"msg": "x"})
+        self.hook("hook")
+        self.logctl("alerts", "add", "mine", "*", "| stats count() by _stream", "--every", "1s",
+                    "--notify", "hook", login=bob)
+        self.logctl("metrics", "add", "lines", "shop", "--every", "1s")
+        self.wait_until(lambda: self.status("mine")["firing"], "it fires")
+        self.assertEqual([each["labels"] for each in self.status("mine")["series"]], [{"_stream": "shop"}])
+        self.assertEqual(self.logctl_json("alerts", "ls", login=eve), [])
+        for words in (["ls"], ["history"], ["test"], ["rm"], ["pause"], ["set", "--above", "1"]):
+            self.refused(3, "does not exist", "alerts", *words, "mine", login=eve)
+        self.refused(4, "may not read", "alerts", "add", "spy", "secret", login=eve)
+        self.refused(4, "administrator", "alerts", "add", "spy", "*", "--owner", "ada", login=eve)
+        for words in (["add", "r", "--webhook", "http://example.com"], ["rm", "hook"], ["test", "hook"]):
+            self.refused(4, "not an administrator", "receivers", *words, login=eve)
+        self.assertEqual(self.http("POST", "/v1/backtest", {"streams": ["secret"]}, eve_key)[0], 404)
+        self.assertNotIn("lines", self.http("GET", "/metrics/logs", key=eve_key)[1])
+        self.assertIn("lignum_log_lines_total", self.http("GET", "/metrics/logs", key=bob_key)[1])
+
+        self.logctl("users", "rm", "bob", "--yes")
+        self.wait_until(lambda: self.receiver.alerts("/hook", "LignumRuleFailing"), "the failure is reported")
+        [alert] = self.receiver.alerts("/hook", "LignumRuleFailing")
+        self.assertEqual(alert["labels"]["lignum_rule"], "mine")
+        self.assertEqual([each["status"] for each in self.receiver.alerts("/hook", "mine")], ["firing"])
+        self.logctl("alerts", "set", "mine", "--owner", "ada")
+        self.wait_until(lambda: self.status("mine")["firing"] == 3, "the rule works again")
+
+
+class InternalAddresses(AlertsCase):
+    flags = ()
+
+    def test_disguised_urls_get_no_connection(self):
+        both = socket.has_dualstack_ipv6()
+        listener = self.enterContext(socket.create_server(
+            ("", 0), family=socket.AF_INET6 if both else socket.AF_INET, dualstack_ipv6=both))
+        listener.setblocking(False)
+        port = listener.getsockname()[1]
+        hosts = ["127.0.0.1", "localhost", "LOCALHOST", "a.localhost", "127.1", "127.9.9.9", "2130706433",
+                 "0x7f000001", "0177.0.0.1", "0x7f.1", "0", "0.0.0.0", "example.com@127.0.0.1",
+                 "%31%32%37.0.0.1", "169.254.169.254", "10.0.0.1", "[::1]", "[::]", "[::ffff:127.0.0.1]",
+                 "[::ffff:7f00:1]"]
+        for number, host in enumerate(hosts):
+            with self.subTest(host):
+                self.logctl("receivers", "add", f"r{number}", "--webhook", f"http://{host}:{port}/")
+                # Without IPv6, such a URL fails before the check.
+                self.refused(2, "is an internal address" if both or "[" not in host else "did not accept",
+                             "receivers", "test", f"r{number}")
+                self.assertRaises(BlockingIOError, listener.accept)
+        for url in ("file:///etc/passwd", f"gopher://127.0.0.1:{port}/", "127.0.0.1"):
+            self.refused(2, "must have the form", "receivers", "add", "other", "--webhook", url)
+
+
+class Restore(AlertsCase):
+    def test_restored_rules_are_paused_and_send_nothing(self):
+        self.append("app", {"msg": "panic"})
+        self.logctl("alerts", "add", "panics", "app", "panic", "--every", "1s", "--notify", self.hook("hook"))
+        self.wait_until(lambda: self.receiver.bodies("/hook"), "it fires")
+        self.logctl("backup", "create", self.directory / "backups")
+        copy = self.directory / "copy"
+        copy.mkdir()
+        subprocess.run([self.programs / "logd", "restore", self.directory / "backups", "--data", copy / "data"],
+                       check=True, timeout=60)
+        self.node = self.start_node(copy, LOCAL)
+        self.wait_until(lambda: "lag_seconds 0" in self.node.request("/metrics"), "the copy evaluates")
+        self.assertEqual(self.http("GET", "/v1/alerts/panics")[1]["status"]["state"], "paused")
+        self.http("PATCH", "/v1/alerts/panics", {"paused": False})
+        self.wait_until(lambda: len(self.receiver.bodies("/hook")) > 1, "the copy fires")
+        self.assertEqual([body["status"] for body in self.receiver.bodies("/hook")], ["firing"] * 2)
+
+
+class Failover(AlertsCase):
+    """Three nodes, and an Alertmanager with a webhook behind it."""
+
+    def start_alertmanager(self):
+        (self.directory / "alertmanager.yml").write_text(json.dumps({
+            "route": {"receiver": "hook", "group_by": ["..."], "group_wait": "0s", "group_interval": "1s"},
+            "receivers": [{"name": "hook", "webhook_configs": [{"url": self.receiver.url + "/paged"}]}]}))
+        address = f"127.0.0.1:{free_port()}"
+        process = subprocess.Popen(
+            [ALERTMANAGER, f"--config.file={self.directory}/alertmanager.yml", "--cluster.listen-address=",
+             f"--storage.path={self.directory}/alertmanager", f"--web.listen-address={address}",
+             "--log.level=error"])
+        self.addCleanup(process.wait)
+        self.addCleanup(process.kill)
+        self.logctl("receivers", "add", "oncall", "--alertmanager", f"http://{address}")
+        self.wait_until(lambda: self.run_logctl("receivers", "test", "oncall").returncode == 0,
+                        "Alertmanager is up")
+
+    def grow(self):
+        self.nodes = [self.node]
+        for name in "bc":
+            (self.directory / name).mkdir()
+            self.nodes.append(self.start_node(self.directory / name, [
+                *LOCAL, "--join", self.node.endpoint, "--token-file", self.directory / "data/token"]))
+            self.wait_for_health()
+
+    def wait_for_health(self):
+        self.wait_until(lambda: self.run_logctl("cluster", "status").returncode == 0, "the cluster is healthy")
+
+    def kill_leader(self):
+        def leaders():
+            return [node for node in self.nodes
+                    if "\nlignum_alert_evaluation_lag_seconds " in node.request("/metrics")]
+        found = []
+        self.wait_until(lambda: found.extend(leaders()) or found, "a node evaluates the rules")
+        found[0].process.kill()
+        found[0].process.wait()
+        type(self).node = next(node for node in self.nodes if node is not found[0])
+        return found[0]
+
+    def test_alertmanager_notifies_once_per_incident(self):
+        self.grow()
+        self.append("app", {"msg": "started"})
+        self.start_alertmanager()
+        self.logctl("alerts", "add", "down", "app", "| stats sum(change) by incident", "--window", "2h",
+                    "--every", "1s", "--notify", "oncall")
+        self.logctl("metrics", "add", "changes", "app", "change:*", "--every", "1s")
+        kills = int(os.environ.get("LIGNUM_LEADER_KILLS", "2"))
+
+        def paged(incident):
+            return [alert["status"] for alert in self.receiver.alerts("/paged", "down")
+                    if alert["labels"]["incident"] == str(incident)]
+        for incident in range(kills):
+            self.wait_until(lambda: sum(len(group["voters"]) == 3 for group in
+                                        self.logctl_json("stat")[0]["groups"]) == 3, "all nodes vote")
+            self.append("app", {"msg": "broken", "incident": incident, "change": 1})
+            # The leader dies before, during or after the notification.
+            if incident % 2:
+                self.wait_until(lambda: paged(incident), "the incident is reported")
+            else:
+                time.sleep(incident % 10 * 0.15)
+            dead = self.kill_leader()
+            self.wait_until(lambda: paged(incident), "the incident is reported")
+            self.append("app", {"msg": "fixed", "incident": incident, "change": -1})
+            dead.restart()
+            self.wait_until(lambda: "resolved" in paged(incident), "the incident is resolved")
+            self.wait_for_health()
+        self.assertEqual([paged(incident) for incident in range(kills)], [["firing", "resolved"]] * kills)
+        events = [event["event"] for event in self.logctl_json("alerts", "history", "down", "-n", "1000")]
+        self.assertEqual([event for event in events if event in ("firing", "resolved")],
+                         ["firing", "resolved"] * kills)
+        for node in self.nodes:
+            self.wait_until(lambda: f"lignum_log_changes_total {2 * kills}\n" in node.request("/metrics/logs"),
+                            "the counter is exact")
+
+
+if __name__ == "__main__":
+    if "Failover" in sys.argv and not ALERTMANAGER:
+        print("SKIPPED: prometheus-alertmanager is not installed")
+        sys.exit(77)
+    main()

@@ -1,0 +1,209 @@
+#pragma once
+
+// A model of the cluster for tests of the evaluator: one stream of records, the stream __alerts,
+// and nodes that evaluate rules.
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/proto/alert_log.pb.h"
+#include "net/proto/rules.pb.h"
+#include "net/wire/memory_meter.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "server/alerts/backtest.h"
+#include "server/alerts/evaluator.h"
+#include "server/alerts/rule_scanner.h"
+#include "server/alerts/state_log.h"
+#include "server/state/meta/rule_table.h"
+#include "storage/format/decoded_record.h"
+#include "storage/format/record_batch.h"
+
+namespace lignum::server::alerts::model {
+
+inline constexpr WallTime kStart{20'000 * kDay};
+
+struct Line {
+  WallTime appended;
+  WallTime event;
+  std::string message;
+  std::string host;
+};
+
+inline schema::AlertRule make_rule(const std::string& name, const std::string& text,
+                                   Duration window, double threshold = 0) {
+  schema::AlertRule rule;
+  rule.set_name(name);
+  rule.add_receivers("hook");
+  schema::AlertQuery& query = *rule.mutable_query();
+  query.add_streams("app");
+  query.set_text(text);
+  query.set_window_ms(to_millis(window));
+  query.set_threshold(threshold);
+  return rule;
+}
+
+class Cluster final : public AlertStore {
+ public:
+  enum class Fault : std::uint8_t { kNone, kRefused, kReplyLost };
+
+  Cluster() { add_receiver("hook", schema::AlertReceiver::WEBHOOK); }
+
+  WallTime now = kStart;
+  // Decides the outcome of each call of the store.
+  std::function<Fault()> fault = [] { return Fault::kNone; };
+  std::vector<Line> lines;
+  std::vector<std::string> log;
+  RuleTable table;
+
+  void add_receiver(const std::string& name, schema::AlertReceiver::Kind kind) {
+    schema::RuleCommand command;
+    command.mutable_add_receiver()->set_name(name);
+    command.mutable_add_receiver()->set_kind(kind);
+    apply(command);
+  }
+  void put(const schema::AlertRule& rule) {
+    schema::RuleCommand command;
+    *command.mutable_put_rule() = rule;
+    if (rules()->rules.contains(rule.name())) {
+      command.set_expected_changed_us(rules()->rules.at(rule.name())->changed_us());
+    }
+    apply(command);
+  }
+  void apply(const schema::RuleCommand& command) {
+    changed_ = std::max(changed_ + Duration(1), now);
+    CHECK(table.apply(command, changed_).has_value());
+  }
+  void add_line(std::string message, std::string host, Duration delay = {}) {
+    closed_ = std::max(closed_ + Duration(1), now);
+    lines.push_back({.appended = closed_,
+                     .event = now - delay,
+                     .message = std::move(message),
+                     .host = std::move(host)});
+  }
+
+  Result<Buckets> scan(const std::shared_ptr<const RulePlan>& plan, std::int64_t after,
+                       std::int64_t last) {
+    if (plan->time_of(last) > now + 2 * kSecond) return fail(Errc::kSkew, "the clock is ahead");
+    closed_ = std::max(closed_, plan->time_of(last));
+    TRY_ASSIGN(sources, plan->resolve(std::vector<std::string>{"app"}));
+    RuleScanner scanner({{.plan = plan, .sources = sources}}, net::MemoryMeter::unlimited());
+    for (auto line = std::ranges::lower_bound(lines, plan->time_of(after), {}, &Line::appended);
+         line != lines.end() && line->appended < plan->time_of(last); ++line) {
+      const FieldView host{.name = "host", .value = line->host};
+      TRY(scanner.add({.stream = "app",
+                       .append_time = line->appended,
+                       .event_time = to_millis(line->event),
+                       .value = std::as_bytes(std::span(line->message)),
+                       .fields = {&host, 1}}));
+    }
+    return std::move(scanner.finish().front());
+  }
+
+  // Tests the evaluations from `from` to `to`.
+  Backtest backtest(const schema::AlertRule& rule, WallTime from, WallTime to) {
+    const auto plan = RulePlan::compile(rule.query()).value();
+    return run_backtest(
+               {.plan = plan, .first = plan->due_at(from), .last = plan->due_at(to)},
+               [&](std::int64_t after, std::int64_t last) { return scan(plan, after, last); })
+        .value();
+  }
+
+  // By rule: all events in the stream.
+  [[nodiscard]] std::map<std::string, std::vector<schema::AlertEvent>> history() const {
+    std::map<std::string, std::vector<schema::AlertEvent>> events;
+    for (const std::string& value : log) {
+      schema::AlertLogEntry entry;
+      CHECK(entry.ParseFromString(value));
+      for (const auto& event : entry.events()) events[entry.state().rule().name()].push_back(event);
+    }
+    return events;
+  }
+
+  Result<Bounds> open() override {
+    if (fault() != Fault::kNone) return fail(Errc::kUnavailable, "no quorum");
+    return Bounds{.start = Offset(0), .next = Offset(log.size())};
+  }
+  std::shared_ptr<const RuleSet> rules() override { return table.table(); }
+  Result<void> read(Bounds bounds, FunctionRef<void(std::string_view)> visit) override {
+    for (auto at = bounds.start.value(); at < bounds.next.value(); ++at) visit(log.at(at));
+    return {};
+  }
+  Result<void> append(Offset expected, std::vector<Record> records) override {
+    const Fault outcome = fault();
+    if (outcome == Fault::kRefused) return fail(Errc::kNoSpace, "the disk is full");
+    if (expected.value() != log.size()) return fail(Errc::kOffsetMismatch, "another writer");
+    for (Record& record : records) {
+      EXPECT_LT(record.value.size(), kRecordBytesMax);
+      log.push_back(std::move(record.value));
+    }
+    return outcome == Fault::kNone ? Result<void>() : fail(Errc::kUnknownOutcome, "no reply");
+  }
+
+ private:
+  WallTime closed_;
+  WallTime changed_;
+};
+
+// A node that believes that it leads. Its requests complete in its next step.
+class Leader {
+ public:
+  explicit Leader(Cluster& cluster, std::string id = "cluster")
+      : evaluator({.store = cluster,
+                   .cluster = std::move(id),
+                   .memory_of = [](const std::string&) { return net::Grant(); }}),
+        cluster_(cluster) {}
+
+  Evaluator evaluator;
+  Duration clock_ahead{};
+  std::function<bool()> scan_fails = [] { return false; };
+  // Returns the receiver's response.
+  std::function<std::optional<Error>(const Delivery&)> receive;
+
+  // Returns true if the next step has something to do.
+  bool step() {
+    Evaluator::Inputs inputs{.now = {.wall = cluster_.now + clock_ahead,
+                                     .monotonic = MonotonicTime(cluster_.now - kStart)},
+                             .deliveries = std::exchange(delivered_, {})};
+    for (const Scan& scan : scans_) {
+      inputs.scans.push_back({.scan = scan,
+                              .buckets = scan_fails()
+                                             ? fail(Errc::kUnavailable, "a shard has no leader")
+                                             : cluster_.scan(scan.plan, scan.after, scan.last)});
+    }
+    const Evaluator::Outputs outputs = evaluator.step(std::move(inputs));
+    scans_ = outputs.scans;
+    for (const Delivery& delivery : outputs.deliveries) {
+      delivered_.push_back({.rule = delivery.notification.rule().name(),
+                            .receiver = delivery.receiver->name(),
+                            .number = delivery.notification.number(),
+                            .error = receive(delivery)});
+    }
+    return outputs.again || !scans_.empty() || !delivered_.empty();
+  }
+
+  // Does all that is due, without the passing of time.
+  void settle() {
+    for (int steps = 0; step(); ++steps) CHECK(steps < 10'000);
+  }
+
+ private:
+  Cluster& cluster_;
+  std::vector<Scan> scans_;
+  std::vector<DeliveryResult> delivered_;
+};
+
+}  // namespace lignum::server::alerts::model
