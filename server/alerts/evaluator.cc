@@ -214,7 +214,8 @@ void Evaluator::run(Runner& runner, Outputs& outputs) {
     evaluate(runner, next);
   }
   runner.window->trim_for(next);
-  next_evaluation_ = std::min(next_evaluation_, plan.time_of(next));
+  // A failing rule is reported to its own receivers, and must not look like a stalled evaluator.
+  if (!runner.error) next_evaluation_ = std::min(next_evaluation_, plan.time_of(next));
   if (next <= runner.window->end()) {
     outputs.again = true;
   } else if (next <= due) {
@@ -256,9 +257,10 @@ void Evaluator::evaluate(Runner& runner, std::int64_t evaluation) {
   // No records arrive while the cluster is down, so a past absence is not worth a notification.
   const bool is_past_absence = plan.is_absence() && evaluation < runner.due_at_scan;
   const Result<Evaluation> result = runner.window->evaluate(evaluation);
-  const bool has_counted =
-      result && plan.query().metric() &&
-      std::ranges::any_of(result->values, [](const auto& sample) { return sample.second != 0; });
+  const bool has_counted = result && plan.query().metric() &&
+                           std::ranges::any_of(result->values, [&](const auto& sample) {
+                             return sample.second != 0 || before->series().empty();
+                           });
   if (has_counted) add_to_totals(result->values, entry);
   Result<void> applied = result ? Result<void>() : std::unexpected(result.error());
   if (result && !plan.query().metric()) {

@@ -76,6 +76,7 @@ class RandomRun {
       }
     }
     faults_ = false;
+    cluster_.now += kMinute;
     leaders_.clear();
     elect();
     leaders_.front()->settle();
