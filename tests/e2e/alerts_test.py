@@ -69,7 +69,8 @@ class AlertsCase(NodeCase):
         cls.receiver = Receiver(cls)
 
     def append(self, stream, *records):
-        self.logctl("append", stream, "--json", stdin="".join(json.dumps(r) + "\n" for r in records))
+        self.logctl("append", stream, "--create", "--json",
+                    stdin="".join(json.dumps(r) + "\n" for r in records))
 
     def hook(self, name, kind="--webhook"):
         self.logctl("receivers", "add", name, kind, f"{self.receiver.url}/{name}")
