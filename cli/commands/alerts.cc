@@ -124,6 +124,11 @@ struct AlertsOptions {
   bool dry_run = false;
 };
 
+Result<json::object> document_of(const Alerts& request) {
+  if (!is_utf8(request.json())) return fail(Errc::kInvalidArgument, "the arguments must be UTF-8");
+  return json::parse(request.json()).as_object();
+}
+
 Result<json::value> call_alerts(Session& session, const Alerts& body) {
   auto* const client = dynamic_cast<net::AdminClient*>(&session.client);
   if (client == nullptr) return fail(Errc::kUnsupported, "this client does not support alerts");
@@ -305,7 +310,7 @@ Outcome run_rule_history(Session& session, const AlertsOptions& options) {
   return ExitCode::kOk;
 }
 
-// Returns ", and its values were from 0 to 42", or nothing without values.
+// Describes the values of the chart, which help to choose a threshold.
 std::string backtest_range_text(const json::value& result) {
   std::vector<double> values;
   for (const json::value& series : array_in(result, "series")) {
@@ -315,7 +320,7 @@ std::string backtest_range_text(const json::value& result) {
   }
   if (values.empty()) return "; it had no values, so check its query";
   const auto [least, most] = std::ranges::minmax(values);
-  return fmt::format("; its values were from {:.6g} to {:.6g}", least, most);
+  return fmt::format("; it had values from {:.6g} to {:.6g}", least, most);
 }
 
 Outcome run_backtest(Session& session, const AlertsOptions& options) {
@@ -380,11 +385,11 @@ std::string advice_after(const Alerts& request, const json::value& rule) {
 
 Outcome run_alerts_change(Session& session, const AlertsOptions& options) {
   Alerts request = options.request;
-  json::value document = json::parse(request.json());
+  TRY_ASSIGN(document, document_of(request));
   if (cell_in(document, "url", "") == "-") {
     std::string url;
     std::getline(std::cin, url);
-    document.as_object()["url"] = std::string(strip(url));
+    document["url"] = std::string(strip(url));
     request.set_json(json::serialize(document));
   }
   const Result<json::value> reply = call_alerts(session, request);
@@ -419,7 +424,7 @@ Outcome run_alerts_import(Session& session, const AlertsOptions& options) {
   TRY_ASSIGN(text, read_text_file(options.file, std::size_t{8} << 20));
   if (!text) return fail(Errc::kNotFound, fmt::format("{} does not exist", options.file));
   TRY_ASSIGN(rules, flag_value(options.file, parse_loki_rules(*text)));
-  const json::object flags = json::parse(options.request.json()).as_object();
+  TRY_ASSIGN(flags, document_of(options.request));
   std::vector<Alerts> requests;
   for (const LokiRule& rule : rules) {
     Result<Alerts> request = checked_import(session, rule, flags);
@@ -569,12 +574,13 @@ CLI::App& add_list_format(CLI::App& command) {
 CLI::App& declare_rules(CLI::App& app, const std::string& kind, const std::string& help) {
   CLI::App& family = *app.add_subcommand(kind + "s", help);
   family.require_subcommand(1);
-  add_rule_flags(add_named(family, "add", "Add one"));
-  add_rule_flags(*add_named(family, "set", "Change its settings")
+  add_rule_flags(add_named(family, "add", "Add " + (kind == "alert" ? "an alert" : "a " + kind)));
+  add_rule_flags(*add_named(family, "set", "Change the settings of the " + kind)
                       .footer(kind == "alert" ? kAlertsSetHelp : ""));
-  add_text_flag(add_list_format(*family.add_subcommand("ls", "List them with their states")),
-                "NAME", "Show only this " + kind + ", with its series");
-  add_named(family, "rm", "Delete one");
+  add_text_flag(
+      add_list_format(*family.add_subcommand("ls", "List the " + kind + "s with their states")),
+      "NAME", "Show only this " + kind + ", with its series");
+  add_named(family, "rm", "Delete the " + kind);
   return family;
 }
 

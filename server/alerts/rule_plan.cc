@@ -270,7 +270,7 @@ Result<void> RulePlan::parse_logql() {
   if (!parsed) return invalid_rule("logql: " + parsed.error().message());
   if (!parsed->metric || parsed->metric->scalar() || query_.metric()) {
     return invalid_rule(
-        R"(logql: a rule needs a metric query, such as sum(count_over_time({app="shop"}[5m])) > 9)");
+        R"(logql: a rule needs a metric query, such as sum(rate({app="shop"}[5m])) > 9)");
   }
   logql_ = parsed->metric;
   expression_ = logql_.get();

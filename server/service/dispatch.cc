@@ -47,6 +47,11 @@ Result<void> check_formed(const Router& router, const wire::Request& request) {
   return std::unexpected(forming_error(router.table()->founders()));
 }
 
+void serve_alerts(const ServiceContext& context, Call call, Respond respond) {
+  if (context.serve_alerts) return context.serve_alerts(std::move(call), std::move(respond));
+  respond(failure(Error(Errc::kUnsupported, "this server does not support alerts")));
+}
+
 void call_service(const ServiceContext& context, Call call, Respond respond) {
   call.search = Search::of(context, call);
   const Router& router = context.router;
@@ -105,15 +110,13 @@ void call_service(const ServiceContext& context, Call call, Respond respond) {
     case Body::kShards:
       return serve_shards(context, call, std::move(respond));
     case Body::kAlerts:
-      if (!context.serve_alerts) break;
-      return context.serve_alerts(std::move(call), std::move(respond));
+      return serve_alerts(context, std::move(call), std::move(respond));
     case Body::kSection:
       return serve_section(context, std::move(call), std::move(respond));
-    // The session handles these.
+    // The session handles the first three. Only older versions returned the token.
     case Body::kHello:
     case Body::kPing:
     case Body::kCancel:
-    // Only older versions returned the token.
     case Body::kToken:
     case Body::BODY_NOT_SET:
       break;

@@ -53,7 +53,8 @@ def cores_under_load(node, writers, options):
 
 def run(node, options):
     writers = [subprocess.Popen([options.programs / "logctl", "-q", "--endpoints", node.endpoint, "append",
-                                 f"app-{i}", "--json"], stdin=subprocess.PIPE) for i in range(STREAMS)]
+                                 f"app-{i}", "--create", "--json"], stdin=subprocess.PIPE)
+               for i in range(STREAMS)]
     try:
         without, _ = cores_under_load(node, writers, options)
         for i in range(options.rules):
