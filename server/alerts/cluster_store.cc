@@ -30,6 +30,7 @@
 #include "server/base/stream_validation.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/requests.h"
+#include "server/group/router.h"
 #include "server/process/internal_client.h"
 #include "server/state/meta/meta_state.h"
 #include "storage/format/decoded_record.h"
@@ -83,12 +84,14 @@ Result<void> ClusterStore::confirm_metadata() {
   return fail(Errc::kUnavailable, confirmed.error().message());
 }
 
-Result<void> ClusterStore::propose(schema::RuleCommand command) {
+Result<void> ClusterStore::propose(schema::RuleCommand command,
+                                   std::shared_ptr<AuditTicket> audit) {
   schema::MetaCommand whole;
   *whole.mutable_rules() = std::move(command);
-  return call_meta([payload = payload_of(whole)](MetaGroup& meta, MonotonicTime deadline,
-                                                 Reply<Done> reply) mutable {
-    meta.change_rules(std::move(payload), deadline, std::move(reply));
+  return call_meta([payload = payload_of(whole), audit = std::move(audit)](
+                       MetaGroup& meta, MonotonicTime deadline, Reply<Done> reply) mutable {
+    meta.with_audit(std::move(audit),
+                    [&] { meta.change_rules(std::move(payload), deadline, std::move(reply)); });
   });
 }
 

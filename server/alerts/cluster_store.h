@@ -20,6 +20,7 @@
 #include "raft/base/types.h"
 #include "server/alerts/state_log.h"
 #include "server/group/requests.h"
+#include "server/group/router.h"
 #include "server/service/dispatch.h"
 #include "server/state/meta/rule_table.h"
 
@@ -50,8 +51,10 @@ class ClusterStore final : public AlertStore {
   [[nodiscard]] Result<void> check_leader() const;
   // Waits until this node's metadata includes every change that was committed before the call.
   [[nodiscard]] Result<void> confirm_metadata();
-  // Changes the rules or receivers, and waits until this node has applied the change.
-  [[nodiscard]] Result<void> propose(schema::RuleCommand command);
+  // Changes the rules or receivers, and waits until this node has applied the change. The event of
+  // `audit`, which may be null, commits with it.
+  [[nodiscard]] Result<void> propose(schema::RuleCommand command,
+                                     std::shared_ptr<AuditTicket> audit);
   // Returns the newest events of `rule`, newest first. `is_visible` gets the rule as it was at the
   // time of an event. The read ends with the error of `check`.
   [[nodiscard]] Result<std::vector<schema::AlertEvent>> history(

@@ -52,6 +52,7 @@ class RuleRequest {
       : deps_(deps),
         request_(call.request.alerts()),
         name_(request_.name()),
+        audit_(call.audit),
         users_(deps.node.router.users()),
         rules_(deps.node.router.rules()),
         now_(deps.node.router.now().wall),
@@ -232,7 +233,7 @@ class RuleRequest {
     schema::RuleCommand command;
     command.set_expected_changed_us(rule.changed_us());
     *command.mutable_put_rule() = rule;
-    TRY(deps_.store.propose(std::move(command)));
+    TRY(deps_.store.propose(std::move(command), audit_));
     const auto stored = deps_.node.router.rules();
     const auto found = stored->rules.find(name_);
     return rule_json(found == stored->rules.end() ? rule : *found->second, deps_.status(), SIZE_MAX,
@@ -244,7 +245,7 @@ class RuleRequest {
     schema::RuleCommand command;
     command.set_remove_rule(name_);
     command.set_expected_changed_us(rule->changed_us());
-    TRY(deps_.store.propose(std::move(command)));
+    TRY(deps_.store.propose(std::move(command), audit_));
     return "{}";
   }
 
@@ -323,7 +324,7 @@ class RuleRequest {
       *(request_.action() == Action::ADD_RECEIVER ? command.mutable_add_receiver()
                                                   : command.mutable_set_receiver()) = receiver;
     }
-    TRY(deps_.store.propose(std::move(command)));
+    TRY(deps_.store.propose(std::move(command), audit_));
     return "{}";
   }
 
@@ -350,6 +351,7 @@ class RuleRequest {
   const RequestDeps& deps_;
   const wire::AlertsRequest& request_;
   const std::string& name_;
+  const std::shared_ptr<AuditTicket> audit_;
   const Router::UsersPtr users_;
   const std::shared_ptr<const RuleSet> rules_;
   const WallTime now_;

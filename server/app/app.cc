@@ -79,6 +79,12 @@ namespace {
 constexpr std::size_t kReadThreadsMin = 2;
 constexpr std::uint64_t kTicksPerExpiryCheck = 60;
 
+OutboundPolicy outbound_policy(const Options& options) {
+  // The list was validated when the settings were parsed.
+  return {.allowed = *AddressRange::parse_list(options.outbound_allow),
+          .ca_file = options.outbound_ca_file};
+}
+
 }  // namespace
 
 class App::Impl {
@@ -436,15 +442,14 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
                      .budgets = resources_->budgets(),
                      .thread_cpu_time = thread_cpu_time});
   services_->audit = std::make_shared<AuditLog>(host_->router(), audit_options());
-  front_ends_ = std::make_unique<FrontEnds>(FrontEnds::Deps{
-      .node = *services_,
-      .logging = logging_,
-      .latencies = latencies_,
-      .is_alive = [this](NodeId node) { return links_->is_alive(node); },
-      .defaults = stream_defaults(settings_.options),
-      .cluster_id = host_->identity().cluster.text(),
-      .outbound = {.allowed = *AddressRange::parse_list(settings_.options.outbound_allow),
-                   .ca_file = settings_.options.outbound_ca_file}});
+  front_ends_ = std::make_unique<FrontEnds>(
+      FrontEnds::Deps{.node = *services_,
+                      .logging = logging_,
+                      .latencies = latencies_,
+                      .is_alive = [this](NodeId node) { return links_->is_alive(node); },
+                      .defaults = stream_defaults(settings_.options),
+                      .cluster_id = host_->identity().cluster.text(),
+                      .outbound = outbound_policy(settings_.options)});
   options.requires_login = [this] { return requires_login(services_->router, services_->access); };
   front_ends_->serve_kafka(options);
   server_ =
@@ -477,15 +482,13 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
 
 void App::Impl::create_alert_service() {
   const Options& options = settings_.options;
-  alerts_ = std::make_unique<alerts::AlertService>(alerts::AlertService::Deps{
-      .node = *services_,
-      .clients = front_ends_->clients(),
-      .logging = logging_,
-      // The list was validated when the settings were parsed.
-      .outbound = {.allowed = *AddressRange::parse_list(options.outbound_allow),
-                   .ca_file = options.outbound_ca_file},
-      .query_time = options.query_time,
-      .public_url = {}});
+  alerts_ = std::make_unique<alerts::AlertService>(
+      alerts::AlertService::Deps{.node = *services_,
+                                 .clients = front_ends_->clients(),
+                                 .logging = logging_,
+                                 .outbound = outbound_policy(options),
+                                 .query_time = options.query_time,
+                                 .public_url = options.http_public_url});
   services_->serve_alerts = std::bind_front(&alerts::AlertService::serve, alerts_.get());
 }
 

@@ -17,6 +17,7 @@
 #include "server/access/access_table.h"
 #include "server/state/meta/user_table.h"
 #include "storage/format/offset_set.h"
+#include "storage/text/eviction_policy.h"
 #include "storage/text/units.h"
 
 namespace lignum::server {
@@ -61,6 +62,13 @@ void add_stream_settings(const auto& request, const net::StreamRoute* old, Detai
   if (request.has_retention_bytes()) {
     list.set("retention_bytes", size_limit_text(request.retention_bytes()),
              old != nullptr ? size_limit_text(old->retention_bytes) : "");
+  }
+  if (request.has_evict_after_ms()) {
+    const auto text = [](std::int64_t ms) {
+      return eviction_policy_text(std::chrono::milliseconds(ms));
+    };
+    list.set("evict", text(request.evict_after_ms()),
+             old != nullptr ? text(old->evict_after_ms) : "");
   }
   for (const wire::ConfigEntry& entry : request.config()) {
     list.set(entry.name(), entry.has_value() ? entry.value() : "default",
@@ -133,7 +141,8 @@ void add_user_change(const wire::UsersRequest& request, const AccessTable& users
     }
   }
   // At most one of them is set.
-  const auto old = users.find(request.set().name() + request.remove() + request.add_key());
+  const auto old = users.find(request.set().name() + request.remove() + request.add_key() +
+                              request.set_role().name() + request.remove_role());
   if (old == users.end()) return;
   if (request.has_add_key()) return list.add(fmt::format("key {}", old->second.next_key));
   list.text +=

@@ -33,8 +33,8 @@
 #include "server/process/access_log.h"
 #include "server/process/internal_client.h"
 #include "server/process/latencies.h"
-#include "server/syslog/counters.h"
 #include "server/service/dispatch.h"
+#include "server/syslog/counters.h"
 
 namespace lignum::server::http {
 

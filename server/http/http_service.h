@@ -16,8 +16,8 @@
 #include "server/process/internal_client.h"
 #include "server/process/latencies.h"
 #include "server/service/dispatch.h"
-#include "server/syslog/counters.h"
 #include "server/sso/sso_service.h"
+#include "server/syslog/counters.h"
 
 namespace lignum::server::http {
 

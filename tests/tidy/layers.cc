@@ -156,7 +156,7 @@ bool is_third_party(std::string_view target) {
   static const Names kKnown =
       kCompression + Names{"fmt/",     "boost/",   "google/", "leveldb/",   "spdlog/", "CLI/",
                            "toml++/",  "openssl/", "re2/",    "gtest/",     "gmock/",  "benchmark/",
-                           "systemd/", "curl/",    "cctz/",   "utf8proc.h", "cjose/", "yaml-cpp/"};
+                           "systemd/", "curl/",    "cctz/",   "utf8proc.h", "cjose/",  "yaml-cpp/"};
   return matches(target, kKnown);
 }
 

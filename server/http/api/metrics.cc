@@ -28,8 +28,8 @@
 #include "server/http/routes.h"
 #include "server/process/latencies.h"
 #include "server/service/authorization.h"
-#include "server/syslog/counters.h"
 #include "server/service/node_handlers.h"
+#include "server/syslog/counters.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::server::http {

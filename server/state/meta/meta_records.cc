@@ -348,9 +348,9 @@ void MetaState::for_each(
   for (const auto& [group, route] : map_.groups()) visit(group_key(group), group_record(route));
   rules_.for_each_rule(visit);
   if (const auto moves = moves_.record()) visit(MoveTable::kKey, *moves);
-  users_.for_each_sso(visit);
   audit_.for_each(visit);
   rules_.for_each_receiver(visit);
+  users_.for_each_sso(visit);
   for (const auto& [id, stream] : streams_) visit(stream_key(id), stream_record(stream));
   users_.for_each(visit);
 }

@@ -20,11 +20,11 @@
 //     "g" + group id (big-endian u32)    GroupRecord
 //     "l" + rule name                    AlertRule
 //     "m"                                BalanceRecord
-//     "sp" + provider name               ProviderRecord
-//     "sr" + role name                   UserRecord
 //     "o"                                AuditOutboxRecord
 //     "o" + number (big-endian u64)      AuditEvent
 //     "r" + receiver name                AlertReceiver
+//     "sp" + provider name               ProviderRecord
+//     "sr" + role name                   UserRecord
 //     "t" + stream id (big-endian u64)   StreamRecord
 //     "u" + user name                    UserRecord
 
