@@ -96,11 +96,25 @@ class RuleRequest {
   }
 
  private:
-  // The owner of the rules that the caller adds.
   [[nodiscard]] std::string own_name() const { return user_ == nullptr ? "" : user_->name; }
+  // Returns the owner of a rule whose query the caller has written. An external user is removed
+  // some time after its last login, so a role with the same access to the streams is preferred.
+  [[nodiscard]] std::string default_owner(const schema::AlertRule& rule) const {
+    if (user_ == nullptr) return {};
+    if (user_->roles.size() == 1) return user_->roles.front();
+    const auto& streams = rule.query().streams();
+    const auto role = std::ranges::find_if(user_->roles, [&](const std::string& name) {
+      const auto found = users_->find(name);
+      return found != users_->end() && !streams.empty() &&
+             std::ranges::all_of(streams, [&](const std::string& stream) {
+               return found->second.may(Permission::kRead, stream);
+             });
+    });
+    return role == user_->roles.end() ? user_->name : *role;
+  }
   // True if the caller may see and change the rules of `owner`.
   [[nodiscard]] bool acts_for(const std::string& owner) const {
-    return is_admin_ || owner == user_->name;
+    return is_admin_ || owner == user_->name || std::ranges::binary_search(user_->roles, owner);
   }
   [[nodiscard]] const char* kind() const { return request_.metric() ? "metric" : "alert"; }
 
@@ -212,7 +226,7 @@ class RuleRequest {
     // Nobody can make a rule read with the permissions of another user.
     const bool reads_other = before == nullptr || before->query().text() != rule.query().text() ||
                              !std::ranges::equal(before->query().streams(), rule.query().streams());
-    if (!changed.names_owner) rule.set_owner(reads_other ? own_name() : base.owner());
+    if (!changed.names_owner) rule.set_owner(reads_other ? default_owner(rule) : base.owner());
     // A rule that is failing can still be muted and paused.
     if (reads_other || rule.owner() != before->owner()) TRY(check_owner(rule));
     if (before == nullptr ||

@@ -321,6 +321,29 @@ class Proxies(SsoCase):
         self.assertEqual(self.visible(proxy | ada), [])
         self.assertNotIn("gateway.ada", self.logctl("users", "ls"))
 
+    def test_the_members_of_a_role_share_its_alerts(self):
+        proxy = bearer(key_in(self.logctl("users", "add", "portal", "--impersonate")))
+        for team in ("shop", "billing"):
+            self.logctl("roles", "add", f"{team}-team", "--read", f"{team}-*", "--match", f"portal:groups={team}")
+
+        def member(name, groups):
+            return proxy | {"X-Forwarded-User": name, "X-Forwarded-Groups": groups,
+                            "Content-Type": "application/json"}
+
+        def rules(headers):
+            return [rule["name"] for rule in self.call("/v1/alerts", headers).json()["rules"]]
+
+        ada = member("ada", "shop, billing")
+        self.assertEqual(self.call("/v1/alerts", ada, {"name": "one", "streams": ["shop-*"]}).json()["owner"],
+                         "shop-team")
+        self.assertRegex(self.call("/v1/alerts", ada, {"name": "both", "streams": ["shop-*", "billing-*"]})
+                         .json()["owner"], r"^portal\.ada")
+        self.assertEqual(rules(ada), ["both", "one"])
+        self.assertEqual(rules(member("ben", "shop")), ["one"])
+        self.assertEqual(rules(member("eve", "billing")), [])
+        self.expect(403, "owner", self.call("/v1/alerts", member("eve", "billing"),
+                                            {"name": "other", "streams": ["shop-*"], "owner": "shop-team"}))
+
 
 class Browser:
     """Follows a provider's redirects, and submits its forms as `person`."""
