@@ -66,7 +66,6 @@ class Authenticator {
   // Returns the user on whose behalf the node sends requests (Request.acts_for), or the pseudo-user
   // Caller::kAnybody without a valid login.
   [[nodiscard]] std::string user_of(const Caller& caller) const;
-  [[nodiscard]] const ServiceContext& node() const { return node_; }
 
  private:
   // Sets the caller's login from the Authorization header or the session cookie, and from the
