@@ -95,8 +95,8 @@ Result<void> check_user(const User& user, Permission permission, std::string_vie
   if (permission != Permission::kGroup && name == kAuditStream) {
     return fail(Errc::kPermissionDenied,
                 fmt::format("user '{}' may not read the audit log; an administrator can allow it "
-                            "with: logctl users set {} --read {}",
-                            user.name, user.name, name));
+                            "with: {} --read {}",
+                            user.name, user.grant_command(), name));
   }
   if (permission != Permission::kGroup && is_internal_stream(name)) {
     return fail(Errc::kPermissionDenied,

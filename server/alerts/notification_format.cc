@@ -234,7 +234,9 @@ OutboundRequest notification_request(const Delivery& delivery, std::string_view 
     alerts.push_back(alert_of(rule, series));
   }
   const std::string base(strip_right(public_url, "/"));
-  const std::string link = base.empty() ? "" : base + "/#/alerts/" + rule.name();
+  // The rule of a receiver's test is not stored.
+  const std::string view = rule.created_us() == 0 ? "/#/alerts" : "/#/alerts/" + rule.name();
+  const std::string link = base.empty() ? "" : base + view;
   const std::string id =
       fmt::format("{}-{}-{}", rule.name(), notification.time_us(), notification.number());
   OutboundRequest request{.url = delivery.receiver->url(),

@@ -1,6 +1,7 @@
 #include "server/alerts/rule_json.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <array>
@@ -349,8 +350,9 @@ Result<schema::AlertReceiver> parse_receiver(const std::string& name, std::strin
   return fail(Errc::kInvalidArgument, "kind: expected alertmanager, webhook or slack");
 }
 
-std::string rule_json(const schema::AlertRule& rule, const EvaluatorStatus& status,
-                      std::size_t series_max, WallTime now) {
+namespace {
+
+json::object settings_json(const schema::AlertRule& rule) {
   const Query& query = rule.query();
   json::object out = {{"name", rule.name()}};
   if (!query.logql()) out["streams"] = texts_json(query.streams());
@@ -361,8 +363,49 @@ std::string rule_json(const schema::AlertRule& rule, const EvaluatorStatus& stat
   out["notify"] = texts_json(rule.receivers());
   out["owner"] = text_or_null(rule.owner());
   out["paused"] = rule.paused();
+  return out;
+}
+
+std::string setting_text(const json::value* value) {
+  if (value == nullptr || value->is_null()) return "none";
+  if (value->is_double()) return fmt::to_string(value->get_double());
+  return value->is_string() ? std::string(value->get_string()) : json::serialize(*value);
+}
+
+json::object audited_settings(const schema::AlertRule& rule) {
+  json::object settings = settings_json(rule);
+  for (const std::string_view name : {"name", "query", "logql"}) settings.erase(name);
+  settings["muted_until"] = text_or_null(
+      rule.muted_until_us() == 0 ? "" : rfc3339(wall_time(rule.muted_until_us()), Zone::kUtc));
+  return settings;
+}
+
+}  // namespace
+
+std::string rule_json(const schema::AlertRule& rule, const EvaluatorStatus& status,
+                      std::size_t series_max, WallTime now) {
+  json::object out = settings_json(rule);
   out["status"] = status_json(rule, status, series_max, now);
   return json::serialize(out);
+}
+
+std::string describe_rule_change(const schema::AlertRule& rule, const schema::AlertRule* before) {
+  const json::object settings = audited_settings(rule);
+  const json::object old = audited_settings(before != nullptr ? *before : schema::AlertRule());
+  std::vector<std::string> changes;
+  if (before != nullptr && before->query().text() != rule.query().text())
+    changes.emplace_back("new query");
+  for (const auto& setting : settings) {
+    const std::string value = setting_text(&setting.value());
+    const std::string was = setting_text(old.if_contains(setting.key()));
+    if (value == was) continue;
+    changes.push_back(fmt::format("{}={}{}", std::string(setting.key()), value,
+                                  before != nullptr ? fmt::format(" (was {})", was) : ""));
+  }
+  // Long labels must not push other changes out of the event.
+  std::ranges::sort(changes, {},
+                    [](const std::string& change) { return std::pair(change.size(), change); });
+  return fmt::to_string(fmt::join(changes, ", "));
 }
 
 std::string receivers_json(const RuleSet& rules) {

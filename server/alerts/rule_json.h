@@ -38,6 +38,10 @@ struct ChangedRule {
 // Includes at most `series_max` series, those that fire first.
 [[nodiscard]] std::string rule_json(const schema::AlertRule& rule, const EvaluatorStatus& status,
                                     std::size_t series_max, WallTime now);
+// Lists the settings of `rule` that differ from those of `before`, which may be null, for the audit
+// log: "above=40 (was 30), paused=true (was false)". The text of the query is omitted.
+[[nodiscard]] std::string describe_rule_change(const schema::AlertRule& rule,
+                                               const schema::AlertRule* before);
 [[nodiscard]] std::string receivers_json(const RuleSet& rules);
 [[nodiscard]] std::string history_json(std::span<const schema::AlertEvent> events);
 [[nodiscard]] std::string backtest_json(const Backtest& result, const RulePlan& plan);

@@ -18,6 +18,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/access/access_table.h"
+#include "server/access/caller.h"
 #include "server/alerts/backtest.h"
 #include "server/alerts/cluster_records.h"
 #include "server/alerts/delivery_planner.h"
@@ -26,6 +27,7 @@
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_scanner.h"
 #include "server/alerts/rule_state.h"
+#include "server/audit/audit_log.h"
 #include "server/base/stream_validation.h"
 #include "server/group/router.h"
 #include "server/service/call.h"
@@ -45,6 +47,14 @@ constexpr std::ptrdiff_t kRulesPerOwnerMax = 250;
 constexpr std::size_t kHistoryEventsDefault = 100;
 constexpr std::size_t kHistoryEventsMax = 1000;
 
+// True if `user` may read every stream that the rule's names and patterns can ever match.
+bool covers_streams(const User& user, const schema::AlertRule& rule) {
+  const auto& streams = rule.query().streams();
+  return !streams.empty() && std::ranges::all_of(streams, [&user](const std::string& pattern) {
+    return user.may(Permission::kRead, pattern);
+  });
+}
+
 // One request, with the metadata as of its start.
 class RuleRequest {
  public:
@@ -52,6 +62,7 @@ class RuleRequest {
       : deps_(deps),
         request_(call.request.alerts()),
         name_(request_.name()),
+        caller_(call.caller),
         audit_(call.audit),
         users_(deps.node.router.users()),
         rules_(deps.node.router.rules()),
@@ -102,13 +113,9 @@ class RuleRequest {
   [[nodiscard]] std::string default_owner(const schema::AlertRule& rule) const {
     if (user_ == nullptr) return {};
     if (user_->roles.size() == 1) return user_->roles.front();
-    const auto& streams = rule.query().streams();
     const auto role = std::ranges::find_if(user_->roles, [&](const std::string& name) {
       const auto found = users_->find(name);
-      return found != users_->end() && !streams.empty() &&
-             std::ranges::all_of(streams, [&](const std::string& stream) {
-               return found->second.may(Permission::kRead, stream);
-             });
+      return found != users_->end() && covers_streams(found->second, rule);
     });
     return role == user_->roles.end() ? user_->name : *role;
   }
@@ -140,15 +147,6 @@ class RuleRequest {
     return streams;
   }
 
-  [[nodiscard]] bool reads_all_streams_of(const schema::AlertRule& rule) const {
-    const auto plan = RulePlan::compile(rule.query());
-    if (!plan) return false;
-    const auto streams = streams_of(**plan, rule.owner());
-    return streams && std::ranges::all_of(*streams, [this](const std::string& stream) {
-             return user_->may(Permission::kRead, stream);
-           });
-  }
-
   Result<std::string> list() {
     const EvaluatorStatus status = deps_.status();
     const bool metric = request_.metric();
@@ -157,7 +155,8 @@ class RuleRequest {
       const schema::AlertRule& rule = *at->second;
       if (rule.query().metric() != metric) continue;
       TRY(deps_.check());
-      if (!acts_for(rule.owner()) && !(metric && reads_all_streams_of(rule))) continue;
+      // A counter keeps the labels of streams that its patterns no longer select.
+      if (!acts_for(rule.owner()) && !(metric && covers_streams(*user_, rule))) continue;
       if (out.size() >= kListBytes) return R"({"rules":[)" + out + R"(],"more":true})";
       out += (out.empty() ? "" : ",") +
              rule_json(rule, status, metric ? SIZE_MAX : kListedSeriesMax, now_);
@@ -244,6 +243,12 @@ class RuleRequest {
   Result<std::string> put() {
     TRY_ASSIGN(rule, changed_rule());
     if (request_.action() == Action::CHECK_ONLY) return "{}";
+    if (audit_) {
+      const auto before = rules_->rules.find(name_);
+      deps_.node.audit->set_detail(
+          *audit_, describe_rule_change(
+                       rule, before == rules_->rules.end() ? nullptr : before->second.get()));
+    }
     schema::RuleCommand command;
     command.set_expected_changed_us(rule.changed_us());
     *command.mutable_put_rule() = rule;
@@ -279,6 +284,9 @@ class RuleRequest {
 
   [[nodiscard]] Result<BacktestOptions> backtest_range(std::shared_ptr<const RulePlan> plan) const {
     TRY_ASSIGN(streams, streams_of(*plan, own_name()));
+    if (deps_.node.audit && !streams.empty()) {
+      deps_.node.audit->note_query(caller_, streams.front(), streams.size());
+    }
     const auto table = deps_.node.router.table();
     WallTime created = now_;
     for (const std::string& name : streams) {
@@ -365,6 +373,7 @@ class RuleRequest {
   const RequestDeps& deps_;
   const wire::AlertsRequest& request_;
   const std::string& name_;
+  const Caller& caller_;
   const std::shared_ptr<AuditTicket> audit_;
   const Router::UsersPtr users_;
   const std::shared_ptr<const RuleSet> rules_;

@@ -144,13 +144,12 @@ AuditedAction audited_action_of(const wire::ConsumersRequest& consumers) {
   return {.action = "list consumers", .name = consumers.name(), .changes = false};
 }
 
-// Omits the JSON of a receiver, because its URL may be a secret.
+// Omits the JSON, which may have a receiver's URL. The alert service describes the changes of
+// rules.
 AuditedAction audited_action_of(const wire::AlertsRequest& alerts) {
   using Alerts = wire::AlertsRequest;
   const auto change = [&alerts](std::string_view action) {
-    const bool of_rule = alerts.action() < Alerts::LIST_RECEIVERS;
-    return AuditedAction{
-        .action = action, .name = alerts.name(), .detail = of_rule ? alerts.json() : ""};
+    return AuditedAction{.action = action, .name = alerts.name()};
   };
   const Alerts::Action action = alerts.action();
   if (action == Alerts::CREATE) return change(alerts.metric() ? "add metric" : "add alert");

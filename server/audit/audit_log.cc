@@ -209,7 +209,7 @@ void AuditLog::finish_change(const AuditTicket& ticket, ServiceReply reply, Resp
   }
   // The steps of a shard move must not wait for the metadata group.
   if (reply.response.has_section()) {
-    admit(ticket.event);
+    admit(ticket.event, Sender::kAuthenticated);
     return respond(std::move(reply));
   }
   schema::AuditEvent event = ticket.event;
@@ -331,7 +331,7 @@ void AuditLog::note(std::string_view kind, const Caller& caller, const AuditedCh
   if (!is_active()) return;
   schema::AuditEvent event = event_of(caller, {}, what);
   event.set_kind(std::string(kind));
-  admit(std::move(event));
+  admit(std::move(event), sender_of(caller));
 }
 
 void AuditLog::note_refusal(const Caller& caller, const AuditedChange& what) {
@@ -343,7 +343,7 @@ void AuditLog::note_refusal(const Caller& caller, const AuditedChange& what) {
   event.set_kind("refusal");
   event.set_outcome("refused");
   event.set_detail(clean(what.detail, kAuditReasonBytesMax));
-  admit(std::move(event));
+  admit(std::move(event), sender_of(caller));
 }
 
 void AuditLog::note_failure(const AuditTicket& ticket, std::string_view reason) {
@@ -352,17 +352,29 @@ void AuditLog::note_failure(const AuditTicket& ticket, std::string_view reason) 
   event.set_time_us(to_micros(router_.now().wall));
   event.set_outcome("failed");
   event.set_detail(clean(reason, kAuditReasonBytesMax));
-  admit(std::move(event));
+  const Sender sender =
+      event.user() == "nobody" ? Sender::kUnauthenticated : Sender::kAuthenticated;
+  admit(std::move(event), sender);
 }
 
-void AuditLog::admit(schema::AuditEvent event) {
+void AuditLog::set_detail(AuditTicket& ticket, std::string_view detail) const {
+  ticket.event.set_detail(clean(detail, kAuditDetailBytesMax));
+}
+
+AuditLog::Sender AuditLog::sender_of(const Caller& caller) const {
+  const bool known = (caller.has_token && caller.acts_for != Caller::kAnybody) ||
+                     acting_user(*router_.users(), caller) != nullptr;
+  return known ? Sender::kAuthenticated : Sender::kUnauthenticated;
+}
+
+void AuditLog::admit(schema::AuditEvent event, Sender sender) {
   Repeated repeated{.event = event};
   schema::AuditEvent& same = repeated.event;
   same.clear_time_us();
   same.clear_via();
   same.set_from(event.from().substr(0, event.from().rfind(':')));
   std::string key = same.SerializeAsString();
-  const bool identified = event.key() != 0 || event.never_refused();
+  const bool identified = sender == Sender::kAuthenticated;
   std::string_view budget = event.kind() == "query" ? "queries" : "users";
   if (!identified) budget = "anonymous";
   const MonotonicTime now = router_.now().monotonic;

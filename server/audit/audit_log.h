@@ -97,6 +97,8 @@ class AuditLog {
   // log is disabled. `origin` is used only if `caller` is an internal client.
   [[nodiscard]] std::shared_ptr<AuditTicket> begin(const Caller& caller, const wire::Origin& origin,
                                                    const AuditedChange& change) const;
+  // For a service that knows the details only later. Call it before the event is used.
+  void set_detail(AuditTicket& ticket, std::string_view detail) const;
   // Commits the event with the outcome "started". If the change needs the leader of `group` and
   // this node is not, fails like that group and records nothing. Fails with kUnavailable if the
   // event cannot be committed, unless the caller has the token.
@@ -137,8 +139,11 @@ class AuditLog {
   void commit(schema::AuditEvent event, Duration limit, Reply<Done> reply) EXCLUDES(mutex_);
   void add_events(MetaGroup& meta, const schema::AuditEvents& batch, MonotonicTime deadline,
                   Respond respond);
-  // Applies the limits to a best-effort event, and queues it.
-  void admit(schema::AuditEvent event) EXCLUDES(mutex_);
+  // Applies the limits to a best-effort event, and queues it. Unauthenticated callers share a
+  // smaller limit.
+  enum class Sender : std::uint8_t { kUnauthenticated, kAuthenticated };
+  [[nodiscard]] Sender sender_of(const Caller& caller) const;
+  void admit(schema::AuditEvent event, Sender sender) EXCLUDES(mutex_);
   void enqueue(schema::AuditEvent event) REQUIRES(mutex_);
   // Queues the repetitions of the last minute, if it has ended.
   void end_minute(MonotonicTime now) REQUIRES(mutex_);

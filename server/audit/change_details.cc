@@ -15,6 +15,7 @@
 #include "net/routing/routing_table.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
+#include "server/access/external_identity.h"
 #include "server/state/meta/user_table.h"
 #include "storage/format/offset_set.h"
 #include "storage/text/eviction_policy.h"
@@ -102,6 +103,7 @@ void add_user_quotas(const User& user, DetailList& list) {
 
 std::string user_settings_text(const User& user) {
   DetailList list;
+  for (const RoleMatch& match : user.matches) list.add("match " + match.text());
   for (const Rule& rule : user.rules)
     add_rule_text(permission_name(rule.permission), rule.names, list);
   if (user.rules.empty()) list.add("no permissions");
@@ -126,7 +128,28 @@ User requested_user(const wire::User& wanted) {
         .names = encoded.names()};
     if (std::ranges::find(user.rules, rule) == user.rules.end()) user.rules.push_back(rule);
   }
+  for (const std::string& text : wanted.matches()) {
+    if (user.matches.size() >= kRulesMax) break;
+    const auto match = RoleMatch::parse(text);
+    if (match && std::ranges::count(user.matches, *match) == 0) user.matches.push_back(*match);
+  }
   return user;
+}
+
+// A group at the provider can make someone an administrator without any other change.
+void add_granted_roles(const wire::ExternalLogin& login, const AccessTable& users,
+                       DetailList& list) {
+  ExternalIdentity identity{
+      .provider = login.provider(), .subject = {}, .display_name = {}, .claims = {}};
+  for (const auto& claim : login.claims())
+    identity.claims.push_back({.name = claim.name(), .value = claim.value()});
+  std::ranges::sort(identity.claims);
+  const auto holds = [&identity](const RoleMatch& match) {
+    return identity.find_claim(match) != nullptr;
+  };
+  for (const User* const role : users.roles()) {
+    if (std::ranges::any_of(role->matches, holds)) list.add("role " + role->name);
+  }
 }
 
 void add_user_change(const wire::UsersRequest& request, const AccessTable& users,
@@ -139,6 +162,11 @@ void add_user_change(const wire::UsersRequest& request, const AccessTable& users
     } else {
       add_user_quotas(user, list);
     }
+  } else if (request.has_add_role() || request.has_set_role()) {
+    list.text = user_settings_text(
+        requested_user(request.has_add_role() ? request.add_role() : request.set_role()));
+  } else if (request.has_log_in()) {
+    add_granted_roles(request.log_in(), users, list);
   }
   // At most one of them is set.
   const auto old = users.find(request.set().name() + request.remove() + request.add_key() +

@@ -330,7 +330,7 @@ std::vector<Setting> top_level_settings() {
        "HTTP address (HOST:PORT), off, or auto: port 7402 if listening on 7400"},
       // In TOML, `http` cannot be both a value and a table.
       {"http_public_url", value(&Options::http_public_url, parse_public_url, std::identity()),
-       "URL of the web UI behind a proxy, such as https://example.com/logs/"},
+       "URL of the web UI, for links and behind a proxy, such as https://example.com/logs/"},
       {"data", text(&Options::data, check_data), "data directory; created if it does not exist"},
       {"join", text(&Options::join, check_optional_address),
        "address of a node in the cluster to join (HOST:PORT)"},

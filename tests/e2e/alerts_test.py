@@ -217,13 +217,32 @@ class Permissions(AlertsCase):
         self.assertNotIn("lines", self.http("GET", "/metrics/logs", key=eve_key)[1])
         self.assertIn("lignum_log_lines_total", self.http("GET", "/metrics/logs", key=bob_key)[1])
 
+        self.logctl("metrics", "add", "wide", "shop,secret*", "--every", "1s")
+        self.logctl("streams", "rm", "secret", "--yes")
+        self.assertNotIn("wide", self.http("GET", "/metrics/logs", key=bob_key)[1])
+        self.append("secret", {"msg": "x"})
+
         self.logctl("users", "rm", "bob", "--yes")
+        self.refused(2, "former user", "users", "add", "bob")
         self.wait_until(lambda: self.receiver.alerts("/hook", "LignumRuleFailing"), "the failure is reported")
         [alert] = self.receiver.alerts("/hook", "LignumRuleFailing")
         self.assertEqual(alert["labels"]["lignum_rule"], "mine")
         self.assertEqual([each["status"] for each in self.receiver.alerts("/hook", "mine")], ["firing"])
         self.logctl("alerts", "set", "mine", "--owner", "ada")
         self.wait_until(lambda: self.status("mine")["firing"] == 3, "the rule works again")
+        self.logctl("users", "add", "bob")
+
+    def test_audit_log_has_changes_and_backtests_without_their_queries(self):
+        self.add_user("ada", "--admin")
+        _, key = self.add_user("bob", "--read", "shop")
+        self.append("shop", {"msg": "x"})
+        self.logctl("alerts", "add", "leak", "shop", "hunter2", "--above", "30")
+        self.logctl("alerts", "set", "leak", "--above", "40", "--query", "hunter3")
+        self.assertEqual(self.http("POST", "/v1/backtest", {"streams": ["shop"]}, key)[0], 200)
+        self.wait_until(lambda: "shop" in self.logctl("audit", "kind=query", "user=bob"), "it is recorded")
+        self.assertEqual([each["fields"]["detail"] for each in self.logctl_json("audit", 'action="change alert"')],
+                         ["new query, above=40 (was 30)"])
+        self.assertNotIn("hunter", self.logctl("audit"))
 
 
 class InternalAddresses(AlertsCase):
@@ -255,6 +274,7 @@ class Restore(AlertsCase):
         self.append("app", {"msg": "panic"})
         self.logctl("alerts", "add", "panics", "app", "panic", "--every", "1s", "--notify", self.hook("hook"))
         self.wait_until(lambda: self.receiver.bodies("/hook"), "it fires")
+        self.logctl("metrics", "add", "lines", "app", "--notify", "hook")
         self.logctl("backup", "create", self.directory / "backups")
         copy = self.directory / "copy"
         copy.mkdir()
@@ -263,6 +283,7 @@ class Restore(AlertsCase):
         self.node = self.start_node(copy, LOCAL)
         self.wait_until(lambda: "lag_seconds 0" in self.node.request("/metrics"), "the copy evaluates")
         self.assertEqual(self.http("GET", "/v1/alerts/panics")[1]["status"]["state"], "paused")
+        self.assertEqual([each["notify"] for each in self.logctl_json("metrics", "ls")], [[]])
         self.http("PATCH", "/v1/alerts/panics", {"paused": False})
         self.wait_until(lambda: len(self.receiver.bodies("/hook")) > 1, "the copy fires")
         self.assertEqual([body["status"] for body in self.receiver.bodies("/hook")], ["firing"] * 2)

@@ -321,6 +321,18 @@ class Proxies(SsoCase):
         self.assertEqual(self.visible(proxy | ada), [])
         self.assertNotIn("gateway.ada", self.logctl("users", "ls"))
 
+    def test_anonymous_requests_do_not_displace_the_audit_events_of_proxied_users(self):
+        proxy = bearer(key_in(self.logctl("users", "add", "edge", "--impersonate")))
+        self.logctl("roles", "add", "edge-readers", "--read", "shop-*", "--match", "edge:groups=shop")
+        for number in range(110):
+            self.call("/v1/streams", {"User-Agent": f"flood{number}"})
+        ada = proxy | {"X-Forwarded-User": "ada", "X-Forwarded-Groups": "shop"}
+        self.assertEqual(self.call("/v1/streams/billing-db/records", ada).status, 403)
+        self.wait_until(lambda: "edge.ada" in self.logctl("audit", "kind=refusal"), "the refusal is recorded")
+        changes = self.logctl("audit", "kind=change")
+        self.assertIn("match edge:groups=shop, read shop-*", changes)
+        self.assertIn("role edge-readers", changes)
+
     def test_the_members_of_a_role_share_its_alerts(self):
         proxy = bearer(key_in(self.logctl("users", "add", "portal", "--impersonate")))
         for team in ("shop", "billing"):

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "net/proto/commands.pb.h"
+#include "net/proto/rules.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
 #include "raft/base/check.h"
@@ -29,7 +30,9 @@
 #include "server/base/stream_validation.h"
 #include "server/state/meta/cluster_map.h"
 #include "server/state/meta/placement.h"
+#include "server/state/meta/rule_table.h"
 #include "server/state/meta/stream_config.h"
+#include "server/state/meta/user_table.h"
 #include "storage/format/record_batch.h"
 
 namespace lignum::server {
@@ -65,6 +68,25 @@ std::vector<GroupReplicas> group_nodes(
     for (const std::uint32_t node : group.nodes()) out.back().nodes.emplace_back(node);
   }
   return out;
+}
+
+// A new user or role must not inherit the rules of a former one, whose history may have values from
+// streams that the new one may not read.
+Result<void> check_owns_no_rules(const schema::MetaCommand& command, const UserTable& users,
+                                 const RuleTable& rules) {
+  // At most one of them is set.
+  const std::string name = command.add_user().user().name() + command.add_role().name();
+  if (name.empty() || users.table()->contains(name)) return {};
+  const auto set = rules.table();
+  for (const auto& [rule_name, rule] : set->rules) {
+    if (rule->owner() != name) continue;
+    return fail(
+        Errc::kInvalidArgument,
+        fmt::format("the rule '{}' belongs to a former user or role called '{}'; delete it, "
+                    "or give it another --owner first",
+                    rule_name, name));
+  }
+  return {};
 }
 
 }  // namespace
@@ -174,7 +196,8 @@ MetaOutcome MetaState::execute(const schema::MetaCommand& command, WallTime now)
     case schema::MetaCommand::kLogIn:
     case schema::MetaCommand::kRemoveExpiredUs:
     case schema::MetaCommand::kNoteKeyUse: {
-      const auto changed = users_.apply(command, now);
+      Result<void> changed = check_owns_no_rules(command, users_, rules_);
+      if (changed) changed = users_.apply(command, now);
       return changed ? MetaOutcome(UsersChanged{}) : MetaOutcome(changed.error());
     }
     case schema::MetaCommand::kRules: {

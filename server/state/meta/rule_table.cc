@@ -156,9 +156,12 @@ Result<void> RuleTable::remove_receiver(const std::string& name) {
 
 void RuleTable::pause_alerts() {
   for (auto& [name, rule] : set_.rules) {
-    if (rule->query().metric()) continue;
     auto paused = std::make_shared<schema::AlertRule>(*rule);
-    paused->set_paused(true);
+    if (rule->query().metric()) {
+      paused->clear_receivers();
+    } else {
+      paused->set_paused(true);
+    }
     rule = std::move(paused);
     note_change(kRulePrefix, name);
   }

@@ -32,11 +32,15 @@ function firingRanges({firing, to}) {
 function verdictOf(result, ranges) {
   const times = result.firing.length + result.firing_omitted;
   const since = `since ${fullTime(Date.parse(result.from))}`;
+  if (!times && Date.parse(result.to) - Date.parse(result.from) < 10 * 60_000)
+    return [make('b', {}, 'Would not have fired'), ` ${since}, but there is little history.`];
   if (!times) return [make('b', {}, 'Would not have fired'), ` ${since}.`];
-  const total = duration(sum(ranges.map(([start, end]) => end - start)));
+  const total = sum(ranges.map(([start, end]) => end - start));
   return [
     make('b', {}, `Would have fired ${times === 1 ? 'once' : plural(times, 'time')}`),
-    ` ${since}, for ${result.firing_omitted ? 'more than ' : ''}${total} in total.`,
+    total
+      ? ` ${since}, for ${result.firing_omitted ? 'more than ' : ''}${duration(total)} in total.`
+      : ` ${since}.`,
     result.firing.some(one => one.to === null) && ' It would be firing now.',
   ];
 }
