@@ -111,7 +111,7 @@ def check_page(browser, address, user, key):
     try:
         expect(page.wait_for("Log in"), "the page does not ask for a login")
         page.run(f"({fill})('{user}', 'lgn_wrong')")
-        expect(page.wait_for("authentication failed"), "the page accepts a wrong key")
+        expect(page.wait_for("Authentication failed"), "the page accepts a wrong key")
         page.run(f"({fill})('{user}', '{key}')")
         expect(page.wait_for("for everybody in the shop"), "the page shows nothing after the login")
         shown = page.run("document.body.innerText")
@@ -119,7 +119,7 @@ def check_page(browser, address, user, key):
         # Emptied first, or the text would be found in the page that is about to go.
         page.run("document.body.replaceChildren(); location.reload()")
         expect(page.wait_for("for everybody in the shop"), "the login is lost when the page is loaded again")
-        page.run("go({streams: 'bank'})")
+        page.run("location.hash = 'streams=bank'")
         expect(page.wait_for(f"user '{user}' may not read bank"), "the page does not say which permission is missing")
         page.run("document.getElementById('logout').click()")
         expect(page.wait_for("Log in"), "one cannot log out")
