@@ -70,6 +70,10 @@ std::vector<GroupReplicas> group_nodes(
   return out;
 }
 
+MetaOutcome outcome_or_error(const Result<void>& applied, MetaOutcome outcome) {
+  return applied ? std::move(outcome) : MetaOutcome(applied.error());
+}
+
 // A new user or role must not inherit the rules of a former one, whose history may have values from
 // streams that the new one may not read.
 Result<void> check_owns_no_rules(const schema::MetaCommand& command, const UserTable& users,
@@ -153,10 +157,8 @@ MetaOutcome MetaState::execute(const schema::MetaCommand& command, WallTime now)
       founders_.clear();
       return map_changed({});
     case schema::MetaCommand::kAddAuditEvents:
-    case schema::MetaCommand::kAuditCopied: {
-      const auto changed = audit_.apply(command, now);
-      return changed ? MetaOutcome(AuditChanged{}) : MetaOutcome(changed.error());
-    }
+    case schema::MetaCommand::kAuditCopied:
+      return outcome_or_error(audit_.apply(command, now), AuditChanged{});
     case schema::MetaCommand::kInitCluster:
       return init_cluster(command.init_cluster());
     case schema::MetaCommand::kCreateStream:
@@ -195,15 +197,11 @@ MetaOutcome MetaState::execute(const schema::MetaCommand& command, WallTime now)
     case schema::MetaCommand::kRemoveProvider:
     case schema::MetaCommand::kLogIn:
     case schema::MetaCommand::kRemoveExpiredUs:
-    case schema::MetaCommand::kNoteKeyUse: {
-      Result<void> changed = check_owns_no_rules(command, users_, rules_);
-      if (changed) changed = users_.apply(command, now);
-      return changed ? MetaOutcome(UsersChanged{}) : MetaOutcome(changed.error());
-    }
-    case schema::MetaCommand::kRules: {
-      const auto changed = rules_.apply(command.rules(), now);
-      return changed ? MetaOutcome(MapChanged{}) : MetaOutcome(changed.error());
-    }
+    case schema::MetaCommand::kNoteKeyUse:
+      if (auto free = check_owns_no_rules(command, users_, rules_); !free) return free.error();
+      return outcome_or_error(users_.apply(command, now), UsersChanged{});
+    case schema::MetaCommand::kRules:
+      return outcome_or_error(rules_.apply(command.rules(), now), MapChanged{});
     case schema::MetaCommand::kPlanMove:
     case schema::MetaCommand::kNoteSection:
     case schema::MetaCommand::kForgetSection:
