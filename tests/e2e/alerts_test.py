@@ -218,7 +218,7 @@ class Permissions(AlertsCase):
         self.assertIn("lignum_log_lines_total", self.http("GET", "/metrics/logs", key=bob_key)[1])
 
         self.logctl("metrics", "add", "wide", "shop,secret*", "--every", "1s")
-        self.logctl("streams", "rm", "secret", "--yes")
+        self.logctl("streams", "delete", "secret", "--yes")
         self.assertNotIn("wide", self.http("GET", "/metrics/logs", key=bob_key)[1])
         self.append("secret", {"msg": "x"})
 
@@ -233,16 +233,17 @@ class Permissions(AlertsCase):
         self.logctl("users", "add", "bob")
 
     def test_audit_log_has_changes_and_backtests_without_their_queries(self):
-        self.add_user("ada", "--admin")
-        _, key = self.add_user("bob", "--read", "shop")
+        self.add_user("root", "--admin")
+        _, key = self.add_user("tester", "--read", "shop")
         self.append("shop", {"msg": "x"})
         self.logctl("alerts", "add", "leak", "shop", "hunter2", "--above", "30")
         self.logctl("alerts", "set", "leak", "--above", "40", "--query", "hunter3")
         self.assertEqual(self.http("POST", "/v1/backtest", {"streams": ["shop"]}, key)[0], 200)
-        self.wait_until(lambda: "shop" in self.logctl("audit", "kind=query", "user=bob"), "it is recorded")
+        self.wait_until(lambda: "shop" in self.logctl("audit", "kind=query", "user=tester"), "it is recorded")
         self.assertEqual([each["fields"]["detail"] for each in self.logctl_json("audit", 'action="change alert"')],
                          ["new query, above=40 (was 30)"])
         self.assertNotIn("hunter", self.logctl("audit"))
+        self.logctl("alerts", "rm", "leak")
 
 
 class InternalAddresses(AlertsCase):
@@ -283,7 +284,9 @@ class Restore(AlertsCase):
         self.node = self.start_node(copy, LOCAL)
         self.wait_until(lambda: "lag_seconds 0" in self.node.request("/metrics"), "the copy evaluates")
         self.assertEqual(self.http("GET", "/v1/alerts/panics")[1]["status"]["state"], "paused")
-        self.assertEqual([each["notify"] for each in self.logctl_json("metrics", "ls")], [[]])
+        metric = subprocess.check_output([self.programs / "logctl", "--endpoints", self.node.endpoint,
+                                          "metrics", "ls", "-o", "json"], timeout=60)
+        self.assertEqual(json.loads(metric)["notify"], [])
         self.http("PATCH", "/v1/alerts/panics", {"paused": False})
         self.wait_until(lambda: len(self.receiver.bodies("/hook")) > 1, "the copy fires")
         self.assertEqual([body["status"] for body in self.receiver.bodies("/hook")], ["firing"] * 2)

@@ -69,6 +69,13 @@ class Alerts(PageCase):
         self.api("/v1/alerts", {"name": "web", "streams": ["web"], "window": "1m", "every": "1s", "above": 100,
                                 "notify": ["oncall"], "labels": {"team": "a"}})
         self.append("web")
+
+        def has_chart():
+            """A chart needs two evaluations, and one of them must have seen a record."""
+            result = self.api("/v1/backtest", {"streams": ["web"], "every": "1s"})
+            return result["firing"] and result["from"] < result["to"]
+
+        wait_until(has_chart, "the stream has a history")
         self.show("#/alerts")
         page.click("tr[data-key=web] a")
         page.act("edit")
