@@ -189,7 +189,7 @@ std::string cell_in(const json::value& object, std::string_view name,
 }
 
 std::string time_in(const json::value& object, std::string_view name, Zone zone) {
-  const std::string text = cell_in(object, name);
+  std::string text = cell_in(object, name);
   const Result<WallTime> time = parse_calendar_time(text);
   if (!time) return text;
   const std::string shown = short_time(*time, zone);

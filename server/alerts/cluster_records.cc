@@ -231,10 +231,9 @@ std::shared_future<net::CallResult> ClusterRecords::begin_closing(GroupId group,
   if (closing.result.valid()) {
     const bool is_done =
         closing.result.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
-    const bool has_failed = is_done && closing.result.get().error;
-    const bool has_timed_out = has_failed && closing.result.get().error->code() == Errc::kTimeout;
-    if (has_failed ? has_timed_out && now - closing.started < kReuseFailureFor
-                   : closing.until >= until) {
+    const std::optional<Error> error = is_done ? closing.result.get().error : std::nullopt;
+    if (error ? error->code() == Errc::kTimeout && now - closing.started < kReuseFailureFor
+              : closing.until >= until) {
       return closing.result;
     }
   }

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cstddef>
 #include <cstdint>
 #include <expected>
 #include <memory>
@@ -14,6 +13,7 @@
 
 #include "net/proto/alert_log.pb.h"
 #include "net/proto/rules.pb.h"
+#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/alerts/delivery_planner.h"
@@ -226,6 +226,7 @@ void Evaluator::run(Runner& runner, Outputs& outputs) {
 
 void Evaluator::start_scan(Runner& runner, std::int64_t due, Outputs& outputs) const {
   if (runner.scanning || now_.monotonic < runner.retry_at) return;
+  CHECK(runner.window.has_value());
   runner.scanning = true;
   runner.due_at_scan = due;
   const std::int64_t after = runner.window->end();
@@ -239,6 +240,7 @@ void Evaluator::start_scan(Runner& runner, std::int64_t due, Outputs& outputs) c
 }
 
 void Evaluator::evaluate(Runner& runner, std::int64_t evaluation) {
+  CHECK(runner.window.has_value());
   const RulePlan& plan = **runner.plan;
   const WallTime time = plan.time_of(evaluation);
   const std::shared_ptr<const schema::AlertRuleState> before =

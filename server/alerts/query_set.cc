@@ -83,10 +83,7 @@ QuerySet::QuerySet(std::vector<query::Query> queries)
   words.reserve(queries_.size());
   for (const query::Query& query : queries_) {
     for (const std::string_view word : words.emplace_back(required_words(query.root()))) {
-      for (const char c : word) {
-        std::uint8_t& column = columns_.at(static_cast<unsigned char>(c));
-        if (column == 0) column = static_cast<std::uint8_t>(width_++);
-      }
+      add_columns(word);
     }
   }
   for (char c = 'A'; c <= 'Z'; ++c) {
@@ -105,6 +102,13 @@ QuerySet::QuerySet(std::vector<query::Query> queries)
     }
   }
   link_suffixes();
+}
+
+void QuerySet::add_columns(std::string_view word) {
+  for (const char c : word) {
+    std::uint8_t& column = columns_.at(static_cast<unsigned char>(c));
+    if (column == 0) column = static_cast<std::uint8_t>(width_++);
+  }
 }
 
 void QuerySet::add_word(std::string_view word, std::uint32_t query) {

@@ -37,6 +37,7 @@ class QuerySet {
     std::uint32_t next_match = 0;
   };
 
+  void add_columns(std::string_view word);
   void add_word(std::string_view word, std::uint32_t query);
   void link_suffixes();
   // Adds to candidates_. Returns false if escapes or Unicode forms may hide a word in `text`.

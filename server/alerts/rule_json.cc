@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
+#include <google/protobuf/repeated_ptr_field.h>
 
 #include <algorithm>
 #include <array>
@@ -148,6 +149,20 @@ Result<void> read_duration(std::string_view member, const json::value& value, Qu
   return {};
 }
 
+Result<void> read_text_member(std::string_view member, const json::value& value,
+                              schema::AlertRule& rule) {
+  if (member != "query" && member != "logql" && member != "owner" && member != "name") {
+    return fail(Errc::kInvalidArgument, "a rule has no such member; see docs/alerts.md");
+  }
+  TRY_ASSIGN(text, text_in(value));
+  if (member == "name" && !rule.name().empty() && text != rule.name()) {
+    return fail(Errc::kInvalidArgument, "a rule cannot be renamed; add another one");
+  }
+  if (member == "owner") rule.set_owner(text);
+  if (member == (rule.query().logql() ? "logql" : "query")) rule.mutable_query()->set_text(text);
+  return {};
+}
+
 Result<void> read_member(std::string_view member, const json::value& value, WallTime now,
                          schema::AlertRule& rule) {
   Query& query = *rule.mutable_query();
@@ -170,16 +185,7 @@ Result<void> read_member(std::string_view member, const json::value& value, Wall
     return value.is_bool() || value.is_null() ? Result<void>() : expected_json("true or false");
   }
   if (member == "status") return {};
-  if (member != "query" && member != "logql" && member != "owner" && member != "name") {
-    return fail(Errc::kInvalidArgument, "a rule has no such member; see docs/alerts.md");
-  }
-  TRY_ASSIGN(text, text_in(value));
-  if (member == "name" && !rule.name().empty() && text != rule.name()) {
-    return fail(Errc::kInvalidArgument, "a rule cannot be renamed; add another one");
-  }
-  if (member == "owner") rule.set_owner(text);
-  if (member == (query.logql() ? "logql" : "query")) query.set_text(text);
-  return {};
+  return read_text_member(member, value, rule);
 }
 
 // Checks which members the document combines, and switches the query language if it asks for that.

@@ -27,7 +27,7 @@
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_scanner.h"
 #include "server/alerts/rule_state.h"
-#include "server/audit/audit_log.h"
+#include "server/audit/audit_log.h"  // IWYU pragma: keep
 #include "server/base/stream_validation.h"
 #include "server/group/router.h"
 #include "server/service/call.h"

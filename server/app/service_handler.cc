@@ -176,14 +176,16 @@ AuditedAction audited_action_of(const wire::ShardsRequest& shards) {
   return {.action = "switch balance", .name = shards.balance().on() ? "on" : "off"};
 }
 
+// Returns the name of the stream of a trim, an erasure or an offsets request, if it exists.
+std::string stream_of(const wire::Request& request, const net::RoutingTable& table) {
+  // At most one of them is set.
+  const net::StreamRoute* const route = table.find(
+      StreamId(request.trim().stream() + request.erase().stream() + request.offsets().stream()));
+  return route == nullptr ? std::string() : route->name;
+}
+
 AuditedAction audited_action_of(const wire::Request& request, const net::RoutingTable& table) {
   using Body = wire::Request::BodyCase;
-  const auto stream = [&] {
-    // At most one of them is set.
-    const net::StreamRoute* const route = table.find(
-        StreamId(request.trim().stream() + request.erase().stream() + request.offsets().stream()));
-    return route == nullptr ? std::string() : route->name;
-  };
   switch (request.body_case()) {
     case Body::kCreateStream:
       return {.action = "create stream", .name = request.create_stream().name()};
@@ -193,11 +195,11 @@ AuditedAction audited_action_of(const wire::Request& request, const net::Routing
       return {.action = "delete stream", .name = request.delete_stream().name()};
     case Body::kTrim:
       return {.action = request.has_group() ? "trim section" : "trim",
-              .name = fmt::format("{}/{}:{}", stream(), request.trim().shard(),
+              .name = fmt::format("{}/{}:{}", stream_of(request, table), request.trim().shard(),
                                   request.trim().before_offset())};
     case Body::kErase:
       return {.action = request.has_group() ? "erase records of section" : "erase records",
-              .name = fmt::format("{}/{}", stream(), request.erase().shard())};
+              .name = fmt::format("{}/{}", stream_of(request, table), request.erase().shard())};
     case Body::kRemoveNode:
       return {.action = "remove node", .name = number(request.remove_node().node())};
     case Body::kDrainNode:
@@ -226,7 +228,7 @@ AuditedAction audited_action_of(const wire::Request& request, const net::Routing
     case Body::kBulk:
     case Body::kWatch:
     case Body::kAudit:
-      return {.action = "read", .name = stream(), .changes = false};
+      return {.action = "read", .name = stream_of(request, table), .changes = false};
     case Body::kReadGroup:
       return {.action = "back up", .name = number(request.read_group().group()), .changes = false};
     case Body::kDescribeStream:
@@ -247,6 +249,17 @@ AuditedAction audited_action_of(const wire::Request& request, const net::Routing
       return {.action = "connect", .changes = false};
   }
   return {.action = "connect", .changes = false};
+}
+
+// Returns `respond`, extended to record a change or a search in the audit log.
+Respond tracked(AuditLog& audit, Call& call, const AuditedAction& audited, Respond respond) {
+  if (audited.changes) {
+    return audit.track_change(
+        call, {.action = audited.action, .name = audited.name, .detail = audited.detail},
+        std::move(respond));
+  }
+  return net::is_search(call.request) ? audit.track_search(call, std::move(respond))
+                                      : std::move(respond);
 }
 
 bool is_refusal(const wire::Response& response) {
@@ -337,13 +350,7 @@ void ServiceHandler::serve(Call call, Respond respond) {
   const std::uint64_t stream = request.append().stream() + request.read().stream();
   AuditedAction audited{.action = {}, .changes = false};
   if (stream == 0) audited = audited_action_of(request, *context_.router.table());
-  if (context_.audit && audited.changes) {
-    respond = context_.audit->track_change(
-        call, {.action = audited.action, .name = audited.name, .detail = audited.detail},
-        std::move(respond));
-  } else if (context_.audit && net::is_search(request)) {
-    respond = context_.audit->track_search(call, std::move(respond));
-  }
+  if (context_.audit) respond = tracked(*context_.audit, call, audited, std::move(respond));
   Respond noted = [this, audited = std::move(audited), caller = call.caller, append_from, stream,
                    respond = std::move(respond)](ServiceReply result) mutable {
     if (append_from != MonotonicTime()) {
