@@ -9,6 +9,7 @@
 #include <expected>
 #include <functional>
 #include <iterator>
+#include <map>
 #include <memory>
 #include <optional>
 #include <span>
@@ -57,6 +58,10 @@ class AlertService::Impl {
   void run_evaluator() EXCLUDES(mutex_);
   // Waits for results or a call of wake(), but no longer than `timeout` if there is one.
   [[nodiscard]] Evaluator::Inputs wait_for_inputs(std::optional<Duration> timeout) EXCLUDES(mutex_);
+  // Removes and returns the scans whose owner has a free thread. The others wait outside the pool,
+  // so that they can still share a read with scans that are requested later.
+  [[nodiscard]] std::vector<Scan> take_startable(std::vector<Scan>& waiting) EXCLUDES(mutex_);
+  void count_scan(const std::string& owner, int change) EXCLUDES(mutex_);
   void start_scans(std::vector<Scan> scans);
   void start_delivery(Delivery delivery);
   // Passes results to the evaluator, unless it was replaced since it asked for them.
@@ -83,8 +88,11 @@ class AlertService::Impl {
   Evaluator::Inputs results_ GUARDED_BY(mutex_);
   EvaluatorStatus status_ GUARDED_BY(mutex_);
   std::thread thread_ GUARDED_BY(mutex_);
+  // The jobs in scan_pool_, by owner. Has no zero entries.
+  std::map<std::string, int> scan_jobs_ GUARDED_BY(mutex_);
 
-  FairPool scan_pool_{{.threads_max = 4, .running_max = 2}};
+  static constexpr int kScansPerOwnerMax = 2;
+  FairPool scan_pool_{{.threads_max = 4, .running_max = kScansPerOwnerMax}};
   FairPool delivery_pool_{{.threads_max = 16}};
   // Back-tests and other requests that read records or contact receivers have their own threads.
   FairPool request_pool_{{.threads_max = 4, .running_max = 2, .queued_max = 64}};
@@ -123,11 +131,13 @@ Evaluator::Inputs AlertService::Impl::wait_for_inputs(std::optional<Duration> ti
 
 void AlertService::Impl::run_evaluator() {
   std::optional<Evaluator> evaluator;
+  std::vector<Scan> waiting_scans;
   std::optional<Duration> timeout = Duration::zero();
   while (!stopping_) {
     Evaluator::Inputs inputs = wait_for_inputs(timeout);
     if (!should_evaluate()) {
       evaluator.reset();
+      waiting_scans.clear();
       timeout.reset();
       publish({});
       const MutexLock lock(mutex_);
@@ -145,12 +155,29 @@ void AlertService::Impl::run_evaluator() {
     Evaluator::Outputs outputs = evaluator->step(std::move(inputs));
     if (stopping_) return;
     publish(evaluator->status());
-    start_scans(std::move(outputs.scans));
+    std::ranges::move(outputs.scans, std::back_inserter(waiting_scans));
+    start_scans(take_startable(waiting_scans));
     for (Delivery& delivery : outputs.deliveries) start_delivery(std::move(delivery));
     // Evaluations are due at whole seconds.
     timeout = outputs.again ? Duration::zero()
                             : kSecond + kMillisecond - now().wall.time_since_epoch() % kSecond;
   }
+}
+
+std::vector<Scan> AlertService::Impl::take_startable(std::vector<Scan>& waiting) {
+  std::vector<Scan> startable;
+  const MutexLock lock(mutex_);
+  for (Scan& scan : std::exchange(waiting, {})) {
+    const auto jobs = scan_jobs_.find(scan.owner);
+    const bool is_busy = jobs != scan_jobs_.end() && jobs->second >= kScansPerOwnerMax;
+    (is_busy ? waiting : startable).push_back(std::move(scan));
+  }
+  return startable;
+}
+
+void AlertService::Impl::count_scan(const std::string& owner, int change) {
+  const MutexLock lock(mutex_);
+  if ((scan_jobs_[owner] += change) == 0) scan_jobs_.erase(owner);
 }
 
 void AlertService::Impl::start_scans(std::vector<Scan> scans) {
@@ -169,11 +196,15 @@ void AlertService::Impl::start_scans(std::vector<Scan> scans) {
   for (SharedScan& shared : grouped.shared) {
     const std::string owner = shared.owner;
     std::vector<Scan> requested = shared.scans;
-    const bool submitted =
-        scan_pool_.submit(owner, [this, generation, check, shared = std::move(shared)]() mutable {
-          post(generation, {.now = {}, .scans = records_.read(std::move(shared), check)});
+    count_scan(owner, 1);
+    const bool submitted = scan_pool_.submit(
+        owner, [this, owner, generation, check, shared = std::move(shared)]() mutable {
+          std::vector<ScanResult> results = records_.read(std::move(shared), check);
+          count_scan(owner, -1);
+          post(generation, {.now = {}, .scans = std::move(results)});
         });
     if (submitted) continue;
+    count_scan(owner, -1);
     for (Scan& scan : requested) {
       grouped.failed.push_back(
           {.scan = std::move(scan), .buckets = fail(Errc::kOverloaded, "cannot start a thread")});
