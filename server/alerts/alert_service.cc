@@ -177,7 +177,9 @@ std::vector<Scan> AlertService::Impl::take_startable(std::vector<Scan>& waiting)
 
 void AlertService::Impl::count_scan(const std::string& owner, int change) {
   const MutexLock lock(mutex_);
-  if ((scan_jobs_[owner] += change) == 0) scan_jobs_.erase(owner);
+  int& jobs = scan_jobs_[owner];
+  jobs += change;
+  if (jobs == 0) scan_jobs_.erase(owner);
 }
 
 void AlertService::Impl::start_scans(std::vector<Scan> scans) {
