@@ -10,14 +10,15 @@ import tempfile
 sys.dont_write_bytecode = True
 
 import basics
+import erasing
 import faults
 import usage
 from harness import CLIENTS, HERE, Rig
 
 SCENARIOS = {scenario.__name__.replace("_", "-"): scenario for scenario in (
     basics.one_node, basics.three_nodes, basics.five_nodes, faults.leader_kills,
-    faults.coordinator, faults.forgotten, usage.tools, usage.rsyslog, usage.logins,
-    usage.messages)}
+    faults.coordinator, faults.forgotten, erasing.erased, usage.tools, usage.rsyslog,
+    usage.logins, usage.messages)}
 
 
 def absolute(path):

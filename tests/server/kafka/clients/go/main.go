@@ -3,6 +3,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -64,7 +65,8 @@ func report(key []byte, partition int32, offset int64, err error) {
 }
 
 func show(partition int32, offset int64, key, level, value []byte) {
-	fmt.Println("record", partition, offset, string(key), string(level), string(value))
+	word := func(text []byte) string { return cmp.Or(string(text), "-") }
+	fmt.Println("record", partition, offset, word(key), word(level), word(value))
 }
 
 func showAssigned(partitions []int32) {

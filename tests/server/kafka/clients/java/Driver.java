@@ -69,6 +69,10 @@ public class Driver {
     producers.values().forEach(KafkaProducer::close);
   }
 
+  static String word(String text) {
+    return text == null ? "-" : text;
+  }
+
   static void consume() {
     var settings = settings("group", "group.id", "protocol", "group.protocol",
         "session", "session.timeout.ms", "timeout", "request.timeout.ms");
@@ -91,9 +95,9 @@ public class Driver {
       while (waiter.isAlive()) {
         var records = consumer.poll(Duration.ofMillis(200));
         for (var r : records) {
-          String level = new String(r.headers().lastHeader("level").value());
+          var level = r.headers().lastHeader("level");
           System.out.println(String.join(" ", "record", r.partition() + " " + r.offset(),
-              r.key(), level, r.value()));
+              word(r.key()), level == null ? "-" : new String(level.value()), word(r.value())));
         }
         try {
           if (commits && !records.isEmpty()) consumer.commitSync();

@@ -35,7 +35,7 @@ async function consume() {
   await consumer.subscribe({ topic, fromBeginning: true });
   await consumer.run({
     eachMessage: async ({ partition, message: { offset, key, headers, value } }) =>
-      console.log(`record ${partition} ${offset} ${key} ${headers.level} ${value}`),
+      console.log(`record ${partition} ${offset} ${key ?? '-'} ${headers.level ?? '-'} ${value ?? '-'}`),
   });
   await new Promise((resolve) => process.stdin.on('end', resolve).resume());
   await consumer.disconnect();

@@ -22,6 +22,10 @@ def say(*words):
     sys.stdout.flush()
 
 
+def show_record(partition, offset, key, headers, value):
+    say("record", partition, offset, key or "-", dict(headers or ()).get("level", "-"), value or "-")
+
+
 def records():
     for line in sys.stdin.buffer:
         codec, key, value = line.split()
@@ -77,7 +81,8 @@ def confluent_kafka_produce():
             if "transaction" in OPTIONS:
                 producers[codec].init_transactions(10)
             threading.Thread(target=serve_reports, args=[producers[codec]]).start()
-        producers[codec].produce(TOPIC, value, key, headers=HEADERS, on_delivery=report)
+        producers[codec].produce(TOPIC, None if value == b"-" else value, key, headers=HEADERS,
+                                 on_delivery=report)
     for producer in producers.values():
         producer.flush()
     ended.set()
@@ -96,7 +101,7 @@ def confluent_kafka_consume():
             if r.error():
                 say("error", r.error())
             else:
-                say("record", r.partition(), r.offset(), r.key(), r.headers()[0][1], r.value())
+                show_record(r.partition(), r.offset(), r.key(), r.headers(), r.value())
         try:
             if records and "commit" in OPTIONS:
                 consumer.commit(asynchronous=False)
@@ -142,8 +147,11 @@ def kcat_consume():
     for line in child.stdout:
         if "assigned:" in line:
             say("assigned", *re.findall(r"\[(\d+)\]", line))
+        elif line.startswith("record "):
+            _, partition, offset, key, headers, value = line.rstrip("\n").split(" ")
+            show_record(partition, offset, key, re.findall("(level)=([^,]*)", headers), value)
         else:
-            say(line.strip().replace("level=", "").replace("% ERROR:", "error"))
+            say(line.strip().replace("% ERROR:", "error"))
 
 
 def python_settings():
@@ -176,7 +184,7 @@ def listener(base):
 def show(polled):
     for batch in polled.values():
         for r in batch:
-            say("record", r.partition, r.offset, r.key, r.headers[0][1], r.value)
+            show_record(r.partition, r.offset, r.key, r.headers, r.value)
 
 
 def kafka_python_produce():
