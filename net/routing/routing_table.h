@@ -69,8 +69,9 @@ struct StreamRoute {
 // handshake; 0 means not reported. Raise it together with storage::kDataFormatVersionCommands.
 // Version 1 added commands for replica placement and the cluster's shared secret, 2 for users, 3
 // for consumer groups, 4 for shard moves, 5 for topic settings and stream creators, 6 for --peers,
-// 7 for erasing records, and 8 for eviction, alerts, the audit log and single sign-on.
-inline constexpr std::uint32_t kCommandVersion = 8;
+// 7 for erasing records, 8 for eviction, alerts, the audit log and single sign-on, and 9 for
+// compaction, adding shards and the consumer protocol of KIP-848.
+inline constexpr std::uint32_t kCommandVersion = 9;
 // The first versions that support shard moves, topic settings, --peers and erasing, respectively.
 inline constexpr std::uint32_t kMovesCommandVersion = 4;
 inline constexpr std::uint32_t kConfigCommandVersion = 5;
@@ -78,6 +79,8 @@ inline constexpr std::uint32_t kBootstrapCommandVersion = 6;
 inline constexpr std::uint32_t kEraseCommandVersion = 7;
 // The first version that supports eviction, alerts, the audit log and single sign-on.
 inline constexpr std::uint32_t kOperationsCommandVersion = 8;
+// The first version that supports compaction, adding shards and the consumer protocol of KIP-848.
+inline constexpr std::uint32_t kKafkaProgramsCommandVersion = 9;
 
 // One node of the cluster.
 struct NodeRoute {

@@ -36,8 +36,9 @@ inline constexpr std::uint32_t kDataFormatVersionMembers = 6;
 // A running node raises its version to this once all nodes understand the newest commands (kinds of
 // log entries), because an older build would treat them as corruption. Raise it together with
 // net::kCommandVersion. 7: users; 9: consumer groups; 10: shard moves; 11: topic settings;
-// 12: --peers; 13: erased records; 14: eviction, alerts, the audit log and single sign-on.
-inline constexpr std::uint32_t kDataFormatVersionCommands = 14;
+// 12: --peers; 13: erased records; 14: eviction, alerts, the audit log and single sign-on;
+// 15: compaction, adding shards and the consumer protocol of KIP-848.
+inline constexpr std::uint32_t kDataFormatVersionCommands = 15;
 // A node raises its version to this before it compresses its first segment. 8 was for a format that
 // preceded column files.
 inline constexpr std::uint32_t kDataFormatVersionCompressed = 13;
