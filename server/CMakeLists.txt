@@ -57,8 +57,9 @@ lignum_library(lignum_group
     group/host/quorum_recovery_report.cc
     group/host/replica_reconciler.cc
     group/membership_reconciler.cc
-    group/meta/audit_ticket.cc
+    group/meta/command_auditor.cc
     group/meta/meta_group.cc
+    group/meta/producer_id_allocator.cc
     group/meta/replica_allocator.cc
     group/meta/size_retention_messenger.cc
     group/router.cc

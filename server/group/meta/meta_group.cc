@@ -20,7 +20,6 @@
 #include "net/peer/peer_message.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
-#include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -172,6 +171,14 @@ MetaGroup::MetaGroup(Deps deps, Env& env, Router& router)
                 .stalled = [this](NodeId node) { note_stalled(kMetaGroup, node); }}),
       allocator_(replica_, state_->map(), deps.replace_after),
       sizes_(replica_, deps.sizes, env),
+      auditor_(*state_),
+      producer_ids_(*state_, {.propose =
+                                  [this](Payload command, auto deadline, Reply<Done> reply) {
+                                    propose(std::move(command),
+                                            deadline.value_or(env_.now().monotonic + kOwnDeadline),
+                                            std::move(reply));
+                                  },
+                              .pick = [this] { return pick_id(); }}),
       identity_(deps.identity),
       data_groups_(std::move(deps.data_groups)),
       founders_(std::move(deps.founders)),
@@ -234,10 +241,7 @@ void MetaGroup::begin() {
 
 void MetaGroup::on_leadership_lost() {
   begin_at_.reset();
-  producers_left_ = 0;
-  for (auto& waiting : std::exchange(producers_waiting_, {})) {
-    waiting(std::unexpected(not_admitting()));
-  }
+  producer_ids_.on_leadership_lost(not_admitting());
 }
 
 void MetaGroup::on_applied(const Entry& entry) {
@@ -340,7 +344,7 @@ void MetaGroup::propose(Payload command, MonotonicTime deadline, Reply<Done> rep
   const auto understood =
       check_command_supported(state_->map().nodes(), command_version_of(command));
   if (!understood) return reply(refuse(understood.error()));
-  auto audited = add_audit_event(std::move(command));
+  auto audited = auditor_.attach(std::move(command));
   if (!audited) return reply(refuse(audited.error()));
   command = *std::move(audited);
   if (!replica_.can_wait()) return reply(refuse(Errc::kOverloaded, "too many pending requests"));
@@ -364,6 +368,16 @@ void MetaGroup::propose(Payload command, MonotonicTime deadline, Reply<Done> rep
                      "the metadata change may or may not have been committed"));
       });
   CHECK(waits.has_value());
+}
+
+void MetaGroup::execute(Payload command, MonotonicTime deadline, Reply<Done> reply, EntryUse use) {
+  propose(
+      std::move(command), deadline,
+      [this, reply = std::move(reply)](std::expected<Done, Refusal> outcome) mutable {
+        const auto* const error = outcome ? std::get_if<Error>(&state_->last_outcome()) : nullptr;
+        reply(error == nullptr ? std::move(outcome) : refuse(*error));
+      },
+      use);
 }
 
 void MetaGroup::request_groups(const GroupShards& shards, const GroupRequest& ask,
@@ -686,14 +700,7 @@ void MetaGroup::remove_node(NodeId node, MonotonicTime deadline, Reply<Done> rep
     if (each.replica.node != node || !is_responsive(each.replica)) continue;
     return reply(refuse(Errc::kInvalidArgument, removal_advice(each)));
   }
-  propose(encode_remove_node(node), deadline,
-          [this, reply = std::move(reply)](std::expected<Done, Refusal> outcome) mutable {
-            if (outcome) {
-              const auto* error = std::get_if<Error>(&state_->last_outcome());
-              if (error != nullptr) return reply(refuse(*error));
-            }
-            reply(std::move(outcome));
-          });
+  execute(encode_remove_node(node), deadline, std::move(reply));
 }
 
 std::optional<MonotonicTime> MetaGroup::place_if_due(const Now& now) {
@@ -736,12 +743,10 @@ void MetaGroup::drain_node(const DrainNodeRequest& request, Reply<std::vector<Re
   std::vector<ReplicaMove> moves;
   if (request.draining) moves = allocator_.moves_without(request.node);
   if (request.dry_run) return reply(std::move(moves));
-  propose(encode_set_draining(request.node, request.draining), request.deadline,
-          [this, moves = std::move(moves),
+  execute(encode_set_draining(request.node, request.draining), request.deadline,
+          [moves = std::move(moves),
            reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
             if (!outcome) return reply(std::unexpected(outcome.error()));
-            const auto* error = std::get_if<Error>(&state_->last_outcome());
-            if (error != nullptr) return reply(refuse(*error));
             reply(std::move(moves));
           });
 }
@@ -754,11 +759,9 @@ void MetaGroup::add_groups(std::uint32_t count, MonotonicTime deadline,
                         fmt::format("between 1 and {} groups can be added at once, not {}",
                                     kPlacementsPerCommandMax, count)));
   }
-  propose(encode_add_groups(allocator_.place_new_groups(count)), deadline,
+  execute(encode_add_groups(allocator_.place_new_groups(count)), deadline,
           [this, reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
             if (!outcome) return reply(std::unexpected(outcome.error()));
-            const auto* error = std::get_if<Error>(&state_->last_outcome());
-            if (error != nullptr) return reply(refuse(*error));
             reply(static_cast<std::uint32_t>(state_->data_groups().size()));
           });
 }
@@ -823,63 +826,16 @@ std::uint64_t MetaGroup::pick_id() const {
 
 void MetaGroup::new_producer(MonotonicTime deadline, Reply<ProducerId> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
-  if (producers_waiting_.size() >= kProducersWaitingMax) {
-    return reply(refuse(Errc::kOverloaded, "too many producers are waiting for an id; retry"));
-  }
-  producers_waiting_.push_back(std::move(reply));
-  serve_producers();
-  allocate_producers(deadline);
-}
-
-void MetaGroup::allocate_producers(MonotonicTime deadline) {
-  if (producers_waiting_.empty() || allocating_) return;
-  allocating_ = true;
-  propose(encode_allocate_producers(buggify(Buggify::kServerProducerBlock) ? 1 : kProducerBlock),
-          deadline, [this](const std::expected<Done, Refusal>& outcome) {
-            allocating_ = false;
-            if (outcome) {
-              const auto* block = std::get_if<ProducersAllocated>(&state_->last_outcome());
-              CHECK(block != nullptr);
-              producers_left_ = block->count;
-              next_producer_ = block->first;
-              serve_producers();
-              // More clients may be waiting than one block can serve.
-              return allocate_producers(env_.now().monotonic + kOwnDeadline);
-            }
-            for (auto& waiting : std::exchange(producers_waiting_, {})) {
-              waiting(std::unexpected(outcome.error()));
-            }
-          });
-}
-
-void MetaGroup::serve_producers() {
-  // Discard the rest of the block if another leader has since allocated a newer one. Shards track
-  // only the highest evicted id, so after evicting an id of the newer block they would refuse
-  // these.
-  if (next_producer_.value() + producers_left_ * kIdsPerProducer !=
-      state_->next_producer().value()) {
-    producers_left_ = 0;
-  }
-  while (producers_left_ > 0 && !producers_waiting_.empty()) {
-    --producers_left_;
-    const auto pick = static_cast<std::int64_t>(pick_id() % kIdsPerProducer);
-    const ProducerId id(next_producer_.value() + pick);
-    next_producer_ = ProducerId(next_producer_.value() + kIdsPerProducer);
-    Reply<ProducerId> waiting = std::move(producers_waiting_.front());
-    producers_waiting_.pop_front();
-    waiting(id);
-  }
+  producer_ids_.allocate(deadline, std::move(reply));
 }
 
 void MetaGroup::change_users(Payload command, MonotonicTime deadline,
                              Reply<Router::UsersPtr> reply) {
   // A full disk must not prevent administrators from revoking permissions.
-  propose(
+  execute(
       std::move(command), deadline,
       [this, reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
         if (!outcome) return reply(std::unexpected(outcome.error()));
-        const auto* error = std::get_if<Error>(&state_->last_outcome());
-        if (error != nullptr) return reply(refuse(*error));
         reply(state_->users().table());
       },
       EntryUse::kFreesSpace);
@@ -887,13 +843,11 @@ void MetaGroup::change_users(Payload command, MonotonicTime deadline,
 
 void MetaGroup::change_moves(Payload command, MonotonicTime deadline, Reply<Done> reply) {
   // Use the reserve, so that shards can be moved off a full disk.
-  propose(
+  execute(
       std::move(command), deadline,
       [this, known = state_->table()->epoch(),
        reply = std::move(reply)](std::expected<Done, Refusal> outcome) mutable {
         if (!outcome) return reply(std::move(outcome));
-        const auto* error = std::get_if<Error>(&state_->last_outcome());
-        if (error != nullptr) return reply(refuse(*error));
         if (state_->table()->epoch() != known) reconcile_soon();
         reply(Done{});
       },
@@ -902,13 +856,12 @@ void MetaGroup::change_moves(Payload command, MonotonicTime deadline, Reply<Done
 
 void MetaGroup::change_rules(Payload command, MonotonicTime deadline, Reply<Done> reply) {
   // Use the reserve, so that a rule can be muted while the disk is full.
-  propose(
-      std::move(command), deadline,
-      [this, reply = std::move(reply)](std::expected<Done, Refusal> outcome) mutable {
-        const auto* error = outcome ? std::get_if<Error>(&state_->last_outcome()) : nullptr;
-        reply(error == nullptr ? std::move(outcome) : refuse(*error));
-      },
-      EntryUse::kFreesSpace);
+  execute(std::move(command), deadline, std::move(reply), EntryUse::kFreesSpace);
+}
+
+void MetaGroup::change_audit(Payload command, MonotonicTime deadline, EntryUse use,
+                             Reply<Done> reply) {
+  execute(std::move(command), deadline, std::move(reply), use);
 }
 
 void MetaGroup::note_key_use(const std::string& user, std::uint32_t number) {
@@ -933,7 +886,7 @@ void MetaGroup::note_key_use(const std::string& user, std::uint32_t number) {
 
 PendingRequestCounts MetaGroup::pending_counts() const {
   PendingRequestCounts work = replica_.pending_counts();
-  work.producers_waiting = producers_waiting_.size();
+  work.producers_waiting = producer_ids_.waiting();
   return work;
 }
 

@@ -8,9 +8,7 @@
 // get from the node's Router. A member is a node that belongs to the cluster. The token is the
 // cluster's shared secret. A reactor is an event-loop thread; each group runs on one.
 
-#include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <expected>
 #include <functional>
 #include <map>
@@ -31,6 +29,8 @@
 #include "server/base/waiters.h"
 #include "server/group/group.h"
 #include "server/group/membership_reconciler.h"
+#include "server/group/meta/command_auditor.h"
+#include "server/group/meta/producer_id_allocator.h"
 #include "server/group/meta/replica_allocator.h"
 #include "server/group/meta/size_retention_messenger.h"
 #include "server/group/requests.h"
@@ -150,10 +150,6 @@ class MetaGroup final : public Group {
   static constexpr Duration kReconcileSoon = 20 * kMillisecond;
   // Delay before a failed begin() is repeated.
   static constexpr Duration kBeginRetry = kSecond;
-  // Number of producer ids reserved at a time. Ids that remain at a restart are never used.
-  static constexpr std::uint32_t kProducerBlock = 1000;
-  // Maximum number of new_producer() calls that wait for the next block of ids.
-  static constexpr std::size_t kProducersWaitingMax = 10'000;
 
   struct Deps {
     ReplicaDeps replica;
@@ -237,7 +233,9 @@ class MetaGroup final : public Group {
   [[nodiscard]] const MoveTable& moves() const { return state_->moves(); }
   // Calls `change`. The first command that it proposes before it returns carries the event of
   // `audit`, so that both commit together. `audit` may be null.
-  void with_audit(std::shared_ptr<AuditTicket> audit, Task change);
+  void with_audit(std::shared_ptr<AuditTicket> audit, Task change) {
+    auditor_.offer(std::move(audit), std::move(change));
+  }
   // Executes an encoded command of the audit outbox (server/state/meta/audit_outbox.h). The errors
   // are those of AuditOutbox::apply().
   void change_audit(Payload command, MonotonicTime deadline, EntryUse use, Reply<Done> reply);
@@ -287,9 +285,9 @@ class MetaGroup final : public Group {
   // understand the command, because that member's replica would halt.
   void propose(Payload command, MonotonicTime deadline, Reply<Done> reply,
                EntryUse use = EntryUse::kTakesSpace);
-  // Adds the event of with_audit() to `command`, if there is one and the audit log is active. Fails
-  // like AuditOutbox::check_room().
-  [[nodiscard]] Result<Payload> add_audit_event(Payload command);
+  // Like propose(), but also fails if the state machine rejects the command.
+  void execute(Payload command, MonotonicTime deadline, Reply<Done> reply,
+               EntryUse use = EntryUse::kTakesSpace);
   // Gives the current routing table to the router.
   void publish();
   // True if this leader has heard from the node within the last election timeout.
@@ -320,8 +318,6 @@ class MetaGroup final : public Group {
   // data directory get different numbers, because the clocks have moved on, if only by
   // microseconds.
   [[nodiscard]] std::uint64_t pick_id() const;
-  void serve_producers();
-  void allocate_producers(MonotonicTime deadline);
 
   Router& router_;
   // Owned by the base class.
@@ -329,6 +325,8 @@ class MetaGroup final : public Group {
   MembershipReconciler members_;
   ReplicaAllocator allocator_;
   SizeRetentionMessenger sizes_;
+  CommandAuditor auditor_;
+  ProducerIdAllocator producer_ids_;
   MonotonicTime next_placement_;
   bool placing_ = false;
   // Since when this replica knows no leader, and what was logged.
@@ -342,8 +340,6 @@ class MetaGroup final : public Group {
   MetaDefaults defaults_;
   const std::string cluster_key_;
   bool setting_token_ = false;
-  // Set only during with_audit().
-  std::shared_ptr<AuditTicket> audit_ticket_;
   // The last hello of each node. A new metadata leader records them in the cluster metadata.
   std::map<NodeId, net::NodeRoute> last_hellos_;
   // The cluster metadata could not be updated after a hello.
@@ -358,11 +354,6 @@ class MetaGroup final : public Group {
   // Leader only: when begin() is retried.
   std::optional<MonotonicTime> begin_at_;
   bool begin_failed_ = false;
-  // Ids from this one on are reserved for `producers_left_` producers.
-  ProducerId next_producer_{0};
-  std::uint32_t producers_left_ = 0;
-  bool allocating_ = false;
-  std::deque<Reply<ProducerId>> producers_waiting_;
   Lifetime lifetime_;
 };
 
