@@ -397,6 +397,9 @@ Outcome run_alerts_change(Session& session, const AlertsOptions& options) {
   TRY(reply);
   session.terminal.status(fmt::format("{} {}{}", options.change.done, options.change.what,
                                       advice_after(request, *reply)));
+  if (const std::string warning = cell_in(*reply, "warning", ""); !warning.empty()) {
+    session.terminal.error("warning: notifications will fail, because " + warning);
+  }
   return ExitCode::kOk;
 }
 

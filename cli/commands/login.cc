@@ -26,6 +26,7 @@
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
+#include "net/client/admin/access_admin.h"
 #include "net/client/client.h"
 #include "net/client/connection_string.h"
 #include "raft/base/error.h"
@@ -166,11 +167,19 @@ Result<LoginInfo> fetch_login_info(Client& client) {
   return info;
 }
 
-Result<LoginInfo> try_access(const ClusterAccess& access, const GlobalOptions& global) {
+Result<std::unique_ptr<Client>> connect_to_context(const Context& context,
+                                                   const GlobalOptions& global) {
+  ClusterAccess access;
+  access.endpoints = context.endpoints;
+  access.login = context.login;
   ClientOptions options = access.client();
   options.connect_timeout = global.timeout;
   options.request_timeout = global.timeout;
-  auto client = Client::connect(std::move(options));
+  return Client::connect(std::move(options));
+}
+
+Result<LoginInfo> try_access(const Context& context, const GlobalOptions& global) {
+  auto client = connect_to_context(context, global);
   auto found = client ? fetch_login_info(**client) : std::unexpected(client.error());
   if (found) return found;
   return fail(found.error().code(), "not logged in: " + found.error().message());
@@ -217,10 +226,7 @@ Result<ExitCode> run_login(Runtime& runtime, const LoginOptions& options) {
   const std::string user = login.user;
   context.login = std::move(login);
 
-  ClusterAccess access;
-  access.endpoints = context.endpoints;
-  access.login = context.login;
-  TRY_ASSIGN(info, try_access(access, global));
+  TRY_ASSIGN(info, try_access(context, global));
   if (!flags.endpoints) add_addresses(info.members, context.endpoints);
   contexts.current = name;
   TRY(store_contexts(config, contexts));
@@ -229,22 +235,44 @@ Result<ExitCode> run_login(Runtime& runtime, const LoginOptions& options) {
   return ExitCode::kOk;
 }
 
-// Keeps the addresses of the context.
+// Revokes the context's key if it is from single sign-on, and returns whether it was. Other keys
+// stay valid, because they may be in use elsewhere and only an administrator can replace them.
+Result<bool> revoke_session(const Context& context, const std::string& user,
+                            const GlobalOptions& global) {
+  // The name of an external user begins with its provider and a dot.
+  if (!user.contains('.')) return false;
+  TRY_ASSIGN(client, connect_to_context(context, global));
+  TRY_ASSIGN(users, client->list_users());
+  const auto self = std::ranges::find(users, user, &User::name);
+  if (self == users.end() || !self->external) return false;
+  TRY(net::end_session(*client));
+  return true;
+}
+
+// Keeps the addresses of the context. Removes the key even if it cannot be revoked.
 Result<ExitCode> run_logout(Terminal& terminal, const GlobalOptions& global,
                             const std::optional<std::string>& config,
                             const LogoutOptions& options) {
   TRY_ASSIGN(contexts, load_contexts(config));
   const std::string name = context_name(options.context, global.access_flags, contexts);
   if (name.empty()) return fail(Errc::kNotFound, "there is no current context; name one");
-  TRY(find_context(contexts, name));
+  TRY_ASSIGN(context, find_context(contexts, name));
   const std::optional<ConnectionString> login =
       std::exchange(contexts.by_name[name].login, std::nullopt);
   if (!login) return fail(Errc::kNotFound, fmt::format("context '{}' has no login", name));
   TRY(store_contexts(config, contexts));
-  terminal.status(
-      fmt::format("logged out of context {}. The key is valid until an administrator "
-                  "removes it: logctl users key rm {} NUMBER",
-                  name, login->user));
+  const Result<bool> revoked = revoke_session(context, login->user, global);
+  const std::string advice = fmt::format("logctl users key rm {} NUMBER", login->user);
+  if (!revoked && revoked.error().code() != Errc::kUnauthenticated) {
+    return fail(revoked.error().code(),
+                fmt::format("the key is removed from context '{}', but may still be valid: {}. An "
+                            "administrator can revoke it with: {}",
+                            name, revoked.error().message(), advice));
+  }
+  std::string state =
+      revoked ? "The session's key is revoked" : "The cluster refuses the key already";
+  if (revoked && !*revoked) state = "The key is valid until an administrator removes it: " + advice;
+  terminal.status(fmt::format("logged out of context {}. {}", name, state));
   return ExitCode::kOk;
 }
 
@@ -276,7 +304,8 @@ class LoginCommand final : public Command {
     login->add_option("--ca-file", sso_.ca_file, "With --sso: the CA certificates to trust")
         ->needs(sso);
     login->footer(kLoginHelp);
-    CLI::App* logout = app.add_subcommand("logout", "Remove a login from this machine");
+    CLI::App* logout =
+        app.add_subcommand("logout", "Remove a login from this machine, and end an SSO session");
     logout->add_option("CONTEXT", context_, "The context [the current one]");
     app.add_subcommand("whoami", "Show the current user and its permissions");
   }

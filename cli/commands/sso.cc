@@ -80,6 +80,9 @@ Outcome run_sso_change(Session& session, const SsoChangeOptions& options) {
                                     : net::set_provider(session.client, provider);
   if (!changed) return explain(changed.error(), provider_change_of(provider.name, done));
   session.terminal.status(fmt::format("provider {} is {}", provider.name, done));
+  if (!changed->empty()) {
+    session.terminal.error("warning: logins will fail, because " + *changed);
+  }
   if (options.adds) {
     session.terminal.status(
         fmt::format("Its users need a role: logctl roles add NAME --read 'STREAMS' --match '{}:{}'",

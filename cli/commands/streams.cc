@@ -273,6 +273,16 @@ Outcome run_streams_set(Session& session, const StreamsSetOptions& options) {
   return ExitCode::kOk;
 }
 
+// The list omits the streams on which the user has no permission.
+const char* why_no_streams(const Session& session) {
+  const auto& access = session.global.access;
+  if (!access.login && access.jwt_file.empty()) {
+    return "no streams yet; create one with 'logctl streams create NAME'";
+  }
+  return "no streams that you may see; 'logctl whoami' shows your permissions, and 'logctl "
+         "streams create NAME' creates a stream";
+}
+
 Outcome run_streams_list(Session& session, const StreamsListOptions& options) {
   TRY_ASSIGN(streams, session.client.list_streams());
   Table table({"STREAM", "SHARDS", "RECORDS", "SIZE", "RETENTION", "EVICT", "CREATED"});
@@ -297,7 +307,7 @@ Outcome run_streams_list(Session& session, const StreamsListOptions& options) {
   }
   if (options.format == ListFormat::kJson) return ExitCode::kOk;
   if (streams.empty()) {
-    session.terminal.status("no streams yet; create one with 'logctl streams create NAME'");
+    session.terminal.status(why_no_streams(session));
   } else {
     session.terminal.data(table.text());
   }

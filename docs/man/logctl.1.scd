@@ -440,7 +440,8 @@ Once the first user exists, all clients must authenticate.
 	_ADDRESS_ is that of the web UI. Its certificate must be trusted by this machine, or be signed by
 	a CA in _FILE_.
 *logout* [_CONTEXT_]
-	Remove the credentials from the configuration file.
+	Remove the credentials from the configuration file. A key from *login --sso* is also revoked;
+	other keys stay valid.
 *whoami*
 	Print the user name, and whether the user is an administrator.
 

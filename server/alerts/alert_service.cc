@@ -9,7 +9,6 @@
 #include <expected>
 #include <functional>
 #include <iterator>
-#include <map>
 #include <memory>
 #include <optional>
 #include <span>
@@ -32,6 +31,7 @@
 #include "server/alerts/notification_format.h"
 #include "server/alerts/rule_requests.h"
 #include "server/alerts/rule_state.h"
+#include "server/alerts/scan_queue.h"
 #include "server/base/env.h"
 #include "server/base/stream_validation.h"
 #include "server/group/requests.h"
@@ -58,10 +58,6 @@ class AlertService::Impl {
   void run_evaluator() EXCLUDES(mutex_);
   // Waits for results or a call of wake(), but no longer than `timeout` if there is one.
   [[nodiscard]] Evaluator::Inputs wait_for_inputs(std::optional<Duration> timeout) EXCLUDES(mutex_);
-  // Removes and returns the scans whose owner has a free thread. The others wait outside the pool,
-  // so that they can still share a read with scans that are requested later.
-  [[nodiscard]] std::vector<Scan> take_startable(std::vector<Scan>& waiting) EXCLUDES(mutex_);
-  void count_scan(const std::string& owner, int change) EXCLUDES(mutex_);
   void start_scans(std::vector<Scan> scans);
   void start_delivery(Delivery delivery);
   // Passes results to the evaluator, unless it was replaced since it asked for them.
@@ -88,11 +84,9 @@ class AlertService::Impl {
   Evaluator::Inputs results_ GUARDED_BY(mutex_);
   EvaluatorStatus status_ GUARDED_BY(mutex_);
   std::thread thread_ GUARDED_BY(mutex_);
-  // The jobs in scan_pool_, by owner. Has no zero entries.
-  std::map<std::string, int> scan_jobs_ GUARDED_BY(mutex_);
 
-  static constexpr int kScansPerOwnerMax = 2;
-  FairPool scan_pool_{{.threads_max = 4, .running_max = kScansPerOwnerMax}};
+  ScanQueue scan_queue_;
+  FairPool scan_pool_{{.threads_max = 4, .running_max = ScanQueue::kReadsPerOwnerMax}};
   FairPool delivery_pool_{{.threads_max = 16}};
   // Back-tests and other requests that read records or contact receivers have their own threads.
   FairPool request_pool_{{.threads_max = 4, .running_max = 2, .queued_max = 64}};
@@ -131,13 +125,12 @@ Evaluator::Inputs AlertService::Impl::wait_for_inputs(std::optional<Duration> ti
 
 void AlertService::Impl::run_evaluator() {
   std::optional<Evaluator> evaluator;
-  std::vector<Scan> waiting_scans;
   std::optional<Duration> timeout = Duration::zero();
   while (!stopping_) {
     Evaluator::Inputs inputs = wait_for_inputs(timeout);
     if (!should_evaluate()) {
       evaluator.reset();
-      waiting_scans.clear();
+      scan_queue_.clear();
       timeout.reset();
       publish({});
       const MutexLock lock(mutex_);
@@ -155,31 +148,12 @@ void AlertService::Impl::run_evaluator() {
     Evaluator::Outputs outputs = evaluator->step(std::move(inputs));
     if (stopping_) return;
     publish(evaluator->status());
-    std::ranges::move(outputs.scans, std::back_inserter(waiting_scans));
-    start_scans(take_startable(waiting_scans));
+    start_scans(scan_queue_.take_startable(std::move(outputs.scans)));
     for (Delivery& delivery : outputs.deliveries) start_delivery(std::move(delivery));
     // Evaluations are due at whole seconds.
     timeout = outputs.again ? Duration::zero()
                             : kSecond + kMillisecond - now().wall.time_since_epoch() % kSecond;
   }
-}
-
-std::vector<Scan> AlertService::Impl::take_startable(std::vector<Scan>& waiting) {
-  std::vector<Scan> startable;
-  const MutexLock lock(mutex_);
-  for (Scan& scan : std::exchange(waiting, {})) {
-    const auto jobs = scan_jobs_.find(scan.owner);
-    const bool is_busy = jobs != scan_jobs_.end() && jobs->second >= kScansPerOwnerMax;
-    (is_busy ? waiting : startable).push_back(std::move(scan));
-  }
-  return startable;
-}
-
-void AlertService::Impl::count_scan(const std::string& owner, int change) {
-  const MutexLock lock(mutex_);
-  int& jobs = scan_jobs_[owner];
-  jobs += change;
-  if (jobs == 0) scan_jobs_.erase(owner);
 }
 
 void AlertService::Impl::start_scans(std::vector<Scan> scans) {
@@ -198,15 +172,15 @@ void AlertService::Impl::start_scans(std::vector<Scan> scans) {
   for (SharedScan& shared : grouped.shared) {
     const std::string owner = shared.owner;
     std::vector<Scan> requested = shared.scans;
-    count_scan(owner, 1);
+    scan_queue_.begin_read(owner);
     const bool submitted = scan_pool_.submit(
         owner, [this, owner, generation, check, shared = std::move(shared)]() mutable {
           std::vector<ScanResult> results = records_.read(std::move(shared), check);
-          count_scan(owner, -1);
+          scan_queue_.end_read(owner);
           post(generation, {.now = {}, .scans = std::move(results)});
         });
     if (submitted) continue;
-    count_scan(owner, -1);
+    scan_queue_.end_read(owner);
     for (Scan& scan : requested) {
       grouped.failed.push_back(
           {.scan = std::move(scan), .buckets = fail(Errc::kOverloaded, "cannot start a thread")});
@@ -316,6 +290,7 @@ ServiceReply AlertService::Impl::reply_to(const Call& call) {
                                                        .store = store_,
                                                        .records = records_,
                                                        .status = [this] { return published(); },
+                                                       .outbound = deps_.outbound,
                                                        .deliver = test,
                                                        .check = check},
                                                       call);

@@ -424,6 +424,10 @@ std::string receivers_json(const RuleSet& rules) {
   return json::serialize(json::object{{"receivers", std::move(all)}});
 }
 
+std::string warning_json(const std::string& warning) {
+  return json::serialize(json::object{{"warning", warning}});
+}
+
 std::string history_json(std::span<const schema::AlertEvent> events) {
   using Event = schema::AlertEvent;
   json::array all;

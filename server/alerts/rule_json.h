@@ -43,6 +43,7 @@ struct ChangedRule {
 [[nodiscard]] std::string describe_rule_change(const schema::AlertRule& rule,
                                                const schema::AlertRule* before);
 [[nodiscard]] std::string receivers_json(const RuleSet& rules);
+[[nodiscard]] std::string warning_json(const std::string& warning);
 [[nodiscard]] std::string history_json(std::span<const schema::AlertEvent> events);
 [[nodiscard]] std::string backtest_json(const Backtest& result, const RulePlan& plan);
 

@@ -203,7 +203,7 @@ RulePlan::RulePlan(schema::AlertQuery query)
     : query_(std::move(query)), grant_(limited_grant(kParsedBytesMax)) {}
 
 Result<std::shared_ptr<const RulePlan>> RulePlan::compile(schema::AlertQuery query) {
-  const std::shared_ptr<RulePlan> plan(new RulePlan(std::move(query)));
+  std::shared_ptr<RulePlan> plan(new RulePlan(std::move(query)));
   TRY(plan->query_.logql() ? plan->parse_logql() : plan->parse_pipeline());
   TRY(plan->choose_intervals());
   TRY(plan->choose_delay());
@@ -227,7 +227,7 @@ Result<void> RulePlan::parse_pipeline() {
     parsed = query::Pipeline::parse(query_.text() + " | stats count()");
   }
   if (!parsed) return invalid_rule("query: " + parsed.error().message());
-  pipeline_ = *std::move(parsed);
+  pipeline_ = std::make_unique<const query::Pipeline>(*std::move(parsed));
   selectors_.emplace_back();
   is_absence_ = query_.condition() != schema::AlertQuery::ABOVE;
   comparison_ = {.op = is_absence_ ? Comparison::kLess : Comparison::kGreater};

@@ -132,7 +132,8 @@ class RulePlan {
   const schema::AlertQuery query_;
   net::Grant grant_;
   net::MemoryMeter parsed_memory_{grant_, {}};
-  std::optional<query::Pipeline> pipeline_;
+  // Null for LogQL.
+  std::unique_ptr<const query::Pipeline> pipeline_;
   // For LogQL: the whole query, and its part before a final comparison with a number.
   std::shared_ptr<const http::MetricExpression> logql_;
   const http::MetricExpression* expression_ = nullptr;

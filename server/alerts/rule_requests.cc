@@ -30,6 +30,7 @@
 #include "server/audit/audit_log.h"  // IWYU pragma: keep
 #include "server/base/stream_validation.h"
 #include "server/group/router.h"
+#include "server/process/outbound_http.h"
 #include "server/service/call.h"
 #include "server/state/meta/rule_table.h"
 #include "storage/query/loki_field_names.h"
@@ -341,13 +342,16 @@ class RuleRequest {
     schema::RuleCommand command;
     if (request_.action() == Action::REMOVE_RECEIVER) {
       command.set_remove_receiver(name_);
-    } else {
-      TRY_ASSIGN(receiver, parse_receiver(name_, request_.json()));
-      *(request_.action() == Action::ADD_RECEIVER ? command.mutable_add_receiver()
-                                                  : command.mutable_set_receiver()) = receiver;
+      TRY(deps_.store.propose(std::move(command), audit_));
+      return "{}";
     }
+    TRY_ASSIGN(receiver, parse_receiver(name_, request_.json()));
+    *(request_.action() == Action::ADD_RECEIVER ? command.mutable_add_receiver()
+                                                : command.mutable_set_receiver()) = receiver;
     TRY(deps_.store.propose(std::move(command), audit_));
-    return "{}";
+    // Not an error, because the setting or the host's address can still change.
+    const Result<void> permitted = check_outbound_host(deps_.outbound, receiver.url());
+    return permitted ? "{}" : warning_json(permitted.error().message());
   }
 
   Result<std::string> test_receiver() {

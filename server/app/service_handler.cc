@@ -110,7 +110,7 @@ std::string detail_of(const wire::Provider& provider) {
 // Describes the values that a change sets, or the key that is removed.
 std::string detail_of(const wire::UsersRequest& users) {
   if (users.has_remove_key()) return "key " + number(users.remove_key().number());
-  if (users.has_log_out()) return "key " + number(users.log_out());
+  if (users.log_out() != 0) return "key " + number(users.log_out());
   if (users.has_log_in()) {
     return fmt::format("provider {}, subject {}", users.log_in().provider(),
                        users.log_in().subject());
@@ -350,6 +350,7 @@ void ServiceHandler::serve(Call call, Respond respond) {
   const std::uint64_t stream = request.append().stream() + request.read().stream();
   AuditedAction audited{.action = {}, .changes = false};
   if (stream == 0) audited = audited_action_of(request, *context_.router.table());
+  if (request.has_users()) respond = sso_.warn_if_forbidden(call, std::move(respond));
   if (context_.audit) respond = tracked(*context_.audit, call, audited, std::move(respond));
   Respond noted = [this, audited = std::move(audited), caller = call.caller, append_from, stream,
                    respond = std::move(respond)](ServiceReply result) mutable {

@@ -67,12 +67,14 @@ wire::Origin origin_of_caller(const AccessTable& users, const Caller& caller) {
   return origin;
 }
 
-// `relayed` means that an internal client has sent the request for another client.
-std::string audited_user(const AccessTable& users, const Caller& caller, bool relayed) {
+// An internal client that sends the request for another client names that client in `origin`.
+std::string audited_user(const AccessTable& users, const Caller& caller,
+                         const wire::Origin& origin) {
   if (is_internal_client(users, caller)) {
     if (caller.acts_for == Caller::kAnybody) return "nobody";
     if (!caller.acts_for.empty() && caller.acts_for != Caller::kNode) return caller.acts_for;
-    return relayed ? "token" : Caller::kNode;
+    if (origin.protocol().empty()) return Caller::kNode;
+    return origin.protocol() == kSyslogProtocol ? "nobody" : "token";
   }
   if (caller.has_token) return "token";
   if (const User* const user = acting_user(users, caller)) return user->name;
@@ -157,7 +159,7 @@ schema::AuditEvent AuditLog::event_of(const Caller& caller, const wire::Origin& 
   event.set_kind("change");
   event.set_action(std::string(what.action));
   event.set_name(clean(what.name, kAuditNameBytesMax));
-  event.set_user(clean(audited_user(*users, caller, relayed), kAuditNameBytesMax));
+  event.set_user(clean(audited_user(*users, caller, origin), kAuditNameBytesMax));
   event.set_key(client.key());
   event.set_from(clean(client.address(), kAuditWordBytesMax));
   event.set_protocol(clean(client.protocol(), kAuditWordBytesMax));

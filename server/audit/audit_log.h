@@ -39,6 +39,9 @@
 
 namespace lignum::server {
 
+// The protocol in the events of syslog senders, which have no login.
+inline constexpr std::string_view kSyslogProtocol = "syslog";
+
 // What a caller does or attempts: "delete stream", the name of the stream, and the new values or
 // the reason for a refusal. The last two may be empty, and any bytes.
 struct AuditedChange {

@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <array>
+#include <chrono>
 #include <cstddef>
 #include <expected>
 #include <memory>
@@ -30,14 +31,19 @@ constexpr std::string_view kInternalNetworks =
     "0.0.0.0/8,10.0.0.0/8,100.64.0.0/10,127.0.0.0/8,169.254.0.0/16,172.16.0.0/12,192.0.0.0/24,"
     "192.168.0.0/16,198.18.0.0/15,224.0.0.0/3,::/3,2001::/32,2002::/16,4000::/2,8000::/1";
 
+constexpr std::chrono::seconds kHostCheckTimeout{2};
+
 // The state of one request, for libcurl's callbacks.
 struct Transfer {
   const OutboundPolicy& policy;
   const OutboundRequest& request;
+  // If true, the addresses are checked, but no connection is made.
+  bool dry_run = false;
   std::string body{};
   // The last address that the policy has forbidden.
   std::string forbidden{};
-  bool opened = false;
+  // The policy has permitted an address.
+  bool permitted = false;
 };
 
 curl_socket_t open_permitted_socket(void* data, curlsocktype /*purpose*/, curl_sockaddr* address) {
@@ -54,7 +60,8 @@ curl_socket_t open_permitted_socket(void* data, curlsocktype /*purpose*/, curl_s
     transfer.forbidden = host;
     return CURL_SOCKET_BAD;
   }
-  transfer.opened = true;
+  transfer.permitted = true;
+  if (transfer.dry_run) return CURL_SOCKET_BAD;
   return ::socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
 }
 
@@ -74,7 +81,7 @@ int poll_cancellation(void* data, curl_off_t /*download_total*/, curl_off_t /*do
 }
 
 Error transfer_error(CURLcode code, const Transfer& transfer) {
-  if (!transfer.opened && !transfer.forbidden.empty()) {
+  if (!transfer.permitted && !transfer.forbidden.empty()) {
     return {Errc::kPermissionDenied,
             fmt::format("{} is an internal address; to permit it, add it to the setting "
                         "outbound.allow of every node",
@@ -96,27 +103,9 @@ Error transfer_error(CURLcode code, const Transfer& transfer) {
   return {Errc::kUnavailable, curl_easy_strerror(code)};
 }
 
-}  // namespace
-
-bool OutboundPolicy::permits(std::string_view address) const {
-  static const std::vector<AddressRange> kInternal = *AddressRange::parse_list(kInternalNetworks);
-  static const std::vector<AddressRange> kAll = *AddressRange::parse_list("0.0.0.0/0,::/0");
-  const auto contains = [address](const AddressRange& range) { return range.contains(address); };
-  return std::ranges::any_of(allowed, contains) ||
-         (std::ranges::any_of(kAll, contains) && std::ranges::none_of(kInternal, contains));
-}
-
-Result<void> check_outbound_url(const std::string& url) {
-  const std::unique_ptr<CURLU, void (*)(CURLU*)> parsed(curl_url(), curl_url_cleanup);
-  if ((url.starts_with("http://") || url.starts_with("https://")) && !url.contains('\0') &&
-      curl_url_set(parsed.get(), CURLUPART_URL, url.c_str(), 0) == CURLUE_OK) {
-    return {};
-  }
-  return fail(Errc::kInvalidArgument, "the URL must have the form http[s]://HOST[:PORT][/PATH]");
-}
-
-Result<OutboundResponse> send_outbound(const OutboundPolicy& policy,
-                                       const OutboundRequest& request) {
+Result<OutboundResponse> perform_transfer(Transfer transfer) {
+  const OutboundPolicy& policy = transfer.policy;
+  const OutboundRequest& request = transfer.request;
   static const CURLcode kStarted = curl_global_init(CURL_GLOBAL_DEFAULT);
   CHECK(kStarted == CURLE_OK);
   TRY(check_outbound_url(request.url));
@@ -125,7 +114,6 @@ Result<OutboundResponse> send_outbound(const OutboundPolicy& policy,
   const auto set = [&curl](CURLoption option, auto value) {
     CHECK(curl_easy_setopt(curl.get(), option, value) == CURLE_OK);
   };
-  Transfer transfer{.policy = policy, .request = request};
   set(CURLOPT_URL, request.url.c_str());
   set(CURLOPT_PROTOCOLS_STR, "http,https");
   set(CURLOPT_PROXY, "");
@@ -158,6 +146,37 @@ Result<OutboundResponse> send_outbound(const OutboundPolicy& policy,
   long status = 0;
   CHECK(curl_easy_getinfo(curl.get(), CURLINFO_RESPONSE_CODE, &status) == CURLE_OK);
   return OutboundResponse{.status = static_cast<int>(status), .body = std::move(transfer.body)};
+}
+
+}  // namespace
+
+bool OutboundPolicy::permits(std::string_view address) const {
+  static const std::vector<AddressRange> kInternal = *AddressRange::parse_list(kInternalNetworks);
+  static const std::vector<AddressRange> kAll = *AddressRange::parse_list("0.0.0.0/0,::/0");
+  const auto contains = [address](const AddressRange& range) { return range.contains(address); };
+  return std::ranges::any_of(allowed, contains) ||
+         (std::ranges::any_of(kAll, contains) && std::ranges::none_of(kInternal, contains));
+}
+
+Result<void> check_outbound_url(const std::string& url) {
+  const std::unique_ptr<CURLU, void (*)(CURLU*)> parsed(curl_url(), curl_url_cleanup);
+  if ((url.starts_with("http://") || url.starts_with("https://")) && !url.contains('\0') &&
+      curl_url_set(parsed.get(), CURLUPART_URL, url.c_str(), 0) == CURLUE_OK) {
+    return {};
+  }
+  return fail(Errc::kInvalidArgument, "the URL must have the form http[s]://HOST[:PORT][/PATH]");
+}
+
+Result<OutboundResponse> send_outbound(const OutboundPolicy& policy,
+                                       const OutboundRequest& request) {
+  return perform_transfer({.policy = policy, .request = request});
+}
+
+Result<void> check_outbound_host(const OutboundPolicy& policy, const std::string& url) {
+  const OutboundRequest request{.url = url, .timeout = kHostCheckTimeout};
+  const auto outcome = perform_transfer({.policy = policy, .request = request, .dry_run = true});
+  if (outcome || outcome.error().code() != Errc::kPermissionDenied) return {};
+  return std::unexpected(outcome.error());
 }
 
 }  // namespace lignum::server

@@ -52,6 +52,11 @@ struct OutboundResponse {
 // Fails with kInvalidArgument unless `url` is a valid http:// or https:// URL.
 [[nodiscard]] Result<void> check_outbound_url(const std::string& url);
 
+// Fails with kPermissionDenied if the policy forbids every address of the URL's host. Succeeds if
+// the host cannot be resolved. Makes no connection, and blocks for at most 2 s. Thread-safe.
+[[nodiscard]] Result<void> check_outbound_host(const OutboundPolicy& policy,
+                                               const std::string& url);
+
 // Sends a request and blocks until it completes. Any HTTP status is a result; redirects are not
 // followed, and proxy variables are ignored. The policy is checked for each address after name
 // resolution. Fails with kPermissionDenied if it forbids the host, kTooLarge, kTimeout, kCancelled,

@@ -206,9 +206,17 @@ Result<Change> login_change(const wire::ExternalLogin& login, const ServiceConte
                 .identity = identity};
 }
 
+// Returns the number of the key with which `user` has sent the request, or 0.
+std::uint32_t key_of_call(const Call& call, const User& user) {
+  if (call.caller.acts_for_others) return call.request.origin().key();
+  const UserKey* const key = call.caller.login ? find_key(user, *call.caller.login) : nullptr;
+  return key != nullptr ? key->number : 0;
+}
+
 Result<Change> logout_change(const Call& call, const AccessTable& users) {
-  const std::uint32_t number = call.request.users().log_out();
   const User* const user = acting_user(users, call.caller);
+  std::uint32_t number = call.request.users().log_out();
+  if (number == 0 && user != nullptr) number = key_of_call(call, *user);
   if (user == nullptr || user->kind != UserKind::kExternal ||
       std::ranges::count(user->keys, number, &UserKey::number) == 0) {
     return fail(Errc::kNotFound, "the caller has no such session");

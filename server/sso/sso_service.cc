@@ -9,6 +9,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <system_error>
@@ -22,6 +23,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
@@ -31,7 +33,9 @@
 #include "server/group/router.h"
 #include "server/process/outbound_http.h"
 #include "server/process/work_pool.h"
+#include "server/service/call.h"
 #include "server/service/dispatch.h"
+#include "server/service/forward.h"
 #include "server/sso/jwt.h"
 #include "server/sso/oidc_client.h"
 #include "server/state/meta/user_table.h"
@@ -188,6 +192,34 @@ Result<std::shared_ptr<OidcClient>> SsoService::login_client(std::string_view pr
   return fail(Errc::kNotFound, "people cannot log in with this provider; /v1/sso lists the others");
 }
 
+Respond SsoService::warn_if_forbidden(const Call& call, Respond respond) {
+  const wire::UsersRequest& request = call.request.users();
+  // At most one of them is set.
+  std::string name = request.add_provider().name() + request.set_provider().name();
+  if (name.empty() || is_for_another_node(node_, call)) return respond;
+  return [this, name = std::move(name), caller = call.caller,
+          respond = std::move(respond)](ServiceReply reply) mutable {
+    const auto users = node_.router.users();
+    const auto found = users->providers().find(name);
+    // JWTs are verified without a request if the provider has its keys.
+    if (reply.response.has_failure() || found == users->providers().end() ||
+        (found->second->client_id.empty() && !found->second->jwks.empty())) {
+      return respond(std::move(reply));
+    }
+    // The name resolution blocks.
+    submit_login(caller, [this, issuer = found->second->issuer, reply = std::move(reply),
+                          respond = std::move(respond)](const Result<void>& admitted) mutable {
+      const Result<void> permitted =
+          admitted ? check_outbound_host(outbound_, issuer) : Result<void>();
+      if (!permitted) {
+        const std::string& why = permitted.error().message();
+        reply.payload.push_back(Payload::copy_of(std::as_bytes(std::span(why))));
+      }
+      respond(std::move(reply));
+    });
+  };
+}
+
 SsoService::LoginPtr SsoService::find_cached(const net::KeyHash& key) {
   const auto users = node_.router.users();
   const Now now = node_.router.now();
@@ -298,13 +330,11 @@ Result<wire::UsersReply> SsoService::commit(wire::ExternalLogin login) {
     *call.request.mutable_users()->mutable_log_in() = std::move(login);
     router.send_request(std::move(call), kCommitWithin);
   });
-  if (result && result->error && net::is_refusal(*result->error)) {
-    return std::unexpected(*result->error);
-  }
-  if (!result || result->error || result->response.users().users_size() != 1) {
+  const std::optional<Error> error = result ? result->error : std::nullopt;
+  if (error && net::is_refusal(*error)) return std::unexpected(*error);
+  if (!result || error || result->response.users().users_size() != 1) {
     return fail(Errc::kUnavailable,
-                "cannot record the login now" +
-                    (result && result->error ? ": " + result->error->message() : "; retry"));
+                "cannot record the login now" + (error ? ": " + error->message() : "; retry"));
   }
   const auto current = await_callback<Result<void>>(stopping_, [&router](auto done) {
     router.on_meta([deadline = router.now().monotonic + kCommitWithin, done](MetaGroup& meta) {

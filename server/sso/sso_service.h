@@ -24,6 +24,7 @@
 #include "server/access/external_identity.h"
 #include "server/process/outbound_http.h"
 #include "server/process/work_pool.h"
+#include "server/service/call.h"
 #include "server/service/dispatch.h"
 
 namespace lignum::server::sso {
@@ -80,6 +81,9 @@ class SsoService {
   // Fails with kNotFound unless people can log in with this provider.
   [[nodiscard]] Result<std::shared_ptr<OidcClient>> login_client(std::string_view provider)
       EXCLUDES(mutex_);
+  // Returns `respond`, extended for a call that adds or changes a provider: if this node may not
+  // connect to the issuer, the payload of the reply says why.
+  [[nodiscard]] Respond warn_if_forbidden(const Call& call, Respond respond);
   // Stores the user and gives it a key. Blocks until this node knows the key.
   [[nodiscard]] Result<Session> open_session(const VerifiedIdentity& verified);
 

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <pthread.h>
 
+#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -28,6 +29,7 @@
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/access/rate_limits.h"
+#include "server/audit/audit_log.h"
 #include "server/base/env.h"
 #include "server/base/stream_validation.h"
 #include "server/group/router.h"
@@ -173,7 +175,7 @@ Result<void> MessageWriter::append(Messages& messages) {
   std::map<std::string_view, std::string> destinations;
   for (const Message* const message : messages) {
     if (destinations.contains(message->stream)) continue;
-    TRY_ASSIGN(destination, destination_of(message->stream, *client));
+    TRY_ASSIGN(destination, destination_of(*message, *client));
     destinations.emplace(message->stream, std::move(destination));
   }
   AttemptOutcomes listener(messages.size());
@@ -243,8 +245,8 @@ Result<void> MessageWriter::check_writable(const std::string& name) const {
                           deps_.user));
 }
 
-Result<std::string> MessageWriter::destination_of(const std::string& name,
-                                                  net::AsioClient& client) {
+Result<std::string> MessageWriter::destination_of(const Message& message, net::AsioClient& client) {
+  const std::string& name = message.stream;
   if (name != deps_.fallback_stream) {
     Result<void> usable = check_writable(name);
     if (usable && deps_.node.router.table()->find(name) == nullptr) {
@@ -256,7 +258,7 @@ Result<std::string> MessageWriter::destination_of(const std::string& name,
       } else if (Clock::now() < creates_from_) {
         usable = fail(Errc::kTooLarge, "the creation of another stream was refused just before");
       } else {
-        usable = create(name, client);
+        usable = create(name, message, client);
       }
     }
     if (usable) return name;
@@ -267,14 +269,21 @@ Result<std::string> MessageWriter::destination_of(const std::string& name,
     warn(redirect_warning_, fmt::format("the messages for {} go to {}: {}", name,
                                         deps_.fallback_stream, error.message()));
   }
-  TRY(create(deps_.fallback_stream, client));
+  TRY(create(deps_.fallback_stream, message, client));
   return deps_.fallback_stream;
 }
 
-Result<void> MessageWriter::create(const std::string& name, net::AsioClient& client) {
+Result<void> MessageWriter::create(const std::string& name, const Message& cause,
+                                   net::AsioClient& client) {
   if (deps_.node.router.table()->find(name) != nullptr) return {};
   wire::Request request;
   request.set_acts_for(caller_.acts_for);
+  request.mutable_origin()->set_protocol(std::string(kSyslogProtocol));
+  const std::vector<Field>& fields = cause.record.fields;
+  if (const auto sender = std::ranges::find(fields, "sender", &Field::name);
+      sender != fields.end()) {
+    request.mutable_origin()->set_address(sender->value);
+  }
   request.mutable_create_stream()->set_name(name);
   request.mutable_create_stream()->set_for_logs(true);
   const auto reply = client.send_request(std::move(request), std::nullopt, net::Retry::kIdempotent);

@@ -71,13 +71,13 @@ class MessageWriter {
   [[nodiscard]] Result<void> append(Messages& messages) EXCLUDES(mutex_);
   // Returns the client, which is new if the last one has failed or its credentials are outdated.
   [[nodiscard]] Result<std::shared_ptr<net::AsioClient>> connect() EXCLUDES(mutex_);
-  // Returns the stream that receives the messages for `name`, which exists afterwards.
-  [[nodiscard]] Result<std::string> destination_of(const std::string& name,
-                                                   net::AsioClient& client);
+  // Returns the stream that receives the message, which exists afterwards.
+  [[nodiscard]] Result<std::string> destination_of(const Message& message, net::AsioClient& client);
   // Checks that the user may write to the stream.
   [[nodiscard]] Result<void> check_writable(const std::string& name) const;
-  // Creates the stream unless it exists.
-  [[nodiscard]] Result<void> create(const std::string& name, net::AsioClient& client);
+  // Creates the stream unless it exists. The audit log names the sender of `cause`.
+  [[nodiscard]] Result<void> create(const std::string& name, const Message& cause,
+                                    net::AsioClient& client);
   // Waits for `duration`, or until the writer has reached the state `until`. Returns the state.
   State pause(Clock::duration duration, State until) EXCLUDES(mutex_);
   // Logs a warning, unless `last` says that one of its kind was logged within a minute.

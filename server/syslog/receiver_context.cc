@@ -4,6 +4,7 @@
 #include <string>
 #include <string_view>
 
+#include "server/audit/audit_log.h"
 #include "server/settings/options.h"
 #include "storage/text/address_range.h"
 
@@ -19,7 +20,9 @@ bool ReceiverContext::admits(const HostPort& sender) const {
 }
 
 void ReceiverContext::note_refusal(const HostPort& sender, std::string_view reason) const {
-  log.note({.address = sender.host + ":" + std::to_string(sender.port), .name = {}},
+  log.note({.address = sender.host + ":" + std::to_string(sender.port),
+            .name = {},
+            .protocol = kSyslogProtocol},
            {.action = "send syslog", .failure = reason, .refused = true});
 }
 

@@ -2,6 +2,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <expected>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -20,17 +21,30 @@ namespace lignum::net {
 
 namespace {
 
-Result<wire::UsersReply> send_sso_request(Client& client, wire::UsersRequest body) {
+Result<CallResult> call_sso(Client& client, wire::UsersRequest body) {
   auto* const admin = dynamic_cast<AdminClient*>(&client);
   if (admin == nullptr) return fail(Errc::kUnsupported, "this client cannot manage single sign-on");
   const bool changes = body.change_case() != wire::UsersRequest::CHANGE_NOT_SET;
   wire::Request request;
   *request.mutable_users() = std::move(body);
-  TRY_ASSIGN(response, admin->send_request(std::move(request), std::nullopt,
-                                           changes ? Retry::kUnlessStarted : Retry::kIdempotent));
-  if (response.users().supports_sso()) return std::move(*response.mutable_users());
+  const Retry retry = changes ? Retry::kUnlessStarted : Retry::kIdempotent;
+  CallResult result = admin->send_request_async(std::move(request), std::nullopt, retry, {}).get();
+  if (result.error) return std::unexpected(*result.error);
+  if (result.response.users().supports_sso()) return result;
   return fail(Errc::kUnsupported,
               "this node supports neither single sign-on nor keys that expire; upgrade all nodes");
+}
+
+Result<wire::UsersReply> send_sso_request(Client& client, wire::UsersRequest body) {
+  TRY_ASSIGN(result, call_sso(client, std::move(body)));
+  return std::move(*result.response.mutable_users());
+}
+
+// Returns the warning in the reply's payload.
+Result<std::string> send_provider_change(Client& client, wire::UsersRequest change) {
+  TRY_ASSIGN(result, call_sso(client, std::move(change)));
+  return std::string(reinterpret_cast<const char*>(result.payload.bytes().data()),
+                     result.payload.size());
 }
 
 Result<void> send_sso_change(Client& client, wire::UsersRequest change) {
@@ -183,21 +197,27 @@ Result<void> remove_role(Client& client, std::string_view name) {
   return send_sso_change(client, std::move(change));
 }
 
-Result<void> add_provider(Client& client, const ProviderSettings& provider) {
+Result<std::string> add_provider(Client& client, const ProviderSettings& provider) {
   wire::UsersRequest change;
   *change.mutable_add_provider() = encode_provider(provider);
-  return send_sso_change(client, std::move(change));
+  return send_provider_change(client, std::move(change));
 }
 
-Result<void> set_provider(Client& client, const ProviderSettings& provider) {
+Result<std::string> set_provider(Client& client, const ProviderSettings& provider) {
   wire::UsersRequest change;
   *change.mutable_set_provider() = encode_provider(provider);
-  return send_sso_change(client, std::move(change));
+  return send_provider_change(client, std::move(change));
 }
 
 Result<void> remove_provider(Client& client, std::string_view name) {
   wire::UsersRequest change;
   change.set_remove_provider(std::string(name));
+  return send_sso_change(client, std::move(change));
+}
+
+Result<void> end_session(Client& client) {
+  wire::UsersRequest change;
+  change.set_log_out(0);
   return send_sso_change(client, std::move(change));
 }
 

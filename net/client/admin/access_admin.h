@@ -54,10 +54,15 @@ struct ProviderList {
 };
 
 [[nodiscard]] Result<ProviderList> list_providers(Client& client);
-[[nodiscard]] Result<void> add_provider(Client& client, const ProviderSettings& provider);
-[[nodiscard]] Result<void> set_provider(Client& client, const ProviderSettings& provider);
+// These return why the node may not connect to the provider, or an empty string.
+[[nodiscard]] Result<std::string> add_provider(Client& client, const ProviderSettings& provider);
+[[nodiscard]] Result<std::string> set_provider(Client& client, const ProviderSettings& provider);
 // Also removes the provider's users, which ends their sessions.
 [[nodiscard]] Result<void> remove_provider(Client& client, std::string_view name);
+
+// Removes the key with which an external user has connected. Needs no administrator. Fails with
+// kNotFound for other callers.
+[[nodiscard]] Result<void> end_session(Client& client);
 
 // Conversions that AdminClient shares with these functions.
 [[nodiscard]] wire::User encode_user(const User& user);

@@ -19,12 +19,14 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "server/base/stream_validation.h"
 #include "server/http/push_batch.h"
 #include "storage/parse/field_mapping.h"
 #include "storage/parse/json_members.h"
 #include "storage/parse/json_record.h"
 #include "storage/parse/line_parser.h"
 #include "storage/text/encoding.h"
+#include "storage/text/stream_template.h"
 
 namespace lignum::server::http {
 
@@ -71,6 +73,8 @@ class BulkRecords {
       item.refusal = "_index must have 1 to 255 bytes";
     } else if (item.id.size() > kDocumentIdBytesMax) {
       item.refusal = "_id must have at most 512 bytes";
+    } else if (is_internal_stream(stream_for(item))) {
+      item.refusal = "this stream is written only by the nodes; choose another _index";
     }
     // The reply repeats both names, in which an escape takes up to six bytes.
     constexpr std::size_t kReplyBytes = 256;
@@ -92,12 +96,16 @@ class BulkRecords {
   }
 
  private:
-  PushRecord record_of(const BulkItem& item, std::string_view document) {
+  const std::string& stream_for(const BulkItem& item) {
     if (item.index != index_) {
       index_ = item.index;
       stream_ = options_.stream ? std::string(*options_.stream) : stream_of_index(index_);
     }
-    PushRecord sent{.stream = stream_, .record = {}};
+    return stream_;
+  }
+
+  PushRecord record_of(const BulkItem& item, std::string_view document) {
+    PushRecord sent{.stream = stream_for(item), .record = {}};
     std::vector<Field>& fields = sent.record.fields;
     storage::JsonRecord read{
         .message = {}, .level = {}, .time = {}, .fields = {}, .mapping_warning = {}};
@@ -184,7 +192,8 @@ std::string stream_of_index(std::string_view index) {
   std::string name(index);
   RE2::Replace(&name, kDate, "");
   RE2::Replace(&name, kBeatVersion, "beat");
-  return stream_name_from(name).value_or("elasticsearch");
+  name = sanitize_stream_name(name, kStreamNameBytesMax);
+  return is_internal_stream(name) || check_new_stream_name(name) ? name : "elasticsearch";
 }
 
 }  // namespace lignum::server::http

@@ -53,7 +53,8 @@ struct BulkOptions {
                                                 net::MemoryMeter& memory);
 
 // Returns the stream for an index: its name without a date, and without the version of a Beat.
-// "logstash-2026.12.29" gives "logstash", and "filebeat-8.19.0" gives "filebeat".
+// "logstash-2026.12.29" gives "logstash", and "filebeat-8.19.0" gives "filebeat". The result may
+// name an internal stream. It is "elasticsearch" if the index has no usable character.
 [[nodiscard]] std::string stream_of_index(std::string_view index);
 
 }  // namespace lignum::server::http

@@ -3,6 +3,7 @@
 import {call, getJson, pathTo} from '../lib/api.js';
 import {make} from '../lib/dom.js';
 import {listOf, roundedUp} from '../lib/format.js';
+import {may, me} from '../lib/session.js';
 import {definitionOf, makeBacktest} from './backtest.js';
 import {
   changedMembers, checkField, fieldRow, formValues, handleSubmit, selectField, textField,
@@ -51,6 +52,20 @@ function conditionFields(rule) {
     }),
     during,
   );
+}
+
+// Returns null if the user has no choice. An empty value leaves the choice to the node.
+function ownerField({owner}) {
+  const hint = 'The rule reads with this owner’s permissions';
+  if (may('admin'))
+    return textField('owner', 'Owner', {value: owner, placeholder: 'A user or a role [you]', hint});
+  if (!me.roles?.length) return null;
+  const options = {
+    ...(!owner && {'': 'Automatic'}),
+    ...Object.fromEntries(me.roles.map(role => [role, `Role ${role}`])),
+    [me.user]: 'Only you',
+  };
+  return selectField('owner', 'Owner', options, {value: owner, hint});
 }
 
 // These stay in view next to the button that saves the rule, so that they are not overlooked.
@@ -120,29 +135,33 @@ function ruleForm(rule, {receivers, isNew, backtest}) {
   return make(
     'form',
     {class: 'stack'},
-    card('Condition', body(source, conditionFields(rule))),
-    backtest.element,
     card(
-      'Notification',
+      'Rule',
       body(
-        make(
-          'div',
-          {class: 'field-row source'},
+        fieldRow(
           isNew && textField('name', 'Name', {value: rule.name, required: ''}),
           textField('summary', 'Summary', {
             value: rule.annotations.summary,
             placeholder: 'Optional, such as {{ $value }} errors',
           }),
+          ownerField(rule),
         ),
-        !receivers.length && [
+        source,
+        conditionFields(rule),
+      ),
+    ),
+    backtest.element,
+    !receivers.length &&
+      card(
+        'Notification',
+        body(
           notice(
             'There is no receiver yet, so this rule only shows its state here. An administrator can add one:',
             '',
           ),
           copyable('logctl receivers add oncall --slack URL'),
-        ],
+        ),
       ),
-    ),
     make(
       'div',
       {class: 'buttons submit'},
@@ -189,9 +208,12 @@ function editRule(element, signal, {rule, receivers, isNew}) {
     clearTimeout(timer);
     timer = setTimeout(test, kTypingMs);
   });
-  handleSubmit(form, async ({name = rule.name}) => {
-    if (isNew) await call('POST', 'v1/alerts', {name, ...ruleIn(form, rule)});
-    else await call('PATCH', pathTo('alerts', name), changedMembers(before, ruleIn(form, rule)));
+  handleSubmit(form, async ({name = rule.name, owner}) => {
+    const members = isNew ? {name, ...ruleIn(form, rule)} : changedMembers(before, ruleIn(form, rule));
+    // Unless the request names the owner, a new query makes the user the owner.
+    if (owner && (owner !== rule.owner || ['streams', 'query', 'logql'].some(key => key in members)))
+      members.owner = owner;
+    await (isNew ? call('POST', 'v1/alerts', members) : call('PATCH', pathTo('alerts', name), members));
     location.hash = viewAddress('alerts', name);
   });
   test();

@@ -140,7 +140,7 @@ function showStreamList(element, signal) {
     noun: 'stream',
     tools: sort,
     empty: emptyState(
-      'There are no streams yet',
+      may('admin') ? 'There are no streams yet' : 'There are no streams that you may see',
       'A stream is also created when its first record arrives.',
       action('Send a record', '#'),
     ),

@@ -1,0 +1,55 @@
+// Which scans start together, and can therefore share a read.
+
+#include "server/alerts/scan_queue.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <string>
+#include <vector>
+
+#include "server/alerts/evaluator.h"
+
+namespace lignum::server::alerts {
+namespace {
+
+// Requests one scan. Returns the number of scans that start, in one read.
+std::size_t request_scan(ScanQueue& queue, const std::string& owner) {
+  const std::size_t started =
+      queue.take_startable({{.rule = "r", .owner = owner, .plan = {}}}).size();
+  if (started > 0) queue.begin_read(owner);
+  return started;
+}
+
+TEST(ScanQueue, RulesAddedOneByOneShareTheirFirstReads) {
+  ScanQueue queue;
+  std::vector<std::size_t> scans_per_read;
+  for (int rule = 1; rule <= 1000; ++rule) {
+    // A read takes as long as adding 500 rules.
+    if (rule % 500 == 0) queue.end_read("ada");
+    if (const std::size_t started = request_scan(queue, "ada")) scans_per_read.push_back(started);
+  }
+  EXPECT_THAT(scans_per_read, ::testing::ElementsAre(1, 1, 498, 500));
+}
+
+TEST(ScanQueue, BusyOwnerDoesNotDelayOthers) {
+  ScanQueue queue;
+  for (int rule = 0; rule < 3; ++rule) request_scan(queue, "ada");
+  EXPECT_EQ(request_scan(queue, "ben"), 1U);
+  queue.end_read("ada");
+  EXPECT_THAT(queue.take_startable({}),
+              ::testing::ElementsAre(::testing::Field(&Scan::owner, "ada")));
+}
+
+TEST(ScanQueue, ClearDropsScansButKeepsCountingReads) {
+  ScanQueue queue;
+  for (int rule = 0; rule < 3; ++rule) request_scan(queue, "ada");
+  queue.clear();
+  EXPECT_EQ(request_scan(queue, "ada"), 0U);
+  queue.end_read("ada");
+  EXPECT_EQ(queue.take_startable({}).size(), 1U);
+}
+
+}  // namespace
+}  // namespace lignum::server::alerts
