@@ -126,7 +126,8 @@ if(TARGET logd AND TARGET logctl)
     set_tests_properties(systemd_units PROPERTIES LABELS e2e TIMEOUT 180 SKIP_RETURN_CODE 77)
     # Those with a third-party program are skipped without it.
     foreach(test syslog.Transports syslog.Permissions syslog.Datagrams syslog.Outages syslog.Rsyslog
-        syslog.SyslogNg elasticsearch.Bulk elasticsearch.Rsyslog elasticsearch.PythonClient)
+        syslog.SyslogNg elasticsearch.Bulk elasticsearch.Rsyslog elasticsearch.SyslogNg
+        elasticsearch.PythonClient)
       string(REPLACE "." "_test.py;${CMAKE_RUNTIME_OUTPUT_DIRECTORY};" arguments ${test})
       add_test(NAME ${test} COMMAND ${PYTHON3} -B ${arguments}
         WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
@@ -146,6 +147,11 @@ if(TARGET logd AND TARGET logctl)
       add_test(NAME audit_${test} COMMAND ${PYTHON3} -B
         ${CMAKE_CURRENT_SOURCE_DIR}/audit_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})
       set_tests_properties(audit_${test} PROPERTIES LABELS e2e TIMEOUT 300)
+    endforeach()
+    foreach(test audit_coverage outbound_tls)
+      add_test(NAME ${test} COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py
+        ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+      set_tests_properties(${test} PROPERTIES LABELS e2e TIMEOUT 300 SKIP_RETURN_CODE 77)
     endforeach()
     foreach(test Membership StreamList Tunnel FollowAfterLoss)
       add_test(NAME operations_${test} COMMAND ${PYTHON3} -B

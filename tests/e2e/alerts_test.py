@@ -44,10 +44,12 @@ class Receiver(http.server.ThreadingHTTPServer):
         def log_message(self, *_):
             pass
 
-    def __init__(self, case):
+    def __init__(self, case, tls=None):
         super().__init__(("127.0.0.1", 0), self.Handler)
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, server_side=True)
         self.requests, self.statuses = [], {}
-        self.url = f"http://127.0.0.1:{self.server_port}"
+        self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self.server_port}"
         threading.Thread(target=self.serve_forever, daemon=True).start()
         case.addClassCleanup(self.server_close)
         case.addClassCleanup(self.shutdown)
@@ -261,9 +263,11 @@ class InternalAddresses(AlertsCase):
                  "[::ffff:7f00:1]"]
         for number, host in enumerate(hosts):
             with self.subTest(host):
-                self.logctl("receivers", "add", f"r{number}", "--webhook", f"http://{host}:{port}/")
                 # Without IPv6, such a URL fails before the check.
-                self.refused(2, "is an internal address" if both or "[" not in host else "did not accept",
+                is_checked = both or "[" not in host
+                self.refused(0, "warning: notifications will fail" if is_checked else "added",
+                             "receivers", "add", f"r{number}", "--webhook", f"http://{host}:{port}/")
+                self.refused(2, "is an internal address" if is_checked else "did not accept",
                              "receivers", "test", f"r{number}")
                 self.assertRaises(BlockingIOError, listener.accept)
         for url in ("file:///etc/passwd", f"gopher://127.0.0.1:{port}/", "127.0.0.1"):

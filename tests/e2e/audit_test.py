@@ -1,4 +1,5 @@
 """The audit log on real processes: its events, its protection, tampering, outages and crashes.
+audit_coverage_test.py checks that each request has its event.
 
 Usage: audit_test.py PROGRAMS [TEST...]
 
@@ -26,7 +27,7 @@ import unittest
 import secrets_test
 from secrets_test import CONSUMERS, TRIM, Native, decode, encode, wait_for
 from admin import SET, array, batch_of, sized, varint
-from clients.raw import crc32c, one_partition, pack, text
+from clients.raw import crc32c, pack, text
 
 # Field numbers in client.proto, and error codes.
 FAILURE, ACTS_FOR, GROUP, ORIGIN = 2, 3, 4, 70
@@ -99,7 +100,7 @@ class Case(secrets_test.Case):
     def http(self, node, user, method, path, body=None):
         connection = http.client.HTTPConnection("127.0.0.1", node.http_port, timeout=60)
         self.addCleanup(connection.close)
-        headers = {"User-Agent": "logd"}
+        headers = {"User-Agent": "logd", "Content-Type": "application/json"}
         if user:
             headers["Authorization"] = "Basic " + base64.b64encode(":".join(user).encode()).decode()
         connection.request(method, path, body, headers)
@@ -111,72 +112,6 @@ class Case(secrets_test.Case):
 
 
 class Events(Case):
-    def test_every_change_has_exactly_one_event(self):
-        node = self.start()
-        ada = node.add_user("ada", "--admin")
-        wanted = [("token", "native", "add user", "ada", "done")]
-        for who in ("token", "ada"):
-            def run(action, name, *words, outcome="done", who=who):
-                done = node.run(*words) if who == "token" else self.run_as(node, ada, *words)
-                self.assertEqual(done.returncode, 0, done.stderr)
-                wanted.append((who, "native", action, name, outcome))
-
-            run("create stream", "app", "streams", "create", "app", "--shards", "1")
-            node.logctl("streams", "create", "app", "--shards", "1")
-            node.logctl("append", "app", stdin="a\nb\nhunter2\n")
-            run("change stream", "app", "streams", "set", "app", "--retention", "1h")
-            run("trim", "app/0:1", "streams", "trim", "app/0", "--before", "1", "-y", outcome="started")
-            run("erase records", "app/0", "erase", "app", "--query", "hunter2", "-y", outcome="started")
-            run("seek consumers", "billing", "consumers", "seek", "billing", "app", "--from", "end",
-                outcome="started")
-            run("delete consumers", "billing", "consumers", "delete", "billing", "-y", outcome="started")
-            run("set log level", "error", "node", "log-level", "error", outcome="started")
-            run("add groups", "1", "groups", "add", "1")
-            stream = json.loads(node.logctl("shards", "ls", "app", "-o", "json"))
-            other = 2 if stream["group"] == 1 else 1
-            run("move shard", f"app/0:{other}", "shards", "move", "app/0", "--to", str(other))
-            # The second one proposes no command, and still gets its event.
-            run("switch balance", "off", "balance", "off")
-            run("undrain node", "1", "node", "undrain", "1")
-            run("add user", "ben", "users", "add", "ben", "--read", "app")
-            run("change user", "ben", "users", "set", "ben", "--read-rate", "1MiB/s")
-            run("add key", "ben", "users", "key", "add", "ben")
-            run("remove key", "ben", "users", "key", "rm", "ben", "1", "-y")
-            run("remove user", "ben", "users", "rm", "ben", "-y")
-            run("delete stream", "app", "streams", "delete", "app", "-y")
-
-        _, address = self.http(node, ada, "PUT", "/v1/streams/web", '{"shards":2}')
-        self.http(node, ada, "POST", "/v1/streams/pushed/records", "line")
-        wanted += [("ada", "http", "create stream", name, "done") for name in ("web", "pushed")]
-
-        kafka = node.kafka(ada)
-        kafka.create("orders", {})
-        kafka.metadata(["automatic"])
-        kafka.change("orders", ("retention.ms", SET, "60000"))
-        self.assertEqual(kafka.delete_records("orders", 0), 0)
-        for _ in range(2):
-            node.logctl("consumers", "seek", "billing", "orders", "--from", "end")
-        kafka.ask(47, 0, text("billing") + one_partition("orders", 0))
-        kafka.ask(42, 0, array([text("billing")]))
-        kafka.ask(20, 0, array([text("orders")]) + pack("i", 30000))
-        wanted += [("ada", "kafka", "create stream", "orders", "done"),
-                   ("ada", "kafka", "create stream", "automatic", "done"),
-                   ("ada", "kafka", "change stream", "orders", "done"),
-                   ("ada", "kafka", "trim", "orders/0:0", "started"),
-                   *[("token", "native", "seek consumers", "billing", "started")] * 2,
-                   ("ada", "kafka", "delete offsets", "billing", "started"),
-                   ("ada", "kafka", "delete consumers", "billing", "started"),
-                   ("ada", "kafka", "delete stream", "orders", "done")]
-        self.assertEqual([change for change in self.changes(node) if change[0] != "__node"], wanted)
-
-        web, = self.events(node, "name=web")
-        self.assertEqual((web["from"], web["key_number"], web["detail"]), (address, "1", "shards=2"))
-        details = {event.get("detail") for event in self.events(node)}
-        self.assertLessEqual({"retention=1h (was 7d)", "records=1, offset 2", "app/0 to offset 3",
-                              "read app, read_rate=1MiB/s (was read app)"}, details)
-        self.assertNotIn("hunter2", node.logctl("audit"))
-        self.verified_head(node)
-
     def test_client_cannot_choose_its_origin_and_forwarding_keeps_it(self):
         first = self.start()
         ada = first.add_user("ada", "--admin")
@@ -237,6 +172,15 @@ class Events(Case):
         for secret in (ada[1], "needle"):
             self.assertNotIn(secret, str(events))
         self.assertRegex(node.get("/metrics", ada).read(), rb"\nlignum_audit_dropped_events_total [1-9]")
+
+    def test_asking_who_is_logged_in_is_a_refusal_only_with_credentials(self):
+        node = self.start()
+        node.add_user("ada", "--admin")
+        for path, user in ("/v1/whoami", None), ("/v1/whoami", ("ada", "wrong")), ("/v1/streams", None):
+            self.assertEqual(node.get(path, user).status, 401)
+        wait_for(lambda: self.events(node, 'action="GET /v1/streams"'))
+        self.assertEqual([(event["user"], event["action"]) for event in self.events(node, "kind=refusal")],
+                         [("ada", "GET /v1/whoami"), ("nobody", "GET /v1/streams")])
 
     def test_settings(self):
         node = self.start()

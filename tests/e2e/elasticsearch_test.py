@@ -1,6 +1,6 @@
 #!/usr/bin/env -S python3 -B
-"""Writes through the Elasticsearch API, also with rsyslog and Elastic's Python client; and tests
-stream templates and the refusal of HTTP/2.
+"""Writes through the Elasticsearch API, also with rsyslog, syslog-ng and Elastic's Python client; and
+tests stream templates and the refusal of HTTP/2.
 
     tests/e2e/elasticsearch_test.py build/dev/bin [--lines 1000000] [Bulk ...]
 
@@ -17,7 +17,7 @@ import socket
 import sys
 import unittest
 
-from input_case import ROOT, InputCase, line, main, needs_rsyslog
+from input_case import ROOT, SYSLOG_NG, InputCase, line, main, needs_rsyslog
 from http_case import JSON, PUSH_FORMATS, code_blocks, wait_until
 
 sys.path.insert(0, str(ROOT / "build/elasticsearch"))
@@ -68,9 +68,16 @@ class Bulk(ElasticsearchCase):
         for index, stream in [("a-2026.12.19", "a"), ("b_20261219", "b"), ("c-2026-12", "c"), ("d-2026", "d-2026"),
                               ("filebeat-8.19.0", "filebeat"), ("metricbeat-7.17.0-2026.12.19-000001", "metricbeat"),
                               ("logs-nginx.access-default", "logs-nginx.access-default"), ("e f", "e-f"),
-                              ("__audit", "elasticsearch")]:
+                              ("\u65e5\u5fd7", "elasticsearch")]:
             self.assertEqual(self.statuses(bulk_of((index, {"message": index}))), [201])
             self.assertEqual([record["msg"] for record in self.records(stream)], [index])
+
+    def test_index_of_an_internal_stream_is_refused(self):
+        body = bulk_of(*((index, {"message": "forged"}) for index in ("__audit", "__alerts-2026.12.19", "beside")))
+        self.assertEqual(self.statuses(body), [400, 400, 201])
+        status, reply = self.send("POST", "/__audit/_doc", b'{"message":"forged"}')
+        self.assertEqual(status, 400, reply)
+        self.assertNotIn("forged", str(self.records("elasticsearch") + self.records("__audit")))
 
     def test_repeated_request_is_stored_once_only_if_it_must_be_a_retry(self):
         with_id = b'{"index":{"_index":"id","_id":"7"}}\n{"message":"a"}\n'
@@ -167,6 +174,21 @@ class Rsyslog(ElasticsearchCase):
         self.send("single", "off")
         self.assertEqual([record["msg"] for record in self.wait_for_records("single", 10)[:10]],
                          [line(number) for number in range(10)])
+
+
+ELASTIC_HTTP = next(SYSLOG_NG.glob("**/elastic-http.conf"), None)
+
+
+@unittest.skipUnless(ELASTIC_HTTP, "run tests/e2e/unpack_syslog_ng.sh first")
+class SyslogNg(ElasticsearchCase):
+    def test_lines_arrive_in_order(self):
+        recipe, = [block for block in code_blocks("inputs.md", r"\w*") if "elasticsearch-http" in block]
+        for old, new in [("logs.example.com:7402", f"localhost:{self.node.port()}"), ("/etc/lignum/ca.pem", str(self.ca_file())),
+                         ("KEY", self.add_user("shipper", "--write", "syslog"))]:
+            recipe = recipe.replace(old, new)
+        self.start_syslog_ng("app", f'\n@include "{ELASTIC_HTTP}"\n{recipe}')
+        record = self.expect_lines_in_order("syslog")
+        self.assertEqual((record["level"], record["fields"]["app"]), ("notice", "app"))
 
 
 @unittest.skipUnless(importlib.util.find_spec("elasticsearch"), "the client is not installed; see this script")

@@ -21,6 +21,9 @@ sys.path += [str(ROOT / "tests/server/http"), str(ROOT / "tests/server/kafka")]
 from http_case import HttpCase, wait_until  # noqa: E402
 
 RSYSLOGD = shutil.which("rsyslogd", path=os.environ["PATH"] + ":/usr/sbin:/sbin")
+SYSLOG_NG = ROOT / "build/syslog-ng"
+
+needs_syslog_ng = unittest.skipUnless((SYSLOG_NG / "usr/sbin/syslog-ng").exists(), "run tests/e2e/unpack_syslog_ng.sh first")
 
 
 def needs_rsyslog(module):
@@ -78,6 +81,20 @@ class InputCase(HttpCase):
             module(load="imfile") input(type="imfile" file="{self.input_file()}" tag="{name}:")
             {action}""")
         self.start(RSYSLOGD, "-n", "-f", work / "conf", "-i", work / "pid")
+
+    def start_syslog_ng(self, name, destination):
+        """Sends the input file with the program `name` to the destination called lignum."""
+        work = self.directory / name
+        work.mkdir()
+        (work / "conf").write_text(f"""@version: current
+            source input {{ file("{self.input_file()}" flags(no-parse) program-override("{name}")
+                                 log-iw-size(10000) log-fetch-limit(1000)); }};
+            {destination}
+            log {{ source(input); destination(lignum); flags(flow-control); }};""")
+        libraries = {str(path.parent) for path in SYSLOG_NG.rglob("lib*.so.*")}
+        self.start(SYSLOG_NG / "usr/sbin/syslog-ng", "--foreground", "--no-caps", "-f", work / "conf",
+                   "--module-path", next(SYSLOG_NG.rglob("libafsocket.so")).parent, "-R", work / "persist",
+                   "-p", work / "pid", "-c", work / "control", env=os.environ | {"LD_LIBRARY_PATH": ":".join(libraries)})
 
     def expect_lines_in_order(self, stream, lines=None):
         """Waits as long as records keep arriving, and returns the last one."""

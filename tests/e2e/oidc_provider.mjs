@@ -1,10 +1,12 @@
 // Runs npm's oidc-provider for sso_test.py, and prints its issuer URL.
-//   node oidc_provider.mjs DIRECTORY-WITH-NODE_MODULES [REDIRECT-URI]
+//   node oidc_provider.mjs DIRECTORY-WITH-NODE_MODULES [REDIRECT-URI [FILE-WITH-CERTIFICATE-AND-KEY]]
 // GET /control/rotate replaces the signing key, /control/fail and /control/hang begin an outage,
 // and /control/recover ends it. Each returns how often the keys were fetched.
 
 import { generateKeyPairSync } from "node:crypto";
-import { createServer } from "node:http";
+import { readFileSync } from "node:fs";
+import http from "node:http";
+import https from "node:https";
 import { pathToFileURL } from "node:url";
 
 const { default: Provider } = await import(
@@ -48,7 +50,8 @@ let handler;
 let outage = null;
 let keyFetches = 0;
 const hanging = [];
-const server = createServer((request, response) => {
+const pem = process.argv[4] && readFileSync(process.argv[4]);
+const server = (pem ? https : http).createServer({ cert: pem, key: pem }, (request, response) => {
   const control = request.url.match(/^\/control\/(\w+)/)?.[1];
   if (control) {
     if (control === "rotate") handler = makeHandler(issuer);
@@ -65,6 +68,6 @@ const server = createServer((request, response) => {
   return handler(request, response);
 });
 await new Promise((listening) => server.listen(0, "127.0.0.1", listening));
-const issuer = `http://127.0.0.1:${server.address().port}`;
+const issuer = `${pem ? "https" : "http"}://127.0.0.1:${server.address().port}`;
 handler = makeHandler(issuer);
 console.log(`issuer ${issuer}`);

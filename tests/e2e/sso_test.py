@@ -145,6 +145,14 @@ class Expiry(SsoCase):
         self.assertIn("expired at", self.run_logctl("streams", "ls", login=login).stderr)
         self.assertIn("EXPIRES", self.logctl("users", "ls"))
 
+    def test_logout_leaves_the_key_of_a_local_user_valid(self):
+        login = self.directory / "local.login"
+        login.write_text(self.logctl("users", "add", "ada.local", "--read", "other"))
+        self.assertEqual(self.own_logctl("--login-file", login, "login")[0], 0)
+        self.assertIn("no streams that you may see", self.own_logctl("streams", "ls")[1])
+        self.assertIn("key is valid until", self.own_logctl("logout")[1])
+        self.assertEqual(self.visible(bearer(key_in(login.read_text()))), [])
+
     def test_one_administrator_keeps_a_permanent_key(self):
         self.logctl("users", "add", "temp", "--admin", "--expires", "1d")
         self.logctl("users", "key", "add", "root", "--expires", "1d")
@@ -236,6 +244,14 @@ class Programs(SsoCase):
             with self.subTest(name):
                 self.expect(401, reason, self.call("/v1/streams", bearer(token)))
         self.assertNotIn(signature, (self.directory / "log").read_text())
+
+    def test_forbidden_issuer_is_a_warning_if_the_node_must_contact_it(self):
+        added = self.run_logctl("sso", "add", "near", "--issuer", "https://localhost:1", "--audience", "a")
+        self.assertEqual(added.returncode, 0)
+        self.assertRegex(added.stderr, "warning: logins will fail, because .* is an internal address.*outbound.allow")
+        self.assertNotIn("warning", self.run_logctl("sso", "set", "near", "--jwks-file", self.directory / "keys.json").stderr)
+        self.assertIn("warning", self.run_logctl("sso", "set", "near", "--client-id", "a").stderr)
+        self.logctl("sso", "rm", "near", "-y")
 
     def test_token_without_role_is_refused_and_not_stored(self):
         self.expect(403, "has no role", self.call("/v1/streams", bearer(self.token(sub="stranger"))))
@@ -366,10 +382,10 @@ class Browser:
                 return None
             return super().redirect_request(request, file, code, message, headers, url)
 
-    def __init__(self, person):
+    def __init__(self, person, *handlers):
         self.person = person
         self.opener = urllib.request.build_opener(
-            urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor(), self.StopAtPage())
+            urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor(), self.StopAtPage(), *handlers)
 
     def visit(self, url):
         """Returns the parameters of the redirect to the web UI, if there is one."""
@@ -446,6 +462,9 @@ class People(SsoCase):
         self.assertLessEqual({"HttpOnly", "Secure", "SameSite=Strict"}, set(attributes))
         return {"Cookie": f"other=1; {cookie}"}
 
+    def recorded_logins(self):
+        return len(self.logctl_json("audit", 'action="record external login"', "outcome=done"))
+
     def robot_token(self):
         request = urllib.request.Request(
             f"{self.issuer}/token", b"grant_type=client_credentials&resource=urn:logs",
@@ -470,10 +489,11 @@ class People(SsoCase):
     def test_tampered_or_repeated_grant_is_refused(self):
         for member, reason in (("nonce", "nonce"), ("code_verifier", "invalid_grant"), ("iss", "'iss'")):
             self.expect(401, reason, self.redeem(self.authorize("ada") | {member: "x" * 43}))
-        grant = self.authorize("ada")
+        grant, logins = self.authorize("ada"), self.recorded_logins()
         self.expect(401, "'iss'", self.redeem(grant | {"iss": ""}))
         self.assertEqual(self.redeem(grant).status, 200)
         self.expect(401, "invalid_grant", self.redeem(grant))
+        self.assertEqual(self.recorded_logins(), logins + 1)
 
     def test_cookie_is_useless_to_other_sites_and_after_logout(self):
         ada, other_browser = self.log_in("ada"), self.log_in("ada")
@@ -488,7 +508,7 @@ class People(SsoCase):
         self.assertEqual(self.visible(other_browser), ["shop-web"])
 
     def test_device_flow_logs_logctl_in_after_verifying_the_node(self):
-        address = f"localhost:{self.second.port()}"
+        address, logins = f"localhost:{self.second.port()}", self.recorded_logins()
         self.assertIn("cannot verify the certificate", self.own_logctl("login", "--sso", address)[1])
         self.assertIn("needs https://", self.own_logctl("login", "--sso", "http://10.0.0.1")[1])
         login = self.start_logctl("login", "--sso", address, "--ca-file", self.authority, "--provider", "corp")
@@ -497,6 +517,12 @@ class People(SsoCase):
         self.assertNotIn("shop", self.own_logctl("streams", "ls")[1])
         self.assertIn("a line of billing-db", self.own_logctl("read", "billing-db")[1])
         self.assertEqual(self.own_logctl("roles", "ls")[0], 4)
+        self.assertEqual(self.recorded_logins(), logins + 1)
+
+        key = bearer(key_in((self.directory / f"{self.id()}.toml").read_text()))
+        self.assertEqual(self.visible(key), ["billing-db"])
+        self.assertIn("key is revoked", self.own_logctl("logout")[1])
+        self.assertEqual(self.call("/v1/streams", key).status, 401)
 
     def test_confidential_client_works_until_its_provider_is_removed(self):
         secret = self.directory / "secret"

@@ -17,7 +17,7 @@ import threading
 import time
 import unittest
 
-from input_case import ROOT, InputCase, line, main, needs_rsyslog, syslog_port
+from input_case import InputCase, line, main, needs_rsyslog, needs_syslog_ng, syslog_port
 from admin import Admin
 from http_case import code_blocks, programs, wait_until
 from node import Node
@@ -292,30 +292,17 @@ class Rsyslog(SyslogCase):
         self.expect_lines_in_order("syslog-tls")
 
 
-SYSLOG_NG = ROOT / "build/syslog-ng"
-
-
-@unittest.skipUnless((SYSLOG_NG / "usr/sbin/syslog-ng").exists(), "run tests/e2e/unpack_syslog_ng.sh first")
+@needs_syslog_ng
 class SyslogNg(SyslogCase):
     def send(self, name, destination):
-        work = self.directory / name
-        work.mkdir()
-        (work / "conf").write_text(f"""@version: current
-            source input {{ file("{self.input_file()}" flags(no-parse) program-override("{name}")
-                                 log-iw-size(10000) log-fetch-limit(1000)); }};
-            {destination}
-            log {{ source(input); destination(lignum); flags(flow-control); }};""")
-        libraries = {str(path.parent) for path in SYSLOG_NG.rglob("lib*.so.*")}
-        self.start(SYSLOG_NG / "usr/sbin/syslog-ng", "--foreground", "--no-caps", "-f", work / "conf",
-                   "--module-path", next(SYSLOG_NG.rglob("libafsocket.so")).parent, "-R", work / "persist",
-                   "-p", work / "pid", "-c", work / "control", env=os.environ | {"LD_LIBRARY_PATH": ":".join(libraries)})
+        self.start_syslog_ng(name, destination)
         self.expect_lines_in_order(f"syslog-{name}")
 
     def test_tcp_lines_arrive_in_order(self):
         self.send("tcp", f'destination lignum {{ network("127.0.0.1" port({self.address("tcp")[1]})); }};')
 
     def test_tls_lines_arrive_in_order(self):
-        self.send("tls", recipe("destination lignum").replace("6514", str(self.address("tls")[1]))
+        self.send("tls", recipe("destination lignum {\n  syslog(").replace("6514", str(self.address("tls")[1]))
                   .replace("/etc/lignum/ca.pem", str(self.ca_file())))
 
 

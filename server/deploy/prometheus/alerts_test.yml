@@ -300,3 +300,50 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples: [{labels: '{alertname="LignumConsumerLagIsUnknown"}', value: 1}]
+
+  - name: Syslog from a forbidden network raises no alert; an overload does, for 15 minutes
+    interval: 1m
+    input_series:
+      - {series: 'lignum_syslog_dropped_messages_total{job="lignum", instance="a", reason="not_allowed"}', values: '0+10x60'}
+      - {series: 'lignum_syslog_dropped_messages_total{job="lignum", instance="a", reason="overload"}', values: '0x20 5x40'}
+    promql_expr_test:
+      - expr: count by (alertname, reason) (ALERTS)
+        eval_time: 25m
+        exp_samples: [{labels: '{alertname="LignumSyslogDropped", reason="overload"}', value: 1}]
+      - expr: count by (alertname, reason) (ALERTS)
+        eval_time: 40m
+        exp_samples: []
+
+  - name: The evaluation of rules moves to another node, then lags, then has no node
+    interval: 1m
+    input_series:
+      - {series: 'lignum_alert_rules{job="lignum", instance="a"}', values: '3x80'}
+      - {series: 'lignum_alert_rules{job="lignum", instance="b"}', values: '3x80'}
+      - {series: 'lignum_alert_evaluation_lag_seconds{job="lignum", instance="a"}', values: '0x10 stale'}
+      - {series: 'lignum_alert_evaluation_lag_seconds{job="lignum", instance="b"}', values: '_x13 0x17 400x10 0x10 stale'}
+      - {series: 'lignum_alert_rules{job="without-rules", instance="c"}', values: '0x80'}
+    promql_expr_test:
+      - expr: max_over_time(ALERTS{alertstate="firing"}[30m])
+        eval_time: 30m
+        exp_samples: []
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="LignumRulesAreNotEvaluated", job="lignum"}', value: 1}]
+      - expr: count by (alertname, job) (ALERTS)
+        eval_time: 50m
+        exp_samples: []
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples: [{labels: '{alertname="LignumRulesAreNotEvaluated", job="lignum"}', value: 1}]
+
+  - name: One notification fails; later a receiver stays down
+    interval: 1m
+    input_series:
+      - {series: 'lignum_alert_failed_deliveries_total{job="lignum", instance="a"}', values: '0x5 1x25 2+1x30'}
+    promql_expr_test:
+      - expr: max_over_time(ALERTS{alertstate="firing"}[40m])
+        eval_time: 40m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 55m
+        exp_samples: [{labels: '{alertname="LignumNotificationsAreFailing"}', value: 1}]

@@ -56,12 +56,23 @@ class Alerts(PageCase):
         page.expect_texts("#rows .msg", ["failed"])
         page.click("#alert-link")
         page.expect("/^Would (not )?have fired/.test(texts('.verdict')[0])")
+        page.expect("""['name', 'threshold'].every(name => document.querySelector(`[name=${name}]`)
+          .getBoundingClientRect().bottom < document.querySelector('.submit').getBoundingClientRect().top)""")
         page.click("[name=notify][value=oncall]")
         page.click("[type=submit]")
         page.expect_texts("h1", ["shop-level-error"])
         rule = self.api("/v1/alerts/shop-level-error")
         self.assertEqual([rule[name] for name in ("streams", "query", "notify", "owner")],
                          [["shop"], "level:error", ["oncall"], "reader"])
+
+    def test_owner_is_chosen_and_survives_a_new_query(self):
+        self.logctl("streams", "create", "shop")
+        self.show("#/alerts?new&streams=shop")
+        self.page.submit(name="owned", owner="reader")
+        self.page.act("edit")
+        self.page.submit(query="timeout")
+        rule = wait_until(lambda: (rule := self.api("/v1/alerts/owned"))["query"] and rule, "the new query")
+        self.assertEqual(rule["owner"], "reader")
 
     def test_rule_fires_and_is_edited_muted_paused_and_deleted(self):
         page = self.page
@@ -124,6 +135,14 @@ class Audit(PageCase):
         self.show("#/users?audit", reader)
         page.expect_texts(".empty h2", ["No permission"])
         self.expect_fits_phone("#/users?audit", "create stream")
+
+    def test_login_dialog_is_no_refusal(self):
+        self.show("#/streams", "")
+        self.page.expect("document.getElementById('login').open && !!texts('#login-submit')[0]")
+        self.assertEqual(self.call("/v1/roles").status, 401)
+        wait_until(lambda: "GET /v1/roles" in str(self.records("__audit")), "a later refusal")
+        self.assertEqual([record["msg"] for record in self.records("__audit") if record["fields"].get("user") == "nobody"],
+                         ["GET /v1/roles"])
 
 
 class Eviction(PageCase):

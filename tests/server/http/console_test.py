@@ -5,11 +5,18 @@
 """
 
 import json
+import pathlib
+import sys
 import tempfile
 
 from http_case import programs, wait_until
 from node import Node
 from page import PageCase, main_with_browser
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "kafka"))
+
+from admin import Admin, array  # noqa: E402
+from clients.raw import one_partition, pack, text as string  # noqa: E402
 
 ONLY_ADMINS = "Only administrators may do this"
 FIRST_CELLS = "#console tbody td:first-child"
@@ -75,7 +82,7 @@ class Console(PageCase):
         page.expect_text("The name does not match")
         self.assertEqual(len(self.records("new-1")), 20)
         page.submit(name="new-1")
-        page.expect_text("There are no streams yet")
+        page.expect_text("There are no streams that you may see")
 
     def test_reader_can_change_nothing(self):
         self.append("shop", 1)
@@ -116,6 +123,32 @@ class Console(PageCase):
         page.expect("location.hash", "#/consumers")
         self.assertNotIn(name, self.logctl("consumers", "ls").stdout)
         self.assertEqual(len(self.records("shop-orders")), 30)
+
+    def test_consumer_group_shows_its_members(self):
+        page = self.page
+        self.append("shop-live", 30)
+        self.logctl("consumers", "seek", "live", "shop-live", "-n", "10")
+        (self.directory / "ca.pem").write_text(self.logctl("cluster", "certificate").stdout)
+        kafka = Admin(self.node.endpoint, "ada", self.admin, self.directory / "ca.pem")
+        self.addCleanup(kafka.file.close)
+        # JoinGroup and SyncGroup, with a session of 5 minutes.
+        reply = kafka.ask(11, 0, string("live") + pack("i", 300000) + string("") + string("consumer")
+                          + array([string("range") + pack("i", 0)]))
+        error, generation = reply.take("hi")
+        _protocol, _leader, member = reply.text(), reply.text(), reply.text()
+        assignment = pack("h", 0) + one_partition("shop-live", 0) + pack("i", -1)
+        reply = kafka.ask(14, 0, string("live") + pack("i", generation) + string(member)
+                          + array([string(member) + pack("i", len(assignment)) + assignment]))
+        self.assertEqual((error, *reply.take("h")), (0, 0))
+        self.show("#/consumers/live")
+        page.expect_texts(".heading .badge", ["stable"])
+        page.expect_texts("[data-key=Members] td", ["raw", "127.0.0.1", "1", member])
+        page.expect_texts("[data-key='shop-live/0'] td:last-child", ["raw"])
+        self.expect_refused("reset-offsets", "Stop the members of this consumer group first")
+        self.expect_fits_phone("#/consumers/live", "assigned by range")
+        kafka.ask(13, 0, string("live") + string(member))
+        page.expect_texts(".heading .badge", ["no members"])
+        self.logctl("consumers", "delete", "live", "-y")
 
     def test_user_is_added_changed_and_removed(self):
         page = self.page
