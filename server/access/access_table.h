@@ -103,9 +103,9 @@ struct User {
   // The UserKey::number that the user's next key will get.
   std::uint32_t next_key = 1;
   UserKind kind = UserKind::kLocal;
-  // Of a role. An external user must satisfy one of them.
+  // Only a role has matches. An external user gets the role by satisfying one of them.
   std::vector<RoleMatch> matches{};
-  // Of an external user: its identity at its last login, with only the claims that a role matched
+  // An external user has the identity of its last login, with only the claims that a role matched
   // then, and the sorted names of the roles that match these claims now.
   ExternalIdentity identity{};
   WallTime last_login{};
