@@ -79,6 +79,7 @@ lignum_library(lignum_client
   SOURCES
     client/admin/access_admin.cc
     client/admin/admin_client.cc
+    client/admin/consumer_requests.cc
     client/asio_client.cc
     client/call.cc
     client/client.cc
@@ -86,6 +87,7 @@ lignum_library(lignum_client
     client/client_socket.cc
     client/connection_core.cc
     client/connection_string.cc
+    client/consumer_cursor.cc
     client/logger/log_formatter.cc
     client/logger/log_queue.cc
     client/logger/logger.cc
@@ -188,8 +190,9 @@ write_basic_package_version_file(${PROJECT_BINARY_DIR}/lignumConfigVersion.cmake
 install(TARGETS lignum_client lignum_routing lignum_wire lignum_wire_schema lignum_tls lignum_formats
                 lignum_base
   ARCHIVE DESTINATION lib/lignum COMPONENT client)
-# What users include: <lignum/client.h>, <lignum/logger.h>, <lignum/spdlog_sink.h>.
-foreach(header client/client client/logger/logger client/logger/spdlog_sink)
+# What users include: <lignum/client.h>, <lignum/consumer_cursor.h>, <lignum/logger.h>,
+# <lignum/spdlog_sink.h>.
+foreach(header client/client client/consumer_cursor client/logger/logger client/logger/spdlog_sink)
   get_filename_component(name ${header} NAME)
   file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/${name}.h @ONLY CONTENT
 "// The client library of Lignum: see net/@header@.h.
@@ -199,10 +202,11 @@ foreach(header client/client client/logger/logger client/logger/spdlog_sink)
 ")
   install(FILES ${PROJECT_BINARY_DIR}/${name}.h DESTINATION include/lignum COMPONENT client)
 endforeach()
-# These three, and every header that they include.
+# These four, and every header that they include.
 foreach(header
     net/client/admin/admin_types.h
     net/client/client.h
+    net/client/consumer_cursor.h
     net/client/logger/log_field.h
     net/client/logger/logger.h
     net/client/logger/spdlog_sink.h

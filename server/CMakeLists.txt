@@ -126,6 +126,7 @@ lignum_library(lignum_service
     service/catch_up_monitor.cc
     service/cluster.cc
     service/consumers.cc
+    service/cursor_commit.cc
     service/dispatch.cc
     service/forward.cc
     service/load_measurement.cc

@@ -1,4 +1,4 @@
-// `logctl consumers`: lists, describes, repositions and deletes Kafka consumer groups.
+// `logctl consumers`: lists, describes, repositions and deletes consumer groups.
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -41,7 +41,8 @@ namespace {
 
 constexpr const char* kConsumersHelp = R"(
 Kafka clients with the same group.id form a consumer group. They share the shards of their
-streams and commit the offsets that they have consumed.
+streams and commit the offsets that they have consumed. 'logctl tail --group' and 'logctl read
+--group' also commit offsets, but are not members.
 LAG counts the records after the committed offsets; LAG TIME is the age of the oldest one.
 '-' means that nothing was committed, '+' that some non-empty shards have no committed offset,
 and '?' that a shard is unavailable (exit code 5, or 4 without a permission on its stream).
@@ -362,7 +363,7 @@ Result<Action> prepare_seek(const ConsumerArguments& arguments, ListFormat forma
 
 void ConsumerArguments::declare(CLI::App& app) {
   CLI::App* consumers =
-      app.add_subcommand("consumers", "List, describe, move, delete Kafka consumer groups");
+      app.add_subcommand("consumers", "List, describe, move, delete consumer groups");
   consumers->require_subcommand(1);
   consumers->footer(kConsumersHelp);
   CLI::App* list = consumers->add_subcommand("ls", "List the consumer groups and their lag");
@@ -371,7 +372,7 @@ void ConsumerArguments::declare(CLI::App& app) {
   CLI::App* seek = consumers->add_subcommand("seek", "Reset the offsets of a consumer group");
   CLI::App* remove = consumers->add_subcommand("delete", "Delete a consumer group and its offsets");
   for (CLI::App* command : {describe, seek, remove}) {
-    command->add_option("NAME", name, "The consumer group: the group.id of its clients")
+    command->add_option("NAME", name, "The consumer group: a group.id, or the value of --group")
         ->required();
   }
   seek->add_option("STREAM", stream, "The stream, or STREAM/SHARD")->required();

@@ -25,10 +25,10 @@
 
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"
+#include "cli/commands/read_cursor.h"
 #include "cli/commands/read_pipeline.h"
 #include "cli/config/flag_value.h"
 #include "cli/config/session.h"
-#include "cli/config/text_file.h"
 #include "cli/output/exit_code.h"
 #include "cli/output/record_printer.h"
 #include "cli/output/search_progress.h"
@@ -66,6 +66,7 @@ Examples:
   logctl read app/2 --from 100 -n 20    # 20 records of shard 2, from offset 100
   logctl read app -r -n 20              # the newest 20, the newest first
   logctl read '*' -S 1h --order event-time  # late records appear at the time of their event
+  logctl read app --group export        # only the records since the last run
   logctl read app -g panic -C 3         # with 3 records before and after each match
   logctl read app 'status>=500' -o json > app.ndjson
   logctl read web 'status>=500 | top 10 client_ip'
@@ -96,6 +97,7 @@ Examples:
   logctl tail app --query 'level:>=warn (timeout OR refused) -user.id:7'
   logctl tail -f --fields '-service.*' app  # without these fields
   logctl tail -f --cursor-file c app   # continues where it stopped
+  logctl tail -f --group alerts app    # the same, on any machine; see 'logctl consumers'
   logctl tail -f app '| extract "took <ms> ms" | where ms>100 | fields _time, host, ms'
 
 Filters: FIELD=value, !=, >=, <=, > and <; or a query, as an argument or with --query: words,
@@ -384,7 +386,7 @@ Result<void> resolve_view(const ReadArguments& arguments, ReadOptions& options) 
   if (options.follow) {
     return fail(Errc::kInvalidArgument, "-r reads only existing records; omit -f or -r");
   }
-  if (options.cursor_file || options.show_cursor) {
+  if (options.has_cursor()) {
     return fail(Errc::kInvalidArgument, "-r has no cursor, because it reads backwards");
   }
   // In reverse order, the last N records are the first N printed.
@@ -410,7 +412,7 @@ Result<void> resolve_order(const ReadArguments& arguments, ReadOptions& options)
     return refuse(
         "needs a fixed range, because an earlier event can arrive at any time; omit -f or --order");
   }
-  if (options.cursor_file || options.show_cursor) {
+  if (options.has_cursor()) {
     return refuse("has no cursor; continue with --since or --until");
   }
   if (options.context.any()) return refuse("does not work with -A, -B or -C; omit --order");
@@ -456,6 +458,8 @@ void ReadArguments::declare(CLI::App& app) {
                      "%t stream %p shard %o offset %T time %k key %s value %l level %h fields");
   command.add_option("--cursor-file", options.cursor_file,
                      "Start after the cursor in this file, and keep the file up to date");
+  command.add_option("--group", options.group,
+                     "Start at the offsets of this consumer group, and commit new ones");
   command.add_flag("--show-cursor", options.show_cursor, "Print the cursor at the end");
   command.add_flag("--skip-gaps", options.skip_gaps,
                    "Continue after records that are missing or unreadable");
@@ -489,6 +493,7 @@ Result<ReadOptions> resolve(ReadArguments arguments, WallTime now) {
   options.query = std::move(query);
   TRY(resolve_start(arguments, now, options));
   TRY(resolve_end(arguments, now, options));
+  TRY(check_group_flags(arguments, options));
   TRY(resolve_view(arguments, options));
   TRY(resolve_order(arguments, options));
   TRY_ASSIGN(format, parse_output_format(arguments.output));
@@ -539,7 +544,6 @@ namespace {
 
 // How often an idle tail checks for an interruption.
 constexpr std::chrono::milliseconds kTailWait{200};
-constexpr std::chrono::seconds kCursorEvery{1};
 // The maximum time that output stays buffered while a busy stream never idles.
 constexpr std::chrono::milliseconds kFlushEvery{100};
 
@@ -553,7 +557,8 @@ class Reader {
         is_search_(!options.follow && (!options.query.empty() || options.pipeline)),
         progress_(session,
                   is_search_ ? SearchProgress::Line::kShown : SearchProgress::Line::kHidden),
-        context_(options.context) {
+        context_(options.context),
+        store_(session, options, [this] { sync_output(); }) {
     // The client library finds the last N records. However, the last N matches with context, or the
     // last N since a time or offset, are known only at the end, so their text is buffered here.
     const bool counted = options.start.kind == TailStart::Kind::kLast && options.context.any();
@@ -578,13 +583,18 @@ class Reader {
     if (!opened) return std::unexpected(explain(opened.error()));
     const std::unique_ptr<Tail> tail =
         pipeline_ ? pipeline_->attach(std::move(*opened)) : std::move(*opened);
+    TRY(store_.begin(stored_cursor(*tail)));
     progress_.begin(*tail, where_, options_.until);
     Outcome outcome = follow(*tail);
     const bool interrupted = outcome == ExitCode::kInterrupted;
     // The last records so far are not the last ones.
     if (keep_last_ && !interrupted) release_kept();
     if (pipeline_) pipeline_->flush();
-    TRY(save_cursor(*tail));
+    if (!is_cursor_invalid(outcome)) {
+      // The error of the read explains more than one that follows from it.
+      const Result<void> stored = store_.finish(stored_cursor(*tail));
+      if (outcome) TRY(stored);
+    }
     session_.terminal.flush();
     if (pipeline_) pipeline_->print_report();
     if (interrupted && is_search_)
@@ -614,12 +624,7 @@ class Reader {
       return std::unexpected(with_advice(named.error()));
     }
     if (keep_last_ && !options_.last_max) wanted.start = {.kind = TailStart::Kind::kEarliest};
-    std::optional<std::string> cursor;
-    if (options_.cursor_file) {
-      TRY(check_cursor_writable(*options_.cursor_file));
-      TRY_ASSIGN(saved, load_cursor(*options_.cursor_file));
-      cursor = std::move(saved);
-    }
+    TRY_ASSIGN(cursor, store_.load(wanted.streams));
     if (cursor) {
       TRY_ASSIGN(begins, net::parse_cursor(*cursor));
       begins_ = std::move(begins);
@@ -728,17 +733,7 @@ class Reader {
     if (error.code() == Errc::kOffsetOutOfRange && !resumed_) {
       text += "; 'logctl tail -f' without --from waits for new records";
     }
-    if (error.code() == Errc::kOtherHistory) {
-      text += "; read again with --from";
-      if (options_.cursor_file) text += fmt::format(", or delete '{}'", *options_.cursor_file);
-    }
-    const bool never_there =
-        error.code() == Errc::kNotFound || error.code() == Errc::kOffsetOutOfRange;
-    if (resumed_ && options_.cursor_file && (never_there || error.code() == Errc::kTrimmed)) {
-      text += fmt::format(" (started with the cursor in '{}'{})", *options_.cursor_file,
-                          never_there ? "; remove that file to start again" : "");
-    }
-    return {error.code(), std::move(text)};
+    return {error.code(), text + store_.advice(error.code())};
   }
 
   // Prints or buffers a record. Returns true when the read is complete.
@@ -832,7 +827,8 @@ class Reader {
     const bool at_end = !shortly && !stall_told_ && (options_.follow || !pipeline_);
     if (at_end) give_hint();
     if (at_end && pipeline_) pipeline_->print_report();
-    return shortly ? Result<void>() : save_cursor(tail);
+    if (shortly || !store_.is_due_when_idle()) return {};
+    return store_.save(stored_cursor(tail));
   }
 
   Result<void> keep_up(Tail& tail) {
@@ -843,8 +839,7 @@ class Reader {
       flushed_at_ = now;
       session_.terminal.flush();
     }
-    if (now - saved_at_ < kCursorEvery) return {};
-    return save_cursor(tail);
+    return store_.is_due() ? store_.save(stored_cursor(tail)) : Result<void>();
   }
 
   // Returns a cursor that resumes after the last record shown or filtered out. The tail itself may
@@ -867,18 +862,23 @@ class Reader {
     return net::format_cursor(*positions);
   }
 
-  // Syncs the output before it saves the cursor. Otherwise a power failure could lose records that
+  // Returns the cursor to store. There is none while records are held back.
+  [[nodiscard]] std::string stored_cursor(const Tail& tail) const {
+    return keep_last_ || !options_.has_cursor() ? std::string() : cursor(tail);
+  }
+
+  // After these errors, the tail is in a history that no longer exists, or past a record that a
+  // stage has rejected as too large.
+  [[nodiscard]] static bool is_cursor_invalid(const Outcome& outcome) {
+    return !outcome && (outcome.error().code() == Errc::kOtherHistory ||
+                        outcome.error().code() == Errc::kTooLarge);
+  }
+
+  // Runs before a cursor is stored. Otherwise a crash or a power failure could lose records that
   // the next read would skip.
-  Result<void> save_cursor(Tail& tail) {
-    if (!options_.cursor_file || keep_last_) return {};
-    saved_at_ = std::chrono::steady_clock::now();
-    std::string position = cursor(tail);
-    if (position.empty() || position == saved_) return {};
+  void sync_output() {
     if (pipeline_) pipeline_->flush();
     session_.terminal.sync();
-    TRY(store_cursor(*options_.cursor_file, position));
-    saved_ = std::move(position);
-    return {};
   }
 
   Session& session_;
@@ -910,8 +910,7 @@ class Reader {
   std::uint64_t shown_ = 0;
   ContextLines context_;
   std::deque<ContextLines::Chunk> kept_;
-  std::string saved_;
-  std::chrono::steady_clock::time_point saved_at_;
+  CursorStore store_;
   std::chrono::steady_clock::time_point flushed_at_;
 };
 

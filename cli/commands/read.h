@@ -63,10 +63,15 @@ struct ReadOptions {
   PrintOptions print;
   // Start after the cursor in this file, and keep the file up to date.
   std::optional<std::string> cursor_file;
+  // Start at the offsets of this consumer group, and commit the position to it.
+  std::optional<std::string> group;
   // Print the cursor at the end.
   bool show_cursor = false;
   // Continue after records that are missing or unreadable, instead of failing.
   bool skip_gaps = false;
+
+  // True if the position is stored or printed.
+  [[nodiscard]] bool has_cursor() const { return cursor_file || group || show_cursor; }
 };
 
 // The filters of a command line, as one query (docs/query.md).

@@ -85,7 +85,7 @@ Result<void> resolve_pipeline(std::shared_ptr<query::Pipeline> pipeline,
   if (options.context.any()) {
     return refuse("-A, -B and -C cannot be combined with pipes; omit them, or the stages");
   }
-  if (pipeline->collects() && (options.cursor_file || options.show_cursor)) {
+  if (pipeline->collects() && options.has_cursor()) {
     return refuse("a pipeline that aggregates or sorts has no cursor; use --since and --until");
   }
   if (!pipeline->columns().empty() && (arguments.record_template || arguments.fields)) {

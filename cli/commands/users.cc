@@ -571,7 +571,7 @@ void declare_settings(CLI::App* command, UserArguments& arguments) {
   rule("--read", arguments.read, "Read these streams: NAME, or a prefix followed by '*'");
   rule("--write", arguments.write, "Append to these streams, and create them");
   rule("--manage", arguments.manage, "Create, change, trim and delete these streams");
-  rule("--group", arguments.group, "Use, reposition and delete these Kafka consumer groups");
+  rule("--group", arguments.group, "Use, reposition and delete these consumer groups");
   command->add_option("--write-rate", arguments.write_rate,
                       "Write quota per node, such as 10MiB/s, or 'unlimited'");
   command->add_option("--read-rate", arguments.read_rate,

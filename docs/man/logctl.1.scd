@@ -255,6 +255,11 @@ fields; *msg:word* matches only the message. Multiple values for one field are c
 *--cursor-file* _FILE_
 	Resume after the cursor in this file, and keep the file up to date. If the file is corrupt or not
 	writable, no record is printed and the exit status is 7.
+*--group* _NAME_
+	Resume at the offsets of this consumer group, and commit new ones once per second, after writing
+	the output. Without offsets in these streams, start as the other options say. Use one name for
+	each reader. The exit status is 2 while Kafka clients are members, and 6 if a seek or another
+	reader moves the offsets. An end time requires *--by append*.
 *--show-cursor*
 	Print the cursor at the end.
 *--skip-gaps*
@@ -391,7 +396,8 @@ The flags of a rule:
 
 # CONSUMER GROUPS
 
-Kafka clients with the same group.id form a consumer group. Its lag is the number of records after
+Kafka clients with the same group.id form a consumer group. *read* and *tail* with *--group* also
+commit offsets, but are not members. The lag of a consumer group is the number of records after
 its committed offsets, and the age of the oldest of them. A dash means that nothing was committed, a
 plus sign that some shards with records have no commit, and a question mark that a shard could not
 be queried (exit status 5, or 4 without permission on its stream). These commands support *-o*
@@ -638,6 +644,7 @@ logctl append app --json < events.ndjson
 logctl tail -f -p warn 'app-*'
 logctl tail -S 1h -g timeout app
 logctl tail -f --cursor-file c app
+logctl tail -f --group alerts app | ./notify
 logctl verify /var/lib/lignum
 ```
 

@@ -38,7 +38,8 @@ bool is_mutation(const wire::Request& request) {
     case wire::Request::kUsers:
       return true;
     case wire::Request::kConsumers:
-      return request.consumers().has_set_offsets() || request.consumers().has_forget();
+      return request.consumers().has_set_offsets() || request.consumers().has_commit() ||
+             request.consumers().has_forget();
     case wire::Request::kShards:
       return request.shards().has_move() || request.shards().balance().has_on();
     case wire::Request::kAudit:

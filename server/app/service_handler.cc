@@ -140,6 +140,15 @@ AuditedAction audited_action_of(const wire::UsersRequest& users) {
 
 AuditedAction audited_action_of(const wire::ConsumersRequest& consumers) {
   if (consumers.has_set_offsets()) return {.action = "seek consumers", .name = consumers.name()};
+  if (consumers.has_commit()) {
+    // A reader's later commits are routine, like those of a member.
+    const bool continues =
+        std::ranges::all_of(consumers.commit().offsets(), &wire::ConsumedShard::has_previous);
+    return {.action = "commit offsets",
+            .name = consumers.name(),
+            .changes = !continues,
+            .frequent = true};
+  }
   if (consumers.has_forget()) return {.action = "delete consumers", .name = consumers.name()};
   return {.action = "list consumers", .name = consumers.name(), .changes = false};
 }
@@ -253,7 +262,7 @@ AuditedAction audited_action_of(const wire::Request& request, const net::Routing
 
 // Returns `respond`, extended to record a change or a search in the audit log.
 Respond tracked(AuditLog& audit, Call& call, const AuditedAction& audited, Respond respond) {
-  if (audited.changes) {
+  if (audited.changes && !audited.frequent) {
     return audit.track_change(
         call, {.action = audited.action, .name = audited.name, .detail = audited.detail},
         std::move(respond));
@@ -351,6 +360,8 @@ void ServiceHandler::serve(Call call, Respond respond) {
   AuditedAction audited{.action = {}, .changes = false};
   if (stream == 0) audited = audited_action_of(request, *context_.router.table());
   if (request.has_users()) respond = sso_.warn_if_forbidden(call, std::move(respond));
+  // The front end logs these, because a best-effort event would not name the real client.
+  if (audited.frequent && call.caller.acts_for_others) audited.changes = false;
   if (context_.audit) respond = tracked(*context_.audit, call, audited, std::move(respond));
   Respond noted = [this, audited = std::move(audited), caller = call.caller, append_from, stream,
                    respond = std::move(respond)](ServiceReply result) mutable {
@@ -363,12 +374,13 @@ void ServiceHandler::serve(Call call, Respond respond) {
     if (refused ? !(caller.acts_for_others && caller.has_token) : audited.changes) {
       if (stream != 0) audited = stream_action(stream, append_from != MonotonicTime());
       const auto error = net::failure_of(result.response);
+      const bool failed = error && !net::may_have_been_applied(*error);
       log_.note(caller, {.action = audited.action,
                          .name = audited.name,
                          .detail = audited.detail,
                          .failure = result.response.failure().message(),
                          .refused = refused,
-                         .frequent = error && !net::may_have_been_applied(*error)});
+                         .frequent = audited.frequent || failed});
     }
     respond(std::move(result));
   };

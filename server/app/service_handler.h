@@ -45,7 +45,7 @@ class ServiceHandler final : public net::RequestHandler {
   [[nodiscard]] bool is_open() const { return open_; }
 
   // Describes a request for the access log and the audit log. A request that `changes` something
-  // always gets an audit event (server/audit/audit_log.h).
+  // and is not `frequent` always gets an audit event (server/audit/audit_log.h).
   struct AuditedAction {
     std::string_view action;
     // The object of the action, such as a stream or a user.
@@ -53,6 +53,9 @@ class ServiceHandler final : public net::RequestHandler {
     std::string detail{};
     // True if the request changes state other than by appending.
     bool changes = true;
+    // Marks a change that clients make constantly. Its audit event is best effort, and identical
+    // ones appear once a minute.
+    bool frequent = false;
   };
 
  private:

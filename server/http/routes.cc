@@ -43,6 +43,7 @@ constexpr std::array kRoutes = {
     route("DELETE", "/v1/streams/*", Permission::kLogin, delete_stream),
     route("GET", "/v1/consumers", Permission::kLogin, list_consumer_groups),
     route("GET", "/v1/consumers/*", Permission::kLogin, describe_consumer_group),
+    route("PUT", "/v1/consumers/*", Permission::kLogin, commit_consumer_cursor),
     route("DELETE", "/v1/consumers/*", Permission::kLogin, delete_consumer_group),
     route("POST", "/v1/consumers/*/seek", Permission::kLogin, seek_consumer_group),
     route("GET", "/v1/roles", Permission::kLogin, list_roles),

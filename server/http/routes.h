@@ -53,6 +53,9 @@ using HandlerResult = Result<std::optional<Reply>>;
 // GET /v1/consumers/NAME
 [[nodiscard]] HandlerResult describe_consumer_group(const HandlerContext& backend,
                                                     Exchange& exchange);
+// PUT /v1/consumers/NAME
+[[nodiscard]] HandlerResult commit_consumer_cursor(const HandlerContext& backend,
+                                                   Exchange& exchange);
 // DELETE /v1/consumers/NAME
 [[nodiscard]] HandlerResult delete_consumer_group(const HandlerContext& backend,
                                                   Exchange& exchange);

@@ -1,4 +1,4 @@
-// The requests about consumer groups that `logctl consumers` sends.
+// The requests about consumer groups that `logctl consumers` and `logctl tail --group` send.
 
 #include <fmt/format.h>
 
@@ -34,6 +34,7 @@
 #include "server/group/router.h"
 #include "server/service/authorization.h"
 #include "server/service/call.h"
+#include "server/service/cursor_commit.h"
 #include "server/service/dispatch.h"
 #include "server/service/request_handlers.h"
 #include "server/state/meta/cluster_map.h"
@@ -177,7 +178,10 @@ void encode_view(const ConsumerGroupView& view, const net::RoutingTable& table,
   std::map<ShardKey, wire::ConsumedShard> shards;
   for (const auto& [key, committed] : view.offsets) {
     // Kafka clients treat a negative offset as none.
-    if (committed.offset >= 0) shards[key].set_committed(committed.offset);
+    if (committed.offset < 0) continue;
+    shards[key].set_committed(committed.offset);
+    if (const auto after = committed_append_time(key, committed))
+      shards[key].set_after_us(to_micros(*after));
   }
   for (const schema::ConsumerMember& member : view.members.members()) {
     for (const schema::ShardName& name : member.shards()) {
@@ -218,17 +222,27 @@ ServiceReply list_page(const Coordinator& coordinator, const ConsumerKey& key,
   return reply;
 }
 
-Result<CommittedOffsets> offsets_to_set(const ServiceContext& context, const Call& call,
-                                        const net::RoutingTable& table) {
-  CommittedOffsets offsets;
-  for (const wire::ConsumedShard& each : call.request.consumers().set_offsets().offsets()) {
-    const ShardKey key{.stream = StreamId(each.stream()), .shard = ShardNumber(each.shard())};
-    // Check first, so that the shard count of an inaccessible stream is not revealed.
-    if (const net::StreamRoute* const stream = table.find(key.stream)) {
+Result<void> check_streams_readable(const ServiceContext& context, const Call& call,
+                                    const wire::SetConsumerOffsets& request,
+                                    const net::RoutingTable& table) {
+  for (const wire::ConsumedShard& each : request.offsets()) {
+    if (const net::StreamRoute* const stream = table.find(StreamId(each.stream()))) {
       TRY(check_requirement(
           context.router, context.access, call.caller,
           {.permission = Permission::kRead, .name = stream->name, .id = stream->id}));
     }
+  }
+  return {};
+}
+
+Result<CommittedOffsets> offsets_to_set(const ServiceContext& context, const Call& call,
+                                        const net::RoutingTable& table) {
+  const wire::SetConsumerOffsets& request = call.request.consumers().set_offsets();
+  // Check first, so that the shard count of an inaccessible stream is not revealed.
+  TRY(check_streams_readable(context, call, request, table));
+  CommittedOffsets offsets;
+  for (const wire::ConsumedShard& each : request.offsets()) {
+    const ShardKey key{.stream = StreamId(each.stream()), .shard = ShardNumber(each.shard())};
     if (!table.group_of(key)) {
       return fail(Errc::kNotFound,
                   fmt::format("there is no shard {} of stream {}", each.shard(), each.stream()));
@@ -250,10 +264,55 @@ std::optional<ConsumerGroupLocation> home_for(const wire::ConsumersRequest& requ
       .group = stream->shards[shard]};
 }
 
+// Called on the reactor of `group`.
+void commit_in_group(DataGroup& group, const ConsumerKey& key, CursorCommit commit,
+                     std::string user, Router::TablePtr table, std::shared_ptr<Respond> back) {
+  // A deposed leader would compare with old offsets, and stop the reader for no reason.
+  group.coordinator().when_current([&group, key, commit = std::move(commit), user = std::move(user),
+                                    table = std::move(table),
+                                    back = std::move(back)](CoordinatorResult<void> current) {
+    if (!current) return (*back)(reply_to_decision(current, group));
+    const ConsumerGroupView view = group.coordinator().view(key).value_or(ConsumerGroupView());
+    // If there are members, the coordinator's refusal is the better explanation.
+    if (view.members.members().empty()) {
+      if (const auto unmoved = commit.check(view.offsets, *table); !unmoved)
+        return (*back)(failure(unmoved.error()));
+    }
+    group.coordinator().commit(
+        key, {.user = user}, commit.offsets(),
+        [&group, back, skipped = commit.skipped()](CoordinatorResult<void> decision) {
+          ServiceReply reply = reply_to_decision(decision, group);
+          if (decision) {
+            reply.response.mutable_consumers()->mutable_skipped()->Add(skipped.begin(),
+                                                                       skipped.end());
+          }
+          (*back)(std::move(reply));
+        });
+  });
+}
+
+void serve_cursor_commit(const ServiceContext& context, const Call& call,
+                         const ConsumerGroupLocation& home, const Router::TablePtr& table,
+                         Respond respond) {
+  const wire::SetConsumerOffsets& request = call.request.consumers().commit();
+  if (const auto allowed = check_streams_readable(context, call, request, *table); !allowed)
+    return respond(failure(allowed.error()));
+  auto back = std::make_shared<Respond>(std::move(respond));
+  const auto sent = context.router.on_group(
+      home.group, [key = home.key, commit = CursorCommit(request, *table),
+                   user = acting_user_name(*context.router.users(), call.caller), table,
+                   back](DataGroup& group) mutable {
+        commit_in_group(group, key, std::move(commit), std::move(user), table, back);
+      });
+  if (!sent) (*back)(failure(sent.error()));
+}
+
 void call_coordinator(const ServiceContext& context, const Call& call, Router::TablePtr table,
                       Respond respond) {
   const auto home = home_for(call.request.consumers(), *table);
   if (!home) return respond(failure(Error(Errc::kNotFound, "there is no such consumer group")));
+  if (call.request.consumers().has_commit())
+    return serve_cursor_commit(context, call, *home, table, std::move(respond));
   auto offsets = offsets_to_set(context, call, *table);
   if (!offsets) return respond(failure(offsets.error()));
   auto back = std::make_shared<Respond>(std::move(respond));

@@ -40,6 +40,9 @@ if(TARGET logd AND TARGET logctl)
     SOURCES login_test.cc LIBRARIES lignum_cluster_support LABELS e2e)
   lignum_test(logger_test
     SOURCES logger_test.cc LIBRARIES lignum_cluster_support LABELS e2e)
+  lignum_test(consumer_cursor_test
+    SOURCES consumer_cursor_test.cc LIBRARIES lignum_cluster_support LABELS e2e)
+  add_dependencies(consumer_cursor_test logd)
   lignum_test(many_streams_test
     SOURCES many_streams_test.cc raw_peer.cc
     LIBRARIES lignum_cluster_support lignum_wire LABELS e2e)
@@ -137,6 +140,11 @@ if(TARGET logd AND TARGET logctl)
       add_test(NAME alerts_${test} COMMAND ${PYTHON3} -B
         ${CMAKE_CURRENT_SOURCE_DIR}/alerts_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})
       set_tests_properties(alerts_${test} PROPERTIES LABELS e2e TIMEOUT 300 SKIP_RETURN_CODE 77)
+    endforeach()
+    foreach(test Resuming ManyStreams Permissions KafkaClients Kills Outage)
+      add_test(NAME group_reader_${test} COMMAND ${PYTHON3} -B
+        ${CMAKE_CURRENT_SOURCE_DIR}/group_reader_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})
+      set_tests_properties(group_reader_${test} PROPERTIES LABELS e2e TIMEOUT 300 SKIP_RETURN_CODE 77)
     endforeach()
     foreach(test Rotation MissedRotation Revocation IsolatedNode Audit)
       add_test(NAME secrets_${test} COMMAND ${PYTHON3} -B

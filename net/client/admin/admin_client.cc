@@ -22,6 +22,7 @@
 
 #include "net/client/admin/access_admin.h"
 #include "net/client/admin/admin_types.h"
+#include "net/client/admin/consumer_requests.h"
 #include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/proto_convert.h"
@@ -31,7 +32,6 @@
 #include "net/proto/cluster.pb.h"
 #include "net/proto/consumers.pb.h"
 #include "net/proto/moves.pb.h"
-#include "net/routing/hash_ring.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -626,29 +626,6 @@ constexpr std::size_t kLagsAtOnce = 1024;
 
 Error no_such_consumers(std::string_view name) {
   return {Errc::kNotFound, fmt::format("consumer group '{}' does not exist", name)};
-}
-
-wire::Request consumers_request(std::string_view name) {
-  wire::Request request;
-  request.mutable_consumers()->set_name(std::string(name));
-  return request;
-}
-
-// Returns the internal stream that stores consumer groups, or nothing if none was ever created.
-Result<std::optional<wire::StreamInfo>> find_home(AdminClient& client, std::string_view name,
-                                                  const wire::FindConsumers& how) {
-  wire::Request request = consumers_request(name);
-  *request.mutable_consumers()->mutable_find() = how;
-  TRY_ASSIGN(response, client.send_request(std::move(request), std::nullopt, Retry::kIdempotent));
-  if (!response.has_consumers()) return std::unexpected(unexpected_reply());
-  if (response.consumers().home().shards().empty()) return std::nullopt;
-  return response.consumers().home();
-}
-
-ShardKey shard_in(const wire::StreamInfo& home, std::string_view name) {
-  return {.stream = StreamId(home.id()),
-          .shard = shard_of_key(std::as_bytes(std::span(name)),
-                                static_cast<std::uint32_t>(home.shards_size()))};
 }
 
 ConsumerGroup consumers_of(const wire::ConsumerGroupInfo& info) {

@@ -18,14 +18,14 @@
 
 namespace lignum::server::http {
 
-Result<JsonBody> admin_body(const HandlerContext& backend, Exchange& exchange) {
-  constexpr std::size_t kAdminBodyMax = std::size_t{256} << 10;
+Result<JsonBody> admin_body(const HandlerContext& backend, Exchange& exchange,
+                            std::size_t bytes_max) {
   const Request& request = exchange.request();
   if (request.media_type() != "application/json") {
     return fail(Errc::kUnsupported, "this request needs the header Content-Type: application/json");
   }
   Content content(backend.memory);
-  TRY_ASSIGN(text, content.decode(request, kAdminBodyMax));
+  TRY_ASSIGN(text, content.decode(request, bytes_max));
   return JsonBody::parse(text.empty() ? "{}" : text, backend.memory);
 }
 

@@ -6,6 +6,7 @@
 // the services decide, and log the change, exactly as they do for `logctl`.
 
 #include <boost/json/object.hpp>
+#include <cstddef>
 #include <cstdint>
 #include <string_view>
 
@@ -16,10 +17,11 @@
 
 namespace lignum::server::http {
 
-// Returns the body, a JSON object of at most 256 KiB; an empty body is an empty object.
+// Returns the body, a JSON object of at most `bytes_max`; an empty body is an empty object.
 // kUnsupported unless the Content-Type is JSON, which neither a form nor another site's script can
 // send.
-[[nodiscard]] Result<JsonBody> admin_body(const HandlerContext& backend, Exchange& exchange);
+[[nodiscard]] Result<JsonBody> admin_body(const HandlerContext& backend, Exchange& exchange,
+                                          std::size_t bytes_max = std::size_t{256} << 10);
 
 // Returns a reply that no cache may store.
 [[nodiscard]] Reply admin_reply(const boost::json::object& object);

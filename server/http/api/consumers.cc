@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/value.hpp>
@@ -14,6 +15,8 @@
 
 #include "net/client/admin/admin_json.h"
 #include "net/client/client.h"
+#include "net/client/consumer_cursor.h"
+#include "net/client/tail/tail_cursor.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -123,6 +126,35 @@ HandlerResult describe_consumer_group(const HandlerContext& backend, Exchange& e
   TRY_ASSIGN(name, consumer_group_name(exchange));
   TRY_ASSIGN(list, charged_consumer_groups(backend, name));
   return admin_reply(json_consumer_details(list.groups.at(0)));
+}
+
+HandlerResult commit_consumer_cursor(const HandlerContext& backend, Exchange& exchange) {
+  // Enough for the 47,000 positions that a consumer group can hold with any memory limit.
+  constexpr std::size_t kCommitBodyMax = std::size_t{2} << 20;
+  // A position as parsed, as committed and in a request.
+  constexpr std::size_t kPositionBytes = 512;
+  TRY_ASSIGN(name, consumer_group_name(exchange));
+  TRY_ASSIGN(parsed, admin_body(backend, exchange, kCommitBodyMax));
+  const boost::json::value* const member = find_member(parsed.root(), {"cursor"});
+  if (member == nullptr || !member->is_string() || !has_only(parsed.root(), {"cursor"})) {
+    return fail(Errc::kInvalidArgument,
+                R"(a commit needs the last line of a read with cursor=true: {"cursor":"v2:..."})");
+  }
+  const std::string_view cursor(member->get_string().data(), member->get_string().size());
+  if (net::is_time_cursor(cursor)) {
+    return fail(Errc::kInvalidArgument,
+                "a time cursor has no offsets to commit; read with group=NAME and cursor=true, "
+                "without server-sent events");
+  }
+  const auto positions = static_cast<std::size_t>(std::ranges::count(cursor, '='));
+  TRY(backend.memory.add(cursor.size() + positions * kPositionBytes));
+  ConsumerCursor group(backend.client, name);
+  TRY(group.commit(cursor));
+  if (positions > 0 && group.committed_shards() == 0) {
+    return fail(Errc::kNotFound, "no shard of the cursor exists; its streams were deleted");
+  }
+  backend.log.note(exchange.caller(), {.action = "commit offsets", .name = name, .frequent = true});
+  return admin_reply({{"shards", group.committed_shards()}});
 }
 
 HandlerResult delete_consumer_group(const HandlerContext& backend, Exchange& exchange) {

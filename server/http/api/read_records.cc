@@ -21,6 +21,7 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/client/consumer_cursor.h"
 #include "net/client/ingest/record_json.h"
 #include "net/client/tail/event_time_tail.h"
 #include "net/client/tail/missing_field_hints.h"
@@ -288,7 +289,7 @@ void RecordSender::run() {
   if (options_.summary) exchange_.write(options_.summary());
   if (options_.cursor) {
     json::object line;
-    line["cursor"] = tail_.short_cursor();
+    line["cursor"] = options_.full_cursor ? tail_.cursor() : tail_.short_cursor();
     exchange_.write(json::serialize(line) + "\n");
   }
   exchange_.end();
@@ -457,6 +458,39 @@ Result<void> set_order(const Request& request, RecordSelection& selection) {
   return {};
 }
 
+// Sets `after` to the offsets of the consumer group in the parameter `group`, if it has any in the
+// requested streams. A cursor in the request is newer, and takes precedence.
+Result<void> resume_from_group(const HandlerContext& backend, Request& request, TimeOf by) {
+  // The memory of a position while the offsets are loaded.
+  constexpr std::size_t kLoadedPositionBytes = 256;
+  const std::optional<std::string> name = request.parameter("group");
+  if (!name) return {};
+  if (request.flag("reverse").value_or(false) || request.parameter("order") == "event-time") {
+    return fail(Errc::kInvalidArgument,
+                "group cannot be combined with reverse or order=event-time");
+  }
+  // An event time limit is a filter, so the cursor would pass the records after it.
+  if (request.parameter("until") && by == TimeOf::kEvent) {
+    return fail(Errc::kInvalidArgument,
+                "group would never return the records with a later event time; add by=append to "
+                "stop at until instead");
+  }
+  if (!request.header("last-event-id").empty() || !request.parameter("after").value_or("").empty())
+    return {};
+  std::vector<std::string> streams = split(request.path.at(2));
+  if (has_pattern(streams)) {
+    TRY_ASSIGN(chosen, selected_streams(backend.client, streams));
+    streams.clear();
+    for (const auto& [stream, id] : chosen) streams.push_back(stream);
+  }
+  TRY_ASSIGN(cursor, ConsumerCursor(backend.client, *name).load(streams));
+  if (!cursor) return {};
+  TRY(backend.memory.add(static_cast<std::size_t>(std::ranges::count(*cursor, '=')) *
+                         kLoadedPositionBytes));
+  request.parameters.emplace_back("after", *std::move(cursor));
+  return {};
+}
+
 Result<void> check_stages(const query::Pipeline& pipeline, const TailOptions& tail,
                           const RecordSender::Options& sender) {
   if (pipeline.collects() && (tail.follow || sender.events || sender.cursor)) {
@@ -547,22 +581,25 @@ HandlerResult send_rows(const HandlerContext& backend, Exchange& exchange,
 HandlerResult read_records(const HandlerContext& backend, Exchange& exchange) {
   Request& request = exchange.request();
   TRY(request.check_parameters({"query", "since", "until", "by", "last", "limit", "reverse",
-                                "order", "follow", "shard", "from", "cursor", "after", "tz",
-                                "summary"}));
+                                "order", "follow", "shard", "from", "cursor", "after", "group",
+                                "tz", "summary"}));
   const bool events = request.header("accept").contains("text/event-stream");
   if (events && !request.parameter("follow")) request.parameters.emplace_back("follow", "true");
   const std::string by = request.parameter("by").value_or("event");
   if (by != "event" && by != "append") {
     return fail(Errc::kInvalidArgument, fmt::format("by: '{}' must be event or append", by));
   }
-  TRY_ASSIGN(selection, parse_record_selection(request, read_wall_clock(),
-                                               by == "append" ? TimeOf::kAppend : TimeOf::kEvent,
-                                               backend.memory));
+  const TimeOf time = by == "append" ? TimeOf::kAppend : TimeOf::kEvent;
+  TRY(resume_from_group(backend, request, time));
+  TRY_ASSIGN(selection, parse_record_selection(request, read_wall_clock(), time, backend.memory));
   TRY(set_order(request, selection));
   TRY_ASSIGN(limit, request.number("limit"));
   TRY_ASSIGN(cursor, request.flag("cursor"));
-  const RecordSender::Options options{
-      .events = events, .cursor = cursor && !events, .limit = limit, .memory = &backend.memory};
+  const RecordSender::Options options{.events = events,
+                                      .cursor = cursor && !events,
+                                      .full_cursor = request.parameter("group").has_value(),
+                                      .limit = limit,
+                                      .memory = &backend.memory};
   if (auto pipeline = std::exchange(selection.pipeline, std::nullopt)) {
     return send_rows(backend, exchange, std::move(selection), *std::move(pipeline), options);
   }

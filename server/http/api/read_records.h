@@ -69,6 +69,8 @@ class RecordSender {
     bool events = false;
     // Line format only: send the cursor as the last line.
     bool cursor = false;
+    // That cursor has the offset of every shard, even if it is then too long for a URL.
+    bool full_cursor = false;
     // The maximum number of records to send.
     std::optional<std::uint64_t> limit;
     // Charged for the JSON of each record.

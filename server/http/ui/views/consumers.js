@@ -127,7 +127,7 @@ function showConsumerList(element, signal) {
   element.append(
     heading({
       title: 'Consumer groups',
-      text: 'Kafka clients that share streams, and how far behind they are.',
+      text: 'Kafka clients and other readers that commit offsets, and how far behind they are.',
     }),
   );
   watchList(element, signal, {
@@ -136,7 +136,7 @@ function showConsumerList(element, signal) {
     empty: emptyState(
       'No consumer groups',
       may('group')
-        ? 'A Kafka client creates one when it reads with a group.id.'
+        ? 'A Kafka client creates one when it reads with a group.id, and logctl with --group.'
         : 'You see only the consumer groups on which you have the permission “group”.',
     ),
     async load(request, place) {
