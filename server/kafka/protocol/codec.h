@@ -14,10 +14,11 @@
 // on: a length is an unsigned varint that holds the length plus 1 (0 means null), and every struct
 // ends with tagged fields. The request or response header then also ends with tagged fields, which
 // Reader and Writer handle as the beginning of the message body. Received tags are skipped, and
-// none are sent.
+// none are sent. A struct that may be null is preceded by one byte, which is -1 for null.
 //
 // Nothing here performs I/O or uses shared state.
 
+#include <compare>
 #include <concepts>
 #include <cstddef>
 #include <cstdint>
@@ -46,6 +47,7 @@ enum class Code : std::int16_t {  // NOLINT(performance-enum-size): as on the wi
   kRequestTimedOut = 7,
   kMessageTooLarge = 10,
   kOffsetMetadataTooLarge = 12,
+  kCoordinatorLoadInProgress = 14,
   kCoordinatorNotAvailable = 15,
   kNotCoordinator = 16,
   kInvalidTopic = 17,
@@ -85,6 +87,18 @@ enum class Code : std::int16_t {  // NOLINT(performance-enum-size): as on the wi
   kFencedInstanceId = 82,
   kGroupSubscribedToTopic = 86,
   kInvalidRecord = 87,
+  kUnknownTopicId = 100,
+  kFencedMemberEpoch = 110,
+  kUnreleasedInstanceId = 111,
+  kUnsupportedAssignor = 112,
+  kStaleMemberEpoch = 113,
+  kInvalidRegularExpression = 128,
+};
+
+// Kafka's UUID, as its two halves. All zeros means none.
+struct Uuid {
+  std::int64_t high = 0, low = 0;
+  friend auto operator<=>(const Uuid&, const Uuid&) = default;
 };
 
 // Kafka's BYTES. Null is read as empty.
@@ -160,9 +174,11 @@ class Reader : public Fields<Reader> {
   }
   void operator()(bool& flag);
   void operator()(Code& code);
+  void operator()(Uuid& id) { (*this)(id.high), (*this)(id.low); }
   // Null is read as empty: some clients send it.
   void operator()(std::string& text);
   void operator()(std::optional<std::string>& text);
+  void empty_as_null(std::string& text) { (*this)(text); }
   void operator()(Blob& blob);
   void operator()(Records& records);
   template <class Element>
@@ -182,6 +198,14 @@ class Reader : public Fields<Reader> {
     requires requires(Message message, Reader reader) { message.fields(reader); }
   void operator()(Message& message) {
     visit(message);
+  }
+  template <class Message>
+    requires requires(Message message, Reader reader) { message.fields(reader); }
+  void operator()(std::optional<Message>& message) {
+    std::int8_t present = -1;
+    (*this)(present);
+    if (present < 0) return message.reset();
+    visit(message.emplace());
   }
 
  private:
@@ -216,8 +240,13 @@ class Writer : public Fields<Writer> {
   }
   void operator()(bool flag) { (*this)(static_cast<std::int8_t>(flag)); }
   void operator()(Code code) { (*this)(std::to_underlying(code)); }
+  void operator()(Uuid id) { (*this)(id.high), (*this)(id.low); }
   void operator()(const std::string& text);
   void operator()(const std::optional<std::string>& text);
+  // Writes a string, or null if it is empty.
+  void empty_as_null(const std::string& text) {
+    (*this)(text.empty() ? std::nullopt : std::optional(text));
+  }
   void operator()(const Blob& blob);
   void operator()(const Records& records);
   template <class Element>
@@ -234,6 +263,12 @@ class Writer : public Fields<Writer> {
     requires requires(Message message, Writer writer) { message.fields(writer); }
   void operator()(Message& message) {
     visit(message);
+  }
+  template <class Message>
+    requires requires(Message message, Writer writer) { message.fields(writer); }
+  void operator()(std::optional<Message>& message) {
+    (*this)(static_cast<std::int8_t>(message ? 1 : -1));
+    if (message) visit(*message);
   }
 
  private:

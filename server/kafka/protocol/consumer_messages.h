@@ -1,12 +1,13 @@
 #pragma once
 
-// The requests and responses of Kafka's consumer groups, in the classic protocol. Each struct is
-// the request of that name in Kafka's protocol guide, and fields() lists its fields in wire order
-// for the Reader and Writer of codec.h. In fields(), f(x) is a field of every supported version,
-// f.since(v, x) exists from version v on, and f.between(a, b, x) in versions a to b. A field that a
-// version lacks keeps its default. Code is a Kafka error code, Blob is Kafka's BYTES, and
-// TopicOf<T> is a topic name with one T per partition; TopicOf<std::int32_t> lists partition
-// numbers.
+// The requests and responses of Kafka's consumer groups, in the classic protocol and in the
+// consumer protocol (KIP-848). Each struct is the request of that name in Kafka's protocol guide,
+// and fields() lists its fields in wire order for the Reader and Writer of codec.h. In fields(),
+// f(x) is a field of every supported version, f.since(v, x) exists from version v on, and
+// f.between(a, b, x) in versions a to b. A field that a version lacks keeps its default. Versions
+// from kFlexibleFrom on use the flexible encoding (KIP-482). Code is a Kafka error code, Blob is
+// Kafka's BYTES, and TopicOf<T> is a topic name with one T per partition; TopicOf<std::int32_t>
+// lists partition numbers.
 //
 // Field names are shortened: `member` is member_id, `instance` is group_instance_id (KIP-345),
 // `data` is a member's protocol metadata, `text` is the metadata string of a committed offset, and
@@ -156,7 +157,113 @@ struct LeaveGroup {
   };
 };
 
+// The only request of a member in the consumer protocol. A field that is null, or -1, has not
+// changed since the member's last successful heartbeat.
+struct ConsumerGroupHeartbeat {
+  static constexpr std::int16_t kFlexibleFrom = 0;
+  // The special values of `epoch`. After kLeaveTemporarily, a static member keeps its partitions
+  // until its session expires.
+  static constexpr std::int32_t kJoin = 0, kLeave = -1, kLeaveTemporarily = -2;
+
+  struct Topic {
+    Uuid id;
+    std::vector<std::int32_t> partitions{};
+    void fields(auto& f) { f(id), f(partitions); }
+  };
+  std::string group;
+  // The client chooses its member id (KIP-1082).
+  std::string member;
+  std::int32_t epoch = kJoin;
+  std::optional<std::string> instance{}, rack{};
+  // The time that the member may take to give up partitions.
+  std::int32_t rebalance_ms = -1;
+  // The subscription: topic names, and an RE2 pattern. An empty pattern removes the previous one.
+  std::optional<std::vector<std::string>> topics{};
+  std::optional<std::string> pattern{};
+  std::optional<std::string> assignor{};
+  // The partitions that the member consumes.
+  std::optional<std::vector<Topic>> owned{};
+  void fields(auto& f) {
+    f(group), f(member), f(epoch), f(instance), f(rack), f(rebalance_ms), f(topics);
+    f.since(1, pattern), f(assignor), f(owned);
+  }
+
+  struct Response {
+    static constexpr std::int16_t kFlexibleFrom = 0;
+    struct Assignment {
+      std::vector<Topic> topics;
+      void fields(auto& f) { f(topics); }
+    };
+    std::int32_t throttle_ms = 0;
+    Code error = Code::kNone;
+    std::optional<std::string> message{}, member{};
+    std::int32_t epoch = 0;
+    // The time until the next heartbeat.
+    std::int32_t interval_ms = 0;
+    // All partitions that the member may consume. It must give up the others, and report that in
+    // `owned`. Null means no change.
+    std::optional<Assignment> assignment{};
+    void fields(auto& f) {
+      f(throttle_ms), f(error), f(message), f(member), f(epoch), f(interval_ms), f(assignment);
+    }
+  };
+};
+
+struct ConsumerGroupDescribe {
+  static constexpr std::int16_t kFlexibleFrom = 0;
+  std::vector<std::string> groups;
+  bool wants_operations = false;
+  void fields(auto& f) { f(groups), f(wants_operations); }
+
+  struct Response {
+    static constexpr std::int16_t kFlexibleFrom = 0;
+    struct Topic {
+      Uuid id;
+      std::string name;
+      std::vector<std::int32_t> partitions{};
+      void fields(auto& f) { f(id), f(name), f(partitions); }
+    };
+    struct Assignment {
+      std::vector<Topic> topics{};
+      void fields(auto& f) { f(topics); }
+    };
+    struct Member {
+      std::string member;
+      std::optional<std::string> instance{}, rack{};
+      std::int32_t epoch = 0;
+      std::string client, host;
+      std::vector<std::string> topics{};
+      std::optional<std::string> pattern{};
+      // The partitions that the member has, and those that it will have after the rebalance.
+      Assignment assignment{}, target{};
+      // The member's protocol: classic (0) or consumer (1).
+      std::int8_t type = 1;
+      void fields(auto& f) {
+        f(member), f(instance), f(rack), f(epoch), f(client), f(host), f(topics), f(pattern);
+        f(assignment), f(target), f.since(1, type);
+      }
+    };
+    struct Group {
+      Code error = Code::kNone;
+      std::optional<std::string> message{};
+      std::string name, state{};
+      std::int32_t epoch = 0, assignment_epoch = 0;
+      std::string assignor{};
+      std::vector<Member> members{};
+      std::int32_t operations = kNoOperations;
+      void fields(auto& f) {
+        f(error), f(message), f(name), f(state), f(epoch), f(assignment_epoch), f(assignor);
+        f(members), f(operations);
+      }
+    };
+    std::int32_t throttle_ms = 0;
+    std::vector<Group> groups;
+    void fields(auto& f) { f(throttle_ms), f(groups); }
+  };
+};
+
 struct OffsetCommit {
+  static constexpr std::int16_t kFlexibleFrom = 8;
   struct Partition {
     std::int32_t partition = 0;
     std::int64_t offset = 0;
@@ -168,6 +275,7 @@ struct OffsetCommit {
     }
   };
   std::string group;
+  // In the consumer protocol, the member's epoch.
   std::int32_t generation = -1;
   std::string member;
   std::optional<std::string> instance;
@@ -179,6 +287,7 @@ struct OffsetCommit {
   }
 
   struct Response {
+    static constexpr std::int16_t kFlexibleFrom = OffsetCommit::kFlexibleFrom;
     struct Partition {
       std::int32_t partition = 0;
       Code error = Code::kNone;
@@ -190,13 +299,29 @@ struct OffsetCommit {
   };
 };
 
+// Up to version 7 it concerns one consumer group. Later versions have `groups` instead (KIP-709).
 struct OffsetFetch {
-  std::string group;
+  static constexpr std::int16_t kFlexibleFrom = 6;
   // Null requests all partitions that have a committed offset.
-  std::optional<std::vector<TopicOf<std::int32_t>>> topics;
-  void fields(auto& f) { f(group), f(topics); }
+  using Topics = std::optional<std::vector<TopicOf<std::int32_t>>>;
+  struct Group {
+    std::string name;
+    std::optional<std::string> member{};
+    std::int32_t epoch = -1;
+    Topics topics{};
+    void fields(auto& f) { f(name), f.since(9, member), f.since(9, epoch), f(topics); }
+  };
+  std::string group{};
+  Topics topics{};
+  std::vector<Group> groups{};
+  // Has no effect without transactions.
+  bool require_stable = false;
+  void fields(auto& f) {
+    f.between(0, 7, group), f.between(0, 7, topics), f.since(8, groups), f.since(7, require_stable);
+  }
 
   struct Response {
+    static constexpr std::int16_t kFlexibleFrom = OffsetFetch::kFlexibleFrom;
     struct Partition {
       std::int32_t partition = 0;
       // The offset is -1 if none was committed.
@@ -206,10 +331,19 @@ struct OffsetFetch {
       Code error = Code::kNone;
       void fields(auto& f) { f(partition), f(offset), f.since(5, leader_epoch), f(text), f(error); }
     };
+    struct Group {
+      std::string name;
+      std::vector<TopicOf<Partition>> topics{};
+      Code error = Code::kNone;
+      void fields(auto& f) { f(name), f(topics), f(error); }
+    };
     std::int32_t throttle_ms = 0;
     std::vector<TopicOf<Partition>> topics;
     Code error = Code::kNone;
-    void fields(auto& f) { f.since(3, throttle_ms), f(topics), f.since(2, error); }
+    std::vector<Group> groups{};
+    void fields(auto& f) {
+      f.since(3, throttle_ms), f.between(0, 7, topics), f.between(2, 7, error), f.since(8, groups);
+    }
   };
 };
 
@@ -228,7 +362,6 @@ struct OffsetDelete {
 };
 
 struct ListGroups {
-  // The first version that uses the flexible encoding (KIP-482).
   static constexpr std::int16_t kFlexibleFrom = 3;
   // Selects the consumer groups with one of these states (KIP-518) and types (KIP-848). An empty
   // list matches all.

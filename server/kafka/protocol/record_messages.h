@@ -17,12 +17,26 @@
 #include <string>
 #include <vector>
 
+#include "raft/base/types.h"
 #include "server/kafka/protocol/codec.h"
 
 namespace lignum::server::kafka {
 
 // The value of authorized operations if the client has not requested them.
 inline constexpr std::int32_t kNoOperations = std::numeric_limits<std::int32_t>::min();
+
+// The first half of every topic ID (KIP-516): "Lignum" in ASCII. It keeps the IDs clear of those
+// that Kafka reserves. The second half is the stream ID, which is never reused.
+inline constexpr std::int64_t kTopicIdPrefix = 0x4C69'676E'756D'0000;
+
+[[nodiscard]] inline Uuid topic_id_of(StreamId stream) {
+  return {.high = kTopicIdPrefix, .low = static_cast<std::int64_t>(stream.value())};
+}
+// The inverse of topic_id_of(). Returns nullopt for any other UUID.
+[[nodiscard]] inline std::optional<StreamId> stream_id_of(Uuid topic) {
+  if (topic.high != kTopicIdPrefix) return std::nullopt;
+  return StreamId(static_cast<std::uint64_t>(topic.low));
+}
 
 struct ApiVersions {
   // Version 3 of the request carries the name of the client's library, which the node ignores.
@@ -83,17 +97,26 @@ struct SaslAuthenticate {
 };
 
 struct Metadata {
+  // The first version that uses the flexible encoding (KIP-482).
+  static constexpr std::int16_t kFlexibleFrom = 9;
+  // A topic is requested by its ID if the name is empty.
+  struct Topic {
+    std::string name{};
+    Uuid id{};
+    void fields(auto& f) { f.since(10, id), f.version() < 12 ? f(name) : f.empty_as_null(name); }
+  };
   // Null requests all topics. In version 0, an empty list requests all topics.
-  std::optional<std::vector<std::string>> topics;
+  std::optional<std::vector<Topic>> topics;
   // Kafka's allow_auto_topic_creation.
   bool may_create = true;
   bool wants_cluster_operations = false, wants_topic_operations = false;
   void fields(auto& f) {
     f(topics), f.since(4, may_create);
-    f.since(8, wants_cluster_operations), f.since(8, wants_topic_operations);
+    f.between(8, 10, wants_cluster_operations), f.since(8, wants_topic_operations);
   }
 
   struct Response {
+    static constexpr std::int16_t kFlexibleFrom = Metadata::kFlexibleFrom;
     struct Broker {
       std::int32_t node = 0;
       std::string host;
@@ -112,12 +135,15 @@ struct Metadata {
     };
     struct Topic {
       Code error = Code::kNone;
+      // Empty if the topic was requested by an unknown ID.
       std::string name;
+      Uuid id{};
       bool internal = false;
       std::vector<Partition> partitions{};
       std::int32_t operations = kNoOperations;
       void fields(auto& f) {
-        f(error), f(name), f.since(1, internal), f(partitions), f.since(8, operations);
+        f(error), f.version() < 12 ? f(name) : f.empty_as_null(name);
+        f.since(10, id), f.since(1, internal), f(partitions), f.since(8, operations);
       }
     };
     std::int32_t throttle_ms = 0;
@@ -128,7 +154,7 @@ struct Metadata {
     std::int32_t operations = kNoOperations;
     void fields(auto& f) {
       f.since(3, throttle_ms), f(brokers), f.since(2, cluster), f.since(1, controller);
-      f(topics), f.since(8, operations);
+      f(topics), f.between(8, 10, operations);
     }
   };
 };

@@ -30,7 +30,7 @@ class TestClient {
 
   virtual void write(std::string_view bytes) = 0;
 
-  // Returns the encoded request. `version` defaults to the highest supported one.
+  // Returns the encoded request. `version` defaults to that of header_of().
   template <class Request>
   std::string frame(Request request, std::optional<std::int16_t> version = {}) {
     RequestHeader header = header_of<Request>();
@@ -94,6 +94,12 @@ std::vector<TopicOf<Partition>> in_topic(std::vector<Partition> partitions) {
 
 // Returns the first partition of a response.
 auto first_of(const auto& response) { return response.topics.at(0).partitions.at(0); }
+
+inline Metadata metadata_of(const std::vector<std::string>& names) {
+  Metadata request{.topics = std::vector<Metadata::Topic>()};
+  for (const std::string& name : names) request.topics->push_back({.name = name});
+  return request;
+}
 
 inline CreateTopics creation_of(std::string name, std::int32_t partitions,
                                 std::vector<Setting> settings = {}) {

@@ -20,17 +20,19 @@
 
 namespace lignum::server::kafka {
 
-template <class Message, std::int16_t Key, std::int16_t Highest>
+// `Usual` is the version that tests send unless they name one.
+template <class Message, std::int16_t Key, std::int16_t Highest, std::int16_t Usual = Highest>
 struct Kind {
   using Request = Message;
   static constexpr std::int16_t kKey = Key;
   static constexpr std::int16_t kHighest = Highest;
+  static constexpr std::int16_t kUsual = Usual;
 };
 
 // All request types. A test compares this list with apis().
 using Kinds =
     std::tuple<Kind<Produce, 0, 7>, Kind<Fetch, 1, 11>, Kind<ListOffsets, 2, 5>,
-               Kind<Metadata, 3, 8>, Kind<OffsetCommit, 8, 7>, Kind<OffsetFetch, 9, 5>,
+               Kind<Metadata, 3, 12>, Kind<OffsetCommit, 8, 9>, Kind<OffsetFetch, 9, 9, 7>,
                Kind<FindCoordinator, 10, 2>, Kind<JoinGroup, 11, 5>, Kind<Heartbeat, 12, 3>,
                Kind<LeaveGroup, 13, 3>, Kind<SyncGroup, 14, 3>, Kind<DescribeGroups, 15, 4>,
                Kind<ListGroups, 16, 5>, Kind<SaslHandshake, 17, 1>, Kind<ApiVersions, 18, 3>,
@@ -38,21 +40,22 @@ using Kinds =
                Kind<InitProducerId, 22, 1>, Kind<DescribeConfigs, 32, 3>, Kind<AlterConfigs, 33, 1>,
                Kind<DescribeLogDirs, 35, 1>, Kind<SaslAuthenticate, 36, 1>,
                Kind<CreatePartitions, 37, 1>, Kind<DeleteGroups, 42, 1>,
-               Kind<IncrementalAlterConfigs, 44, 0>, Kind<OffsetDelete, 47, 0>>;
+               Kind<IncrementalAlterConfigs, 44, 0>, Kind<OffsetDelete, 47, 0>,
+               Kind<ConsumerGroupHeartbeat, 68, 1>, Kind<ConsumerGroupDescribe, 69, 1>>;
 
 template <class Visit>
 void each_kind(Visit visit) {
   std::apply([&visit](auto... kind) { (visit(kind), ...); }, Kinds());
 }
 
-// Returns the header of a request at its highest version.
+// Returns the header of a request at its usual version.
 template <class Request>
 RequestHeader header_of() {
   RequestHeader header{.key = -1, .client = "test"};
   each_kind([&header]<class Each>(Each /*kind*/) {
     if (!std::is_same_v<typename Each::Request, Request>) return;
     header.key = Each::kKey;
-    header.version = Each::kHighest;
+    header.version = Each::kUsual;
   });
   return header;
 }
