@@ -33,8 +33,10 @@ lignum_library(lignum_group
     base/pending_request_counts.cc
     base/state_machine.cc
     base/waiters.cc
+    consumers/assignors.cc
     consumers/consumer_membership.cc
     consumers/coordinator.cc
+    consumers/incremental_membership.cc
     group/data/shard_change_notifier.cc
     group/data/data_group.cc
     group/data/erasing_collector.cc
@@ -146,6 +148,7 @@ lignum_library(lignum_service
 lignum_library(lignum_kafka FRONT_END
   SOURCES
     kafka/apis.cc
+    kafka/consumer_protocol.cc
     kafka/consumers.cc
     kafka/request_context.cc
     kafka/fetch.cc
@@ -159,7 +162,7 @@ lignum_library(lignum_kafka FRONT_END
     kafka/topic_config.cc
     kafka/topics.cc
   PUBLIC lignum_service lignum_wire
-  PRIVATE lignum_client lignum_options)
+  PRIVATE lignum_client lignum_options PkgConfig::RE2)
 
 # Requests and replies of other log systems, for the HTTP interface.
 lignum_library(lignum_http_formats

@@ -36,6 +36,11 @@ enum class CoordinatorError : std::uint8_t {
   kFull,              // a limit of the consumer group or its shard is reached
   kHasMembers,        // the request requires a consumer group without members
   kNotFound,          // there is no such consumer group
+  kOtherProtocol,     // retry; its members use the other one of Kafka's two protocols
+  // These three occur only in the consumer protocol (KIP-848).
+  kFencedEpoch,         // give up all shards and join again
+  kStaleEpoch,          // commit again with the member's current epoch
+  kUnreleasedInstance,  // another member still has the instance id
 };
 
 template <class T>
@@ -110,7 +115,8 @@ struct Assignment {
 // check take_unsaved() and deadline().
 class ConsumerMembership {
  public:
-  enum class Phase : std::uint8_t { kEmpty, kJoining, kAssigning, kStable };
+  // Only an IncrementalMembership is kReconciling.
+  enum class Phase : std::uint8_t { kEmpty, kJoining, kAssigning, kReconciling, kStable };
 
   static constexpr std::size_t kMembersMax = 1000;
   // Maximum number of assignment protocols that one member may offer.

@@ -11,6 +11,7 @@
 #include <span>
 #include <string>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "net/proto/commands.pb.h"
@@ -25,7 +26,9 @@
 #include "server/base/env.h"
 #include "server/base/stream_validation.h"
 #include "server/base/waiters.h"
+#include "server/consumers/assignors.h"
 #include "server/consumers/consumer_membership.h"
+#include "server/consumers/incremental_membership.h"
 #include "server/replica/housekeeper.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/consumer_table.h"
@@ -81,16 +84,23 @@ void Coordinator::begin() {
   for (const auto& [key, stored] : state_.consumers().groups()) {
     schema::ConsumerMembers members;
     if (stored.members.empty() || !members.ParseFromString(stored.members)) continue;
-    settle(active_groups_
-               .emplace(key, ActiveGroup{.members = ConsumerMembership(members, monotonic_now()),
-                                         .creator = stored.creator})
-               .first);
+    const auto live = active_groups_.try_emplace(key).first;
+    live->second.creator = stored.creator;
+    if (members.incremental()) {
+      live->second.members =
+          IncrementalMembership(members, limits_.session_timeout, monotonic_now());
+    } else {
+      live->second.members = ConsumerMembership(members, monotonic_now());
+    }
+    settle(live);
   }
 }
 
 void Coordinator::end() {
   ++leadership_epoch_;
-  for (auto& [key, live] : active_groups_) live.members.resign();
+  for (auto& [key, live] : active_groups_) {
+    std::visit([](auto& members) { members.resign(); }, live.members);
+  }
   active_groups_.clear();
   member_bytes_ = 0;
   creator_bytes_.clear();
@@ -103,18 +113,26 @@ CoordinatorResult<void> Coordinator::check_serving(ShardKey home) const {
   return {};
 }
 
+template <class Membership>
+Membership* Coordinator::members_of(const ConsumerKey& key) {
+  const auto live = active_groups_.find(key);
+  return live == active_groups_.end() ? nullptr : std::get_if<Membership>(&live->second.members);
+}
+
 void Coordinator::settle(ActiveGroups::iterator live) {
-  ConsumerMembership& members = live->second.members;
+  auto& members = live->second.members;
+  const MonotonicTime now = monotonic_now();
   const std::string& creator = live->second.creator;
+  const std::size_t bytes = std::visit([](const auto& each) { return each.bytes(); }, members);
   // Unsigned arithmetic wraps around, so this also subtracts.
-  const std::size_t added = members.bytes() - std::exchange(live->second.counted, members.bytes());
+  const std::size_t added = bytes - std::exchange(live->second.counted, bytes);
   member_bytes_ += added;
   creator_bytes_[creator] += added;
   if (creator_bytes_.at(creator) == 0) creator_bytes_.erase(creator);
   charge_memory();
-  if (auto unsaved = members.take_unsaved(monotonic_now())) {
+  if (auto unsaved = std::visit([now](auto& each) { return each.take_unsaved(now); }, members)) {
     const bool empty = unsaved->empty();
-    if (empty) unsaved = encode_empty(live->first, members.protocol_type());
+    if (empty) unsaved = encode_empty(live->first, live->second);
     // The callback may run immediately, and calls settle() again.
     return propose(
         live->first.home, encode_set_members(live->first, *unsaved, creator, limits_.shard_bytes),
@@ -123,13 +141,15 @@ void Coordinator::settle(ActiveGroups::iterator live) {
           if (leadership_epoch != leadership_epoch_) return;
           // The empty record is smaller than any member list, so kFull means that none is stored.
           if (empty && !outcome && outcome.error() == CoordinatorError::kFull) outcome = {};
-          live->second.members.saved(outcome, monotonic_now());
+          std::visit([&](auto& each) { each.saved(outcome, monotonic_now()); },
+                     live->second.members);
           settle(live);
         });
   }
-  if (members.is_over()) {
+  if (std::visit([](const auto& each) { return each.is_over(); }, members)) {
     active_groups_.erase(live);
-  } else if (const auto deadline = members.deadline()) {
+  } else if (const auto deadline =
+                 std::visit([](const auto& each) { return each.deadline(); }, members)) {
     due_at_ = std::min(due_at_.value_or(*deadline), *deadline);
     replica_.wake_by(*due_at_);
   }
@@ -142,7 +162,7 @@ schema::ConsumerMembers Coordinator::stored_members(const ConsumerKey& key) cons
   return members;
 }
 
-std::string Coordinator::encode_empty(const ConsumerKey& key, const std::string& type) const {
+std::string Coordinator::encode_empty(const ConsumerKey& key, const ActiveGroup& live) const {
   const schema::ConsumerMembers last = stored_members(key);
   std::set<std::uint64_t> unread(last.unread_streams().begin(), last.unread_streams().end());
   for (const schema::ConsumerMember& member : last.members()) {
@@ -152,7 +172,12 @@ std::string Coordinator::encode_empty(const ConsumerKey& key, const std::string&
     for (const auto& [shard, committed] : stored->offsets) unread.erase(shard.stream.value());
   }
   schema::ConsumerMembers empty;
-  empty.set_protocol_type(type);
+  if (const auto* const incremental = std::get_if<IncrementalMembership>(&live.members)) {
+    // It keeps the epoch, because a member may return with the same id.
+    empty = incremental->record();
+  } else {
+    empty.set_protocol_type(std::get<ConsumerMembership>(live.members).protocol_type());
+  }
   empty.mutable_unread_streams()->Add(unread.begin(), unread.end());
   return empty.SerializeAsString();
 }
@@ -181,16 +206,26 @@ void Coordinator::propose(ShardKey home, Payload command, EntryUse use,
   CHECK(waits.has_value());
 }
 
-bool Coordinator::has_capacity(const ActiveGroup& live,
+std::string Coordinator::creator_of(const ConsumerKey& key, const std::string& user) const {
+  const StoredConsumers* const stored = state_.consumers().find(key);
+  return stored == nullptr || stored->creator.empty() ? user : stored->creator;
+}
+
+bool Coordinator::has_capacity(const std::string& creator, const ConsumerMembership& members,
                                const schema::ConsumerMember& member) const {
   const std::size_t bytes = ConsumerMembership::bytes_of(member);
   // Members that join again have a higher limit, so that new ones cannot block a rebalance.
   const std::size_t factor = member.id().empty() ? 1 : 2;
-  if (live.creator.empty()) return member_bytes_ + bytes <= factor * limits_.member_bytes;
-  const std::size_t added = bytes - std::min(bytes, live.members.bytes_replaced_by(member));
+  const std::size_t replaced = creator.empty() ? 0 : members.bytes_replaced_by(member);
+  return may_grow(creator, bytes - std::min(bytes, replaced), factor);
+}
+
+bool Coordinator::may_grow(const std::string& creator, std::size_t added,
+                           std::size_t factor) const {
+  if (creator.empty()) return member_bytes_ + added <= factor * limits_.member_bytes;
   if (added == 0) return true;
   // As in net/wire/resource_budget.h: afterwards the creator must hold no more than remains free.
-  const auto held = creator_bytes_.find(live.creator);
+  const auto held = creator_bytes_.find(creator);
   const std::size_t free =
       limits_.member_bytes - std::min(limits_.member_bytes, member_bytes_ + added);
   return added + (held == creator_bytes_.end() ? 0 : held->second) <= factor * free;
@@ -202,12 +237,10 @@ void Coordinator::join(const ConsumerKey& key, JoinParams params,
     return callback(std::unexpected(serving.error()));
   }
   const auto [live, fresh] = active_groups_.try_emplace(key);
-  if (fresh) {
-    const StoredConsumers* const stored = state_.consumers().find(key);
-    live->second.creator =
-        stored == nullptr || stored->creator.empty() ? params.user : stored->creator;
-  }
-  if (!has_capacity(live->second, params.member)) {
+  if (fresh) live->second.creator = creator_of(key, params.user);
+  auto* const members = std::get_if<ConsumerMembership>(&live->second.members);
+  if (members == nullptr) return callback(std::unexpected(CoordinatorError::kOtherProtocol));
+  if (!has_capacity(live->second.creator, *members, params.member)) {
     if (fresh) active_groups_.erase(live);
     return callback(std::unexpected(CoordinatorError::kFull));
   }
@@ -215,7 +248,7 @@ void Coordinator::join(const ConsumerKey& key, JoinParams params,
   std::string id =
       fmt::format("{}-{:x}-{:x}", params.member.client().substr(0, kClientInIdBytesMax),
                   to_micros(env_.now().wall), ++members_created_);
-  live->second.members.join(std::move(params), std::move(id), monotonic_now(), std::move(callback));
+  members->join(std::move(params), std::move(id), monotonic_now(), std::move(callback));
   settle(live);
 }
 
@@ -225,27 +258,54 @@ void Coordinator::sync(const ConsumerKey& key, const MemberIdentity& claim,
   if (const auto serving = check_serving(key.home); !serving) {
     return callback(std::unexpected(serving.error()));
   }
-  const auto live = active_groups_.find(key);
-  if (live == active_groups_.end())
-    return callback(std::unexpected(CoordinatorError::kUnknownMember));
-  live->second.members.sync(claim, std::move(assignments), monotonic_now(), std::move(callback));
-  settle(live);
+  auto* const members = members_of<ConsumerMembership>(key);
+  if (members == nullptr) return callback(std::unexpected(CoordinatorError::kUnknownMember));
+  members->sync(claim, std::move(assignments), monotonic_now(), std::move(callback));
+  settle(active_groups_.find(key));
 }
 
 CoordinatorResult<void> Coordinator::heartbeat(const ConsumerKey& key,
                                                const MemberIdentity& claim) {
   TRY(check_serving(key.home));
-  const auto live = active_groups_.find(key);
-  if (live == active_groups_.end()) return std::unexpected(CoordinatorError::kUnknownMember);
+  auto* const members = members_of<ConsumerMembership>(key);
+  if (members == nullptr) return std::unexpected(CoordinatorError::kUnknownMember);
   // A heartbeat only extends a deadline, so settle() is not needed.
-  return live->second.members.heartbeat(claim, monotonic_now());
+  return members->heartbeat(claim, monotonic_now());
+}
+
+void Coordinator::heartbeat(const ConsumerKey& key, const HeartbeatParams& params,
+                            CoordinatorCallback<HeartbeatReply> callback) {
+  if (const auto serving = check_serving(key.home); !serving) {
+    return callback(std::unexpected(serving.error()));
+  }
+  const bool joins = params.epoch == HeartbeatParams::kJoin;
+  if (joins && !active_groups_.contains(key)) {
+    schema::ConsumerMembers last;
+    last.set_generation(stored_members(key).generation());
+    active_groups_.emplace(key, ActiveGroup{.members = IncrementalMembership(
+                                                last, limits_.session_timeout, monotonic_now()),
+                                            .creator = creator_of(key, params.user)});
+  }
+  auto* const members = members_of<IncrementalMembership>(key);
+  if (members == nullptr) {
+    return callback(std::unexpected(joins ? CoordinatorError::kOtherProtocol
+                                          : CoordinatorError::kUnknownMember));
+  }
+  const auto live = active_groups_.find(key);
+  // Members have a higher limit, so that new ones cannot keep them from getting new shards.
+  const auto fits = [&](std::size_t added) {
+    return may_grow(live->second.creator, added, joins ? 1 : 2);
+  };
+  members->heartbeat(params, fits, monotonic_now(), std::move(callback));
+  settle(live);
 }
 
 CoordinatorResult<void> Coordinator::leave(const ConsumerKey& key, const MemberIdentity& claim) {
   TRY(check_serving(key.home));
   const auto live = active_groups_.find(key);
   if (live == active_groups_.end()) return std::unexpected(CoordinatorError::kUnknownMember);
-  const CoordinatorResult<void> left = live->second.members.leave(claim, monotonic_now());
+  const CoordinatorResult<void> left = std::visit(
+      [&](auto& members) { return members.leave(claim, monotonic_now()); }, live->second.members);
   settle(live);
   return left;
 }
@@ -253,11 +313,15 @@ CoordinatorResult<void> Coordinator::leave(const ConsumerKey& key, const MemberI
 void Coordinator::commit(const ConsumerKey& key, const MemberIdentity& claim,
                          const CommittedOffsets& offsets, CoordinatorCallback<void> callback) {
   CoordinatorResult<void> allowed = check_serving(key.home);
-  if (allowed) {
-    const auto live = active_groups_.find(key);
-    allowed = live == active_groups_.end()
-                  ? ConsumerMembership().check_commit(claim, monotonic_now())
-                  : live->second.members.check_commit(claim, monotonic_now());
+  if (!allowed) return callback(allowed);
+  if (const auto* const incremental = members_of<IncrementalMembership>(key)) {
+    SortedShards shards;
+    for (const auto& [shard, committed] : offsets) shards.push_back(shard);
+    allowed = incremental->check_commit(claim, shards);
+  } else if (auto* const classic = members_of<ConsumerMembership>(key)) {
+    allowed = classic->check_commit(claim, monotonic_now());
+  } else {
+    allowed = ConsumerMembership().check_commit(claim, monotonic_now());
   }
   if (!allowed || offsets.empty()) return callback(allowed);
   propose(key.home, encode_commit_offsets(key, offsets, claim.user, limits_.shard_bytes),
@@ -265,26 +329,24 @@ void Coordinator::commit(const ConsumerKey& key, const MemberIdentity& claim,
 }
 
 void Coordinator::forget(const ConsumerKey& key, CoordinatorCallback<void> callback) {
-  when_current(
-      [this, key, callback = std::move(callback)](CoordinatorResult<void> current) mutable {
-        if (!current) return callback(current);
-        // A session that has just ended must not wait for the next sweep.
-        if (const auto due = active_groups_.find(key); due != active_groups_.end()) {
-          due->second.members.on_timer(monotonic_now());
-          settle(due);
-        }
-        const auto live = active_groups_.find(key);
-        if (live != active_groups_.end() &&
-            live->second.members.phase() != ConsumerMembership::Phase::kEmpty) {
-          return callback(std::unexpected(CoordinatorError::kHasMembers));
-        }
-        // The departure of the last member may not be applied yet.
-        if (live == active_groups_.end() && state_.consumers().find(key) == nullptr) {
-          return callback(std::unexpected(CoordinatorError::kNotFound));
-        }
-        propose(key.home, encode_forget_consumers(key, std::nullopt), EntryUse::kFreesSpace,
-                std::move(callback));
-      });
+  when_current([this, key,
+                callback = std::move(callback)](CoordinatorResult<void> current) mutable {
+    if (!current) return callback(current);
+    // A session that has just ended must not wait for the next sweep.
+    if (const auto due = active_groups_.find(key); due != active_groups_.end()) {
+      std::visit([&](auto& members) { members.on_timer(monotonic_now()); }, due->second.members);
+      settle(due);
+    }
+    if (phase(key) != ConsumerMembership::Phase::kEmpty) {
+      return callback(std::unexpected(CoordinatorError::kHasMembers));
+    }
+    // The departure of the last member may not be applied yet.
+    if (!active_groups_.contains(key) && state_.consumers().find(key) == nullptr) {
+      return callback(std::unexpected(CoordinatorError::kNotFound));
+    }
+    propose(key.home, encode_forget_consumers(key, std::nullopt), EntryUse::kFreesSpace,
+            std::move(callback));
+  });
 }
 
 void Coordinator::forget_offsets(const ConsumerKey& key, const std::set<ShardKey>& shards,
@@ -310,7 +372,10 @@ std::optional<ConsumerGroupView> Coordinator::view(const ConsumerKey& key) const
   if (live == active_groups_.end() && stored == nullptr) return std::nullopt;
   ConsumerGroupView view;
   view.phase = phase(key);
-  view.members = live == active_groups_.end() ? stored_members(key) : live->second.members.record();
+  view.members =
+      live == active_groups_.end()
+          ? stored_members(key)
+          : std::visit([](const auto& members) { return members.record(); }, live->second.members);
   if (stored != nullptr) {
     view.offsets = stored->offsets;
     view.active = stored->active;
@@ -320,14 +385,22 @@ std::optional<ConsumerGroupView> Coordinator::view(const ConsumerKey& key) const
 
 ConsumerMembership::Phase Coordinator::phase(const ConsumerKey& key) const {
   const auto live = active_groups_.find(key);
-  return live == active_groups_.end() ? ConsumerMembership::Phase::kEmpty
-                                      : live->second.members.phase();
+  if (live == active_groups_.end()) return ConsumerMembership::Phase::kEmpty;
+  return std::visit([](const auto& members) { return members.phase(); }, live->second.members);
 }
 
 std::string Coordinator::protocol_type(const ConsumerKey& key) const {
   const auto live = active_groups_.find(key);
-  return live == active_groups_.end() ? stored_members(key).protocol_type()
-                                      : live->second.members.protocol_type();
+  if (live == active_groups_.end()) return stored_members(key).protocol_type();
+  return std::visit([](const auto& members) { return members.protocol_type(); },
+                    live->second.members);
+}
+
+bool Coordinator::is_incremental(const ConsumerKey& key) const {
+  const auto live = active_groups_.find(key);
+  return live == active_groups_.end()
+             ? stored_members(key).incremental()
+             : std::holds_alternative<IncrementalMembership>(live->second.members);
 }
 
 std::vector<std::string> Coordinator::names(ShardKey home) const {
@@ -358,7 +431,7 @@ std::optional<MonotonicTime> Coordinator::on_timer(const Now& now) {
   due_at_.reset();
   for (auto each = active_groups_.begin(); each != active_groups_.end();) {
     const auto live = each++;
-    live->second.members.on_timer(now.monotonic);
+    std::visit([&now](auto& members) { members.on_timer(now.monotonic); }, live->second.members);
     settle(live);
   }
   if (due_at_) due_at_ = std::max(*due_at_, now.monotonic + kSweepEvery);

@@ -13,6 +13,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <variant>
 #include <vector>
 
 #include "net/proto/commands.pb.h"
@@ -25,6 +26,7 @@
 #include "server/base/env.h"
 #include "server/base/stream_validation.h"
 #include "server/consumers/consumer_membership.h"
+#include "server/consumers/incremental_membership.h"
 #include "server/replica/housekeeper.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/consumer_table.h"
@@ -65,6 +67,8 @@ struct ConsumerLimits {
   // Every replica charges the memory of stored data and live members to this pool. If unset, the
   // memory is not charged.
   std::optional<net::Budget> memory{};
+  // The session timeout in the consumer protocol (KIP-848). Classic members choose their own.
+  Duration session_timeout = IncrementalMembership::kSessionTimeout;
 };
 
 // Serves the consumer groups in the shards of one data group, while this replica leads it.
@@ -73,6 +77,9 @@ struct ConsumerLimits {
 // after each rebalance, are replicated through the Raft log (consumer_table.h). Sessions and
 // rebalances in progress are kept in memory. A new leader resumes with the stored members, so an
 // election causes no rebalance.
+//
+// The members of a consumer group all use either Kafka's classic protocol or its consumer protocol
+// (KIP-848). A join with the other one fails with kOtherProtocol until they have left.
 //
 // Every request fails with kNotCoordinator if this replica is not the leader, and with kUnavailable
 // if the home shard has not been created in this data group. A `claim` is the identity that the
@@ -125,6 +132,9 @@ class Coordinator {
   [[nodiscard]] CoordinatorResult<void> heartbeat(const ConsumerKey& key,
                                                   const MemberIdentity& claim);
   [[nodiscard]] CoordinatorResult<void> leave(const ConsumerKey& key, const MemberIdentity& claim);
+  // Kafka's ConsumerGroupHeartbeat; see IncrementalMembership.
+  void heartbeat(const ConsumerKey& key, const HeartbeatParams& params,
+                 CoordinatorCallback<HeartbeatReply> callback);
 
   // Kafka's OffsetCommit. Calls `callback` when the offsets are on a majority of disks.
   void commit(const ConsumerKey& key, const MemberIdentity& claim, const CommittedOffsets& offsets,
@@ -146,12 +156,14 @@ class Coordinator {
   // group has never had members.
   [[nodiscard]] ConsumerMembership::Phase phase(const ConsumerKey& key) const;
   [[nodiscard]] std::string protocol_type(const ConsumerKey& key) const;
+  // True if the current or last members use the consumer protocol.
+  [[nodiscard]] bool is_incremental(const ConsumerKey& key) const;
   // Returns the names of the consumer groups in a shard, in ascending order.
   [[nodiscard]] std::vector<std::string> names(ShardKey home) const;
 
  private:
   struct ActiveGroup {
-    ConsumerMembership members;
+    std::variant<ConsumerMembership, IncrementalMembership> members;
     // This group's share of member_bytes_.
     std::size_t counted = 0;
     // The first user that stored something in the consumer group.
@@ -160,16 +172,25 @@ class Coordinator {
   using ActiveGroups = std::map<ConsumerKey, ActiveGroup>;
 
   [[nodiscard]] CoordinatorResult<void> check_serving(ShardKey home) const;
-  // True if the memory for members allows `member` to join.
-  [[nodiscard]] bool has_capacity(const ActiveGroup& live,
+  // Returns the members of a consumer group, or null if it has none or they use the other protocol.
+  template <class Membership>
+  [[nodiscard]] Membership* members_of(const ConsumerKey& key);
+  // Returns the creator of a consumer group that `user` activates.
+  [[nodiscard]] std::string creator_of(const ConsumerKey& key, const std::string& user) const;
+  // True if the memory for members allows `member` to join `members`.
+  [[nodiscard]] bool has_capacity(const std::string& creator, const ConsumerMembership& members,
                                   const schema::ConsumerMember& member) const;
+  // True if the members of a consumer group of `creator` may grow by `added` bytes, with the limit
+  // multiplied by `factor`.
+  [[nodiscard]] bool may_grow(const std::string& creator, std::size_t added,
+                              std::size_t factor) const;
   // Called after each membership change: stores the members, updates the accounting and sets the
-  // timer. Removes the map entry once its ConsumerMembership::is_over().
+  // timer. Removes the map entry once its membership is_over().
   void settle(ActiveGroups::iterator live);
   // Returns the members of a consumer group as they are stored.
   [[nodiscard]] schema::ConsumerMembers stored_members(const ConsumerKey& key) const;
   // Returns the value to store after the last member has left.
-  [[nodiscard]] std::string encode_empty(const ConsumerKey& key, const std::string& type) const;
+  [[nodiscard]] std::string encode_empty(const ConsumerKey& key, const ActiveGroup& live) const;
   void propose(ShardKey home, Payload command, EntryUse use, CoordinatorCallback<void> callback);
   // Deletes idle consumer groups and the offsets of deleted streams. Returns false if work remains.
   [[nodiscard]] bool cleanup();

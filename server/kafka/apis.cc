@@ -42,15 +42,16 @@ constexpr Api api(std::int16_t key, std::string_view name, std::int16_t lowest,
           .decode = decode<Request>};
 }
 
-// Most end with the last version before the flexible encoding. librdkafka does not compress unless
-// Produce and FindCoordinator begin at 0, and does not log in unless SaslHandshake does.
+// Most end with the last version before the flexible encoding; KIP-848 requires the higher ones.
+// librdkafka does not compress unless Produce and FindCoordinator begin at 0, and does not log in
+// unless SaslHandshake does.
 constexpr std::array kApis = {
     api<Produce>(kProduceKey, "Produce", 0, 7, Permission::kWrite),
     api<Fetch>(kFetchKey, "Fetch", 4, 11, Permission::kRead),
     api<ListOffsets>(2, "ListOffsets", 1, 5, Permission::kRead),
-    api<Metadata>(3, "Metadata", 0, 8, Permission::kAnyPermission),
-    api<OffsetCommit>(8, "OffsetCommit", 1, 7, Permission::kRead),
-    api<OffsetFetch>(9, "OffsetFetch", 1, 5, Permission::kAnyPermission),
+    api<Metadata>(3, "Metadata", 0, 12, Permission::kAnyPermission),
+    api<OffsetCommit>(8, "OffsetCommit", 1, 9, Permission::kRead),
+    api<OffsetFetch>(9, "OffsetFetch", 1, 9, Permission::kAnyPermission),
     api<FindCoordinator>(10, "FindCoordinator", 0, 2, Permission::kLogin),
     api<JoinGroup>(11, "JoinGroup", 0, 5, Permission::kLogin),
     api<Heartbeat>(12, "Heartbeat", 0, 3, Permission::kLogin),
@@ -72,6 +73,8 @@ constexpr std::array kApis = {
     api<DeleteGroups>(42, "DeleteGroups", 0, 1, Permission::kLogin),
     api<IncrementalAlterConfigs>(44, "IncrementalAlterConfigs", 0, 0, Permission::kManage),
     api<OffsetDelete>(47, "OffsetDelete", 0, 0, Permission::kRead),
+    api<ConsumerGroupHeartbeat>(68, "ConsumerGroupHeartbeat", 1, 1, Permission::kRead),
+    api<ConsumerGroupDescribe>(69, "ConsumerGroupDescribe", 0, 1, Permission::kLogin),
 };
 
 }  // namespace

@@ -9,11 +9,11 @@
 #include <expected>
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <span>
 #include <string>
-#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -30,6 +30,7 @@
 #include "server/group/data/data_group.h"
 #include "server/group/meta/audit_ticket.h"
 #include "server/group/requests.h"
+#include "server/kafka/coordinator_calls.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/consumer_messages.h"
@@ -45,73 +46,9 @@ namespace {
 // Limit for the text that a client stores with an offset.
 constexpr std::size_t kOffsetTextBytesMax = 4096;
 constexpr const char* kConsumerType = "consumer";
-// The type of the groups that rebalance by JoinGroup and SyncGroup, in the terms of KIP-848.
+// The group types of KIP-848: members send JoinGroup and SyncGroup, or ConsumerGroupHeartbeat.
 constexpr const char* kClassicType = "classic";
-
-template <class T>
-using CodeResult = std::expected<T, Code>;
-
-Code denial_code(CoordinatorError denial) {
-  switch (denial) {
-    case CoordinatorError::kNotCoordinator:
-      return Code::kNotCoordinator;
-    case CoordinatorError::kUnavailable:
-      return Code::kCoordinatorNotAvailable;
-    case CoordinatorError::kUnknownMember:
-      return Code::kUnknownMemberId;
-    case CoordinatorError::kOtherGeneration:
-      return Code::kIllegalGeneration;
-    case CoordinatorError::kRebalancing:
-      return Code::kRebalanceInProgress;
-    case CoordinatorError::kFenced:
-      return Code::kFencedInstanceId;
-    case CoordinatorError::kNoCommonProtocol:
-      return Code::kInconsistentGroupProtocol;
-    case CoordinatorError::kBadTimeout:
-      return Code::kInvalidSessionTimeout;
-    case CoordinatorError::kFull:
-      return Code::kGroupMaxSizeReached;
-    case CoordinatorError::kHasMembers:
-      return Code::kNonEmptyGroup;
-    case CoordinatorError::kNotFound:
-      break;
-  }
-  return Code::kGroupIdNotFound;
-}
-
-template <class T>
-Code code_in(const CodeResult<T>& outcome) {
-  return outcome ? Code::kNone : outcome.error();
-}
-
-// Runs `use` on the reactor of the consumer group's coordinator, and `then` on the connection's.
-template <class T>
-void with_coordinator(
-    Exchange& exchange, const std::string& name,
-    std::move_only_function<void(Coordinator&, const ConsumerKey&, CoordinatorCallback<T>)> use,
-    std::move_only_function<void(CodeResult<T>)> then) {
-  if (const auto allowed = check_consumer_group(exchange, name); !allowed) {
-    return then(std::unexpected(allowed.error().code));
-  }
-  const auto home = find_home(exchange.table(), name);
-  if (!home) return then(std::unexpected(Code::kNotCoordinator));
-  auto back = exchange.back<CoordinatorResult<T>>(
-      [then = std::move(then)](std::optional<CoordinatorResult<T>> decision) mutable {
-        if (!decision) return then(std::unexpected(Code::kNotCoordinator));
-        if (!*decision) return then(std::unexpected(denial_code(decision->error())));
-        if constexpr (std::is_void_v<T>) {
-          then({});
-        } else {
-          then(std::move(**decision));
-        }
-      });
-  // If the group is not here, `back` reports that.
-  [[maybe_unused]] const auto sent = exchange.router().on_group(
-      home->group,
-      [key = home->key, use = std::move(use), back = std::move(back)](DataGroup& group) mutable {
-        use(group.coordinator(), key, std::move(back));
-      });
-}
+constexpr const char* kIncrementalType = "consumer";
 
 // Like with_coordinator(), but first commits the audit event of `change`, whose name is that of the
 // consumer group.
@@ -157,22 +94,6 @@ void check_again(const Exchange& exchange, const std::string& name, CodeResult<T
   }
 }
 
-// `then` receives the current state of the consumer group, or nothing if it does not exist.
-void with_view(Exchange& exchange, const std::string& name,
-               std::move_only_function<void(CodeResult<std::optional<ConsumerGroupView>>)> then) {
-  using View = std::optional<ConsumerGroupView>;
-  with_coordinator<View>(
-      exchange, name,
-      [](Coordinator& coordinator, const ConsumerKey& key, CoordinatorCallback<View> callback) {
-        coordinator.when_current([&coordinator, key, callback = std::move(callback)](
-                                     CoordinatorResult<void> current) mutable {
-          if (!current) return callback(std::unexpected(current.error()));
-          callback(coordinator.view(key));
-        });
-      },
-      std::move(then));
-}
-
 // Some clients send an empty string instead of null.
 std::optional<std::string> instance_in(const auto& request) {
   return request.instance == "" ? std::nullopt : request.instance;
@@ -206,7 +127,7 @@ std::vector<ShardKey> shards_in(const std::string& assignment, const net::Routin
 }
 
 void add_all_offsets(const Exchange& exchange, const CommittedOffsets& offsets,
-                     OffsetFetch::Response& response) {
+                     OffsetFetch::Response::Group& response) {
   const StreamFilter visible =
       visible_streams(exchange.router(), exchange.broker().node.access, exchange.link().caller);
   for (const auto& [shard, committed] : offsets) {
@@ -223,10 +144,11 @@ void add_all_offsets(const Exchange& exchange, const CommittedOffsets& offsets,
   }
 }
 
-void fill_offsets(Job<OffsetFetch>& job, CommittedOffsets offsets) {
-  if (!job.request.topics) return add_all_offsets(job, offsets, job.response);
+void fill_offsets(Job<OffsetFetch>& job, const OffsetFetch::Group& request,
+                  CommittedOffsets offsets, OffsetFetch::Response::Group& group) {
+  if (!request.topics) return add_all_offsets(job, offsets, group);
   each_partition(
-      job, *job.request.topics, job.response.topics,
+      job, *request.topics, group.topics,
       [&](std::int32_t /*partition*/, OffsetFetch::Response::Partition& response, ShardKey shard) {
         const auto found = offsets.find(shard);
         if (found == offsets.end()) return;
@@ -235,7 +157,7 @@ void fill_offsets(Job<OffsetFetch>& job, CommittedOffsets offsets) {
         // Once: a request that repeats a partition must not multiply the text.
         response.text = std::exchange(found->second.text, {});
       });
-  for (auto& topic : job.response.topics) {
+  for (auto& topic : group.topics) {
     for (OffsetFetch::Response::Partition& response : topic.partitions) {
       // As in Kafka, what does not exist has no offset.
       if (response.error == Code::kUnknownTopicOrPartition && job.is_current())
@@ -244,23 +166,28 @@ void fill_offsets(Job<OffsetFetch>& job, CommittedOffsets offsets) {
   }
 }
 
-std::string state_of(ConsumerMembership::Phase phase) {
-  switch (phase) {
-    case ConsumerMembership::Phase::kEmpty:
-      return "Empty";
-    case ConsumerMembership::Phase::kJoining:
-      return "PreparingRebalance";
-    case ConsumerMembership::Phase::kAssigning:
-      return "CompletingRebalance";
-    case ConsumerMembership::Phase::kStable:
-      break;
+OffsetFetch::Response::Group fetched_offsets(Job<OffsetFetch>& job,
+                                             const OffsetFetch::Group& request,
+                                             CodeResult<CommittedOffsets> offsets) {
+  OffsetFetch::Response::Group group{.name = request.name, .error = code_in(offsets)};
+  if (offsets) fill_offsets(job, request, *std::move(offsets), group);
+  // Version 1 has errors only for partitions.
+  if (group.error == Code::kNone || job.header().version > 1 || !request.topics) return group;
+  for (const auto& topic : *request.topics) {
+    group.topics.push_back({.name = topic.name});
+    for (const std::int32_t partition : topic.partitions) {
+      group.topics.back().partitions.push_back({.partition = partition, .error = group.error});
+    }
   }
-  return "Stable";
+  return group;
 }
 
-void describe_view(const ConsumerGroupView& view, DescribeGroups::Response::Group& response) {
-  const bool stable = view.phase == ConsumerMembership::Phase::kStable;
-  response.state = state_of(view.phase);
+void describe_view(const Exchange& exchange, const ConsumerGroupView& view,
+                   DescribeGroups::Response::Group& response) {
+  using Phase = ConsumerMembership::Phase;
+  const bool stable = view.phase == Phase::kStable;
+  // Clients that send this request may know only the classic states.
+  response.state = state_of(view.phase == Phase::kReconciling ? Phase::kAssigning : view.phase);
   response.protocol_type = view.members.protocol_type();
   if (stable) response.protocol = view.members.protocol();
   for (const schema::ConsumerMember& member : view.members.members()) {
@@ -271,6 +198,7 @@ void describe_view(const ConsumerGroupView& view, DescribeGroups::Response::Grou
       if (stable && protocol.name() == response.protocol) out.data.bytes = protocol.data();
     }
     if (stable) out.assignment.bytes = member.assignment();
+    if (view.members.incremental()) describe_as_classic(exchange, member, out);
     response.members.push_back(std::move(out));
   }
 }
@@ -282,22 +210,22 @@ void list_here(DataGroup& group, std::vector<ShardKey> shards,
                CoordinatorCallback<GroupList> callback) {
   if (group.replica().other_leader()) return callback(GroupList());
   Coordinator& coordinator = group.coordinator();
-  coordinator.when_current(
-      [&coordinator, shards = std::move(shards),
-       callback = std::move(callback)](CoordinatorResult<void> current) mutable {
-        if (!current) return callback(std::unexpected(current.error()));
-        GroupList list;
-        for (const ShardKey shard : shards) {
-          for (std::string& name : coordinator.names(shard)) {
-            const ConsumerKey key{.home = shard, .name = name};
-            list.push_back({.name = std::move(name),
-                            .protocol_type = coordinator.protocol_type(key),
-                            .state = state_of(coordinator.phase(key)),
-                            .type = kClassicType});
-          }
-        }
-        callback(std::move(list));
-      });
+  coordinator.when_current([&coordinator, shards = std::move(shards),
+                            callback =
+                                std::move(callback)](CoordinatorResult<void> current) mutable {
+    if (!current) return callback(std::unexpected(current.error()));
+    GroupList list;
+    for (const ShardKey shard : shards) {
+      for (std::string& name : coordinator.names(shard)) {
+        const ConsumerKey key{.home = shard, .name = name};
+        list.push_back({.name = std::move(name),
+                        .protocol_type = coordinator.protocol_type(key),
+                        .state = state_of(coordinator.phase(key)),
+                        .type = coordinator.is_incremental(key) ? kIncrementalType : kClassicType});
+      }
+    }
+    callback(std::move(list));
+  });
 }
 
 // An empty filter passes everything. As in Kafka, case is ignored.
@@ -311,11 +239,15 @@ void add_groups(Job<ListGroups>& job, const StreamFilter& visible,
                 CoordinatorResult<GroupList> list) {
   // The group has no leader, so no node would list its consumer groups.
   if (!list) job.response.error = Code::kCoordinatorNotAvailable;
-  // A long filter is compared with each state only once.
-  std::map<std::string, bool> wanted;
+  // Long filters are compared with each state and type only once.
+  std::map<std::pair<std::string, std::string>, bool> wanted;
   for (ListGroups::Response::Group& each : std::move(list).value_or(GroupList())) {
-    if (!wanted.contains(each.state)) wanted[each.state] = passes(job.request.states, each.state);
-    if (wanted[each.state] && visible(each.name)) job.response.groups.push_back(std::move(each));
+    const auto [known, fresh] = wanted.try_emplace({each.state, each.type});
+    if (fresh) {
+      known->second =
+          passes(job.request.states, each.state) && passes(job.request.types, each.type);
+    }
+    if (known->second && visible(each.name)) job.response.groups.push_back(std::move(each));
   }
 }
 
@@ -326,6 +258,11 @@ using ShardsByTopic = std::map<std::string, std::set<ShardKey>>;
 std::set<std::string> subscribed_topics(const schema::ConsumerMembers& group,
                                         const ShardsByTopic& requested) {
   std::set<std::string> topics;
+  std::set<StreamId> streams;
+  for (const schema::ShardCount& each : group.shard_counts()) streams.emplace(each.stream());
+  for (const auto& [topic, shards] : requested) {
+    if (streams.contains(shards.begin()->stream)) topics.insert(topic);
+  }
   for (const schema::ConsumerMember& member : group.members()) {
     for (const schema::ConsumerProtocol& protocol : member.protocols()) {
       ConsumerSubscription subscription;
@@ -378,12 +315,79 @@ void report_deletion(Job<OffsetDelete>& job, const CodeResult<std::set<std::stri
   }
 }
 
+}  // namespace
+
+Code denial_code(CoordinatorError denial) {
+  switch (denial) {
+    case CoordinatorError::kNotCoordinator:
+      return Code::kNotCoordinator;
+    case CoordinatorError::kUnavailable:
+      return Code::kCoordinatorNotAvailable;
+    case CoordinatorError::kUnknownMember:
+      return Code::kUnknownMemberId;
+    case CoordinatorError::kOtherGeneration:
+      return Code::kIllegalGeneration;
+    case CoordinatorError::kRebalancing:
+      return Code::kRebalanceInProgress;
+    case CoordinatorError::kFenced:
+      return Code::kFencedInstanceId;
+    case CoordinatorError::kNoCommonProtocol:
+      return Code::kInconsistentGroupProtocol;
+    case CoordinatorError::kBadTimeout:
+      return Code::kInvalidSessionTimeout;
+    case CoordinatorError::kFull:
+      return Code::kGroupMaxSizeReached;
+    case CoordinatorError::kHasMembers:
+      return Code::kNonEmptyGroup;
+    case CoordinatorError::kOtherProtocol:
+      return Code::kCoordinatorLoadInProgress;
+    case CoordinatorError::kFencedEpoch:
+      return Code::kFencedMemberEpoch;
+    case CoordinatorError::kStaleEpoch:
+      return Code::kStaleMemberEpoch;
+    case CoordinatorError::kUnreleasedInstance:
+      return Code::kUnreleasedInstanceId;
+    case CoordinatorError::kNotFound:
+      break;
+  }
+  return Code::kGroupIdNotFound;
+}
+
+void with_view(Exchange& exchange, const std::string& name,
+               std::move_only_function<void(CodeResult<std::optional<ConsumerGroupView>>)> then) {
+  using View = std::optional<ConsumerGroupView>;
+  with_coordinator<View>(
+      exchange, name,
+      [](Coordinator& coordinator, const ConsumerKey& key, CoordinatorCallback<View> callback) {
+        coordinator.when_current([&coordinator, key, callback = std::move(callback)](
+                                     CoordinatorResult<void> current) mutable {
+          if (!current) return callback(std::unexpected(current.error()));
+          callback(coordinator.view(key));
+        });
+      },
+      std::move(then));
+}
+
+std::string state_of(ConsumerMembership::Phase phase) {
+  switch (phase) {
+    case ConsumerMembership::Phase::kEmpty:
+      return "Empty";
+    case ConsumerMembership::Phase::kJoining:
+      return "PreparingRebalance";
+    case ConsumerMembership::Phase::kAssigning:
+      return "CompletingRebalance";
+    case ConsumerMembership::Phase::kReconciling:
+      return "Reconciling";
+    case ConsumerMembership::Phase::kStable:
+      break;
+  }
+  return "Stable";
+}
+
 void drop_repeated(std::vector<std::string>& names) {
   std::set<std::string> seen;
   std::erase_if(names, [&seen](const std::string& name) { return !seen.insert(name).second; });
 }
-
-}  // namespace
 
 Checked<void> check_consumer_group(const Exchange& exchange, const std::string& name) {
   if (name.empty() || name.size() > kConsumerGroupNameBytesMax) {
@@ -423,6 +427,11 @@ void serve(Job<JoinGroup>& job) {
         JoinGroup::Response& response = job.response;
         response.error = code_in(outcome);
         response.member = outcome ? outcome->member : job.request.member;
+        if (response.error == Code::kCoordinatorLoadInProgress) {
+          job.link().warn(
+              "the consumer group has members with group.protocol=consumer; this member joins when "
+              "they have left");
+        }
         if (!outcome) return;
         response.generation = outcome->number;
         response.protocol = std::move(outcome->protocol);
@@ -540,26 +549,33 @@ void serve(Job<OffsetCommit>& job) {
       });
 }
 
+// The member id and epoch of version 9 are not checked, because reading offsets changes nothing.
 void serve(Job<OffsetFetch>& job) {
-  with_view(job, job.request.group, [&job](CodeResult<std::optional<ConsumerGroupView>> outcome) {
-    if (outcome) {
-      // The list of all topics must include those that are newer than this node's metadata.
-      if (!job.request.topics) job.confirm();
-      return job.then([&job, offsets = *outcome ? std::move((*outcome)->offsets)
-                                                : CommittedOffsets()]() mutable {
-        fill_offsets(job, std::move(offsets));
-      });
-    }
-    job.response.error = outcome.error();
-    // Version 1 has errors only for partitions.
-    if (job.header().version > 1 || !job.request.topics) return;
-    for (const auto& topic : *job.request.topics) {
-      job.response.topics.push_back({.name = topic.name});
-      for (const std::int32_t partition : topic.partitions) {
-        job.response.topics.back().partitions.push_back(
-            {.partition = partition, .error = outcome.error()});
+  std::vector<OffsetFetch::Group>& groups = job.request.groups;
+  const bool batched = job.header().version >= 8;
+  if (!batched)
+    groups.push_back({.name = job.request.group, .topics = std::move(job.request.topics)});
+  std::set<std::string> seen;
+  std::erase_if(groups, [&seen](const auto& group) { return !seen.insert(group.name).second; });
+  const auto offsets = std::make_shared<std::vector<CodeResult<CommittedOffsets>>>(groups.size());
+  for (std::size_t i = 0; i < groups.size(); ++i) {
+    with_view(job, groups[i].name,
+              [&found = (*offsets)[i]](CodeResult<std::optional<ConsumerGroupView>> outcome) {
+                if (!outcome) found = std::unexpected(outcome.error());
+                if (outcome && *outcome) found = std::move((*outcome)->offsets);
+              });
+  }
+  job.then([&job, &groups, offsets, batched] {
+    // The list of all topics must include those that are newer than this node's metadata.
+    if (std::ranges::any_of(groups, [](const auto& group) { return !group.topics; })) job.confirm();
+    job.then([&job, &groups, offsets, batched] {
+      for (std::size_t i = 0; i < groups.size(); ++i) {
+        job.response.groups.push_back(fetched_offsets(job, groups[i], std::move((*offsets)[i])));
       }
-    }
+      if (batched) return;
+      job.response.topics = std::move(job.response.groups.front().topics);
+      job.response.error = job.response.groups.front().error;
+    });
   });
 }
 
@@ -590,7 +606,6 @@ void serve(Job<ListGroups>& job) {
     job.response.error = allowed.error().code;
     return;
   }
-  if (!passes(job.request.types, kClassicType)) return;
   const net::StreamRoute* const home = job.table().find(kConsumersStream);
   std::map<GroupId, std::vector<ShardKey>> shards;
   for (std::uint32_t number = 0; home != nullptr && number < home->shards.size(); ++number) {
@@ -618,9 +633,9 @@ void serve(Job<DescribeGroups>& job) {
     DescribeGroups::Response::Group& response = job.response.groups[i];
     response.name = job.request.groups[i];
     with_view(job, response.name,
-              [&response](const CodeResult<std::optional<ConsumerGroupView>>& outcome) {
+              [&job, &response](const CodeResult<std::optional<ConsumerGroupView>>& outcome) {
                 response.error = code_in(outcome);
-                if (outcome && *outcome) return describe_view(**outcome, response);
+                if (outcome && *outcome) return describe_view(job, **outcome, response);
                 if (outcome) response.state = "Dead";
               });
   }

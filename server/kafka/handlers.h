@@ -11,6 +11,7 @@
 #include <string>
 
 #include "net/proto/client.pb.h"
+#include "net/proto/commands.pb.h"
 #include "raft/base/error.h"
 #include "server/kafka/protocol/consumer_messages.h"
 #include "server/kafka/protocol/record_messages.h"
@@ -55,6 +56,14 @@ void serve(Job<IncrementalAlterConfigs>& job);
 
 // log_dirs.cc
 void serve(Job<DescribeLogDirs>& job);
+
+// consumer_protocol.cc
+void serve(Job<ConsumerGroupHeartbeat>& job);
+void serve(Job<ConsumerGroupDescribe>& job);
+// Sets the subscription and assignment of a member in the consumer protocol, in their classic
+// encoding, for tools that know only DescribeGroups.
+void describe_as_classic(const Exchange& exchange, const schema::ConsumerMember& member,
+                         DescribeGroups::Response::Member& response);
 
 // consumers.cc
 void serve(Job<JoinGroup>& job);

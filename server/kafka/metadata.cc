@@ -121,13 +121,22 @@ class Description {
 
   // Lists the topics, and creates those that are missing.
   void choose_topics() {
-    std::optional<std::vector<std::string>>& names = job_.request.topics;
-    const bool all = !names || (names->empty() && job_.header().version == 0);
+    std::optional<std::vector<Metadata::Topic>>& topics = job_.request.topics;
+    const bool all = !topics || (topics->empty() && job_.header().version == 0);
     if (all) return list_all();
-    std::set<std::string> seen;
-    std::erase_if(*names, [&seen](const std::string& name) { return !seen.insert(name).second; });
-    job_.response.topics.resize(names->size());
-    for (std::size_t i = 0; i < names->size(); ++i) choose((*names)[i], job_.response.topics[i]);
+    std::set<std::pair<std::string, Uuid>> seen;
+    std::erase_if(*topics, [&seen](const Metadata::Topic& topic) {
+      return !seen.emplace(topic.name, topic.name.empty() ? topic.id : Uuid()).second;
+    });
+    job_.response.topics.resize(topics->size());
+    for (std::size_t i = 0; i < topics->size(); ++i) {
+      const Metadata::Topic& topic = (*topics)[i];
+      if (topic.name.empty() && topic.id != Uuid()) {
+        choose(topic.id, job_.response.topics[i]);
+      } else {
+        choose(topic.name, job_.response.topics[i]);
+      }
+    }
   }
 
   [[nodiscard]] bool creates() const { return created_ > 0; }
@@ -152,6 +161,7 @@ class Description {
     for (auto& [group, partition] : groups_) partition = partition_in(group);
     for (TopicInfo& topic : job_.response.topics) {
       if (const net::StreamRoute* const stream = stream_of(topic)) {
+        topic.id = topic_id_of(stream->id);
         add_partitions(*stream, topic);
       } else if (topic.error == Code::kNone) {
         topic.error = Code::kLeaderNotAvailable;
@@ -185,6 +195,19 @@ class Description {
       }
       return true;
     });
+  }
+
+  // A topic without permission is unknown too, because IDs are easy to guess.
+  void choose(Uuid id, TopicInfo& topic) {
+    const std::optional<StreamId> stream_id = stream_id_of(id);
+    const net::StreamRoute* const stream = stream_id ? job_.table().find(*stream_id) : nullptr;
+    topic.id = id;
+    if (stream != nullptr &&
+        check_requirement(job_.router(), job_.broker().node.access, job_.link().caller,
+                          {.permission = Permission::kAnyPermission, .name = stream->name})) {
+      return choose(stream->name, topic);
+    }
+    topic.error = job_.is_current() ? Code::kUnknownTopicId : Code::kLeaderNotAvailable;
   }
 
   void choose(const std::string& name, TopicInfo& topic) {

@@ -295,8 +295,15 @@ class Job final : public Exchange {
     }
     if constexpr (requires { request.resources; }) add(on_streams, request.resources);
     if constexpr (requires { request.groups; }) add(Permission::kGroup, request.groups);
+    if constexpr (requires { request.groups.front().topics; }) {
+      for (const auto& group : request.groups) {
+        if (group.topics) add(on_streams, *group.topics);
+      }
+    }
     if constexpr (requires { request.group; }) {
-      needs.push_back({.permission = Permission::kGroup, .name = request.group});
+      if (!request.group.empty()) {
+        needs.push_back({.permission = Permission::kGroup, .name = request.group});
+      }
     }
     return needs;
   }

@@ -76,6 +76,10 @@ ServiceReply reply_to_decision(CoordinatorResult<void> decision, DataGroup& grou
     case CoordinatorError::kFenced:
     case CoordinatorError::kNoCommonProtocol:
     case CoordinatorError::kBadTimeout:
+    case CoordinatorError::kOtherProtocol:
+    case CoordinatorError::kFencedEpoch:
+    case CoordinatorError::kStaleEpoch:
+    case CoordinatorError::kUnreleasedInstance:
       break;
   }
   return failure(Error(Errc::kUnavailable, "the consumer group cannot be changed now; retry"));
@@ -135,6 +139,8 @@ std::string_view state_name(ConsumerMembership::Phase phase) {
       return "joining";
     case ConsumerMembership::Phase::kAssigning:
       return "assigning";
+    case ConsumerMembership::Phase::kReconciling:
+      return "reconciling";
     case ConsumerMembership::Phase::kStable:
       break;
   }

@@ -1,0 +1,361 @@
+// Handlers for the consumer protocol of KIP-848: ConsumerGroupHeartbeat and ConsumerGroupDescribe.
+// server/consumers/incremental_membership.h implements the protocol.
+
+#include <fmt/format.h>
+#include <re2/re2.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/proto/commands.pb.h"
+#include "net/routing/routing_table.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "server/access/access_table.h"
+#include "server/access/caller.h"
+#include "server/base/stream_validation.h"
+#include "server/consumers/assignors.h"
+#include "server/consumers/consumer_membership.h"
+#include "server/consumers/coordinator.h"
+#include "server/consumers/incremental_membership.h"
+#include "server/kafka/coordinator_calls.h"
+#include "server/kafka/handlers.h"
+#include "server/kafka/protocol/codec.h"
+#include "server/kafka/protocol/consumer_messages.h"
+#include "server/kafka/protocol/record_messages.h"
+#include "server/kafka/request_context.h"
+#include "server/service/authorization.h"
+#include "server/state/meta/cluster_map.h"
+#include "server/state/shard/consumer_table.h"
+
+namespace lignum::server::kafka {
+
+namespace {
+
+using DescribedGroup = ConsumerGroupDescribe::Response::Group;
+using DescribedAssignment = ConsumerGroupDescribe::Response::Assignment;
+
+// A pattern is matched against all stream names on a reactor, so its size is limited, both as text
+// and in RE2 instructions.
+constexpr std::size_t kTopicPatternBytesMax = 4096;
+constexpr int kTopicPatternInstructionsMax = 2000;
+// Limit for a member id, an instance id and a rack.
+constexpr std::size_t kMemberNameBytesMax = 1024;
+
+std::unique_ptr<const RE2> compile_topic_pattern(const std::string& pattern) {
+  RE2::Options options;
+  options.set_log_errors(false);
+  options.set_never_capture(true);
+  options.set_max_mem(std::int64_t{1} << 20);
+  return std::make_unique<const RE2>(pattern, options);
+}
+
+Checked<void> check_topic_pattern(const std::string& pattern) {
+  if (pattern.size() <= kTopicPatternBytesMax) {
+    const auto compiled = compile_topic_pattern(pattern);
+    if (!compiled->ok()) {
+      return kafka_error(Code::kInvalidRegularExpression,
+                         "the subscription is not a valid RE2 pattern: " + compiled->error());
+    }
+    if (compiled->ProgramSize() <= kTopicPatternInstructionsMax) return {};
+  }
+  return kafka_error(Code::kInvalidRegularExpression,
+                     "the subscription pattern is too large; subscribe to topics by name instead");
+}
+
+// As in Kafka, a pattern must match the whole name.
+std::vector<StreamId> match_subscription(const schema::StreamSubscription& subscription,
+                                         const net::RoutingTable& table,
+                                         const StreamFilter& readable) {
+  std::vector<StreamId> streams;
+  for (const std::string& name : subscription.names()) {
+    const net::StreamRoute* const stream = table.find(name);
+    if (stream != nullptr && readable(name)) streams.push_back(stream->id);
+  }
+  if (!subscription.pattern().empty()) {
+    const auto pattern = compile_topic_pattern(subscription.pattern());
+    table.visit_after({}, [&](const net::StreamRoute& stream) {
+      if (!is_internal_stream(stream.name) && readable(stream.name) &&
+          RE2::FullMatch(stream.name, *pattern)) {
+        streams.push_back(stream.id);
+      }
+      return true;
+    });
+  }
+  std::ranges::sort(streams);
+  streams.erase(std::ranges::unique(streams).begin(), streams.end());
+  return streams;
+}
+
+SubscriptionMatcher matcher_for(const Exchange& exchange) {
+  const Caller& caller = exchange.link().caller;
+  // Read before the filter's copy of the users, so that a concurrent change is matched again.
+  const auto users = exchange.router().users();
+  std::string rules;
+  if (const User* const user = acting_user(*users, caller)) {
+    for (const Rule& rule : user->rules) {
+      rules += fmt::format("{} {}\n", permission_name(rule.permission), rule.names);
+    }
+  }
+  auto table = exchange.router().table();
+  return {.table = table,
+          .permissions = std::hash<std::string>()(rules),
+          .match = [table, readable = visible_streams(
+                               exchange.router(), exchange.broker().node.access, caller,
+                               Permission::kRead)](const schema::StreamSubscription& subscription) {
+            return match_subscription(subscription, *table, readable);
+          }};
+}
+
+Checked<void> check_heartbeat_fields(const ConsumerGroupHeartbeat& request) {
+  const std::size_t longest = std::max({request.member.size(), request.instance.value_or("").size(),
+                                        request.rack.value_or("").size()});
+  if (request.member.empty() || longest > kMemberNameBytesMax) {
+    return kafka_error(Code::kInvalidRequest,
+                       fmt::format("a member id is required; it, group.instance.id and client.rack "
+                                   "may have at most {} bytes",
+                                   kMemberNameBytesMax));
+  }
+  if (request.epoch < ConsumerGroupHeartbeat::kLeaveTemporarily) {
+    return kafka_error(Code::kInvalidRequest, "the member epoch must be at least -2");
+  }
+  if (request.epoch == ConsumerGroupHeartbeat::kJoin &&
+      (request.rebalance_ms < 0 || (!request.topics && !request.pattern))) {
+    return kafka_error(Code::kInvalidRequest,
+                       "a joining member must send its subscription and rebalance timeout");
+  }
+  if (request.assignor && request.assignor != kUniformAssignor &&
+      request.assignor != kRangeAssignor) {
+    return kafka_error(Code::kUnsupportedAssignor,
+                       "unknown assignor; set group.remote.assignor to uniform or range");
+  }
+  return request.pattern ? check_topic_pattern(*request.pattern) : Checked<void>();
+}
+
+Checked<void> check_heartbeat(const Job<ConsumerGroupHeartbeat>& job) {
+  const ConsumerGroupHeartbeat& request = job.request;
+  TRY(check_consumer_group(job, request.group));
+  TRY(check_heartbeat_fields(request));
+  if (request.topics && request.epoch >= 0) {
+    for (const std::string& name : *request.topics) {
+      auto allowed = job.check({.permission = Permission::kRead, .name = name});
+      if (allowed) continue;
+      if (allowed.error().code == Code::kTopicAuthorizationFailed) return allowed;
+      return kafka_error(Code::kCoordinatorNotAvailable, allowed.error().message);
+    }
+  }
+  if (request.epoch != ConsumerGroupHeartbeat::kJoin) return {};
+  // An older node would take the stored members for classic ones.
+  const auto supported =
+      check_command_supported(job.table().nodes(), net::kKafkaProgramsCommandVersion);
+  if (supported) return {};
+  return kafka_error(Code::kCoordinatorLoadInProgress,
+                     "group.protocol=consumer cannot be used yet: " + supported.error().message());
+}
+
+SortedShards owned_shards(const std::vector<ConsumerGroupHeartbeat::Topic>& topics) {
+  SortedShards shards;
+  for (const ConsumerGroupHeartbeat::Topic& topic : topics) {
+    const std::optional<StreamId> stream = stream_id_of(topic.id);
+    if (!stream) continue;
+    for (const std::int32_t partition : topic.partitions) {
+      shards.push_back(
+          {.stream = *stream, .shard = ShardNumber(static_cast<std::uint32_t>(partition))});
+    }
+  }
+  std::ranges::sort(shards);
+  shards.erase(std::ranges::unique(shards).begin(), shards.end());
+  return shards;
+}
+
+HeartbeatParams heartbeat_params(Job<ConsumerGroupHeartbeat>& job) {
+  ConsumerGroupHeartbeat& request = job.request;
+  const Caller& caller = job.link().caller;
+  if (request.topics) {
+    drop_repeated(*request.topics);
+    std::ranges::sort(*request.topics);
+  }
+  return {
+      .member = request.member,
+      .epoch = request.epoch,
+      .instance = request.instance == "" ? std::nullopt : std::move(request.instance),
+      .rack = std::move(request.rack),
+      .client = caller.name,
+      .host = caller.address.substr(0, caller.address.rfind(':')),
+      .user = acting_user_name(*job.router().users(), caller),
+      .rebalance_ms = request.rebalance_ms < 0 ? std::nullopt : std::optional(request.rebalance_ms),
+      .names = std::move(request.topics),
+      .pattern = std::move(request.pattern),
+      .assignor = std::move(request.assignor),
+      .owned = request.owned.transform(owned_shards),
+      .matcher = matcher_for(job)};
+}
+
+// Returns an empty string if the code says enough.
+std::string heartbeat_error_message(Code code) {
+  if (code == Code::kCoordinatorLoadInProgress) {
+    return "the consumer group has members with group.protocol=classic; this member joins when "
+           "they have left";
+  }
+  if (code == Code::kGroupMaxSizeReached) {
+    return fmt::format(
+        "the consumer group would exceed {} members or its memory limit; subscribe to fewer "
+        "partitions, or raise limits.memory",
+        ConsumerMembership::kMembersMax);
+  }
+  if (code == Code::kUnreleasedInstanceId) {
+    return "another member has this group.instance.id; stop it, or wait until its session expires";
+  }
+  return {};
+}
+
+void refuse_heartbeat(Job<ConsumerGroupHeartbeat>& job, const KafkaError& why) {
+  job.response.error = why.code;
+  if (why.message.empty()) return;
+  job.response.message = why.message;
+  // Clients retry the first silently, and librdkafka shows no message for the second.
+  if (why.code == Code::kCoordinatorLoadInProgress || why.code == Code::kGroupMaxSizeReached) {
+    job.link().warn(why.message);
+  }
+}
+
+void accept_heartbeat(Job<ConsumerGroupHeartbeat>& job, const HeartbeatReply& reply) {
+  ConsumerGroupHeartbeat::Response& response = job.response;
+  response.member = job.request.member;
+  response.epoch = reply.epoch;
+  response.interval_ms = static_cast<std::int32_t>(to_millis(reply.interval));
+  if (reply.incomplete) {
+    job.link().warn(
+        "new partitions are not assigned, because the consumer group has reached its memory limit; "
+        "subscribe to fewer partitions, or raise limits.memory");
+  }
+  if (!reply.shards) return;
+  auto& topics = response.assignment.emplace().topics;
+  for (const ShardKey shard : *reply.shards) {
+    const Uuid id = topic_id_of(shard.stream);
+    if (topics.empty() || topics.back().id != id) topics.push_back({.id = id});
+    topics.back().partitions.push_back(static_cast<std::int32_t>(shard.shard.value()));
+  }
+}
+
+// Omits the streams that are deleted or not `visible`.
+template <class ShardNames>
+DescribedAssignment described_shards(const ShardNames& names, const net::RoutingTable& table,
+                                     const StreamFilter& visible) {
+  std::vector<std::pair<std::uint64_t, std::uint32_t>> shards;
+  for (const schema::ShardName& name : names) shards.emplace_back(name.stream(), name.shard());
+  std::ranges::sort(shards);
+  DescribedAssignment assignment;
+  for (const auto& [id, shard] : shards) {
+    const net::StreamRoute* const stream = table.find(StreamId(id));
+    if (stream == nullptr || !visible(stream->name)) continue;
+    if (assignment.topics.empty() || assignment.topics.back().name != stream->name) {
+      assignment.topics.push_back({.id = topic_id_of(stream->id), .name = stream->name});
+    }
+    assignment.topics.back().partitions.push_back(static_cast<std::int32_t>(shard));
+  }
+  return assignment;
+}
+
+StreamFilter streams_visible_to(const Exchange& exchange) {
+  return visible_streams(exchange.router(), exchange.broker().node.access, exchange.link().caller);
+}
+
+void describe_incremental(const Exchange& exchange, const ConsumerGroupView& view,
+                          DescribedGroup& response) {
+  const StreamFilter visible = streams_visible_to(exchange);
+  response.state = state_of(view.phase);
+  response.epoch = response.assignment_epoch = view.members.generation();
+  response.assignor = view.members.protocol();
+  for (const schema::ConsumerMember& member : view.members.members()) {
+    const schema::StreamSubscription& subscription = member.incremental().subscription();
+    ConsumerGroupDescribe::Response::Member out{
+        .member = member.id(),
+        .epoch = member.progress().epoch(),
+        .client = member.client(),
+        .host = "/" + member.host(),
+        .topics = {subscription.names().begin(), subscription.names().end()},
+        .assignment = described_shards(member.shards(), exchange.table(), visible),
+        .target = described_shards(member.progress().target(), exchange.table(), visible)};
+    if (member.has_instance()) out.instance = member.instance();
+    if (!member.incremental().rack().empty()) out.rack = member.incremental().rack();
+    if (!subscription.pattern().empty()) out.pattern = subscription.pattern();
+    response.members.push_back(std::move(out));
+  }
+}
+
+// Encodes the leading fields of a classic subscription or assignment, and null user data.
+template <class Message>
+Blob classic_blob(Message message) {
+  Writer writer(0);
+  writer(message);
+  writer(std::int32_t{-1});
+  const Payload frame = writer.frame().front();
+  const Bytes bytes = frame.bytes().subspan(sizeof(std::int32_t));
+  return {std::string(reinterpret_cast<const char*>(bytes.data()), bytes.size())};
+}
+
+}  // namespace
+
+void describe_as_classic(const Exchange& exchange, const schema::ConsumerMember& member,
+                         DescribeGroups::Response::Member& response) {
+  const auto& names = member.incremental().subscription().names();
+  response.data = classic_blob(ConsumerSubscription{.topics = {names.begin(), names.end()}});
+  DescribedAssignment owned =
+      described_shards(member.shards(), exchange.table(), streams_visible_to(exchange));
+  ConsumerAssignment assignment;
+  for (auto& topic : owned.topics) {
+    assignment.topics.push_back(
+        {.name = std::move(topic.name), .partitions = std::move(topic.partitions)});
+  }
+  response.assignment = classic_blob(std::move(assignment));
+}
+
+void serve(Job<ConsumerGroupHeartbeat>& job) {
+  if (const auto valid = check_heartbeat(job); !valid) return refuse_heartbeat(job, valid.error());
+  with_coordinator<HeartbeatReply>(
+      job, job.request.group,
+      [params = heartbeat_params(job)](Coordinator& coordinator, const ConsumerKey& key,
+                                       CoordinatorCallback<HeartbeatReply> callback) {
+        coordinator.heartbeat(key, params, std::move(callback));
+      },
+      [&job](const CodeResult<HeartbeatReply>& outcome) {
+        if (outcome) return accept_heartbeat(job, *outcome);
+        refuse_heartbeat(
+            job, {.code = outcome.error(), .message = heartbeat_error_message(outcome.error())});
+      });
+}
+
+void serve(Job<ConsumerGroupDescribe>& job) {
+  drop_repeated(job.request.groups);
+  job.response.groups.resize(job.request.groups.size());
+  for (std::size_t i = 0; i < job.request.groups.size(); ++i) {
+    DescribedGroup& response = job.response.groups[i];
+    response.name = job.request.groups[i];
+    with_view(job, response.name,
+              [&job, &response](const CodeResult<std::optional<ConsumerGroupView>>& outcome) {
+                response.error = code_in(outcome);
+                if (!outcome) return;
+                const std::optional<ConsumerGroupView>& view = *outcome;
+                if (view && view->members.incremental()) {
+                  return describe_incremental(job, *view, response);
+                }
+                // Clients then send DescribeGroups.
+                response.error = Code::kGroupIdNotFound;
+                response.message = view ? "the consumer group uses the classic protocol"
+                                        : "there is no such consumer group";
+              });
+  }
+}
+
+}  // namespace lignum::server::kafka
