@@ -103,6 +103,8 @@ lignum_test(server_alerts_tests
   LIBRARIES lignum_alerts lignum_outbound LABELS unit)
 lignum_test(server_consumer_tests
   SOURCES consumers/consumer_membership_random_test.cc consumers/consumer_membership_test.cc
+    consumers/assignors_test.cc consumers/incremental_membership_random_test.cc
+    consumers/incremental_membership_test.cc
     state/consumer_table_test.cc
   LIBRARIES lignum_group fmt::fmt LABELS unit stress)
 lignum_test(server_search_tests

@@ -33,6 +33,8 @@ std::int64_t i64(std::string_view name) {
 std::int32_t i32(std::string_view name) { return static_cast<std::int32_t>(i64(name)); }
 std::int16_t i16(std::string_view name) { return static_cast<std::int16_t>(i64(name)); }
 std::int8_t i8(std::string_view name) { return static_cast<std::int8_t>(i64(name)); }
+// "TopicID", padded with zeros.
+constexpr Uuid kRecordedTopicId{.high = 0x546F'7069'6349'4400};
 Code error_code() { return Code{i16("ErrorCode")}; }
 std::int32_t throttle() { return i32("ThrottleMillis"); }
 
@@ -181,7 +183,7 @@ TEST(KafkaCodec, Metadata) {
                                                 .in_sync = {i32("ISR")},
                                                 .offline = {i32("OfflineReplicas")}};
   expect_recorded<Metadata>(
-      {.topics = std::vector<std::string>{"Topic"},
+      {.topics = std::vector<Metadata::Topic>{{.name = "Topic", .id = kRecordedTopicId}},
        .may_create = false,
        .wants_cluster_operations = true,
        .wants_topic_operations = false},
@@ -191,6 +193,7 @@ TEST(KafkaCodec, Metadata) {
        .controller = i32("ControllerID"),
        .topics = {{.error = error_code(),
                    .name = "Topic",
+                   .id = kRecordedTopicId,
                    .internal = true,
                    .partitions = {partition},
                    .operations = i32("AuthorizedOperations")}},
@@ -275,15 +278,71 @@ TEST(KafkaCodec, OffsetCommitAndOffsetFetch) {
       {.throttle_ms = throttle(),
        .topics = topic_with<OffsetCommit::Response::Partition>(
            {.partition = i32("Partition"), .error = error_code()})});
+  const auto fetched =
+      topic_with<OffsetFetch::Response::Partition>({.partition = i32("Partition"),
+                                                    .offset = i64("Offset"),
+                                                    .leader_epoch = i32("LeaderEpoch"),
+                                                    .text = "Metadata",
+                                                    .error = error_code()});
   expect_recorded<OffsetFetch>(
-      {.group = "Group", .topics = topic_with(i32("Partitions"))},
+      {.group = "Group",
+       .topics = topic_with(i32("Partitions")),
+       .groups = {{.name = "Group",
+                   .member = "MemberID",
+                   .epoch = i32("MemberEpoch"),
+                   .topics = topic_with(i32("Partitions"))}},
+       .require_stable = true},
       {.throttle_ms = throttle(),
-       .topics = topic_with<OffsetFetch::Response::Partition>({.partition = i32("Partition"),
-                                                               .offset = i64("Offset"),
-                                                               .leader_epoch = i32("LeaderEpoch"),
-                                                               .text = "Metadata",
-                                                               .error = error_code()}),
-       .error = error_code()});
+       .topics = fetched,
+       .error = error_code(),
+       .groups = {{.name = "Group", .topics = fetched, .error = error_code()}}});
+}
+
+TEST(KafkaCodec, ConsumerGroupHeartbeatAndDescribe) {
+  const std::vector<ConsumerGroupHeartbeat::Topic> topics = {
+      {.id = kRecordedTopicId, .partitions = {i32("Partitions")}}};
+  expect_recorded<ConsumerGroupHeartbeat>(
+      {.group = "Group",
+       .member = "MemberID",
+       .epoch = i32("MemberEpoch"),
+       .instance = "InstanceID",
+       .rack = "RackID",
+       .rebalance_ms = i32("RebalanceTimeoutMillis"),
+       .topics = std::vector<std::string>{"SubscribedTopicNames"},
+       .pattern = "SubscribedTopicRegex",
+       .assignor = "ServerAssignor",
+       .owned = topics},
+      {.throttle_ms = throttle(),
+       .error = error_code(),
+       .message = "ErrorMessage",
+       .member = "MemberID",
+       .epoch = i32("MemberEpoch"),
+       .interval_ms = i32("HeartbeatIntervalMillis"),
+       .assignment = ConsumerGroupHeartbeat::Response::Assignment{.topics = topics}});
+  const ConsumerGroupDescribe::Response::Assignment assignment{
+      .topics = {{.id = kRecordedTopicId, .name = "Topic", .partitions = {i32("Partitions")}}}};
+  const ConsumerGroupDescribe::Response::Member member{.member = "MemberID",
+                                                       .instance = "InstanceID",
+                                                       .rack = "RackID",
+                                                       .epoch = i32("MemberEpoch"),
+                                                       .client = "ClientID",
+                                                       .host = "ClientHost",
+                                                       .topics = {"SubscribedTopics"},
+                                                       .pattern = "SubscribedTopicRegex",
+                                                       .assignment = assignment,
+                                                       .target = assignment,
+                                                       .type = i8("MemberType")};
+  expect_recorded<ConsumerGroupDescribe>({.groups = {"Groups"}, .wants_operations = true},
+                                         {.throttle_ms = throttle(),
+                                          .groups = {{.error = error_code(),
+                                                      .message = "ErrorMessage",
+                                                      .name = "Group",
+                                                      .state = "State",
+                                                      .epoch = i32("Epoch"),
+                                                      .assignment_epoch = i32("AssignmentEpoch"),
+                                                      .assignor = "AssignorName",
+                                                      .members = {member},
+                                                      .operations = i32("AuthorizedOperations")}}});
 }
 
 TEST(KafkaCodec, ConsumerGroupAdminRequests) {
@@ -403,8 +462,11 @@ TEST(KafkaCodec, NullIsNotEmpty) {
   const std::string null(4, '\xFF');
   const std::string empty(4, '\0');
   EXPECT_EQ(encoded(Metadata{.topics = std::nullopt}, 1), null);
-  EXPECT_EQ(decoded<Metadata>(null, 1).value().topics, std::nullopt);
-  EXPECT_EQ(decoded<Metadata>(empty, 1).value().topics, std::vector<std::string>());
+  EXPECT_FALSE(decoded<Metadata>(null, 1).value().topics);
+  EXPECT_TRUE(decoded<Metadata>(empty, 1).value().topics.value().empty());
+  const std::string no_assignment = encoded(ConsumerGroupHeartbeat::Response(), 1);
+  EXPECT_TRUE(no_assignment.ends_with(std::string{'\xFF', '\0'}));
+  EXPECT_FALSE(decoded<ConsumerGroupHeartbeat::Response>(no_assignment, 1).value().assignment);
   EXPECT_EQ(decoded<InitProducerId>("\xFF\xFF" + empty, 1).value().transactional_id, std::nullopt);
   EXPECT_EQ(decoded<InitProducerId>(std::string(6, '\0'), 1).value().transactional_id, "");
 }

@@ -74,6 +74,20 @@ TEST_F(KafkaFailover, MembersAndOffsetsSurviveCoordinatorFailure) {
   EXPECT_EQ(commit(next, 6), Code::kNone);
 }
 
+TEST_F(KafkaFailover, ConsumerProtocolMemberKeepsItsEpochAndShards) {
+  const LeaveGroup leave{.group = kGroup, .member = member.member, .members = {}};
+  ASSERT_EQ(MemoryClient(*brokers.at(old)).call(leave, 2).error, Code::kNone);
+  cluster.advance(kSecond);
+  const auto joined = call(old, consumer_join_of("a"));
+  ASSERT_EQ(joined.error, Code::kNone);
+  cluster.cut_off(old);
+  EXPECT_EQ(call(old, consumer_join_of("b")).error, Code::kNotCoordinator);
+  const auto resumed = call(next_leader(), heartbeat_after(joined));
+  EXPECT_EQ(resumed.epoch, joined.epoch);
+  EXPECT_EQ(resumed.assignment.value().topics.at(0).partitions,
+            joined.assignment.value().topics.at(0).partitions);
+}
+
 TEST_F(KafkaFailover, FollowerServesOnlyFetches) {
   const std::size_t follower = (old + 1) % 3;
   EXPECT_EQ(call(follower, heartbeat_of(member)).error, Code::kNotCoordinator);

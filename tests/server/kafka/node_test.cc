@@ -69,8 +69,8 @@ TEST_F(KafkaNode, WithUsersRejectsUnauthenticatedClient) {
 }
 
 TEST_F(KafkaNode, MetadataAutoCreatesTopicOnlyIfAllowed) {
-  Metadata request{.topics = std::vector<std::string>{"new", "no name", "-mine"},
-                   .may_create = false};
+  Metadata request = metadata_of({"new", "no name", "-mine"});
+  request.may_create = false;
   EXPECT_EQ(client->call(request).topics.at(0).error, Code::kUnknownTopicOrPartition);
   EXPECT_FALSE(native->describe_stream("new"));
   request.may_create = true;

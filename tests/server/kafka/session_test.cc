@@ -340,6 +340,104 @@ TEST_F(KafkaGroups, ShardsWithoutACommitStayListedAfterTheLastMember) {
   EXPECT_EQ(native_shards(), "unread/0=- ");
 }
 
+TEST_F(KafkaGroups, OffsetFetchServesSeveralGroups) {
+  ASSERT_EQ(first_of(client->call(commit_of(5))).error, Code::kNone);
+  const auto one = in_topic<std::int32_t>({0});
+  const auto groups = client
+                          ->call(OffsetFetch{.groups = {{.name = kGroup},
+                                                        {.name = "other", .topics = one},
+                                                        {.name = ""}}},
+                                 9)
+                          .groups;
+  EXPECT_EQ(first_of(groups.at(0)).offset, 5);
+  EXPECT_EQ(first_of(groups.at(1)).offset, -1);
+  EXPECT_EQ(groups.at(2).error, Code::kInvalidGroupId);
+}
+
+TEST_F(KafkaGroups, TopicIdFindsTheTopicUntilItIsDeleted) {
+  const Metadata by_id{.topics = std::vector<Metadata::Topic>{
+                           {.id = client->call(metadata_of({kTopic})).topics.at(0).id}}};
+  EXPECT_EQ(client->call(by_id).topics.at(0).name, kTopic);
+  ASSERT_EQ(client->call(DeleteTopics{.topics = {kTopic}}).topics.at(0).error, Code::kNone);
+  ASSERT_EQ(client->call(creation_of(kTopic, 2)).topics.at(0).error, Code::kNone);
+  EXPECT_EQ(client->call(by_id).topics.at(0).error, Code::kUnknownTopicId);
+}
+
+TEST_F(KafkaGroups, ConsumerProtocolMemberCommitsAndIsDescribed) {
+  const auto joined = client->call(consumer_join_of("a"));
+  const auto topic = joined.assignment.value().topics.at(0);
+  EXPECT_EQ(topic.id, client->call(metadata_of({kTopic})).topics.at(0).id);
+  OffsetCommit commit = commit_of(5);
+  EXPECT_EQ(first_of(client->call(commit)).error, Code::kUnknownMemberId);
+  commit.member = "a";
+  commit.generation = joined.epoch + 1;
+  EXPECT_EQ(first_of(client->call(commit)).error, Code::kStaleMemberEpoch);
+  commit.generation = joined.epoch;
+  EXPECT_EQ(first_of(client->call(commit)).error, Code::kNone);
+  EXPECT_EQ(state(), "Stable/consumer");
+  EXPECT_EQ(native_shards(), "app/0=5 /1=- ");
+  EXPECT_EQ(client->call(ListGroups{.types = {"consumer"}}).groups.size(), 1U);
+  const ConsumerGroupDescribe describe{.groups = {kGroup}};
+  EXPECT_EQ(first_of(client->call(describe).groups.at(0).members.at(0).assignment), 0);
+  const auto classic = client->call(DescribeGroups{.groups = {kGroup}}).groups.at(0).members.at(0);
+  EXPECT_EQ(classic.assignment.bytes,
+            encoded(ConsumerAssignment{.topics = in_topic(topic.partitions)}, 0) + encoded(-1, 0));
+  EXPECT_EQ(first_of(delete_offsets({0})).error, Code::kGroupSubscribedToTopic);
+  EXPECT_EQ(client->call(DeleteGroups{.groups = {kGroup}}).groups.at(0).error,
+            Code::kNonEmptyGroup);
+  node->world.advance(46 * kSecond);
+  EXPECT_EQ(client->call(describe).groups.at(0).state, "Empty");
+  EXPECT_EQ(client->call(heartbeat_after(joined)).error, Code::kUnknownMemberId);
+  EXPECT_GT(client->call(consumer_join_of("a")).epoch, joined.epoch);
+}
+
+TEST_F(KafkaGroups, MembersOfTheOtherProtocolWaitUntilTheGroupIsEmpty) {
+  const auto classic = subscribe({kTopic});
+  EXPECT_EQ(client->call(consumer_join_of("a")).error, Code::kCoordinatorLoadInProgress);
+  EXPECT_EQ(client->call(ConsumerGroupDescribe{.groups = {kGroup}}).groups.at(0).error,
+            Code::kGroupIdNotFound);
+  leave(classic);
+  node->world.advance(kSecond);
+  ASSERT_EQ(client->call(consumer_join_of("a")).error, Code::kNone);
+  EXPECT_EQ(client->call(join_of()).error, Code::kCoordinatorLoadInProgress);
+  EXPECT_EQ(client->call(heartbeat_of(classic)).error, Code::kUnknownMemberId);
+  const ConsumerGroupHeartbeat leaving{
+      .group = kGroup, .member = "a", .epoch = ConsumerGroupHeartbeat::kLeave};
+  ASSERT_EQ(client->call(leaving).error, Code::kNone);
+  node->world.advance(kSecond);
+  subscribe({kTopic});
+}
+
+TEST_F(KafkaGroups, InvalidHeartbeatsAreRejected) {
+  ConsumerGroupHeartbeat request = consumer_join_of("");
+  EXPECT_EQ(client->call(request).error, Code::kInvalidRequest);
+  request.member = "a";
+  request.topics.reset();
+  EXPECT_EQ(client->call(request).error, Code::kInvalidRequest);
+  for (const char* const pattern : {"(", "(.a){1000}"}) {
+    request.pattern = pattern;
+    EXPECT_EQ(client->call(request).error, Code::kInvalidRegularExpression);
+  }
+  request.pattern = "a.*";
+  request.assignor = "sticky";
+  EXPECT_EQ(client->call(request).error, Code::kUnsupportedAssignor);
+  EXPECT_EQ(state(), "Dead/");
+}
+
+TEST_F(KafkaGroups, ConsumerProtocolMembersCannotExceedMemoryLimit) {
+  ConsumerGroupHeartbeat request = consumer_join_of("a");
+  for (int i = 0; i < 100; ++i)
+    request.topics->push_back(std::to_string(i) + std::string(30'000, 'x'));
+  // More than fits into the two data groups.
+  for (int i = 0; i < 24; ++i) {
+    request.group = std::to_string(i);
+    const Code code = client->call(request).error;
+    if (code == Code::kGroupMaxSizeReached) return;
+    ASSERT_EQ(code, Code::kNone);
+  }
+  ADD_FAILURE() << "all were accepted";
+}
+
 class KafkaPermissions : public KafkaSessions {
  protected:
   using Rules = std::vector<std::pair<std::string, std::string>>;
@@ -388,7 +486,7 @@ class KafkaPermissions : public KafkaSessions {
     ask(produce_of(testing::make_batch(1, std::nullopt)), partition);
     ask(fetch_of({0}), partition);
     ask(offset_at(ListOffsets::kLatest), partition);
-    ask(Metadata{.topics = std::vector<std::string>{kTopic}}, topic);
+    ask(metadata_of({kTopic}), topic);
     ask(commit_of(6), partition);
     ask(committed_offset(), [](const auto& reply) {
       return reply.topics.empty() ? reply.error : first_of(reply).error;
@@ -399,6 +497,8 @@ class KafkaPermissions : public KafkaSessions {
     ask(LeaveGroup{.group = kGroup, .member = {}, .members = {}}, whole);
     ask(sync_of({}), whole);
     ask(DescribeGroups{.groups = {kGroup}}, group);
+    ask(ConsumerGroupHeartbeat{.group = kGroup, .member = "invented", .epoch = 1}, whole);
+    ask(ConsumerGroupDescribe{.groups = {kGroup}}, group);
     ask(ListGroups(), whole);
     ask(creation_of("app2", 1), topic);
     ask(DeleteRecords{.topics = in_topic<DeleteRecords::Partition>({{.offset = 0}})}, partition);
@@ -452,7 +552,7 @@ TEST_F(KafkaPermissions, PermissionsOnOtherNamesRevealNothing) {
   EXPECT_EQ(allowed(*eve), "ListGroups InitProducerId DescribeLogDirs");
   EXPECT_TRUE(eve->call(ListGroups()).groups.empty());
   EXPECT_TRUE(eve->call(Metadata()).topics.empty());
-  EXPECT_EQ(eve->call(Metadata{.topics = std::vector<std::string>{"missing"}}).topics.at(0).error,
+  EXPECT_EQ(eve->call(metadata_of({"missing"})).topics.at(0).error,
             Code::kTopicAuthorizationFailed);
   const auto member = log_in("member", {{"group", kGroup}});
   EXPECT_TRUE(member->call(OffsetFetch{.group = kGroup, .topics = {}}).topics.empty());
@@ -465,7 +565,8 @@ TEST_F(KafkaPermissions, EachPermissionAllowsItsRequests) {
             "Fetch ListOffsets Metadata ListGroups InitProducerId DescribeConfigs DescribeLogDirs");
   EXPECT_EQ(allowed(*log_in("g", {{"group", kGroup}})),
             "FindCoordinator JoinGroup Heartbeat LeaveGroup SyncGroup DescribeGroups ListGroups "
-            "InitProducerId DescribeLogDirs DeleteGroups OffsetDelete");
+            "InitProducerId DescribeLogDirs DeleteGroups OffsetDelete ConsumerGroupHeartbeat "
+            "ConsumerGroupDescribe");
   EXPECT_EQ(
       allowed(*log_in("m", {{"manage", "app*"}})),
       "Metadata ListGroups CreateTopics DeleteTopics DeleteRecords InitProducerId "
@@ -479,8 +580,44 @@ TEST_F(KafkaPermissions, OffsetDeleteRequiresTopicReadPermission) {
   EXPECT_EQ(committed(), 5);
 }
 
+TEST_F(KafkaPermissions, SubscriptionSelectsOnlyReadableTopics) {
+  const auto ben = log_in("ben", {{"group", kGroup}, {"read", "web*"}, {"write", "*"}});
+  ConsumerGroupHeartbeat request = consumer_join_of("a");
+  EXPECT_EQ(ben->call(request).error, Code::kTopicAuthorizationFailed);
+  request.topics.reset();
+  request.pattern = "app|web";
+  auto reply = ben->call(request);
+  EXPECT_TRUE(reply.assignment.value().topics.empty());
+  for (const char* const name : {"web", "web2"}) {
+    ASSERT_EQ(client->call(creation_of(name, 1)).topics.at(0).error, Code::kNone);
+  }
+  reply = ben->call(heartbeat_after(reply));
+  ASSERT_EQ(reply.assignment.value().topics.size(), 1U);
+  const Metadata by_id{
+      .topics = std::vector<Metadata::Topic>{{.id = reply.assignment.value().topics[0].id}}};
+  EXPECT_EQ(ben->call(by_id).topics.at(0).name, "web");
+
+  const auto eve = log_in("eve", {{"group", kGroup}});
+  EXPECT_EQ(eve->call(by_id).topics.at(0).error, Code::kUnknownTopicId);
+  EXPECT_EQ(eve->call(by_id).topics.at(0).name, "");
+  const auto member =
+      eve->call(ConsumerGroupDescribe{.groups = {kGroup}}).groups.at(0).members.at(0);
+  EXPECT_TRUE(member.assignment.topics.empty() && member.target.topics.empty());
+
+  wire::Request grant;
+  wire::User& user = *grant.mutable_users()->mutable_set();
+  user.set_name("ben");
+  for (const char* const permission : {"group", "read"}) {
+    wire::Rule& rule = *user.add_rules();
+    rule.set_permission(permission);
+    rule.set_names("*");
+  }
+  ASSERT_TRUE(node->call(grant).value().response.has_users());
+  EXPECT_EQ(ben->call(heartbeat_after(reply)).assignment.value().topics.size(), 2U);
+}
+
 TEST_F(KafkaPermissions, OnlyWriterAutoCreatesTopic) {
-  const Metadata request{.topics = std::vector<std::string>{"new"}};
+  const Metadata request = metadata_of({"new"});
   EXPECT_EQ(log_in("r", {{"read", "*"}})->call(request).topics.at(0).error,
             Code::kUnknownTopicOrPartition);
   EXPECT_EQ(log_in("w", {{"write", "*"}})->call(request).topics.at(0).error, Code::kNone);

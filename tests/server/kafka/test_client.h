@@ -162,6 +162,22 @@ inline Heartbeat heartbeat_of(const JoinGroup::Response& joined) {
       .group = kGroup, .generation = joined.generation, .member = joined.member, .instance = {}};
 }
 
+// Joins with the consumer protocol.
+inline ConsumerGroupHeartbeat consumer_join_of(std::string member) {
+  return {.group = kGroup,
+          .member = std::move(member),
+          .rebalance_ms = 60'000,
+          .topics = std::vector<std::string>{kTopic}};
+}
+
+// The next heartbeat after `reply`, which reports that the member consumes what it was told to.
+inline ConsumerGroupHeartbeat heartbeat_after(const ConsumerGroupHeartbeat::Response& reply) {
+  ConsumerGroupHeartbeat next{
+      .group = kGroup, .member = reply.member.value(), .epoch = reply.epoch};
+  if (reply.assignment) next.owned = reply.assignment->topics;
+  return next;
+}
+
 // Commits an offset for partition 0.
 inline OffsetCommit commit_of(std::int64_t offset, const JoinGroup::Response& joined = {}) {
   return {.group = kGroup,

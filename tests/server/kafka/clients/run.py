@@ -10,6 +10,7 @@ import tempfile
 sys.dont_write_bytecode = True
 
 import basics
+import consumer_protocol
 import erasing
 import faults
 import usage
@@ -17,8 +18,8 @@ from harness import CLIENTS, HERE, Rig
 
 SCENARIOS = {scenario.__name__.replace("_", "-"): scenario for scenario in (
     basics.one_node, basics.three_nodes, basics.five_nodes, faults.leader_kills,
-    faults.coordinator, faults.forgotten, erasing.erased, usage.tools, usage.rsyslog,
-    usage.logins, usage.messages)}
+    faults.coordinator, faults.forgotten, consumer_protocol.consumer_protocol, erasing.erased,
+    usage.tools, usage.rsyslog, usage.logins, usage.messages)}
 
 
 def absolute(path):

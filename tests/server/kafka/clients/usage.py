@@ -54,8 +54,11 @@ def tools(rig):
     tool("consumer-groups --delete --group g", "GroupNotEmpty")
     member.finish()
     tool("consumer-groups --reset-offsets --group g --topic t --to-earliest --execute", "t +1 +0")
-    member = cluster.driver("franz-go", "consume", topic="t", group="g")
+    member = cluster.driver("franz-go", "consume", topic="t", group="g", protocol="consumer")
     check_read([member], keys)
+    tool("consumer-groups --list --type", "g +Consumer")
+    tool("consumer-groups --describe --group g --members --verbose", r"t:0,1 +\d+ +t:0,1")
+    tool("consumer-groups --describe --group g --state", "uniform +Stable +1")
     member.finish()
     tool("consumer-groups --delete --group g", "successful")
     offsets = rig.directory / "offsets.json"
@@ -169,7 +172,6 @@ def messages(rig):
     write(cluster, "franz-go", "t", [("k", "none")])
     cases = {"transactions": {"operation": "produce", "transaction": "x"},
              "compaction, which must cause no error": {"operation": "compact", "topic": "compacted"},
-             "group.protocol=consumer": {"operation": "consume", "group": "g", "protocol": "consumer"},
              "2 MiB": {"operation": "produce", "value": "x" * (2 << 20)},
              "2 MiB, the client's limit raised":
                  {"operation": "produce", "value": "x" * (2 << 20), "large": "true"}}

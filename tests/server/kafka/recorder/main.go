@@ -3,7 +3,8 @@
 //	go run . > ../recorded_messages.txt
 //
 // The value of a field follows from its name in kmsg, so codec_test.cc can build the same message.
-// A text is the name, and a number is the name's FNV-1a hash, cut to its size.
+// A text is the name, and a number is the name's FNV-1a hash, cut to its size. A UUID is
+// the name, padded with zeros.
 package main
 
 import (
@@ -16,10 +17,10 @@ import (
 
 // Key, lowest and highest version, as in server/kafka/apis.cc.
 var apis = [][3]int16{
-	{0, 0, 7}, {1, 4, 11}, {2, 1, 5}, {3, 0, 8}, {8, 1, 7}, {9, 1, 5}, {10, 0, 2}, {11, 0, 5},
+	{0, 0, 7}, {1, 4, 11}, {2, 1, 5}, {3, 0, 12}, {8, 1, 9}, {9, 1, 9}, {10, 0, 2}, {11, 0, 5},
 	{12, 0, 3}, {13, 0, 3}, {14, 0, 3}, {15, 0, 4}, {16, 0, 5}, {17, 0, 1}, {18, 0, 3}, {19, 0, 4},
 	{20, 0, 3}, {21, 0, 1}, {22, 0, 1}, {32, 0, 3}, {33, 0, 1}, {35, 0, 1}, {36, 0, 1}, {37, 0, 1},
-	{42, 0, 1}, {44, 0, 0}, {47, 0, 0},
+	{42, 0, 1}, {44, 0, 0}, {47, 0, 0}, {68, 1, 1}, {69, 0, 1},
 }
 
 // These keep their defaults: tagged fields, and flags that must differ from their neighbours.
@@ -39,6 +40,8 @@ func fill(value reflect.Value, name string) {
 		value.SetInt(int64(hash.Sum64()))
 	case reflect.String:
 		value.SetString(name)
+	case reflect.Array:
+		reflect.Copy(value, reflect.ValueOf([]byte(name)))
 	case reflect.Pointer:
 		value.Set(reflect.New(value.Type().Elem()))
 		fill(value.Elem(), name)

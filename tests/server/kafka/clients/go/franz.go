@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -78,13 +79,14 @@ func franzConsume() {
 					delete(owned, partition)
 				}
 			}
-			if gained {
+			if gained || (options["protocol"] == "consumer" && len(changed) > 0) {
 				showAssigned(slices.Sorted(maps.Keys(owned)))
 			}
 		}
 	}
 	settings := []kgo.Opt{
-		kgo.ConsumerGroup(options["group"]), kgo.ConsumeTopics(options["topic"]),
+		kgo.ConsumerGroup(options["group"]),
+		kgo.ConsumeTopics(cmp.Or(options["pattern"], options["topic"])),
 		kgo.OnPartitionsAssigned(note(true)), kgo.OnPartitionsLost(note(false)),
 		kgo.OnPartitionsRevoked(func(ctx context.Context, c *kgo.Client, m map[string][]int32) {
 			commit(ctx, c)
@@ -99,6 +101,15 @@ func franzConsume() {
 	}
 	if options["protocol"] == "consumer" {
 		settings = append(settings, kgo.ServerSideBalancer())
+	}
+	if options["assignor"] == "range" {
+		settings = append(settings, kgo.Balancers(kgo.RangeBalancer()))
+	}
+	if options["pattern"] != "" {
+		settings = append(settings, kgo.ConsumeRegex())
+	}
+	if options["instance"] != "" {
+		settings = append(settings, kgo.InstanceID(options["instance"]))
 	}
 	client := franzClient(settings...)
 	defer client.Close()

@@ -73,9 +73,17 @@ public class Driver {
     return text == null ? "-" : text;
   }
 
-  static void consume() {
+  // Version 2.8, against which this file is compiled, has no patterns that the broker evaluates.
+  static void subscribeToPattern(KafkaConsumer<?, ?> consumer) throws Exception {
+    var type = Class.forName("org.apache.kafka.clients.consumer.SubscriptionPattern");
+    var pattern = type.getConstructor(String.class).newInstance(options.get("pattern"));
+    KafkaConsumer.class.getMethod("subscribe", type).invoke(consumer, pattern);
+  }
+
+  static void consume() throws Exception {
     var settings = settings("group", "group.id", "protocol", "group.protocol",
-        "session", "session.timeout.ms", "timeout", "request.timeout.ms");
+        "session", "session.timeout.ms", "timeout", "request.timeout.ms",
+        "instance", "group.instance.id", "assignor", "group.remote.assignor");
     boolean commits = options.containsKey("commit");
     if (commits) settings.put("enable.auto.commit", false);
     settings.put("auto.offset.reset", "earliest");
@@ -83,7 +91,7 @@ public class Driver {
     waiter.start();
     var text = new StringDeserializer();
     try (var consumer = new KafkaConsumer<>(settings, text, text)) {
-      consumer.subscribe(List.of(options.get("topic")), new ConsumerRebalanceListener() {
+      var listener = new ConsumerRebalanceListener() {
         public void onPartitionsRevoked(Collection<TopicPartition> revoked) {}
 
         public void onPartitionsAssigned(Collection<TopicPartition> assigned) {
@@ -91,7 +99,12 @@ public class Driver {
           consumer.assignment().forEach(each -> line.append(" " + each.partition()));
           System.out.println(line);
         }
-      });
+      };
+      if (options.containsKey("pattern")) {
+        subscribeToPattern(consumer);
+      } else {
+        consumer.subscribe(List.of(options.get("topic")), listener);
+      }
       while (waiter.isAlive()) {
         var records = consumer.poll(Duration.ofMillis(200));
         for (var r : records) {

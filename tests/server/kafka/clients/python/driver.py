@@ -47,7 +47,8 @@ def librdkafka_settings():
     settings = {"security.protocol": SECURITY} | renamed(
         bootstrap="bootstrap.servers", ca="ssl.ca.location", user="sasl.username",
         key="sasl.password", idempotent="enable.idempotence", transaction="transactional.id",
-        protocol="group.protocol", session="session.timeout.ms", timeout="socket.timeout.ms")
+        protocol="group.protocol", session="session.timeout.ms", timeout="socket.timeout.ms",
+        instance="group.instance.id", assignor="group.remote.assignor")
     if "commit" in OPTIONS:
         settings["enable.auto.commit"] = False
     if "user" in OPTIONS:
@@ -92,8 +93,18 @@ def confluent_kafka_consume():
     from confluent_kafka import Consumer, KafkaException
 
     consumer = Consumer(librdkafka_settings() | {"error_cb": functools.partial(say, "error")})
-    consumer.subscribe(
-        [TOPIC], on_assign=lambda _, owned: say("assigned", *(each.partition for each in owned)))
+    # In the consumer protocol, the callbacks name only the changes.
+    incremental = OPTIONS.get("protocol") == "consumer"
+    owned = set()
+
+    def note(change, _, partitions):
+        change(each.partition for each in partitions)
+        if incremental or change == owned.update:
+            say("assigned", *sorted(owned))
+
+    consumer.subscribe([OPTIONS.get("pattern", TOPIC)],
+                       on_assign=functools.partial(note, owned.update),
+                       on_revoke=functools.partial(note, owned.difference_update))
     running = input_is_open()
     while running():
         records = consumer.consume(500, 0.1)
