@@ -178,7 +178,6 @@ class Reader : public Fields<Reader> {
   // Null is read as empty: some clients send it.
   void operator()(std::string& text);
   void operator()(std::optional<std::string>& text);
-  void empty_as_null(std::string& text) { (*this)(text); }
   void operator()(Blob& blob);
   void operator()(Records& records);
   template <class Element>
@@ -243,10 +242,6 @@ class Writer : public Fields<Writer> {
   void operator()(Uuid id) { (*this)(id.high), (*this)(id.low); }
   void operator()(const std::string& text);
   void operator()(const std::optional<std::string>& text);
-  // Writes a string, or null if it is empty.
-  void empty_as_null(const std::string& text) {
-    (*this)(text.empty() ? std::nullopt : std::optional(text));
-  }
   void operator()(const Blob& blob);
   void operator()(const Records& records);
   template <class Element>

@@ -103,7 +103,7 @@ struct Metadata {
   struct Topic {
     std::string name{};
     Uuid id{};
-    void fields(auto& f) { f.since(10, id), f.version() < 12 ? f(name) : f.empty_as_null(name); }
+    void fields(auto& f) { f.since(10, id), f(name); }
   };
   // Null requests all topics. In version 0, an empty list requests all topics.
   std::optional<std::vector<Topic>> topics;
@@ -135,15 +135,16 @@ struct Metadata {
     };
     struct Topic {
       Code error = Code::kNone;
-      // Empty if the topic was requested by an unknown ID.
+      // Empty if the topic was requested by an unknown ID. Kafka sends null, on which the network
+      // thread of a Java 4.4 consumer throws an exception.
       std::string name;
       Uuid id{};
       bool internal = false;
       std::vector<Partition> partitions{};
       std::int32_t operations = kNoOperations;
       void fields(auto& f) {
-        f(error), f.version() < 12 ? f(name) : f.empty_as_null(name);
-        f.since(10, id), f.since(1, internal), f(partitions), f.since(8, operations);
+        f(error), f(name), f.since(10, id), f.since(1, internal), f(partitions);
+        f.since(8, operations);
       }
     };
     std::int32_t throttle_ms = 0;

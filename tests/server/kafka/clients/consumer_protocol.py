@@ -95,20 +95,27 @@ def kill_coordinator(cluster, groups):
 def follow_pattern(group):
     """A member finds the streams that match its pattern, also those created later."""
     cluster, name = group.cluster, f"p-{group.client}"
-    member = cluster.driver(group.client, "consume", topic="-", pattern=f"^{name}-[0-9]+",
-                            group=name, protocol="consumer", assignor="range")
-    for number in (1, 2):
+
+    def create(number):
         cluster.logctl("streams", "create", f"{name}-{number}", "--shards", "1")
         producer = cluster.driver("franz-go", "produce", topic=f"{name}-{number}")
         producer.send(f"k{number}")
         producer.finish()
-        wait_for("record of a matching stream", lambda: f"k{number}" in member.keys(), 120)
+
+    # franz-go joins only after its own metadata has a matching topic.
+    create(1)
+    member = cluster.driver(group.client, "consume", topic="-", pattern=f"^{name}-[0-9]+",
+                            group=name, protocol="consumer", assignor="range")
+    wait_for("record of the first stream", lambda: "k1" in member.keys())
+    create(2)
+    wait_for("record of a new stream", lambda: "k2" in member.keys())
     cluster.logctl("streams", "delete", "--yes", f"{name}-1")
-    described = wait_for("stable group", lambda: [
-        each for each in cluster.json("consumers", "describe", name)
-        if each["state"] == "stable" and len(each["shards"]) == 1])
-    assert described[0]["protocol"] == "range"
-    member.finish()
+    time.sleep(2 * HEARTBEAT)
+    create(3)
+    wait_for("record after a deletion", lambda: "k3" in member.keys())
+    described = cluster.json("consumers", "describe", name)[0]
+    assert (described["state"], described["protocol"]) == ("stable", "range"), described
+    member.finish(20)
     print(f"{group.client}: a pattern follows new and deleted streams")
 
 
