@@ -192,7 +192,7 @@ Result<void> check_no_members(const ConsumerGroup& group) {
   if (group.members.empty()) return {};
   return fail(Errc::kInvalidArgument,
               fmt::format("consumer group '{}' has {}; stop its consumers first. One that was "
-                          "killed remains a member until its session.timeout.ms has passed",
+                          "killed remains a member until its session has timed out",
                           group.name, plural(group.members.size(), "member")));
 }
 
