@@ -103,7 +103,8 @@ class IncrementalHistory {
     if (choice < 38) return beat(consumer);
     if (choice < 54) return catch_up(consumer);
     if (choice < 78) return finish_save();
-    if (choice < 84) return pass(static_cast<std::int64_t>(random_.below(2500)) * kMillisecond);
+    if (choice < 83) return pass(static_cast<std::int64_t>(random_.below(2500)) * kMillisecond);
+    if (choice < 84) return pass(kTimeout - kSecond);
     if (choice < 90) return repeat_a_request();
     if (choice < 92) return change_coordinator();
     if (choice < 94) return change_a_stream();
