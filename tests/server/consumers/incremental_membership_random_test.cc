@@ -166,7 +166,8 @@ class IncrementalHistory {
     if (error == CoordinatorError::kUnreleasedInstance) ++seen_["unreleased instance"];
     if (error == CoordinatorError::kUnknownMember || error == CoordinatorError::kFencedEpoch ||
         error == CoordinatorError::kFenced) {
-      EXPECT_TRUE(consumer.expired || consumer.epoch == 0) << consumer.id << " is fenced wrongly";
+      EXPECT_TRUE(in_timer_ || consumer.expired || consumer.epoch == 0)
+          << consumer.id << " is fenced wrongly";
       ++seen_["fenced"];
       rejoin(consumer);
     }
@@ -243,7 +244,9 @@ class IncrementalHistory {
     now_ += duration;
     const bool due = members_.deadline().value_or(MonotonicTime::max()) <= now_;
     const std::set<std::string> before = member_ids();
+    in_timer_ = true;
     members_.on_timer(now_);
+    in_timer_ = false;
     const std::set<std::string> after = member_ids();
     EXPECT_TRUE(due || after == before);
     for (Consumer& each : consumers_) {
@@ -334,6 +337,8 @@ class IncrementalHistory {
   CaseCounts& seen_;
   const std::string assignor_;
   bool calm_ = false;
+  // A member may expire while it waits for a reply.
+  bool in_timer_ = false;
   MonotonicTime now_ = monotonic_time(1);
   FakeStreams streams_;
   std::array<Consumer, 4> consumers_;
