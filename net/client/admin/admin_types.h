@@ -279,7 +279,7 @@ struct NewKey {
 struct ConsumerGroup {
   std::string name;
   // One of "empty" (no members), "joining" (members are joining for a rebalance), "assigning"
-  // (members await their shards) and "stable".
+  // (members await their shards), "reconciling" (shards are moving, with KIP-848) and "stable".
   std::string state;
   // The assignment strategy, such as "range".
   std::string protocol;

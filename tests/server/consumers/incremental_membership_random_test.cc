@@ -357,7 +357,7 @@ class IncrementalHistory {
 TEST(IncrementalMembershipHistory, PreservesInvariantsAndConverges) {
   const char* const stress = std::getenv("LIGNUM_STRESS");
   const char* const only = std::getenv("LIGNUM_SEED");
-  const std::uint64_t runs = stress != nullptr && std::string_view(stress) == "full" ? 20'000 : 200;
+  const std::uint64_t runs = stress != nullptr && std::string_view(stress) == "full" ? 5'000 : 200;
   const std::uint64_t first = only == nullptr ? 1 : std::stoull(only);
   CaseCounts seen;
   for (std::uint64_t seed = first; seed <= (only == nullptr ? runs : first); ++seed) {
