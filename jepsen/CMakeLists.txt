@@ -31,8 +31,11 @@ lignum_library(lignum_simulator
     sim/workload/backup_workload.cc sim/workload/shard_move_workload.cc
     sim/workload/resuming_reader.cc sim/workload/client_workload_reads.cc
     sim/nemesis/bootstrap_scenario.cc
+    sim/checker/owner_checker.cc sim/kafka/classic_member.cc sim/kafka/group_member.cc
+    sim/kafka/kafka_client.cc sim/kafka/kafka_fetcher.cc sim/kafka/kafka_plan.cc
+    sim/kafka/kafka_producer.cc sim/kafka/kafka_workload.cc sim/kafka/incremental_member.cc
   PUBLIC lignum_sim lignum_check lignum_restore lignum_service lignum_wire lignum_peer
-    lignum_client lignum_routing lignum_formats fmt::fmt)
+    lignum_kafka lignum_client lignum_routing lignum_formats fmt::fmt)
 
 # Child process control, shared with the tests.
 lignum_library(lignum_processes

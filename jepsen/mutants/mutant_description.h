@@ -89,6 +89,12 @@ inline constexpr std::string_view kTailStands = "a tail is stalled";
 inline constexpr std::string_view kTimeMoved = "a reader has moved the time of a group";
 // Authorization (jepsen/sim/workload/auth_workload.cc).
 inline constexpr std::string_view kForbidden = "although node # knew that it lacked permission";
+// Kafka clients (jepsen/sim/checker/owner_checker.cc, workload/deletion_workload.cc).
+inline constexpr std::string_view kAssignmentNotStored = "owner: an assignment was not stored";
+inline constexpr std::string_view kTwoOwners = "owner: two members hold";
+inline constexpr std::string_view kCommitLost = "owner: a commit is lost";
+inline constexpr std::string_view kFetchMisses = "Fetch misses what was acknowledged";
+
 // Shard moves (jepsen/sim/workload/shard_move_workload.cc).
 inline constexpr std::string_view kSection = "section # of shard";
 inline constexpr std::string_view kSectionsDiffer = "and the cluster metadata disagree on section";

@@ -20,6 +20,7 @@
 #include "jepsen/sim/env/sim_network.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
+#include "jepsen/sim/kafka/kafka_plan.h"
 #include "jepsen/sim/nemesis/bootstrap_scenario.h"
 #include "jepsen/sim/nemesis/buggify_plan.h"
 #include "jepsen/sim/nemesis/clock_skew.h"
@@ -79,7 +80,8 @@ class Run final : public NodeObserver {
       : plan_(plan),
         world_(plan.seed, trace_output),
         buggify_plan_(world_, plan.buggify_points),
-        network_(world_, plan.nodes + plan.workload.users + plan.workload.resuming_readers),
+        network_(world_, plan.nodes + plan.workload.users + plan.workload.resuming_readers +
+                             (plan.workload.kafka ? KafkaPlan::kHosts : 0)),
         checks_(world_),
         workload_(std::make_unique<Workload>(world_, network_, plan.nodes, plan.workload)) {
     for (HostNumber number = 0; number < plan.nodes; ++number) {
@@ -97,8 +99,8 @@ class Run final : public NodeObserver {
     auth_workload_ = std::make_unique<AuthWorkload>(world_, all_nodes(), *workload_);
     if (plan.moves > Duration::zero()) {
       moves_ = std::make_unique<ShardMoveWorkload>(world_, network_, all_nodes(), plan.moves);
-    } else if (plan.workload.erases) {
-      // A follower that purges asks its leader for a new entry.
+    } else if (plan.workload.erases || plan.workload.kafka) {
+      // A follower that purges asks its leader for a new entry, and a broker requests producer IDs.
       internal_client_ = std::make_unique<SimInternalClient>(world_, network_, all_nodes());
     }
   }
@@ -124,6 +126,7 @@ class Run final : public NodeObserver {
 
   void on_settled(SimNode& node) override {
     checks_.observe(node);
+    workload_->observe(node);
     if (moves_) moves_->observe(node);
   }
   void on_send(SimNode& node, const net::PeerMessage& message) override {

@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -14,6 +15,7 @@
 #include "jepsen/sim/env/sim_network.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
+#include "jepsen/sim/kafka/kafka_plan.h"
 #include "jepsen/sim/nemesis/buggify_plan.h"
 #include "jepsen/sim/nemesis/sim_nemesis.h"
 #include "jepsen/sim/workload/workload.h"
@@ -24,6 +26,7 @@
 #include "raft/options.h"
 #include "server/group/host/group_files.h"
 #include "server/replica/repair/log_repairer.h"
+#include "server/state/shard/producer_table.h"
 #include "storage/columns/column_cache.h"
 #include "storage/columns/search/filter_keys.h"
 #include "storage/format/compression.h"
@@ -388,6 +391,32 @@ void draw_node_losses(std::uint64_t seed, RunPlan& plan) {
   }
 }
 
+// Leaves the limits that make a node busy, and slow disks and links.
+void remove_faults(RunPlan& plan) {
+  plan.node.members = plan.nodes;
+  plan.faults = {.pace = plan.node.pace};
+  plan.link_conditions = {.delay_min = plan.link_conditions.delay_min,
+                          .delay_max = plan.link_conditions.delay_max};
+  plan.buggify_points = {};
+  plan.clock_skew = {};
+  plan.moves = Duration::zero();
+  plan.held_down = 0;
+  plan.fault_duration = 10 * kSecond;
+}
+
+// Comes last, because it depends on the faults or removes them.
+void draw_kafka(std::uint64_t seed, RunPlan& plan) {
+  std::optional<KafkaPlan>& clients = plan.workload.kafka = draw_kafka_plan(seed);
+  if (!clients) return;
+  if (clients->fault_free) remove_faults(plan);
+  clients->may_not_recover = plan.faults.beyond;
+  plan.node.serves_kafka = true;
+  plan.node.consumer_session_timeout = clients->session_timeout;
+  clients->evicts_producers =
+      plan.node.producer_sessions_max < server::ProducerTable::kSessionsMax ||
+      plan.faults.quorum > Duration::zero();
+}
+
 }  // namespace
 
 RunPlan draw_plan(std::uint64_t seed) {
@@ -450,6 +479,7 @@ RunPlan draw_plan(std::uint64_t seed) {
   draw_heartbeat(random, plan.node.raft);
   draw_placement(seed, plan);
   draw_operator(seed, plan);
+  draw_kafka(seed, plan);
   return plan;
 }
 
@@ -458,13 +488,13 @@ std::string RunPlan::describe() const {
       "seed {}: {} node{}, ticks of {} ms, window {} x {} bytes, {}+1 groups, segments {}..{} KiB, "
       "{} users, {} streams x {} shards, {} producers remembered, "
       "pauses up to {} ms, bursts of {}, {} in flight, batches of {} bytes, values of {} bytes, {} "
-      "s of faults",
+      "s of faults{}",
       seed, nodes, nodes == 1 ? "" : "s", node.tick / kMillisecond, node.raft.inflight_messages_max,
       node.raft.append_bytes_max, node.data_groups, node.segments.segment_bytes_min >> 10,
       node.segments.segment_bytes_max >> 10, workload.users, workload.streams, workload.shards,
       node.producer_sessions_max, workload.pause_max / kMillisecond, workload.burst_max,
       workload.in_flight_max, workload.producer.batch_bytes, workload.value_bytes_max,
-      fault_duration / kSecond);
+      fault_duration / kSecond, workload.kafka ? ", Kafka clients" : "");
 }
 
 }  // namespace lignum::jepsen

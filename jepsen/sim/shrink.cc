@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -168,6 +169,8 @@ class Shrinker {
     plan = best_.plan;
     plan.workload.erases = false;
     attempt(plan);
+    plan = best_.plan;
+    if (std::exchange(plan.workload.kafka, std::nullopt)) attempt(plan);
     plan = best_.plan;
     plan.faults.lose_state_rate = 0;
     plan.faults.crash_in_recovery_rate = 0;

@@ -19,7 +19,8 @@ lignum_test(live_report_tests
 
 lignum_test(sim_disk_tests SOURCES sim/sim_disk_test.cc LIBRARIES lignum_sim LABELS unit core)
 lignum_test(sim_unit_tests
-  SOURCES sim/committed_log_test.cc sim/event_queue_test.cc sim/partitions_test.cc
+  SOURCES sim/committed_log_test.cc sim/event_queue_test.cc sim/owner_checker_test.cc
+    sim/partitions_test.cc
     sim/record_registry_test.cc sim/sim_network_test.cc sim/tail_order_checker_test.cc
   LIBRARIES lignum_simulator
   LABELS unit)

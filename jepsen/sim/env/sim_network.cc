@@ -50,19 +50,26 @@ StreamNumber SimNetwork::connect(HostNumber from, HostNumber to) {
   return number;
 }
 
+StreamNumber SimNetwork::connect_with_tls(HostNumber from, HostNumber to) {
+  const StreamNumber number = connect(from, to);
+  streams_.at(number).has_tls = true;
+  return number;
+}
+
 void SimNetwork::send(HostNumber host, StreamNumber number, std::vector<std::byte> bytes) {
   const auto found = streams_.find(number);
   if (found == streams_.end()) return;
   Stream& stream = found->second;
   const std::size_t own = stream.ends[0] == host ? 0 : 1;
-  if (!stream.to.at(own).open) return;
+  if (!stream.to.at(own).open || (stream.has_tls && stream.broken)) return;
   const LinkConditions& link_conditions = link_to(stream, 1 - own).link_conditions;
-  if (draw_chance(random_, link_conditions.reset_rate)) {
+  const std::uint32_t flip_rate = link_conditions.corrupt_rate;
+  if (draw_chance(random_, link_conditions.reset_rate + (stream.has_tls ? flip_rate : 0))) {
     ++world_.faults["connection broken"];
     break_stream(number);
     return;
   }
-  if (draw_chance(random_, link_conditions.corrupt_rate)) flip_random_bit(bytes);
+  if (!stream.has_tls && draw_chance(random_, flip_rate)) flip_random_bit(bytes);
   enqueue(number, 1 - own, {.kind = ItemKind::kBytes, .bytes = std::move(bytes)});
 }
 
@@ -256,6 +263,7 @@ void SimNetwork::deliver(Stream& stream, StreamNumber number, std::size_t end, I
 
 void SimNetwork::break_stream(StreamNumber number) {
   Stream& stream = streams_.at(number);
+  stream.broken = true;
   for (std::size_t end = 0; end < 2; ++end) {
     Direction& direction = stream.to.at(end);
     direction.held.clear();

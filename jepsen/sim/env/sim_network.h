@@ -111,6 +111,9 @@ class SimNetwork {
 
   // Opens a stream. The result is reported by on_stream_opened or on_stream_closed.
   StreamNumber connect(HostNumber from, HostNumber to);
+  // Like connect(), but a flipped bit breaks the stream, as with TLS. For protocols that have no
+  // checksums of their own.
+  StreamNumber connect_with_tls(HostNumber from, HostNumber to);
   // Sends bytes from the end at `host`. Does nothing if that end is closed.
   void send(HostNumber host, StreamNumber stream, std::vector<std::byte> bytes);
   // Closes the end at `host`. The other end is notified after it has received all pending bytes.
@@ -144,6 +147,9 @@ class SimNetwork {
     // The end that connected, and the end that listens.
     std::array<HostNumber, 2> ends{};
     std::array<Direction, 2> to;
+    bool has_tls = false;
+    // Bytes may have been dropped. With TLS, no later ones are delivered.
+    bool broken = false;
   };
   struct Host {
     StreamHandler* user = nullptr;

@@ -197,6 +197,7 @@ server::GroupHostDeps SimNode::deps(Life& life) {
           .boot_env = *life.boot_env,
           .defaults = {.shards = plan_.shards},
           .producer_sessions_max = plan_.producer_sessions_max,
+          .consumer_limits = {.session_timeout = plan_.consumer_session_timeout},
           .purge_interval = plan_.purge_interval,
           .raft = raft,
           .tick = plan_.tick,
@@ -291,16 +292,18 @@ void SimNode::serve() {
   life.server =
       std::make_unique<SimServer>(*this, network_, *life.services,
                                   SimServerOptions{.identity = life.host->identity(),
-                                                   .outstanding_max = plan_.outstanding_max});
+                                                   .outstanding_max = plan_.outstanding_max,
+                                                   .serves_kafka = plan_.serves_kafka});
   state_ = State::kServing;
   network_.join(number_, *this);
   world_.note(TraceKind::kServing, number_, boot_count_);
 }
 
 void SimNode::later(Duration delay, EventQueue::Action action) {
-  world_.queue.after(delay, [this, life = boot_count_, moved = std::move(action)]() mutable {
-    if (life == boot_count_) run(std::move(moved));
-  });
+  world_.queue.after(delay,
+                     [this, life = ending_ ? 0 : boot_count_, moved = std::move(action)]() mutable {
+                       if (life == boot_count_) run(std::move(moved));
+                     });
 }
 
 void SimNode::run(EventQueue::Action action) {
@@ -341,7 +344,9 @@ void SimNode::end_process(Death death) {
   ++boot_count_;
   network_.die(number_, death);
   deferred_.clear();
+  ending_ = true;
   life_.reset();
+  ending_ = false;
   death_.reset();
   stopped_ = false;
   paused_ = false;

@@ -85,6 +85,10 @@ struct NodePlan {
   std::size_t outstanding_max = 4096;
   // The size of the memory pool.
   std::size_t memory_bytes = std::size_t{256} << 20;
+  // Whether the node also accepts Kafka clients.
+  bool serves_kafka = false;
+  // The session timeout of consumers that use the protocol of KIP-848.
+  Duration consumer_session_timeout = 2 * kSecond;
 };
 
 class SimNode;
@@ -287,6 +291,8 @@ class SimNode final : public StreamHandler {
   std::unique_ptr<Life> life_;
   std::optional<std::string> death_;
   bool stopped_ = false;
+  // True while a life is being destroyed. What it schedules then never runs.
+  bool ending_ = false;
 };
 
 // Returns the member identity of a node after it has lost `disks_lost` disks.

@@ -2,9 +2,11 @@
 
 #include <algorithm>
 #include <array>
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
+#include <functional>
 #include <memory>
 #include <span>
 #include <string>
@@ -15,6 +17,7 @@
 #include "jepsen/sim/env/sim_node.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/message_framing.h"
+#include "net/wire/protocol_detector.h"
 #include "net/wire/resource_budget.h"
 #include "net/wire/rpc_session.h"
 #include "net/wire/server_session.h"
@@ -22,6 +25,11 @@
 #include "net/wire/session_resources.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "server/base/env.h"
+#include "server/group/router.h"
+#include "server/kafka/broker.h"
+#include "server/kafka/kafka_session.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "storage/format/record_batch.h"
@@ -47,6 +55,21 @@ net::ServerSession::Options session_options(const SimServerOptions& options,
   return session;
 }
 
+// Three accounts, so that connections both share and compete.
+std::string peer_of(StreamNumber stream) { return std::to_string(stream % 3); }
+
+server::kafka::Broker make_broker(SimNode& node, const server::ServiceContext& services) {
+  return {.node = services,
+          .is_open = [] { return true; },
+          .serve = std::bind_front(server::dispatch, std::cref(services)),
+          .call_cluster = std::bind_front(&server::Router::send_request, &services.router),
+          .is_alive = [](NodeId /*node*/) { return true; },
+          .note = [](const auto& /*caller*/, const auto& /*event*/) {},
+          .warn = [&node](const std::string& text) { node.report(server::Severity::kWarn, text); },
+          .defaults = {.shards = node.plan().shards},
+          .cluster_id = "simulated"};
+}
+
 }  // namespace
 
 SimServer::SimServer(SimNode& node, SimNetwork& network, const server::ServiceContext& services,
@@ -54,7 +77,10 @@ SimServer::SimServer(SimNode& node, SimNetwork& network, const server::ServiceCo
     : node_(node),
       network_(network),
       services_(services),
-      shared_(session_options(options, services.budgets), *this) {
+      serves_kafka_(options.serves_kafka),
+      shared_(std::make_shared<net::RpcSession::Shared>(session_options(options, services.budgets),
+                                                        static_cast<net::RequestHandler&>(*this))),
+      broker_(make_broker(node, services)) {
   node_.later(kTick, [this] { tick(); });
 }
 
@@ -65,12 +91,27 @@ SimServer::~SimServer() {
 
 void SimServer::open(StreamNumber stream) {
   auto connection = std::make_shared<Connection>();
-  // Three accounts, so that connections both share and compete.
-  const net::ConnectionInfo info{.peer = std::to_string(stream % 3)};
-  connection->session =
-      std::make_unique<net::RpcSession>(shared_, info, [this, stream] { pump_later(stream); });
+  connection->session = serves_kafka_ ? std::make_unique<net::ProtocolDetector>(std::bind_front(
+                                            &SimServer::detect_session, this, stream))
+                                      : native_session(stream);
   static_cast<void>(connection->session->on_tick(node_.clocks().monotonic));
   connections_.insert_or_assign(stream, std::move(connection));
+}
+
+std::unique_ptr<net::Session> SimServer::native_session(StreamNumber stream) {
+  return std::make_unique<net::RpcSession>(*shared_, net::ConnectionInfo{.peer = peer_of(stream)},
+                                           [this, stream] { pump_later(stream); });
+}
+
+std::unique_ptr<net::Session> SimServer::detect_session(StreamNumber stream, Bytes first) {
+  using PeerKind = net::ProtocolDetector::PeerKind;
+  const PeerKind kind = net::ProtocolDetector::detect_peer(first);
+  if (kind == PeerKind::kUnknown) return nullptr;
+  if (kind != PeerKind::kKafka) return native_session(stream);
+  const auto closed = connections_.at(stream)->closed = std::make_shared<std::atomic<bool>>(false);
+  return std::make_unique<server::kafka::KafkaSession>(
+      broker_, shared_, net::ConnectionInfo{.peer = peer_of(stream), .closed = closed},
+      [this, stream] { pump_later(stream); });
 }
 
 void SimServer::receive(StreamNumber stream, Bytes bytes) {
@@ -80,7 +121,12 @@ void SimServer::receive(StreamNumber stream, Bytes bytes) {
   pump(stream);
 }
 
-void SimServer::close(StreamNumber stream) { connections_.erase(stream); }
+void SimServer::close(StreamNumber stream) {
+  const auto entry = connections_.extract(stream);
+  if (entry.empty() || !entry.mapped()->closed) return;
+  *entry.mapped()->closed = true;
+  entry.mapped()->session->close();
+}
 
 void SimServer::drain() {
   std::vector<StreamNumber> streams;
@@ -116,7 +162,7 @@ void SimServer::pump(StreamNumber stream) {
     busy = more || lifted || connection->unread.size() != unread;
   }
   if (connection->session->finished()) {
-    connections_.erase(stream);
+    close(stream);
     network_.close(node_.number(), stream);
   }
 }
@@ -169,7 +215,7 @@ void SimServer::tick() {
     if (connection->session->on_tick(node_.clocks().monotonic)) stalled.push_back(stream);
   }
   for (const StreamNumber stream : stalled) {
-    connections_.erase(stream);
+    close(stream);
     network_.close(node_.number(), stream);
   }
   node_.later(kTick, [this] { tick(); });

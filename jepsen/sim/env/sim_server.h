@@ -1,8 +1,9 @@
 #pragma once
 
-// The RPC server of a node in the cluster simulator. A SimNode (sim_node.h) uses it to serve
-// simulated clients. In this file a stream is a TCP-like connection of the SimNetwork.
+// The server of a node in the cluster simulator. A SimNode (sim_node.h) uses it to serve simulated
+// native and Kafka clients. In this file a stream is a TCP-like connection of the SimNetwork.
 
+#include <atomic>
 #include <cstddef>
 #include <map>
 #include <memory>
@@ -15,6 +16,7 @@
 #include "net/wire/session_resources.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
+#include "server/kafka/broker.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "storage/node/identity_file.h"
@@ -27,6 +29,8 @@ struct SimServerOptions {
   storage::NodeIdentity identity;
   // Limit on the unanswered requests of one connection.
   std::size_t outstanding_max = 4096;
+  // If true, the first bytes of a connection select the native protocol or that of Kafka.
+  bool serves_kafka = false;
 };
 
 // The server connections of a simulated node: passes bytes between the simulated network and the
@@ -57,12 +61,17 @@ class SimServer final : private net::RequestHandler {
     // Bytes that arrived while the session did not read.
     std::vector<std::byte> unread;
     bool pump_posted = false;
+    // Set for a Kafka session. Becomes true when the connection ends.
+    std::shared_ptr<std::atomic<bool>> closed;
   };
   using ConnectionPtr = std::shared_ptr<Connection>;
 
   [[nodiscard]] net::Identity identify(const net::RequestContext& context) const override;
   void handle(const net::RequestContext& context, wire::Request request, Payload payload,
               net::Reply reply) override;
+  // Returns the session for a connection that begins with `first`, or null if that is too short.
+  [[nodiscard]] std::unique_ptr<net::Session> detect_session(StreamNumber stream, Bytes first);
+  [[nodiscard]] std::unique_ptr<net::Session> native_session(StreamNumber stream);
   void pump_later(StreamNumber stream);
   static void feed(Connection& connection);
   void pump(StreamNumber stream);
@@ -72,7 +81,9 @@ class SimServer final : private net::RequestHandler {
   SimNode& node_;
   SimNetwork& network_;
   const server::ServiceContext& services_;
-  net::RpcSession::Shared shared_;
+  const bool serves_kafka_;
+  const std::shared_ptr<net::RpcSession::Shared> shared_;
+  server::kafka::Broker broker_;
   std::map<StreamNumber, ConnectionPtr> connections_;
 };
 

@@ -402,6 +402,26 @@ void DeletionWorkload::verify_records(ShardNumber shard, Offset from,
   }
 }
 
+bool DeletionWorkload::is_recreated(std::string_view stream) {
+  return stream.starts_with(names_of(Kind::kRecreated).stream);
+}
+
+// A lagging replica may serve a Fetch, so it may still return a record that was erased.
+void DeletionWorkload::verify_fetched(const FetchedRecords& fetched) {
+  if (kind_ == Kind::kRecreated || fetched.stream != name()) return;
+  for (const auto& [offset, value] : fetched.records) {
+    if (value.client() == writer_ && value.sequence() < sequence_) continue;
+    return violation(fmt::format("Fetch returns at {} what was never appended", offset.value()));
+  }
+  const std::map<Offset, Value>& acked = acked_[fetched.shard];
+  for (auto each = acked.lower_bound(fetched.offsets.from);
+       each != acked.end() && each->first < fetched.offsets.to; ++each) {
+    const auto found = fetched.records.find(each->first);
+    if (found != fetched.records.end() && found->second == each->second) continue;
+    return violation(fmt::format("Fetch misses what was acknowledged at {}", each->first.value()));
+  }
+}
+
 void DeletionWorkload::measure() {
   if (!id_) return;
   // Each leader knows its own shards.

@@ -9,6 +9,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "jepsen/check/history.h"
@@ -20,8 +21,18 @@
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/format/offset_set.h"
 
 namespace lignum::jepsen {
+
+// The records that a Kafka consumer has received for a range of offsets.
+struct FetchedRecords {
+  std::string stream;
+  ShardNumber shard;
+  OffsetRange offsets;
+  // Without the placeholders of erased records.
+  std::map<Offset, Value> records;
+};
 
 // Uses a stream whose records disappear during the run: it is deleted and created again, its size
 // is limited, or records are erased.
@@ -53,6 +64,10 @@ class DeletionWorkload {
   [[nodiscard]] const std::set<StreamId>& deleted() const { return deleted_; }
   // True if the bytes of a file contain a record whose erasure was acknowledged.
   [[nodiscard]] bool has_erased_record(Bytes file) const;
+  // Checks the records if they are of this workload's stream, unless that is a recreated one.
+  void verify_fetched(const FetchedRecords& fetched);
+  // True for the names of the streams that are deleted and created again.
+  [[nodiscard]] static bool is_recreated(std::string_view stream);
 
  private:
   using Use = std::function<void(const net::CallResult&)>;

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -15,6 +16,7 @@
 #include "jepsen/sim/env/sim_network.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
+#include "jepsen/sim/kafka/kafka_workload.h"
 #include "jepsen/sim/workload/client_workload.h"
 #include "jepsen/sim/workload/deletion_workload.h"
 #include "jepsen/sim/workload/resuming_reader.h"
@@ -57,6 +59,10 @@ void Workload::create(std::size_t stream) {
     running_ = true;
     for (const auto& user : users_) user->begin();
     for (const auto& resuming_reader : resuming_readers_) resuming_reader->begin();
+    if (plan_.kafka) {
+      kafka_ = std::make_unique<KafkaWorkload>(*this, *plan_.kafka);
+      kafka_->begin();
+    }
     begin_trim_workloads();
     return;
   }
@@ -112,7 +118,22 @@ bool Workload::has_erased_record(Bytes file) const {
       trim_workloads_, [file](const auto& stream) { return stream->has_erased_record(file); });
 }
 
+std::optional<ShardKey> Workload::find_shard(const std::string& stream, std::int32_t shard) const {
+  const auto found = std::ranges::find(streams_, stream, &WorkloadStream::name);
+  if (found == streams_.end() || std::cmp_greater_equal(shard, found->shards)) return std::nullopt;
+  return ShardKey{.stream = found->id, .shard = ShardNumber(static_cast<std::uint32_t>(shard))};
+}
+
+void Workload::verify_fetched(const FetchedRecords& fetched) {
+  for (const auto& stream : trim_workloads_) stream->verify_fetched(fetched);
+}
+
+void Workload::observe(SimNode& node) {
+  if (kafka_) kafka_->observe(node);
+}
+
 void Workload::quiet() {
+  if (kafka_) kafka_->quiet();
   for (const auto& user : users_) user->quiet();
   for (const auto& resuming_reader : resuming_readers_) resuming_reader->quiet();
   for (const auto& stream : trim_workloads_) stream->quiet();
@@ -132,12 +153,14 @@ void Workload::probe(std::function<void()> done) {
 }
 
 void Workload::settle() {
+  if (kafka_) kafka_->settle();
   for (const auto& stream : trim_workloads_) stream->settle();
   if (retention_workload_) retention_workload_->settle();
   for (const auto& resuming_reader : resuming_readers_) resuming_reader->settle();
 }
 
 bool Workload::idle() const {
+  if (kafka_ && !kafka_->idle()) return false;
   return std::ranges::all_of(users_, [](const auto& user) { return user->idle(); }) &&
          std::ranges::all_of(trim_workloads_, [](const auto& stream) { return stream->idle(); }) &&
          (!retention_workload_ || retention_workload_->idle()) &&
@@ -146,6 +169,7 @@ bool Workload::idle() const {
 }
 
 void Workload::finish() {
+  if (kafka_) kafka_->finish();
   for (const auto& user : users_) user->finish();
   for (const auto& resuming_reader : resuming_readers_) resuming_reader->finish();
 }

@@ -19,6 +19,7 @@
 #include "jepsen/sim/env/sim_client.h"
 #include "jepsen/sim/env/sim_network.h"
 #include "jepsen/sim/env/world.h"
+#include "jepsen/sim/kafka/kafka_plan.h"
 #include "jepsen/sim/workload/deletion_workload.h"
 #include "jepsen/sim/workload/record_registry.h"
 #include "jepsen/sim/workload/retention_workload.h"
@@ -70,6 +71,8 @@ struct WorkloadPlan {
   Duration retention_time{};
   // Number of readers that keep resuming their tails from saved positions (resuming_reader.h).
   std::uint32_t resuming_readers = 0;
+  // The Kafka clients, if the run has any (kafka/kafka_workload.h).
+  std::optional<KafkaPlan> kafka{};
 };
 
 struct WorkloadCounts {
@@ -99,7 +102,9 @@ struct WorkloadStream {
 };
 
 class ClientWorkload;
+class KafkaWorkload;
 class ResumingReader;
+class SimNode;
 
 // The load of a simulated run: runs several users and records what they saw in one History, which
 // is checked at the end of the run.
@@ -133,6 +138,8 @@ class Workload {
   void finish();
   // Kills the client process of a user.
   void kill_client(std::uint32_t user);
+  // Called after every event on a node.
+  void observe(SimNode& node);
 
   [[nodiscard]] History& history() { return history_; }
   // Returns the registry of all appended records, with which the results of reads are compared.
@@ -144,9 +151,18 @@ class Workload {
   [[nodiscard]] std::set<StreamId> deleted_streams() const;
   // True if the bytes of a file contain a record whose erasure was acknowledged.
   [[nodiscard]] bool has_erased_record(Bytes file) const;
+  // Returns the key of a shard if it is one of those in the history.
+  [[nodiscard]] std::optional<ShardKey> find_shard(const std::string& stream,
+                                                   std::int32_t shard) const;
+  // Checks records of a stream that is not in the history, if a workload knows its contents.
+  void verify_fetched(const FetchedRecords& fetched);
 
  private:
   friend class ClientWorkload;
+  friend class GroupMember;
+  friend class KafkaFetcher;
+  friend class KafkaProducer;
+  friend class KafkaWorkload;
   friend class TailOrderChecker;
   friend class ResumingReader;
   friend class BackupWorkload;
@@ -176,6 +192,7 @@ class Workload {
   std::unique_ptr<RetentionWorkload> retention_workload_;
   std::vector<std::unique_ptr<ClientWorkload>> users_;
   std::vector<std::unique_ptr<ResumingReader>> resuming_readers_;
+  std::unique_ptr<KafkaWorkload> kafka_;
   std::uint32_t next_client_ = 1;
   std::uint32_t next_tail_ = kHistoryClientsMax / 2;
   bool running_ = false;

@@ -10,6 +10,7 @@
 
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
+#include "jepsen/sim/kafka/kafka_plan.h"
 #include "jepsen/sim/run.h"
 #include "jepsen/sim/run_plan.h"
 #include "raft/base/buggify.h"
@@ -53,6 +54,22 @@ TEST(Simulator, FaultFreeClusterServesAllClients) {
     EXPECT_EQ(report.verdict, Verdict::kClean) << report.what;
     EXPECT_GT(report.counts.acked, 20U);
     EXPECT_EQ(report.counts.unknown, 0U);
+  }
+}
+
+TEST(Simulator, KafkaClientsAreDeterministicAndMakeProgress) {
+  for (const std::uint32_t incremental_members : {0U, KafkaPlan::kMembers}) {
+    RunPlan plan = quiet_plan(7, 3);
+    plan.node.serves_kafka = true;
+    plan.workload.kafka = {
+        .incremental_members = incremental_members, .stall_rate = 20'000, .evicts_producers = true};
+    const RunReport report = run_plan(plan, nullptr);
+    EXPECT_EQ(report.verdict, Verdict::kClean) << report.what;
+    EXPECT_EQ(run_plan(plan, nullptr).trace_hash, report.trace_hash);
+    for (const auto* const event : {"Kafka batch stored", "Kafka record fetched",
+                                    "Kafka offset committed", "Kafka request delayed"}) {
+      EXPECT_TRUE(report.faults.contains(event)) << event;
+    }
   }
 }
 
