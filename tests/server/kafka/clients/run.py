@@ -13,13 +13,16 @@ import basics
 import consumer_protocol
 import erasing
 import faults
+import migration
+import programs
 import usage
 from harness import CLIENTS, HERE, Rig
 
 SCENARIOS = {scenario.__name__.replace("_", "-"): scenario for scenario in (
     basics.one_node, basics.three_nodes, basics.five_nodes, faults.leader_kills,
     faults.coordinator, faults.forgotten, consumer_protocol.consumer_protocol, erasing.erased,
-    usage.tools, usage.rsyslog, usage.logins, usage.messages)}
+    programs.programs, migration.migration, usage.tools, usage.rsyslog, usage.logins,
+    usage.messages)}
 
 
 def absolute(path):
@@ -35,6 +38,9 @@ def parse_arguments():
                         help="directory that install.sh has filled")
     parser.add_argument("--only", action="append", choices=CLIENTS, help="run only this client")
     parser.add_argument("--port", type=int, default=7900, help="the first of five ports")
+    parser.add_argument("--seconds", type=int, default=60, help="how long `programs` kills leaders")
+    parser.add_argument("--karapace", metavar="PYTHON",
+                        help="for `programs`: a Python interpreter that has Karapace installed")
     parser.add_argument("--keep", action="store_true", help="keep logs and data after a success")
     arguments = parser.parse_args()
     if unknown := set(arguments.scenarios) - SCENARIOS.keys():
