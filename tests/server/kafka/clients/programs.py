@@ -287,6 +287,9 @@ def programs(rig):
 
     with repeating(running.send, 0.2), repeating(running.change, 3):
         kills = kill_leaders(cluster, rig.arguments.seconds)
+        with rig.case("compaction during the kills"):
+            changelog = client.read("counter-totals-changelog")
+            assert all(len(each) <= each[-1].offset for each in changelog), "no offset is missing"
     running.check(f"after {kills} kills")
     running.stop()
     deadline = time.monotonic() + COMPACTION_SECONDS
