@@ -8,6 +8,7 @@ lignum_library(lignum_state
     access/rate_limits.cc
     state/meta/audit_outbox.cc
     state/meta/cluster_map.cc
+    state/meta/compaction_config.cc
     state/meta/meta_records.cc
     state/meta/meta_state.cc
     state/meta/move_table.cc
@@ -19,6 +20,7 @@ lignum_library(lignum_state
     base/stream_validation.cc
     state/meta/user_table.cc
     state/shard/append_admission.cc
+    state/shard/compaction_state.cc
     state/shard/record_age_tracker.cc
     state/shard/consumer_table.cc
     state/shard/producer_table.cc
@@ -38,6 +40,9 @@ lignum_library(lignum_group
     consumers/coordinator.cc
     consumers/incremental_membership.cc
     group/data/shard_change_notifier.cc
+    group/data/compacted_log_reader.cc
+    group/data/compaction_job.cc
+    group/data/compactor.cc
     group/data/data_group.cc
     group/data/erasing_collector.cc
     group/data/evictor.cc
@@ -47,6 +52,7 @@ lignum_library(lignum_group
     group/data/retention_manager.cc
     group/data/shard_mover.cc
     group/data/shard_reader.cc
+    group/compaction_queue.cc
     group/disk_limit.cc
     group/group.cc
     group/group_backup_reader.cc

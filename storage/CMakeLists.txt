@@ -4,6 +4,7 @@
 lignum_library(lignum_formats
   SOURCES
     format/checksums.cc
+    format/compacted_chunk.cc
     format/compression.cc
     io/disk_reserve.cc
     io/file.cc

@@ -52,13 +52,17 @@ Examples:
   logctl streams delete app)";
 
 constexpr const char* kStreamsCreateHelp = R"(
-Example:
+Examples:
   logctl streams create app --shards 8 --retention 30d --retention-bytes 100GiB
+  logctl streams create prices --compact
 
 The oldest records are deleted when they are older than --retention, or when the stream is larger
 than --retention-bytes.
 --evict after:6h also lets a node that is above its disk limit (logd --limits-disk) delete records
 that are at least six hours old.
+
+With --compact, every record needs a key, and is removed once a later record with its key is an hour
+old (--config min.compaction.lag.ms=...). A compacted stream stays compacted.
 If the stream exists with the same settings, create succeeds. If it has other settings, the exit
 code is 6; change them with 'logctl streams set'.)";
 
@@ -129,7 +133,13 @@ struct StreamsDeleteOptions {
 namespace json = boost::json;
 using std::chrono::milliseconds;
 
+bool is_compacted_stream(const StreamDescription& stream) {
+  const auto policy = stream.config.find("cleanup.policy");
+  return policy != stream.config.end() && policy->second == "compact";
+}
+
 std::string retention_text(const StreamDescription& stream) {
+  if (is_compacted_stream(stream)) return "newest per key";
   std::string text = stream.retention ? human_duration(*stream.retention) : "forever";
   if (stream.retention_bytes) text += ", " + human_bytes(*stream.retention_bytes);
   return text;
@@ -152,7 +162,7 @@ std::string describe_delete(const StreamDescription& stream) {
   std::vector<std::uint32_t> silent;
   for (const auto& shard : stream.shards) {
     if (shard.unavailable) silent.push_back(shard.number.value());
-    records += shard.next - shard.start;
+    records += shard.records();
   }
   const std::string start = fmt::format("Deleting stream {} permanently deletes ", stream.name);
   if (silent.empty()) {
@@ -242,7 +252,7 @@ std::optional<StreamSize> size_of(const StreamDescription& stream) {
   StreamSize size;
   for (const auto& shard : stream.shards) {
     if (shard.unavailable) return std::nullopt;
-    size.records += shard.next - shard.start;
+    size.records += shard.records();
     size.bytes += shard.bytes;
   }
   return size;
@@ -314,6 +324,22 @@ Outcome run_streams_list(Session& session, const StreamsListOptions& options) {
   return ExitCode::kOk;
 }
 
+std::string compaction_table(const StreamDescription& stream, const Session& session) {
+  Table table({"SHARD", "COMPACTED BELOW", "REMOVED", "DIRTY", "LAST COMPACTION", "IN PROGRESS"});
+  for (const auto& shard : stream.shards) {
+    if (shard.unavailable) continue;
+    const auto state = shard.compaction.value_or(
+        StreamDescription::Compaction{.below = shard.start, .dirty_bytes = shard.bytes});
+    table.add({std::to_string(shard.number.value()), std::to_string(state.below.value()),
+               std::to_string(state.removed_records), human_bytes(state.dirty_bytes),
+               state.finished == WallTime() ? "-" : short_time(state.finished, session.global.zone),
+               state.running_below ? fmt::format("at offset {} of {}", state.running_offset.value(),
+                                                 state.running_below->value())
+                                   : "-"});
+  }
+  return table.text();
+}
+
 Outcome run_streams_describe(Session& session, const StreamsDescribeOptions& options) {
   TRY(refuse_shard(options.stream));
   TRY_ASSIGN(stream, session.client.describe_stream(options.stream));
@@ -339,15 +365,15 @@ Outcome run_streams_describe(Session& session, const StreamsDescribeOptions& opt
                  shard.unavailable->describe()});
       continue;
     }
-    table.add({std::to_string(shard.number.value()), std::to_string(shard.group.value()),
-               std::to_string(shard.start.value()), std::to_string(shard.next.value()),
-               std::to_string(shard.next - shard.start), human_bytes(shard.bytes),
-               std::to_string(shard.producers),
-               shard.last_append == WallTime()
-                   ? "-"
-                   : short_time(shard.last_append, session.global.zone)});
+    table.add(
+        {std::to_string(shard.number.value()), std::to_string(shard.group.value()),
+         std::to_string(shard.start.value()), std::to_string(shard.next.value()),
+         std::to_string(shard.records()), human_bytes(shard.bytes), std::to_string(shard.producers),
+         shard.last_append == WallTime() ? "-"
+                                         : short_time(shard.last_append, session.global.zone)});
   }
   session.terminal.data(table.text());
+  if (is_compacted_stream(stream)) session.terminal.data("\n" + compaction_table(stream, session));
   return ExitCode::kOk;
 }
 
@@ -501,6 +527,7 @@ struct StreamsArguments {
   std::optional<std::string> retention_bytes;
   std::optional<std::string> evict;
   std::vector<std::string> config;
+  bool compact = false;
   StreamsDescribeOptions describe;
   StreamsSetOptions set;
   StreamsTrimOptions trim;
@@ -530,9 +557,11 @@ void declare_streams(CLI::App& app, StreamsArguments& arguments) {
                      "Keep at most this much, or 'unlimited'");
   create->add_option("--evict", arguments.evict,
                      "When a disk limit may delete records: after:DURATION or never [never]");
+  create->add_flag("--compact", arguments.compact,
+                   "Keep the newest record of each key, instead of a retention");
   create
       ->add_option("--config", arguments.config,
-                   "A Kafka topic setting, such as cleanup.policy=compact; may be repeated")
+                   "A Kafka topic setting, such as min.compaction.lag.ms=0; may be repeated")
       ->expected(1)
       ->take_all()
       ->allow_extra_args(false);
@@ -601,6 +630,18 @@ Result<StreamChanges> retention_options(const StreamsArguments& arguments) {
   return changes;
 }
 
+Result<void> add_compaction(StreamOptions& settings) {
+  if (settings.retention || settings.retention_bytes) {
+    return fail(Errc::kInvalidArgument,
+                "--compact keeps the newest record of each key forever; remove --retention and "
+                "--retention-bytes");
+  }
+  const auto [policy, added] = settings.config.try_emplace("cleanup.policy", "compact");
+  if (policy->second == "compact") return {};
+  return fail(Errc::kInvalidArgument,
+              fmt::format("--compact contradicts --config cleanup.policy={}", policy->second));
+}
+
 Result<Action> prepare_create(const StreamsArguments& arguments) {
   StreamsCreateOptions options = arguments.create;
   if (arguments.shards) {
@@ -620,6 +661,7 @@ Result<Action> prepare_create(const StreamsArguments& arguments) {
     }
     options.settings.config[setting.substr(0, equals)] = setting.substr(equals + 1);
   }
+  if (arguments.compact) TRY(add_compaction(options.settings));
   TRY_ASSIGN(format, parse_list_format(arguments.output));
   options.format = format;
   return with_client(run_streams_create, options);

@@ -376,9 +376,10 @@ The flags of a rule:
 
 # STREAMS
 
-*create* _STREAM_ [*-s*, *--shards* _N_] [*--retention* _DURATION_] [*--retention-bytes* _SIZE_] [*--evict* _POLICY_] [*--config* _NAME=VALUE_]...
-	Create a stream. Retention may be _forever_ and _unlimited_. *--config* sets a Kafka topic setting,
-	such as _cleanup.policy=compact_. Succeeds if the stream already exists with the same settings. A
+*create* _STREAM_ [*-s*, *--shards* _N_] [*--retention* _DURATION_] [*--retention-bytes* _SIZE_] [*--evict* _POLICY_] [*--compact*] [*--config* _NAME=VALUE_]...
+	Create a stream. Retention may be _forever_ and _unlimited_. With *--compact*, the stream keeps the
+	newest record of each key instead, and every record needs a key. *--config* sets a Kafka topic
+	setting, such as _min.compaction.lag.ms=0_. Succeeds if the stream already exists with the same settings. A
 	name consists of 1 to 249 characters from [A-Za-z0-9.\_-], cannot start with a dash, and cannot be
 	".", ".." or "\_\_consumer\_offsets".
 *ls*, *describe* _STREAM_

@@ -201,6 +201,19 @@ struct StreamDescription {
   std::optional<std::chrono::milliseconds> retention;
   std::optional<std::uint64_t> retention_bytes;
   WallTime created{};
+  // How far the compaction of a shard has come (docs/compaction.md).
+  struct Compaction {
+    // The first offset that is not compacted yet, and the size of the records from there on.
+    Offset below;
+    std::uint64_t dirty_bytes = 0;
+    // The number of the shard's offsets that no longer have a record.
+    std::uint64_t removed_records = 0;
+    // When the last compaction ended. The epoch if none has.
+    WallTime finished{};
+    // Set while a compaction is in progress. It has copied the shard up to `running_offset`.
+    std::optional<Offset> running_below;
+    Offset running_offset;
+  };
   struct Shard {
     ShardNumber number;
     // The data group that stores the shard.
@@ -221,6 +234,12 @@ struct StreamDescription {
     // The queried node has no replica of this shard, and no other node was queried
     // (ClientOptions::only_endpoints).
     bool elsewhere = false;
+    // Set once the first compaction has begun.
+    std::optional<Compaction> compaction{};
+
+    [[nodiscard]] std::uint64_t records() const {
+      return next - start - (compaction ? compaction->removed_records : 0);
+    }
   };
   std::vector<Shard> shards;
   // Set only by list_streams: the user has some permission on the stream, but not read permission.

@@ -59,6 +59,21 @@ StreamDescription description_of(const wire::StreamInfo& stream) {
   return description;
 }
 
+namespace {
+
+StreamDescription::Compaction compaction_of(const wire::CompactionStatus& status) {
+  return {.below = Offset(status.compacted_below()),
+          .dirty_bytes = status.dirty_bytes(),
+          .removed_records = status.removed_records(),
+          .finished = wall_time(status.finished_us()),
+          .running_below = status.has_running_below()
+                               ? std::optional(Offset(status.running_below()))
+                               : std::nullopt,
+          .running_offset = Offset(status.running_offset())};
+}
+
+}  // namespace
+
 StreamDescription description_of(const wire::DescribeStreamReply& reply) {
   StreamDescription description = description_of(reply.stream());
   for (const wire::ShardStatus& status : reply.shards()) {
@@ -75,6 +90,7 @@ StreamDescription description_of(const wire::DescribeStreamReply& reply) {
     found->last_append = wall_time(status.last_append_us());
     found->producers = status.producers();
     found->chain = encode_hex(status.chain());
+    if (status.has_compaction()) found->compaction = compaction_of(status.compaction());
     if (status.has_unavailable()) {
       found->unavailable =
           Error(code_of(status.unavailable().code()), status.unavailable().message());

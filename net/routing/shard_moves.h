@@ -43,6 +43,22 @@ inline constexpr std::size_t kOlderSectionsMax = 8;
   return stored.shard.value() / kStoredStep;
 }
 
+// A group stores the compacted part of a shard as another, hidden shard: the compacted log
+// (docs/design/0046-compaction.md). Its stored number is the shard's plus this, which no stream
+// reaches. Compacted shards do not move.
+inline constexpr std::uint32_t kCompactedLogNumber = 5'000;
+
+[[nodiscard]] inline ShardKey compacted_log_of(ShardKey shard) {
+  return {.stream = shard.stream, .shard = ShardNumber(shard.shard.value() + kCompactedLogNumber)};
+}
+[[nodiscard]] inline bool is_compacted_log(ShardKey stored) {
+  return stored.shard.value() % kStoredStep >= kCompactedLogNumber;
+}
+// The inverse of compacted_log_of().
+[[nodiscard]] inline ShardKey owner_of_compacted_log(ShardKey log) {
+  return {.stream = log.stream, .shard = ShardNumber(log.shard.value() - kCompactedLogNumber)};
+}
+
 struct Section {
   std::uint32_t number = 0;
   GroupId group{};

@@ -34,6 +34,7 @@
 #include "server/group/host/group_files.h"
 #include "server/state/meta/meta_state.h"
 #include "server/state/meta/user_table.h"
+#include "server/state/shard/compaction_state.h"
 #include "server/state/shard/consumer_table.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/shard_state_codec.h"
@@ -316,12 +317,20 @@ class Restore {
     return snapshot_files->sync();
   }
 
+  struct CompactedPart {
+    // The first offset of the shard.
+    Offset start;
+    CompactionState state;
+    schema::ShardEnd log;
+  };
   // A section as the backup has it, and as it is restored.
   struct Part {
     GroupId group;
     schema::ShardEnd end{};
     net::Section section{};
     std::optional<net::Section> successor{};
+    // Set if the records below `end.start()` are restored from a compacted log.
+    std::optional<CompactedPart> compacted{};
   };
   // By the number of the section.
   using Sections = std::map<std::uint32_t, Part>;
@@ -336,10 +345,11 @@ class Restore {
       TRY_ASSIGN(state, repository_.state(*found->second));
       for (const schema::ShardEnd& end : state.shards()) {
         const ShardKey stored = net::key_of(end);
-        // Its stream was deleted while the backup was made.
+        // It is a compacted log, or its stream was deleted while the backup was made.
         if (table->find(net::shard_of(stored)) == nullptr) continue;
         shards_[net::shard_of(stored)][net::section_of(stored)] = {.group = group, .end = end};
       }
+      TRY(find_compacted_logs(*found->second, state));
     }
     for (const net::StreamRoute* const stream : table->streams()) {
       for (std::uint32_t number = 0; number < stream->shards.size(); ++number) {
@@ -348,6 +358,40 @@ class Restore {
         if (parts.empty()) parts[0] = {.group = stream->shards[number]};
         metadata_.set_sections(key, join(parts));
       }
+    }
+    return {};
+  }
+
+  // Adds the compacted logs of a group to its shards. The shard's record and its ShardEnd were read
+  // together, so they describe the same compaction.
+  Result<void> find_compacted_logs(const schema::GroupBackup& group,
+                                   const schema::GroupState& state) {
+    std::map<ShardKey, const schema::ShardEnd*> ends;
+    for (const schema::ShardEnd& end : state.shards()) ends.emplace(net::key_of(end), &end);
+    for (const schema::StatePair& pair : state.pairs()) {
+      const auto key = parse_state_key(pair.key());
+      if (!key || key->producer || !ends.contains(key->shard) || !shards_.contains(key->shard)) {
+        continue;
+      }
+      Shard shard;
+      TRY(decode_shard_record(pair.value(), shard));
+      if (!shard.compaction || shard.stored_from() == shard.start) continue;
+      const CompactedRange& range = shard.compaction->current;
+      const auto log = ends.find(net::compacted_log_of(key->shard));
+      const bool complete = log != ends.end() && log->second->start() == range.stored_at.value() &&
+                            log->second->next() >= range.stored(shard.start, range.below).value() &&
+                            ends.at(key->shard)->start() == range.below.value();
+      if (!complete && group.missing().empty()) {
+        return fail(
+            Errc::kCorrupt,
+            fmt::format("group {}: the compacted records of shard {}/{} are missing", group.group(),
+                        key->shard.stream.value(), key->shard.shard.value()));
+      }
+      if (!complete) continue;
+      // The next compaction deletes the chunks of one that was in progress.
+      shard.compaction->next.reset();
+      shards_.at(key->shard)[0].compacted = {
+          .start = shard.start, .state = *shard.compaction, .log = *log->second};
     }
     return {};
   }
@@ -396,6 +440,15 @@ class Restore {
     return part == shard->second.end() || part->second.group != group ? nullptr : &part->second;
   }
 
+  // The offsets that are restored under a stored key; null if there are none.
+  [[nodiscard]] const schema::ShardEnd* end_of(ShardKey stored, GroupId group) const {
+    const bool is_log = net::is_compacted_log(stored);
+    const Part* const part = part_of(is_log ? net::owner_of_compacted_log(stored) : stored, group);
+    if (part == nullptr) return nullptr;
+    if (!is_log) return &part->end;
+    return part->compacted ? &part->compacted->log : nullptr;
+  }
+
   // A group that was created after the backup's point in time has no batches.
   Result<void> copy_batches(GroupId group, GroupWriter& writer) {
     const auto found = groups_.find(group.value());
@@ -411,13 +464,14 @@ class Restore {
       for (Entry& batch : batches) {
         const EntryHeader& header = batch.header;
         bytes_read_ += batch.payload.size();
-        const Part* const part = part_of(header.shard, group);
+        const schema::ShardEnd* const end = end_of(header.shard, group);
         // Skip records that were deleted before the backup, or whose stream was deleted during it.
-        if (part == nullptr ||
-            header.base_offset.value() + header.record_count <= part->end.start())
+        if (end == nullptr || header.base_offset.value() + header.record_count <= end->start())
           continue;
-        outcome_.records += header.base_offset.value() + header.record_count -
-                            std::max(header.base_offset.value(), part->end.start());
+        if (!net::is_compacted_log(header.shard)) {
+          outcome_.records += header.base_offset.value() + header.record_count -
+                              std::max(header.base_offset.value(), end->start());
+        }
         outcome_.bytes += batch.payload.size();
         TRY(writer.add(std::move(batch)));
       }
@@ -451,11 +505,26 @@ class Restore {
         shard.erased = std::move(erased);
         // Surviving producers are ahead of the backup, so all of them count as evicted.
         shard.producers.restore_evicted(ProducerId(metadata_.next_producer().value() - 1));
+        if (part.compacted) TRY(add_compacted_log(key, *part.compacted, shard, *shards));
         TRY(shards->restore(encode_shard_state_key(net::stored_key(key, number)),
                             encode_shard_record(shard)));
       }
     }
     return shards;
+  }
+
+  Result<void> add_compacted_log(ShardKey key, const CompactedPart& part, Shard& shard,
+                                 ShardState& shards) {
+    shard.start = part.start;
+    shard.compaction = part.state;
+    outcome_.records += part.state.current.records;
+    Shard log;
+    log.start = Offset(part.log.start());
+    log.next = Offset(part.log.next());
+    log.chain = {.low = part.log.chain_low(), .high = part.log.chain_high()};
+    log.last_append = wall_time(part.log.last_append_us());
+    return shards.restore(encode_shard_state_key(net::compacted_log_of(key)),
+                          encode_shard_record(log));
   }
 
   Result<void> add_consumers(GroupId group, ShardState& shards) {

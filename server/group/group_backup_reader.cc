@@ -14,6 +14,7 @@
 #include <fmt/format.h>
 #include "net/proto/backup.pb.h"
 #include "net/proto/commands.pb.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -42,13 +43,20 @@ void add_shard(const ShardState& shards, ShardKey key, schema::GroupState& state
   schema::ShardEnd& end = *state.add_shards();
   end.set_stream(key.stream.value());
   end.set_shard(key.shard.value());
-  end.set_start(shard->start.value());
+  end.set_start(shard->stored_from().value());
   end.set_next(shard->next.value());
   end.set_last_append_us(to_micros(shard->last_append));
   end.set_event_lead_us(to_micros(shard->event_time_lead));
   end.set_chain_low(shard->chain.low);
   end.set_chain_high(shard->chain.high);
   for (const std::uint64_t number : shard->erased.encode()) end.add_erased(number);
+  if (!shard->compaction) return;
+  // In the same page, because a compaction may end between two pages.
+  const int index = state.shards_size();
+  add_shard(shards, net::compacted_log_of(key), state);
+  if (index < state.shards_size()) {
+    state.mutable_shards(index)->set_compacted_records(shard->compaction->current.records);
+  }
 }
 
 }  // namespace
@@ -121,7 +129,9 @@ GroupStatePage GroupBackupReader::page_after(const std::string& after_key) const
     pair.set_key(std::string(key));
     pair.set_value(*std::move(retained));
     if (shards_ == nullptr) return;
-    if (const auto parsed = parse_state_key(key)) add_shard(*shards_, parsed->shard, page.state);
+    const auto parsed = parse_state_key(key);
+    if (parsed && !net::is_compacted_log(parsed->shard))
+      add_shard(*shards_, parsed->shard, page.state);
   });
   return page;
 }
@@ -186,7 +196,7 @@ void GroupBackupReader::fetch(const GroupBatchesRequest& request, Reply<GroupBat
 
 bool GroupBackupReader::is_retained(const EntryHeader& batch) const {
   const Shard* const shard = shards_ == nullptr ? nullptr : shards_->find(batch.shard);
-  return shard != nullptr && batch.base_offset + batch.record_count > shard->start;
+  return shard != nullptr && batch.base_offset + batch.record_count > shard->stored_from();
 }
 
 void GroupBackupReader::finish(const GroupBatchesRequest& request,

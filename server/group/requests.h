@@ -28,6 +28,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "server/state/shard/compaction_state.h"
 #include "server/state/shard/producer_table.h"
 #include "storage/format/offset_set.h"
 #include "storage/format/record_batch.h"
@@ -61,6 +62,11 @@ struct ShardBounds {
   Duration event_time_lead{};
   // The offsets of erased records.
   OffsetSet erased{};
+  // The records that are read from the shard's compacted log. Set once a compaction has begun.
+  std::optional<CompactedRange> compacted = std::nullopt;
+
+  // The first offset that is not compacted.
+  [[nodiscard]] Offset dirty_from() const { return compacted ? compacted->below : start; }
 
   // Returns the closed time of the shard, given that of its group. For a sealed section it is at
   // most the time at which the next section begins.
@@ -246,6 +252,12 @@ struct ShardStatusOutcome {
   Hash128 chain;
   // The number of producers whose sequence state the shard keeps.
   std::uint32_t producers = 0;
+  // Only with `bounds.compacted`: the part of `bytes` that is not compacted, and when the last
+  // compaction ended (0: none has).
+  std::uint64_t dirty_bytes = 0;
+  WallTime compaction_finished{};
+  // The offsets that the compaction in progress has yet to copy.
+  std::optional<OffsetRange> compacting = std::nullopt;
 };
 
 }  // namespace lignum::server

@@ -29,6 +29,7 @@
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/base/env.h"
+#include "server/group/compaction_queue.h"
 #include "server/group/requests.h"
 
 namespace lignum::server {
@@ -173,6 +174,9 @@ class Router {
   // The totals appended on this node, for the metrics.
   [[nodiscard]] AppendCounters& appended() { return appended_; }
   [[nodiscard]] const AppendCounters& appended() const { return appended_; }
+  // Shared by the data groups of this node.
+  [[nodiscard]] CompactionQueue& compactions() { return compactions_; }
+  [[nodiscard]] const CompactionQueue& compactions() const { return compactions_; }
   // Reads the wall clock and the monotonic clock.
   [[nodiscard]] Now now() const;
 
@@ -193,6 +197,7 @@ class Router {
   std::atomic<TokenState> token_state_ = TokenState::kNew;
   std::atomic<bool> missed_rotation_ = false;
   AppendCounters appended_;
+  CompactionQueue compactions_;
   mutable Mutex mutex_;
   TablePtr table_ GUARDED_BY(mutex_);
   // The sections from learn_section(), by net::stored_key() of shard and section number, until the

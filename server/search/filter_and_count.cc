@@ -21,10 +21,10 @@
 #include "server/search/index_search.h"
 #include "storage/columns/search/block_field.h"
 #include "storage/columns/search/column_search.h"
+#include "storage/format/compacted_chunk.h"
 #include "storage/format/compression.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
-#include "storage/format/record_batch.h"
 #include "storage/format/record_batch_reader.h"
 #include "storage/log/log_search.h"
 #include "storage/query/count_aggregation.h"
@@ -242,9 +242,9 @@ RecordCounter::Verdict RecordCounter::collect(const Entry& batch) {
   if (share == MatchExtent::kNone || !scope_.includes(header.append_time)) {
     return {.wanted = false};
   }
-  // The header also counts erased records.
-  if (share == MatchExtent::kAll && is_in(scope_, header) &&
-      !has_erased_records(batch.payload.bytes()) && count_by_header(header)) {
+  // The header also counts erased records, and those that compaction has removed.
+  if (share == MatchExtent::kAll && is_in(scope_, header) && !has_offset_gaps(batch) &&
+      count_by_header(header)) {
     return {.wanted = false};
   }
   BatchMemory memory(memory_, index_.memory_bytes());

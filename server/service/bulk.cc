@@ -38,6 +38,7 @@
 #include "server/service/read_helpers.h"
 #include "server/service/request_handlers.h"
 #include "server/service/search.h"
+#include "server/state/meta/stream_config.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/checksums.h"
 
@@ -104,6 +105,8 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
   struct OpenSection {
     ShardKey stored;
     const Shard* state = nullptr;
+    // Reading it may need the leader's confirmation (ShardReader::kCompactedStalenessMax).
+    bool compacted = false;
   };
 
   // Returns nothing if the shard must be declined. Names its group in `result` if that is another.
@@ -120,7 +123,8 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
     const ShardKey stored = net::stored_key(key, newest.number);
     const Shard* const state = group.state().find(stored);
     if (state == nullptr || state->successor) return std::nullopt;
-    return OpenSection{.stored = stored, .state = state};
+    return OpenSection{
+        .stored = stored, .state = state, .compacted = state->compaction || is_compacted(*stream)};
   }
 
   void find_offsets(DataGroup& group) {
@@ -133,6 +137,11 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
       if (!section || net::section_of(section->stored) > 0) continue;
       OffsetsRequest request{.shard = section->stored, .with_bytes = wanted.with_bytes()};
       if (wanted.has_at_us()) request.at = wall_time(wanted.at_us());
+      // The offsets of a compacted shard do not tell its number of records.
+      if (section->state->compaction &&
+          (request.with_bytes || DataGroup::finds_compacted(*section->state, request))) {
+        continue;
+      }
       encode_offsets(group.offsets_now(*section->state, request), now, *result.mutable_offsets());
     }
     finish();
@@ -152,7 +161,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
       if (from == state.next && shard.has_after_us() == (state.last_append != WallTime()) &&
           wall_time(shard.after_us()) == state.last_append) {
         result.set_unchanged(true);
-      } else if (from >= state.start && from <= state.next) {
+      } else if (from >= state.start && from <= state.next && !section->compacted) {
         result.set_postponed(true);
         unread_.push_back({.index = i, .stored = section->stored});
       }

@@ -23,6 +23,7 @@
 #include "server/state/meta/stream_config.h"
 #include "server/state/shard/consumer_table.h"
 #include "storage/format/byte_order.h"
+#include "storage/format/compacted_chunk.h"
 #include "storage/format/record_batch.h"
 #include "storage/log/frame_codec.h"
 
@@ -74,14 +75,14 @@ inline constexpr raft::Options kCore;
 inline constexpr net::MessageLimits kMessage;
 
 static_assert(kRecordBytesMax <= kBatchBytesMax);
-static_assert(kBatchBytesMax <= storage::kPayloadBytesMax);
-static_assert(kBatchBytesMax + raft::kEntryOverheadBytes <= kCore.uncommitted_bytes_max);
+static_assert(kCompactedChunkBytesMax <= storage::kPayloadBytesMax);
+static_assert(kCompactedChunkBytesMax + raft::kEntryOverheadBytes <= kCore.uncommitted_bytes_max);
 
 // The Raft core's accounted size of an entry is at least its size on disk, so its bound also holds
 // for a torn tail. An entry that exceeds the bound is admitted alone.
 static_assert(storage::kEnvelopeBytes + storage::kEntryHeaderBytes + storage::kFrameAlignment <=
               raft::kEntryOverheadBytes);
-static_assert(kCore.uncommitted_bytes_max + kBatchBytesMax <= storage::kInFlightWindowMax);
+static_assert(kCore.uncommitted_bytes_max + kCompactedChunkBytesMax <= storage::kInFlightWindowMax);
 
 static_assert(kBatchBytesMax + kMessage.header_bytes_max + net::kPrefixBytes <=
               kMessage.message_bytes_max);

@@ -16,6 +16,7 @@
 #include "raft/base/types.h"
 #include "raft/output.h"
 #include "server/access/access_table.h"
+#include "server/group/compaction_queue.h"
 #include "server/group/data/data_group.h"
 #include "server/group/disk_limit.h"
 #include "server/group/host/hosted_group.h"
@@ -113,6 +114,14 @@ void encode_pools(const ServiceContext& context, const Call& call, wire::StatRep
   logins.set_refusals(usage.evictions);
 }
 
+void encode_compaction_totals(const CompactionQueue::Totals& totals, wire::CompactionTotals& out) {
+  out.set_completed(totals.completed);
+  out.set_failed(totals.failed);
+  out.set_read_bytes(totals.read_bytes);
+  out.set_written_bytes(totals.written_bytes);
+  out.set_removed_records(totals.removed_records);
+}
+
 void encode_disk_limit(const DiskLimit& limit, wire::StatReply& reply) {
   reply.set_evicted_records(limit.evicted_records());
   if (!limit.is_set()) return;
@@ -194,6 +203,7 @@ void serve_stat(const ServiceContext& context, const Call& call, Respond respond
   encode_pools(context, call, reply);
   reply.set_appended_records(router.appended().records.load());
   reply.set_appended_bytes(router.appended().bytes.load());
+  encode_compaction_totals(router.compactions().totals(), *reply.mutable_compaction());
   const auto hosted_groups = router.hosted_groups();
   const std::size_t groups = hosted_groups->size() + 1;
   stat->open = groups;
@@ -212,6 +222,7 @@ void serve_stat(const ServiceContext& context, const Call& call, Respond respond
     const auto sent = router.on_group(id, [stat, &group](const DataGroup& data) {
       encode_group(data.status(), stat->corruption_bytes_max, group);
       group.set_shards(static_cast<std::uint32_t>(data.shard_count()));
+      group.set_compaction_dirty_bytes(data.compaction_dirty_bytes());
       if (data.disk_full()) stat->disk_full = true;
       stat->one_done();
     });

@@ -11,8 +11,10 @@
 #include <utility>
 
 #include "net/client/client.h"
+#include "net/proto/backup.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/routing/shard_moves.h"
 #include "net/wire/resource_budget.h"
 #include "net/wire/search_request_detection.h"
 #include "raft/base/error.h"
@@ -31,6 +33,7 @@
 #include "server/service/node_handlers.h"
 #include "server/service/request_handlers.h"
 #include "server/service/search.h"
+#include "server/state/meta/stream_config.h"
 
 namespace lignum::server {
 
@@ -78,6 +81,7 @@ ServiceReply encode(ReadOutcome outcome) {
   reply.set_watermark(outcome.bounds.next.value());
   reply.set_closed_time_us(to_micros(outcome.closed_time));
   if (outcome.next_after) reply.set_next_after_us(to_micros(*outcome.next_after));
+  if (outcome.bounds.compacted) reply.set_compacted_below(outcome.bounds.dirty_from().value());
   return result;
 }
 
@@ -203,7 +207,17 @@ ServiceReply encode(GroupBatches found) {
   return result;
 }
 
-ServiceReply encode(const GroupStatePage& page, const std::string& cluster_key) {
+bool has_compacted_shards(const Router& router, const schema::GroupState& state) {
+  const auto table = router.table();
+  return std::ranges::any_of(state.shards(), [&](const schema::ShardEnd& shard) {
+    const ShardKey key{.stream = StreamId(shard.stream()), .shard = ShardNumber(shard.shard())};
+    const net::StreamRoute* const stream = table ? table->find(key.stream) : nullptr;
+    return net::is_compacted_log(key) || (stream != nullptr && is_compacted(*stream));
+  });
+}
+
+ServiceReply encode(const Router& router, const GroupStatePage& page,
+                    const std::string& cluster_key) {
   ServiceReply result;
   wire::ReadGroupReply& reply = *result.response.mutable_read_group();
   reply.set_closed_time_us(to_micros(page.closed_time));
@@ -211,13 +225,15 @@ ServiceReply encode(const GroupStatePage& page, const std::string& cluster_key) 
   reply.set_applied(page.applied.value());
   reply.set_command_version(net::kCommandVersion);
   reply.set_cluster_key(cluster_key);
+  reply.set_has_compacted_shards(has_compacted_shards(router, page.state));
   const std::string bytes = page.state.SerializeAsString();
   result.payload.push_back(Payload::copy_of(std::as_bytes(std::span(bytes))));
   return result;
 }
 
-void read(Group& group, const wire::ReadGroupRequest& wanted, MonotonicTime deadline,
-          const std::string& cluster_key, const std::shared_ptr<Respond>& back) {
+void read(const Router& router, Group& group, const wire::ReadGroupRequest& wanted,
+          MonotonicTime deadline, const std::string& cluster_key,
+          const std::shared_ptr<Respond>& back) {
   GroupBackupReader& reader = group.group_reader();
   if (wanted.has_batches()) {
     const GroupBatchesRequest request{.after = wall_time(wanted.batches().after_us()),
@@ -228,10 +244,11 @@ void read(Group& group, const wire::ReadGroupRequest& wanted, MonotonicTime dead
     });
   }
   if (wanted.has_state()) {
-    return reader.state(wanted.state().after_key(), deadline,
-                        [back, cluster_key](const std::expected<GroupStatePage, Refusal>& page) {
-                          (*back)(page ? encode(*page, cluster_key) : failure(page.error()));
-                        });
+    return reader.state(
+        wanted.state().after_key(), deadline,
+        [&router, back, cluster_key](const std::expected<GroupStatePage, Refusal>& page) {
+          (*back)(page ? encode(router, *page, cluster_key) : failure(page.error()));
+        });
   }
   reader.closed_time(
       deadline, [&group, back, now = reader.now()](const std::expected<WallTime, Refusal>& time) {
@@ -268,12 +285,22 @@ void serve_read_group(const Router& router, const NodeInfo& info, const Call& ca
     return respond(sign_backup_digest(info, call.request.read_group().sign()));
   }
   auto back = std::make_shared<Respond>(std::move(respond));
-  const auto use = [wanted = call.request.read_group(), deadline = call.deadline,
-                    cluster_key = info.cluster_key(),
-                    back](Group& group) { read(group, wanted, deadline, cluster_key, back); };
+  const auto use = [&router, wanted = call.request.read_group(), deadline = call.deadline,
+                    cluster_key = info.cluster_key(), back](Group& group) {
+    read(router, group, wanted, deadline, cluster_key, back);
+  };
   const GroupId group(call.request.read_group().group());
   if (group == kMetaGroup) return router.on_meta(use);
-  const auto sent = router.on_group(group, use);
+  const wire::ReadGroupRequest& request = call.request.read_group();
+  const auto pause = [duration = request.pause_compaction_ms() * kMillisecond,
+                      back](DataGroup& data) {
+    const auto paused = data.pause_compaction(duration);
+    ServiceReply result;
+    result.response.mutable_read_group();
+    (*back)(paused ? std::move(result) : failure(paused.error()));
+  };
+  const auto sent = request.has_pause_compaction_ms() ? router.on_group(group, pause)
+                                                      : router.on_group(group, use);
   if (!sent) (*back)(failure(sent.error()));
 }
 

@@ -76,6 +76,17 @@ void encode_status(const std::expected<ShardStatusOutcome, Refusal>& outcome, st
   status.set_last_append_us(to_micros(outcome->last_append));
   status.set_chain(chain_bytes(outcome->chain));
   status.set_producers(outcome->producers);
+  const ShardBounds& bounds = outcome->bounds;
+  if (!bounds.compacted) return;
+  wire::CompactionStatus& compaction = *status.mutable_compaction();
+  compaction.set_compacted_below(bounds.compacted->below.value());
+  compaction.set_removed_records(bounds.compacted->below - bounds.start -
+                                 bounds.compacted->records);
+  compaction.set_dirty_bytes(outcome->dirty_bytes);
+  compaction.set_finished_us(to_micros(outcome->compaction_finished));
+  if (!outcome->compacting) return;
+  compaction.set_running_below(outcome->compacting->to.value());
+  compaction.set_running_offset(outcome->compacting->from.value());
 }
 
 }  // namespace

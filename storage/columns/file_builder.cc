@@ -22,6 +22,7 @@
 #include "storage/columns/part_codec.h"
 #include "storage/columns/run_counts.h"
 #include "storage/columns/value_splitter.h"
+#include "storage/format/compacted_chunk.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_reader.h"
 
@@ -58,7 +59,9 @@ InputBatch FileBuilder::open_batch(Entry batch) {
   InputBatch input{
       .header = batch.header, .payload = std::move(batch.payload), .reader = std::nullopt};
   // Columns have one row for each offset, so searches must read such a batch.
-  if (has_erased_records(input.payload.bytes())) return input;
+  if (has_erased_records(input.payload.bytes()) || is_compacted_chunk(input.payload.bytes())) {
+    return input;
+  }
   const Result<BatchHeader> header = parse_batch_header(input.payload.bytes());
   const bool compressed = header && (header->attributes & kBatchCodecMask) != 0;
   if (compressed && decompressed_bytes_ >= options_.decompressed_bytes_max) return input;

@@ -74,4 +74,6 @@ Hash128 group_chain(Bytes encoded_entry_header) {
   return value_of(XXH3_128bits(encoded_entry_header.data(), encoded_entry_header.size()));
 }
 
+Hash128 key_hash(Bytes key) { return value_of(XXH3_128bits(key.data(), key.size())); }
+
 }  // namespace lignum

@@ -43,4 +43,7 @@ struct ShardLink {
 // previous chain value and the payload's length and CRC.
 [[nodiscard]] Hash128 group_chain(Bytes encoded_entry_header);
 
+// Returns XXH3-128 of a record's key, by which compaction identifies the key.
+[[nodiscard]] Hash128 key_hash(Bytes key);
+
 }  // namespace lignum

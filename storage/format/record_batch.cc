@@ -260,4 +260,25 @@ std::vector<std::byte> make_erased_batch(Bytes original, Codec codec, Bytes reco
   return batch;
 }
 
+std::vector<std::byte> encode_batch(const BatchHeader& header, Bytes records) {
+  std::vector<std::byte> batch;
+  batch.reserve(kBatchHeaderBytes + records.size());
+  batch.resize(kBatchHeaderBytes);
+  batch.insert(batch.end(), records.begin(), records.end());
+  store_be<std::int64_t>(batch, 0, header.base_offset);
+  store_be<std::int32_t>(batch, 8, static_cast<std::int32_t>(batch.size() - kLengthCoversFrom));
+  store_be<std::int32_t>(batch, 12, header.leader_epoch);
+  store_be<std::int8_t>(batch, 16, kMagic);
+  store_be<std::uint16_t>(batch, kAttributesAt, header.attributes);
+  store_be<std::int32_t>(batch, 23, header.last_offset_delta);
+  store_be<std::int64_t>(batch, 27, header.base_timestamp);
+  store_be<std::int64_t>(batch, 35, header.max_timestamp);
+  store_be<std::int64_t>(batch, 43, header.producer_id);
+  store_be<std::int16_t>(batch, 51, header.producer_epoch);
+  store_be<std::int32_t>(batch, 53, header.base_sequence);
+  store_be<std::int32_t>(batch, 57, header.record_count);
+  store_be<std::uint32_t>(batch, 17, crc32c(Bytes(batch).subspan(kBatchHashedFrom)));
+  return batch;
+}
+
 }  // namespace lignum

@@ -86,6 +86,8 @@ struct BatchHeader {
   [[nodiscard]] std::optional<Codec> codec() const;
   // Returns nullopt for the producer id -1, which means that the producer is not idempotent.
   [[nodiscard]] std::optional<ProducerInfo> producer() const;
+  // The number of offsets up to the last record. It exceeds `record_count` only after compaction.
+  [[nodiscard]] std::int64_t offset_count() const { return std::int64_t{last_offset_delta} + 1; }
 };
 
 // Attribute bits.
@@ -97,6 +99,9 @@ inline constexpr std::uint16_t kBatchDeleteHorizonBit = 0x40;
 // Not Kafka's: the batch has placeholders of erased records (record_erasure.h). Only a node sets
 // it.
 inline constexpr std::uint16_t kBatchErasedBit = 0x4000;
+// Not Kafka's: a chunk of a compacted log, which contains batches instead of records
+// (compacted_chunk.h). Only a node sets it.
+inline constexpr std::uint16_t kBatchChunkBit = 0x2000;
 
 // Decodes the header and checks only its shape, not the CRC. Fails with kInvalidArgument if there
 // are fewer than 61 bytes or `length` does not match the end of `batch`, and with kUnsupported if
@@ -159,5 +164,9 @@ void clear_broker_fields(std::span<std::byte> batch);
 // Returns a batch with the header of `original`, kBatchErasedBit, and `records`, which are already
 // compressed with `codec`. `original` must have at least kBatchHeaderBytes.
 [[nodiscard]] std::vector<std::byte> make_erased_batch(Bytes original, Codec codec, Bytes records);
+
+// Returns a batch with this header, and with `records` as the bytes after it. Computes the length,
+// the magic and the CRC.
+[[nodiscard]] std::vector<std::byte> encode_batch(const BatchHeader& header, Bytes records);
 
 }  // namespace lignum

@@ -77,9 +77,14 @@ Result<const RecordView*> BatchReader::next() {
   if (__builtin_add_overflow(header_.base_timestamp, fields.timestamp_delta, &timestamp)) {
     return refuse("its timestamp does not fit 64 bits");
   }
-  // Offsets in a batch have no gaps, so use the record's position and not its offset delta.
+  // Only compaction leaves gaps between the offsets of a batch.
+  const bool has_gaps = header_.offset_count() > header_.record_count;
+  const std::int64_t delta = has_gaps ? fields.offset_delta : number;
+  if (has_gaps && (delta < number || delta > header_.last_offset_delta)) {
+    return refuse("its offset is outside the batch");
+  }
   current_ = {.offset = Offset(static_cast<std::uint64_t>(header_.base_offset)) +
-                        static_cast<std::uint64_t>(number),
+                        static_cast<std::uint64_t>(delta),
               .timestamp = timestamp,
               .key = fields.key,
               .value = fields.value,

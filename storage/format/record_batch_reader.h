@@ -39,7 +39,8 @@ class BatchReader {
   [[nodiscard]] Bytes remaining() const { return records_.remaining(); }
 
   // Returns the next record, or null after the last one. Skips the placeholders of erased records
-  // (record_erasure.h), so offsets may have gaps. The next call overwrites the record.
+  // (record_erasure.h). Offsets have gaps there, and where compaction has removed records. The next
+  // call overwrites the record.
   // kInvalidArgument, naming the record, if it cannot be decoded; the reader is then at its end.
   [[nodiscard]] Result<const RecordView*> next();
   // Skips records without decoding them, until `wanted` returns true for the bytes of one.

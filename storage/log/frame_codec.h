@@ -69,8 +69,8 @@ static_assert(kSkipBytes % kFrameAlignment == 0);
 
 enum class FrameKind : std::uint8_t { kEntry = 1, kSyncMarker = 2, kSkip = 3 };
 
-// Largest payload of one entry: the largest batch.
-inline constexpr std::size_t kPayloadBytesMax = std::size_t{8} << 20;
+// Largest payload of one entry: the largest batch, in a chunk of a compacted log.
+inline constexpr std::size_t kPayloadBytesMax = (std::size_t{8} << 20) + 128;
 
 // Returns the padded size of a frame with a body and a payload of these sizes.
 [[nodiscard]] constexpr std::size_t frame_bytes(std::size_t body, std::size_t payload) {

@@ -89,10 +89,18 @@ std::string batch_error(const EntryHeader& header, Bytes payload) {
   if (!batch) return batch.error().message();
   if (const auto crc = check_batch_crc(payload, *batch); !crc) return crc.error().message();
   if (base_offset_of(payload) != header.base_offset ||
-      batch->record_count != static_cast<std::int64_t>(header.record_count)) {
+      batch->offset_count() != static_cast<std::int64_t>(header.record_count)) {
     return "its offsets do not match the entry header";
   }
   return "";
+}
+
+// A chunk of a compacted log has fewer records than offsets.
+std::uint64_t stored_records(const EntryHeader& header, Bytes payload) {
+  const auto batch = parse_batch_header(payload);
+  const bool is_chunk =
+      header.kind == EntryKind::kBatch && batch && (batch->attributes & kBatchChunkBit) != 0;
+  return is_chunk ? static_cast<std::uint32_t>(batch->record_count) : header.record_count;
 }
 
 std::string entry_name(const EntryHeader& header) {
@@ -140,7 +148,7 @@ ByteUse FrameCheck::check_entry(const FoundFrame& found, const EntryHeader& head
     index_.add(header, static_cast<std::uint32_t>(found.position),
                static_cast<std::uint32_t>(found.frame.bytes));
     accounting_.totals().entries += 1;
-    accounting_.totals().records += header.record_count;
+    accounting_.totals().records += stored_records(header, found.payload);
   }
   std::string error = broken_link(found);
   if (error.empty() && !found.intact()) {

@@ -114,6 +114,9 @@ if(TARGET logd AND TARGET logctl)
         ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
       set_tests_properties(${test} PROPERTIES LABELS e2e TIMEOUT 180)
     endforeach()
+    add_test(NAME compaction COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/compaction_test.py
+      ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+    set_tests_properties(compaction PROPERTIES LABELS e2e TIMEOUT 300)
     add_test(NAME disk_limit_load COMMAND ${PYTHON3} -B
       ${PROJECT_SOURCE_DIR}/tests/bench/disk_limit_bench.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}
       --disk-mib 320 --groups 2 --total-mb 360 --protected-mb 36 --rate-mb 12 --min-age 3s

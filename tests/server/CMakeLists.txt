@@ -52,6 +52,10 @@ lignum_test(server_erase_tests
   SOURCES group/erase_test.cc
   LIBRARIES lignum_service lignum_client lignum_sim lignum_peer
   LABELS server)
+lignum_test(server_compaction_tests
+  SOURCES state/compaction_test.cc
+  LIBRARIES lignum_group
+  LABELS unit)
 lignum_test(server_eviction_tests
   SOURCES group/eviction_test.cc
   LIBRARIES lignum_service lignum_client lignum_sim lignum_peer

@@ -14,9 +14,11 @@
 
 #include <fmt/format.h>
 #include "net/client/backup/cluster_reader.h"
+#include "net/client/backup/compaction_pauses.h"
 #include "net/client/backup/raft_group_backup.h"
 #include "net/client/backup/repository.h"
 #include "net/proto/backup.pb.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -28,8 +30,8 @@ namespace {
 
 using Part = BackupRepository::Part;
 
-// Maximum attempts when groups are added, streams are deleted, or objects disappear during the
-// backup. Each attempt resumes the previous one, so they get shorter.
+// Maximum attempts when groups are added, streams are deleted or compacted, or objects disappear
+// during the backup. Each attempt resumes the previous one, so they get shorter.
 constexpr int kAttempts = 8;
 
 WallTime end_of(const schema::BundleList& list) {
@@ -62,6 +64,7 @@ class BackupJob {
     std::vector<std::string> open;
     // The group's current state, or why it cannot be read.
     Result<schema::GroupState> now = schema::GroupState();
+    bool has_compacted_shards = false;
   };
 
   [[nodiscard]] Result<void> find_last();
@@ -104,6 +107,7 @@ class BackupJob {
   const BackupOptions& options_;
   ClusterReader::Cluster info_;
   BackupRepository repository_;
+  CompactionPauses pauses_{cluster_};
   const BackupSigner sign_ = [this](const std::string& digest) { return cluster_.sign(digest); };
   std::map<GroupId, Source> sources_;
   std::string last_name_;
@@ -266,7 +270,13 @@ void BackupJob::confirm(schema::BundleList& list) {
 void BackupJob::read_states() {
   for (const GroupId group : info_.groups) {
     auto state = cluster_.state(group);
+    if (state && state->has_compacted_shards) {
+      pauses_.pause(group);
+      // A compaction may have ended just before the pause.
+      state = cluster_.state(group);
+    }
     if (state) {
+      sources_[group].has_compacted_shards = state->has_compacted_shards;
       sources_[group].now = std::move(state->state);
     } else {
       sources_[group].now = std::unexpected(state.error());
@@ -341,6 +351,7 @@ Result<RaftGroupBackup::Copied> BackupJob::copy_records(GroupId group, const Sou
                                                         const RaftGroupBackup::Last& known) {
   const auto progress = [this](std::uint64_t records, std::uint64_t bytes) -> Result<void> {
     if (ended_) return std::unexpected(*ended_);
+    pauses_.on_reply();
     BackupProgress& copied = outcome_.copied;
     copied.records_done += records;
     copied.bytes_done += bytes;
@@ -367,7 +378,8 @@ Result<RaftGroupBackup::Copied> BackupJob::copy_records(GroupId group, const Sou
                             },
                         .bundle_bytes = options_.bundle_bytes,
                         .progress = progress,
-                        .keep = keep});
+                        .keep = keep,
+                        .has_compacted_shards = source.has_compacted_shards});
   auto copied = copy.copy(known, *source.now, moment_);
   if (!copied && (copy.store_failed() || copied.error().code() == Errc::kCancelled)) {
     ended_ = copied.error();
@@ -403,7 +415,9 @@ void BackupJob::add_totals(const schema::BundleList& list, const schema::GroupSt
     }
   }
   for (const schema::ShardEnd& shard : state.shards()) {
-    backup.set_records(backup.records() + shard.next() - shard.start());
+    backup.set_records(backup.records() + (is_compacted_log(key_of(shard))
+                                               ? shard.compacted_records()
+                                               : shard.next() - shard.start()));
   }
 }
 
@@ -425,7 +439,7 @@ Result<schema::GroupBackup> BackupJob::copy(GroupId group, Source& source) {
   }
   if (ended_) return std::unexpected(*ended_);
   if (!copied) return last_of(group, source, copied.error());
-  // A backup must not have a cutoff time at which the deleted stream still existed.
+  // A backup must not have a cutoff time at which the deleted stream or records still existed.
   if (copied->overtaken && !is_last_attempt_) return fail(Errc::kNotFound, copied->missing);
   superseded_.insert(source.open.begin(), source.open.end());
   std::ranges::move(copied->warnings, std::back_inserter(outcome_.warnings));
@@ -544,6 +558,7 @@ Result<BackupResult> BackupJob::run(int attempt) {
     TRY_ASSIGN(copied, copy(group, sources_[group]));
     if (ended_) return std::unexpected(*ended_);
     *outcome_.backup.add_groups() = std::move(copied);
+    pauses_.resume(group);
   }
   TRY(finish());
   return std::move(outcome_);

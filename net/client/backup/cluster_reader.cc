@@ -87,6 +87,15 @@ Result<ClusterReader::Times> ClusterReader::times(GroupId group) {
                .now = wall_time(page.reply.now_us())};
 }
 
+Result<void> ClusterReader::pause_compaction(GroupId group, Duration duration) {
+  wire::Request request;
+  request.mutable_read_group()->set_group(group.value());
+  request.mutable_read_group()->set_pause_compaction_ms(
+      static_cast<std::uint32_t>(to_millis(duration)));
+  TRY(read_group(std::move(request)));
+  return {};
+}
+
 Result<std::string> ClusterReader::sign(const std::string& digest) {
   wire::Request request;
   request.mutable_read_group()->set_sign(digest);
@@ -132,6 +141,7 @@ Result<bool> ClusterReader::read_state(GroupId group, State& out) {
     }
     if (more) after = page.part.pairs().rbegin()->key();
     out.command_version = std::max(out.command_version, reply.command_version());
+    out.has_compacted_shards = out.has_compacted_shards || reply.has_compacted_shards();
     out.state.MergeFrom(page.part);
   }
   out.state.set_group(group.value());

@@ -49,6 +49,8 @@ class ClusterReader {
     // The version of the replicated command set that the replying node uses
     // (net/routing/routing_table.h). The state may depend on commands up to this version.
     std::uint32_t command_version = 0;
+    // True if the group stores a shard of a compacted stream.
+    bool has_compacted_shards = false;
   };
   // Reads the contents of the group's state machine, without the records. The key-value pairs of a
   // data group may be read at different times; those of the metadata group form a consistent
@@ -62,6 +64,10 @@ class ClusterReader {
   // Returns the next batches appended after `after`, up to and including `until`. To continue, the
   // caller passes Batches::next_after as `after`.
   [[nodiscard]] Result<Batches> batches(GroupId group, WallTime after, WallTime until);
+
+  // Makes the group's current leader finish no compaction for this long, because that would delete
+  // records that the backup has yet to copy. Zero ends the pause.
+  [[nodiscard]] Result<void> pause_compaction(GroupId group, Duration duration);
 
   // Requests the cluster's signature for the SHA-256 digest of a backup file
   // (ClusterKeys::sign_backup()).

@@ -16,6 +16,7 @@
 #include "net/client/backup/cluster_reader.h"
 #include "net/client/backup/repository.h"
 #include "net/proto/backup.pb.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -396,6 +397,16 @@ Result<void> RaftGroupBackup::check_history() const {
   return differs ? other_records(*differs) : Result<void>();
 }
 
+bool RaftGroupBackup::lost_to_compaction(ShardKey key, const schema::ShardEnd& end,
+                                         bool covered) const {
+  const auto start = starts_.find(key);
+  if (start == starts_.end()) return false;
+  if (is_compacted_log(key)) return !covered && start->second.value() > end.start();
+  // Records after the last one that was copied may have preceded the cutoff time, too.
+  return starts_.contains(compacted_log_of(key)) &&
+         start->second.value() > (covered ? end.next() : end.start());
+}
+
 Result<void> RaftGroupBackup::settle(Copied& copied) {
   ListCoverage covered;
   for (const schema::BundleRecord& bundle : copied.list.bundles()) cover(covered, bundle);
@@ -407,7 +418,7 @@ Result<void> RaftGroupBackup::settle(Copied& copied) {
     return found != covered.end() && found->second.first.value() <= end.start() &&
            found->second.end.value() == end.next();
   };
-  if (!std::ranges::all_of(ends, is_fully_covered)) {
+  if (deps_.has_compacted_shards || !std::ranges::all_of(ends, is_fully_covered)) {
     // Records, or entire streams, may have been deleted during the copy.
     TRY(read_starts());
     const auto is_gone = [&](const auto& each) {
@@ -415,6 +426,13 @@ Result<void> RaftGroupBackup::settle(Copied& copied) {
     };
     copied.overtaken = std::erase_if(ends, is_gone) > 0;
     if (copied.overtaken) copied.missing = "a stream was deleted before its records were copied";
+    // Unlike retention, compaction deletes records whose replacements the backup needs.
+    if (std::ranges::any_of(ends, [&](const auto& each) {
+          return lost_to_compaction(each.first, each.second, is_fully_covered(each));
+        })) {
+      copied.overtaken = true;
+      copied.missing = "a shard was compacted before its records were copied";
+    }
     for (auto& [key, end] : ends) {
       // Records that were copied stay in the backup.
       if (is_fully_covered(std::pair(key, end))) continue;

@@ -89,6 +89,8 @@ class RaftGroupBackup {
     // Saves the list of bundles copied so far, so that an interrupted backup can resume. Called
     // periodically, and at the end of a large copy.
     std::function<Result<void>(const schema::BundleList&)> keep;
+    // As ClusterReader::State::has_compacted_shards.
+    bool has_compacted_shards = false;
   };
   explicit RaftGroupBackup(const Deps& deps) : deps_(deps) {}
 
@@ -105,7 +107,8 @@ class RaftGroupBackup {
     // Describes records that neither the cluster nor the last backup has. An empty string if there
     // are none.
     std::string missing;
-    // True if a stream was deleted before its records were copied, as reported in `missing`.
+    // True if a stream was deleted or compacted before its records were copied, as reported in
+    // `missing`.
     bool overtaken = false;
     // Messages for the operator.
     std::vector<std::string> warnings;
@@ -144,6 +147,10 @@ class RaftGroupBackup {
   [[nodiscard]] Result<void> check_newest_batch(const schema::BundleList& last);
   // Fails with kOtherHistory if list_ has records that the group does not have.
   [[nodiscard]] Result<void> check_history() const;
+  // True if a compaction has deleted records of the shard that the backup may lack. Needs current
+  // start offsets. `covered`: the backup has all offsets of `end`.
+  [[nodiscard]] bool lost_to_compaction(ShardKey key, const schema::ShardEnd& end,
+                                        bool covered) const;
   // Compares the list with the ends of the shards.
   [[nodiscard]] Result<void> settle(Copied& copied);
 

@@ -175,6 +175,17 @@ json::object json_shard(const StreamDescription::Shard& shard) {
   out["bytes"] = shard.bytes;
   if (shard.last_append != WallTime()) out["last_append"] = rfc3339(shard.last_append, Zone::kUtc);
   out["producers"] = shard.producers;
+  if (!shard.compaction) return out;
+  const StreamDescription::Compaction& state = *shard.compaction;
+  json::object& compaction = out["compaction"].emplace_object();
+  compaction["compacted_below"] = state.below.value();
+  compaction["removed_records"] = state.removed_records;
+  compaction["dirty_bytes"] = state.dirty_bytes;
+  if (state.finished != WallTime()) compaction["finished"] = rfc3339(state.finished, Zone::kUtc);
+  if (state.running_below) {
+    compaction["running_below"] = state.running_below->value();
+    compaction["running_offset"] = state.running_offset.value();
+  }
   return out;
 }
 

@@ -364,6 +364,14 @@ TailShard::Effect TailShard::take_reply(const wire::ReadReply& reply, const Payl
                                         std::to_string(next.value()) + " instead");
     return Effect::kFailed;
   }
+  // A compaction has passed the end, so the newest records of some keys lie beyond it. A read of
+  // the whole shard continues to them, because it would otherwise lack these keys.
+  const Offset compacted(reply.compacted_below());
+  if (end_ && compacted > *end_ && entry_.value() <= reply.start_offset() && !settings_.until &&
+      !skips_allowed()) {
+    end_ = compacted;
+    end_after_.reset();
+  }
   fetch_ = next;
   fetch_after_ =
       reply.has_next_after_us() ? std::optional(wall_time(reply.next_after_us())) : std::nullopt;
@@ -385,7 +393,7 @@ Result<void> TailShard::take_batches(const wire::ReadReply& reply, const Payload
         (base < fetch_ && fetch_ != entry_) || next > Offset(reply.next_offset())) {
       return fail(Errc::kProtocol, position_text() + ": the node sent an inconsistent batch list");
     }
-    if (base > fetch_ && !skips_allowed()) {
+    if (base > std::max(fetch_, Offset(reply.compacted_below())) && !skips_allowed()) {
       return fail(Errc::kProtocol, position_text() +
                                        ": the node skipped the records up to offset " +
                                        std::to_string(base.value()));

@@ -28,6 +28,7 @@
 #include "server/base/env.h"
 #include "server/base/pending_request_counts.h"
 #include "server/base/waiters.h"
+#include "server/group/data/compacted_log_reader.h"
 #include "server/group/data/retention_manager.h"
 #include "server/group/data/shard_reader.h"
 #include "server/group/disk_limit.h"
@@ -38,10 +39,12 @@
 #include "server/replica/housekeeper.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/checkpoints.h"
+#include "server/state/meta/stream_config.h"
 #include "server/state/shard/append_admission.h"
 #include "server/state/shard/producer_table.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/checksums.h"
+#include "storage/format/offset_set.h"
 #include "storage/format/record_batch.h"
 #include "storage/log/log.h"
 
@@ -61,6 +64,22 @@ Refusal not_applied(ProposalOutcome outcome) {
 Error not_open(ShardKey shard) {
   return {Errc::kUnavailable, fmt::format("shard {}/{} is not open here yet; retry",
                                           shard.stream.value(), shard.shard.value())};
+}
+
+// The node that took the request may not know yet that the stream is compacted.
+Error deleted_only_by_compaction() {
+  return {Errc::kInvalidArgument, "the shard is compacted, so only compaction deletes its records"};
+}
+
+std::optional<ShardBounds> find_bounds(const ShardState* state, ShardKey key) {
+  const Shard* const shard = state->find(key);
+  return shard == nullptr ? std::nullopt : std::optional(bounds_of(*shard));
+}
+
+bool is_listed_as_compacted(const Router* router, StreamId id) {
+  const auto table = router->table();
+  const net::StreamRoute* const stream = table ? table->find(id) : nullptr;
+  return stream != nullptr && is_compacted(*stream);
 }
 
 AdmissionRequest admission_request(const AppendRequest& request) {
@@ -92,12 +111,8 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
       hooks_(std::move(hooks)),
       state_(static_cast<ShardState*>(&machine())),
       admission_(*state_),
-      reader_(replica_, env,
-              [this](ShardKey key) -> std::optional<ShardBounds> {
-                const Shard* shard = state_->find(key);
-                if (shard == nullptr) return std::nullopt;
-                return bounds_of(*shard);
-              }),
+      reader_(replica_, env, std::bind_front(find_bounds, state_),
+              std::bind_front(is_listed_as_compacted, &router)),
       mover_({.replica = replica_,
               .env = env,
               .state = *state_,
@@ -144,6 +159,17 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
                     },
                 .is_oldest = [this](ShardKey key) { return mover_.is_oldest(key); },
                 .when_current = hooks_.metadata.when_current}),
+      compactor_(
+          {.replica = replica_,
+           .env = env,
+           .router = router,
+           .state = *state_,
+           .reader = reader_,
+           .ages = retention_manager_.ages(),
+           .propose = [this](Payload command,
+                             EntryUse use) { return propose_command(std::move(command), use); },
+           .append = std::bind_front(&DataGroup::append, this),
+           .reconcile = hooks_.leads}),
       members_(replica_, hooks_.metadata),
       leader_balancer_(replica_, [wanted = hooks_.metadata.wanted] { return wanted().voters; }) {}
 
@@ -155,6 +181,7 @@ void DataGroup::start(Task settled) {
 }
 
 void DataGroup::stop(Task done) {
+  compactor_.end();
   refuse_queue({.error = Error(Errc::kShuttingDown, "the node is shutting down")});
   reader_.stop();
   changes_.stop();
@@ -184,6 +211,7 @@ void DataGroup::on_admitting() {
 
 void DataGroup::on_leadership_lost() {
   admission_.end();
+  compactor_.end();
   mover_.end();
   coordinator_.end();
   refuse_queue({.error = Error(Errc::kNotLeader, "leadership of the group ended"),
@@ -477,17 +505,16 @@ void DataGroup::read(const ReadRequest& request, Reply<ReadOutcome> reply) {
 OffsetsOutcome DataGroup::offsets_now(const Shard& shard, const OffsetsRequest& request) const {
   OffsetsOutcome outcome{.bounds = bounds_of(shard), .offset = std::nullopt};
   outcome.closed_time = outcome.bounds.closed_time(replica_.closed_time());
-  if (request.with_bytes) {
-    outcome.bytes = replica_.log().shard_bytes_below(request.shard, shard.next).value_or(0);
-  }
+  if (request.with_bytes) outcome.bytes = shard_bytes(request.shard, shard);
+  const Offset stored_from = shard.stored_from();
   if (request.at) {
     const auto found = replica_.log().find_time(request.shard, *request.at);
     // Exclude records that are not applied yet or already trimmed.
-    Offset first = std::max(found.value_or(shard.next), shard.start);
+    Offset first = std::max(found.value_or(shard.next), stored_from);
     // If the preceding record's time is unknown, it may match too. Err on the early side.
-    if (found && first > shard.start) {
+    if (found && first > stored_from) {
       const auto before = replica_.log().append_time_at(request.shard, Offset(first.value() - 1));
-      if (!before || *before >= *request.at) first = shard.start;
+      if (!before || *before >= *request.at) first = stored_from;
     }
     if (first < shard.next) outcome.offset = first;
   } else if (request.from && std::max(*request.from, shard.start) < shard.next) {
@@ -497,18 +524,48 @@ OffsetsOutcome DataGroup::offsets_now(const Shard& shard, const OffsetsRequest& 
     outcome.offset_time = replica_.log().append_time_at(request.shard, *outcome.offset);
   }
   if (request.with_splits && (outcome.offset || !request.at)) {
+    const Offset from = std::max(outcome.offset.value_or(stored_from), stored_from);
     outcome.splits =
-        search_splits(replica_.log().segments_of(request.shard),
-                      {.from = outcome.offset.value_or(shard.start), .to = shard.next});
+        search_splits(replica_.log().segments_of(request.shard), {.from = from, .to = shard.next});
   }
   return outcome;
 }
 
+std::uint64_t DataGroup::shard_bytes(ShardKey key, const Shard& shard) const {
+  const std::uint64_t bytes = replica_.log().shard_bytes_below(key, shard.next).value_or(0);
+  const Shard* const log = shard.compaction ? state_->find(net::compacted_log_of(key)) : nullptr;
+  return bytes + (log == nullptr ? 0 : shard_bytes(net::compacted_log_of(key), *log));
+}
+
+bool DataGroup::finds_compacted(const Shard& shard, const OffsetsRequest& request) {
+  if (!shard.compaction || shard.stored_from() == shard.start) return false;
+  if (request.at) return *request.at <= shard.compaction->current.last_append;
+  return request.from && *request.from < shard.stored_from();
+}
+
+void DataGroup::find_offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply) {
+  const Shard* shard = state_->find(request.shard);
+  if (shard == nullptr) return reply(refuse(not_open(request.shard)));
+  if (!finds_compacted(*shard, request)) return reply(offsets_now(*shard, request));
+  OffsetsRequest rest = request;
+  rest.at.reset();
+  rest.from.reset();
+  const OffsetsOutcome outcome = offsets_now(*shard, rest);
+  find_compacted(std::bind_front(&ShardReader::read, &reader_), request, outcome.bounds,
+                 [result = outcome, reply = std::move(reply)](
+                     const std::expected<TimePosition, Refusal>& found) mutable {
+                   if (!found) return reply(std::unexpected(found.error()));
+                   if (found->offset < result.bounds.next) {
+                     result.offset = found->offset;
+                     result.offset_time = found->time;
+                   }
+                   reply(std::move(result));
+                 });
+}
+
 void DataGroup::offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply) {
   const auto make_reply = [this, request](Reply<OffsetsOutcome> back) {
-    const Shard* shard = state_->find(request.shard);
-    if (shard == nullptr) return back(refuse(not_open(request.shard)));
-    back(offsets_now(*shard, request));
+    find_offsets(request, std::move(back));
   };
   if (!request.linearizable || replica_.leads_alone()) return make_reply(std::move(reply));
   replica_.confirm_read(request.confirm_by, [this, make_reply, reply = std::move(reply)](
@@ -530,11 +587,29 @@ void DataGroup::when_confirmed(MonotonicTime deadline, Reply<Done> reply) {
 std::expected<ShardStatusOutcome, Refusal> DataGroup::shard_status(ShardKey key) const {
   const Shard* shard = state_->find(key);
   if (shard == nullptr) return refuse(not_open(key));
-  return ShardStatusOutcome{.bounds = bounds_of(*shard),
-                            .bytes = replica_.log().shard_bytes_below(key, shard->next).value_or(0),
+  ShardStatusOutcome status{.bounds = bounds_of(*shard),
+                            .bytes = shard_bytes(key, *shard),
                             .last_append = shard->last_append,
                             .chain = shard->chain,
                             .producers = static_cast<std::uint32_t>(shard->producers.size())};
+  if (!shard->compaction) return status;
+  status.dirty_bytes = replica_.log().shard_bytes_below(key, shard->next).value_or(0);
+  status.compaction_finished = shard->compaction->finished;
+  if (const auto position = state_->compaction_position(key); position && shard->compaction->next) {
+    status.compacting = OffsetRange{.from = *position, .to = shard->compaction->next->below};
+  }
+  return status;
+}
+
+std::size_t DataGroup::shard_count() const {
+  return static_cast<std::size_t>(std::ranges::count_if(
+      state_->shards(), [](const auto& each) { return !net::is_compacted_log(each.first); }));
+}
+
+std::expected<Done, Refusal> DataGroup::pause_compaction(Duration duration) {
+  if (!replica_.admitting()) return std::unexpected(not_admitting());
+  compactor_.pause(duration);
+  return Done{};
 }
 
 void DataGroup::trim(ShardKey key, Offset before, MonotonicTime deadline,
@@ -542,6 +617,7 @@ void DataGroup::trim(ShardKey key, Offset before, MonotonicTime deadline,
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
   const Shard* shard = state_->find(key);
   if (shard == nullptr) return reply(refuse(not_open(key)));
+  if (shard->compaction) return reply(refuse(deleted_only_by_compaction()));
   if (shard->successor) {
     if (before > shard->successor->first)
       return reply(refuse(Errc::kUnavailable, "the shard has moved; retry"));
@@ -583,6 +659,7 @@ void DataGroup::erase(const EraseRequest& request, Reply<Done> reply) {
 Result<void> DataGroup::check_erase(const EraseRequest& request) const {
   const Shard* const shard = state_->find(request.shard);
   if (shard == nullptr) return std::unexpected(not_open(request.shard));
+  if (shard->compaction) return std::unexpected(deleted_only_by_compaction());
   const Offset last(request.offsets.end_offset().value() - 1);
   if (shard->successor && last >= shard->successor->first) {
     return fail(Errc::kUnavailable, "the shard has moved; retry");
@@ -659,13 +736,15 @@ void DataGroup::reply_after(const Result<std::optional<LogId>>& last, MonotonicT
 
 void DataGroup::on_applied(const Entry& entry) {
   admission_.applied(entry);
-  if (entry.header.kind == EntryKind::kBatch && replica_.admitting()) {
+  const bool has_new_records =
+      entry.header.kind == EntryKind::kBatch && !net::is_compacted_log(entry.header.shard);
+  if (has_new_records && replica_.admitting()) {
     router_.appended().records += entry.header.record_count;
     router_.appended().bytes += entry.payload.size();
     load_.add(entry);
   }
   std::optional<ShardKey> changed;
-  if (entry.header.kind == EntryKind::kBatch) changed = entry.header.shard;
+  if (has_new_records) changed = entry.header.shard;
   if (entry.header.kind == EntryKind::kCommand) {
     coordinator_.charge_memory();
     if (const auto shard = shard_of_command(entry.payload.bytes())) {
@@ -673,7 +752,7 @@ void DataGroup::on_applied(const Entry& entry) {
       purger_.on_command(*shard);
       reader_.on_bounds_changed(*shard);
       mover_.on_applied(*shard);
-      changed = shard;
+      if (!net::is_compacted_log(*shard)) changed = shard;
     }
   }
   changes_.on_applied(entry.header.append_time, changed);
@@ -696,6 +775,8 @@ std::optional<MonotonicTime> DataGroup::on_timer(const Now& now) {
   mover_.on_tick(now);
   if (const auto evictor_wake_at = evictor_.on_timer(now, !starts_pending_))
     next = std::min(next, *evictor_wake_at);
+  if (const auto compactor_wake_at = compactor_.on_timer(now))
+    next = std::min(next, *compactor_wake_at);
   if (const auto retention_wake_at = members_.on_timer(now))
     next = std::min(next, *retention_wake_at);
   if (const auto watches_wake_at = changes_.on_timer(now)) next = std::min(next, *watches_wake_at);
@@ -794,9 +875,11 @@ void DataGroup::forget_below_starts() {
 void DataGroup::forget_below_start(ShardKey key) {
   const Shard* shard = state_->find(key);
   if (shard == nullptr) sizes_.forget(key);
-  if (shard != nullptr && shard->start == Offset(0)) return;
+  if (shard != nullptr && shard->compaction) forget_below_start(net::compacted_log_of(key));
+  if (shard != nullptr && shard->stored_from() == Offset(0)) return;
   replica_.log().set_shard_start(
-      key, shard == nullptr ? Offset(std::numeric_limits<std::uint64_t>::max()) : shard->start,
+      key,
+      shard == nullptr ? Offset(std::numeric_limits<std::uint64_t>::max()) : shard->stored_from(),
       replica_.applied().index);
   retention_manager_.space_freed();
   purger_.on_deleted();

@@ -32,6 +32,7 @@
 #include "server/base/pending_request_counts.h"
 #include "server/base/waiters.h"
 #include "server/consumers/coordinator.h"
+#include "server/group/data/compactor.h"
 #include "server/group/data/evictor.h"
 #include "server/group/data/idle_log_maintenance.h"
 #include "server/group/data/load_meter.h"
@@ -134,8 +135,11 @@ class DataGroup final : public Group {
   // the first retained record at or after it.
   void offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply);
   // Like offsets(), but returns immediately and never confirms leadership, so the result may be
-  // stale. `shard` is the shard named by the request.
+  // stale. `shard` is the shard named by the request, and finds_compacted() must be false.
   [[nodiscard]] OffsetsOutcome offsets_now(const Shard& shard, const OffsetsRequest& request) const;
+  // True if the request's time or offset lies in the compacted part of the shard, which must be
+  // read from disk.
+  [[nodiscard]] static bool finds_compacted(const Shard& shard, const OffsetsRequest& request);
   // A barrier for linearizable reads: replies when the applied state has everything that any
   // replica had committed before the call.
   void when_confirmed(MonotonicTime deadline, Reply<Done> reply);
@@ -170,6 +174,9 @@ class DataGroup final : public Group {
 
   // Moves shards between this group and others.
   [[nodiscard]] ShardMover& mover() { return mover_; }
+  // As Compactor::pause(). Refuses unless this replica leads.
+  [[nodiscard]] std::expected<Done, Refusal> pause_compaction(Duration duration);
+  [[nodiscard]] std::uint64_t compaction_dirty_bytes() const { return compactor_.dirty_bytes(); }
   // The recent append rate of each shard, measured while this replica led.
   [[nodiscard]] std::map<ShardKey, AppendRate> load() const {
     return load_.rates(env_.now().monotonic);
@@ -178,7 +185,8 @@ class DataGroup final : public Group {
   [[nodiscard]] bool changes_members() const { return !members_.complete(); }
 
   [[nodiscard]] PendingRequestCounts pending_counts() const override;
-  [[nodiscard]] std::size_t shard_count() const { return state_->shards().size(); }
+  // Compacted logs do not count.
+  [[nodiscard]] std::size_t shard_count() const;
   // The applied state, for observers such as the simulator. Call on the reactor.
   [[nodiscard]] const ShardState& state() const { return *state_; }
   // True while appends are refused because the disk is full.
@@ -234,6 +242,11 @@ class DataGroup final : public Group {
   // Handles a retry of a batch that is still in flight as the entry `original`: replies with the
   // outcome of that entry.
   void await_original(LogId original, const AppendRequest& request, Reply<AppendOutcome> reply);
+  // Replies to offsets() from the applied state.
+  void find_offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply);
+  // The size of a shard's records, including those in its compacted log. 0 if it is unknown.
+  [[nodiscard]] std::uint64_t shard_bytes(ShardKey key, const Shard& shard) const;
+
   // The steps of erase(), once the applied state is known to be current.
   [[nodiscard]] Result<void> check_erase(const EraseRequest& request) const;
   void propose_erase(const EraseRequest& request, Reply<Done> reply);
@@ -272,6 +285,7 @@ class DataGroup final : public Group {
   IdleLogMaintenance idle_work_;
   LogPurger purger_;
   Evictor evictor_;
+  Compactor compactor_;
   MembershipReconciler members_;
   LeaderBalancer leader_balancer_;
   Queue queue_;

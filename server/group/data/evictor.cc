@@ -149,7 +149,8 @@ void Evictor::trim_shards() {
 }
 
 bool Evictor::trim_shard(ShardKey key, const Shard& shard, WallTime until) {
-  if (shard.start == shard.next) return true;
+  // Recovered metadata may have forgotten that the stream is compacted.
+  if (shard.start == shard.next || shard.compaction || net::is_compacted_log(key)) return true;
   // Entries in flight are at or above `next`.
   const Offset start = std::min(
       deps_.replica.log().find_time(key, until + Duration(1)).value_or(shard.next), shard.next);

@@ -24,6 +24,7 @@
 #include "server/replica/append_time_clocks.h"
 #include "server/replica/housekeeper.h"
 #include "server/replica/replica.h"
+#include "server/state/meta/compaction_config.h"
 #include "server/state/shard/record_age_tracker.h"
 #include "server/state/shard/retention.h"
 #include "server/state/shard/shard_state.h"
@@ -200,12 +201,15 @@ void RetentionManager::check_shards(const Now& now) {
     if (stream != nullptr && stream->evict_after_ms > 0) {
       shortest_so_far_ms_ = std::min(shortest_so_far_ms_, stream->evict_after_ms);
     }
+    if (const auto config = stream != nullptr ? compaction_config(*stream) : std::nullopt) {
+      shortest_so_far_ms_ = std::min(shortest_so_far_ms_, config->shortest_ms());
+    }
     check_shard(key, shard, now);
   }
 }
 
 void RetentionManager::check_shard(ShardKey key, const Shard& shard, const Now& now) {
-  if (shard.retention_ms < 0 && shard.retention_bytes < 0) return;
+  if ((shard.retention_ms < 0 && shard.retention_bytes < 0) || shard.compaction) return;
   const Offset fitting = size_limit_start(key, shard, now);
   if (shard.start == shard.next || !replica_.admitting() || !is_oldest_(key)) return;
   const storage::Log& log = replica_.log();

@@ -140,6 +140,7 @@ const net::PlannedMove* ShardMover::plan_of(const net::RoutingTable& table, Shar
   const net::StreamRoute* const stream = table.find(shard);
   const Shard* const section = deps_.state.find(stored);
   const bool may_move = stream != nullptr && section != nullptr && !section->successor &&
+                        !section->compaction &&
                         stream->newest(shard.shard).number == net::section_of(stored) &&
                         !deps_.admission.is_sealing(stored);
   return may_move ? stream->plan(shard.shard) : nullptr;

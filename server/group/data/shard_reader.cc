@@ -21,6 +21,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/env.h"
+#include "server/group/data/compacted_log_reader.h"
 #include "server/group/data/erasing_collector.h"
 #include "server/group/data/search_step.h"
 #include "server/group/requests.h"
@@ -123,6 +124,7 @@ ShardBounds bounds_of(const Shard& shard) {
                      .event_time_lead = shard.event_time_lead,
                      .erased = shard.erased};
   if (shard.last_append != WallTime()) bounds.last_append = shard.last_append;
+  if (shard.compaction) bounds.compacted = shard.compaction->current;
   if (shard.before_first != WallTime() && shard.start == shard.first) {
     bounds.before_start = shard.before_first;
   }
@@ -156,8 +158,12 @@ WallTime closed_time_request_max(const Replica& replica, const Now& now) {
   return std::max(now.wall + ShardReader::kSkewMax, replica.max_append_time());
 }
 
-ShardReader::ShardReader(Replica& replica, Env& env, BoundsOf bounds_of)
-    : replica_(replica), env_(env), bounds_of_(std::move(bounds_of)) {}
+ShardReader::ShardReader(Replica& replica, Env& env, BoundsOf bounds_of,
+                         std::function<bool(StreamId)> is_compacted)
+    : replica_(replica),
+      env_(env),
+      bounds_of_(std::move(bounds_of)),
+      is_compacted_(std::move(is_compacted)) {}
 
 void ShardReader::read(const ReadRequest& request, Reply<ReadOutcome> reply) {
   const auto bounds = bounds_of_(request.shard);
@@ -196,10 +202,18 @@ void ShardReader::read(const ReadRequest& request, Reply<ReadOutcome> reply) {
         .bounds = bounds}));
   }
   if (request.from < bounds->next && !request.bounds_only) {
+    if (may_be_too_stale(request, *bounds)) return read_when_confirmed(request, std::move(reply));
     fetch(request, *bounds, std::move(reply));
     return;
   }
   read_at_watermark(request, *bounds, std::move(reply));
+}
+
+bool ShardReader::may_be_too_stale(const ReadRequest& request, const ShardBounds& bounds) const {
+  if (request.linearizable || replica_.alone()) return false;
+  // This replica may have missed the shard's first compaction.
+  if (!bounds.compacted && !is_compacted_(request.shard.stream)) return false;
+  return current_at_ < env_.now().monotonic - kCompactedStalenessMax;
 }
 
 void ShardReader::read_at_watermark(const ReadRequest& request, const ShardBounds& bounds,
@@ -246,6 +260,11 @@ bool ShardReader::continues(const ReadRequest& request, const ShardBounds& bound
   if (request.from == bounds.next) {
     return !bounds.last_append || bounds.last_append == request.after;
   }
+  // Compaction may have removed the record, unless it is the last one of the range.
+  if (bounds.dirty_from() > bounds.start && bounds.compacted &&
+      request.from <= bounds.dirty_from()) {
+    return request.from < bounds.dirty_from() || bounds.compacted->last_append == request.after;
+  }
   // A trimmed record cannot be compared.
   if (request.from == bounds.start) {
     return !bounds.before_start || bounds.before_start == request.after;
@@ -256,8 +275,10 @@ bool ShardReader::continues(const ReadRequest& request, const ShardBounds& bound
 
 void ShardReader::read_when_confirmed(ReadRequest request, Reply<ReadOutcome> reply) {
   request.linearizable = true;
-  replica_.confirm_read(request.confirm_by, [this, request, reply = std::move(reply)](
+  replica_.confirm_read(request.confirm_by, [this, request, asked = env_.now().monotonic,
+                                             reply = std::move(reply)](
                                                 const Result<void>& confirmed) mutable {
+    if (confirmed) current_at_ = std::max(current_at_, asked);
     if (confirmed) return read(request, std::move(reply));
     reply(std::unexpected(Refusal{.error = confirmed.error(), .leader = replica_.other_leader()}));
   });
@@ -281,6 +302,7 @@ void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
     alone.push_back({.request = request, .reply = std::move(reply)});
     return search(std::move(alone));
   }
+  if (request.from < bounds.dirty_from()) return fetch_compacted(request, bounds, std::move(reply));
   storage::ShardReadOptions options = read_options(request, bounds);
   std::size_t reserved = 0;
   std::unique_ptr<storage::ReadPlan> plan = replica_.log().read_shard(request.shard, options);
@@ -314,6 +336,41 @@ void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
         if (!*alive) return reply(shutting_down());
         fetched->reserved = reserved;
         finish(request, bounds, std::move(*fetched), std::move(reply));
+      });
+}
+
+void ShardReader::fetch_compacted(const ReadRequest& request, const ShardBounds& bounds,
+                                  Reply<ReadOutcome> reply) {
+  storage::ShardReadOptions options = read_options(request, bounds);
+  std::size_t reserved = 0;
+  if (request.memory) {
+    reserved = request.memory->grow_up_to(expected_read_bytes(options));
+    if (reserved == 0) return reply(refuse(no_memory_for_read()));
+    options.bytes_max = reserved;
+  }
+  env_.run<CompactedRead::Batches>(
+      Pool::kRead,
+      [read = CompactedRead(replica_.log(), request.shard, bounds, options)]() mutable {
+        return read.read();
+      },
+      [this, alive = lifetime_.flag(), request, bounds, reserved,
+       reply = std::move(reply)](Result<CompactedRead::Batches> found) mutable {
+        if (!found) return reply(refuse(found.error()));
+        if (!*alive) return reply(shutting_down());
+        if (!found->last && !found->error) {
+          // Kafka clients would repeat a read without records forever.
+          if (request.memory) request.memory->shrink(reserved);
+          ReadRequest rest = request;
+          rest.from = found->chunks_end;
+          rest.after.reset();
+          return read(rest, std::move(reply));
+        }
+        Fetched fetched{
+            .entries = std::move(found->batches), .error = found->error, .reserved = reserved};
+        if (!found->last && found->error) fetched.entries = std::unexpected(found->error->error);
+        // finish() may drop batches from the end, unless there are none.
+        if (fetched.entries && fetched.entries->empty()) fetched.last = found->last;
+        finish(request, bounds, std::move(fetched), std::move(reply));
       });
 }
 
@@ -362,7 +419,7 @@ std::vector<ShardReader::PlannedSearch> ShardReader::plan_job(std::vector<Pendin
   std::vector<PlannedSearch> steps;
   for (PendingRead& each : reads) {
     ReadRequest& request = each.request;
-    const auto bounds = bounds_of_(request.shard);
+    auto bounds = bounds_of_(request.shard);
     // The shard may have changed while the job was waiting.
     if (!bounds || request.from < bounds->start || request.from >= bounds->next ||
         !continues(request, *bounds)) {
@@ -374,8 +431,14 @@ std::vector<ShardReader::PlannedSearch> ShardReader::plan_job(std::vector<Pendin
     if (request.stop && *request.stop > request.from)
       options.below = std::min(options.below, *request.stop);
     options.open_indexes = open_indexes;
-    storage::SearchPlan plan = replica_.log().search_shard(
-        request.shard, options, without_erased(request.search, bounds->erased));
+    const bool compacted = request.from < bounds->dirty_from();
+    // Compaction has removed the erased records.
+    if (compacted) bounds->erased = {};
+    const auto collector = without_erased(request.search, bounds->erased);
+    storage::SearchPlan plan =
+        compacted
+            ? CompactedRead::search(replica_.log(), request.shard, *bounds, options, collector)
+            : replica_.log().search_shard(request.shard, options, collector);
     steps.push_back({.read = std::move(each), .bounds = *bounds, .plan = std::move(plan)});
   }
   return steps;

@@ -67,12 +67,17 @@ class ShardReader {
   static constexpr std::int64_t kClosedTimeEntryBurst = 10;
   // How far a requested closed time may be ahead of this node's clock.
   static constexpr Duration kSkewMax = 500 * kMillisecond;
+  // A replica returns records of a compacted stream only if it was up to date this recently.
+  // Otherwise it might return values whose tombstones the other replicas have already removed.
+  static constexpr Duration kCompactedStalenessMax = kSecond;
 
   // Returns the bounds of a shard after the applied entries, or nullopt if this group does not
   // serve the shard.
   using BoundsOf = std::function<std::optional<ShardBounds>(ShardKey)>;
 
-  ShardReader(Replica& replica, Env& env, BoundsOf bounds_of);
+  // `is_compacted` tells whether the cluster metadata calls a stream compacted.
+  ShardReader(Replica& replica, Env& env, BoundsOf bounds_of,
+              std::function<bool(StreamId)> is_compacted);
 
   // Reads batches from offset `request.from` on, and passes them to `reply`, now or later. For a
   // linearizable request, call read_when_confirmed() instead. `from` and `after` below are fields
@@ -89,7 +94,9 @@ class ShardReader {
   //                      Refusal::readable_from
   // If a later record fails its checksum, the reply ends before it. Corruption halts this replica
   // (it accepts no more entries), but its other records are still served. Erased records are
-  // returned as placeholders, and searches do not see them (invariant E1).
+  // returned as placeholders, and searches do not see them (invariant E1). Below
+  // ShardBounds::dirty_from(), the batches may have gaps between and within them. A read of a
+  // compacted stream may need `request.confirm_by`, and then also fails like read_when_confirmed().
   void read(const ReadRequest& request, Reply<ReadOutcome> reply);
   // Like read() for each of the searches, which belong to one SearchJob and do not wait for
   // records. If the job postpones one, its ReadOutcome::next is the offset at which it began.
@@ -129,6 +136,10 @@ class ShardReader {
   [[nodiscard]] bool continues(const ReadRequest& request, const ShardBounds& bounds) const;
   void park(const ReadRequest& request, Reply<ReadOutcome> reply);
   void fetch(const ReadRequest& request, const ShardBounds& bounds, Reply<ReadOutcome> reply);
+  void fetch_compacted(const ReadRequest& request, const ShardBounds& bounds,
+                       Reply<ReadOutcome> reply);
+  // True if the replica must confirm that it is up to date before it returns records.
+  [[nodiscard]] bool may_be_too_stale(const ReadRequest& request, const ShardBounds& bounds) const;
   // One step of a job. `result` is not set if the step was postponed.
   struct PlannedSearch {
     PendingRead read;
@@ -147,7 +158,7 @@ class ShardReader {
   struct Fetched {
     Result<std::vector<Entry>> entries;
     std::optional<storage::ReadError> error;
-    // Searches only: the last batch that was examined.
+    // Searches and compacted records only: the last batch that was examined.
     std::optional<storage::SearchResult::Last> last;
     // Bytes of memory that were reserved for the request before the read.
     std::size_t reserved = 0;
@@ -177,6 +188,9 @@ class ShardReader {
   Replica& replica_;
   Env& env_;
   BoundsOf bounds_of_;
+  std::function<bool(StreamId)> is_compacted_;
+  // The applied state has everything that was committed before this time.
+  MonotonicTime current_at_ = MonotonicTime::min();
   std::unordered_map<ShardKey, std::vector<PendingRead>> parked_;
   std::size_t parked_count_ = 0;
   // Jobs that wait for the search pool. The limits of the connections bound their number.

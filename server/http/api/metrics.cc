@@ -207,6 +207,27 @@ void add_disk_limit(MetricsWriter& out, const wire::StatReply& stat) {
               static_cast<double>(stat.evicted_records()));
 }
 
+void add_compaction(MetricsWriter& out, const wire::StatReply& stat) {
+  const auto counter = [&](std::string_view name, std::string_view help, std::uint64_t value) {
+    out.counter(name, help, static_cast<double>(value));
+  };
+  const wire::CompactionTotals& totals = stat.compaction();
+  counter("compactions_total", "Compactions that this node has completed", totals.completed());
+  counter("compaction_failures_total", "Attempts to compact a shard that ended with an error",
+          totals.failed());
+  counter("compaction_read_bytes_total", "Bytes that compactions have read", totals.read_bytes());
+  counter("compaction_written_bytes_total", "Bytes that compactions have written",
+          totals.written_bytes());
+  counter("compaction_removed_records_total", "Records that compactions have removed",
+          totals.removed_records());
+  std::uint64_t dirty_bytes = 0;
+  for (const wire::GroupStatus& group : stat.groups())
+    dirty_bytes += group.compaction_dirty_bytes();
+  out.begin(MetricType::kGauge, "compaction_dirty_bytes",
+            "Bytes that are not compacted yet, in the compacted shards that this node leads");
+  out.add(static_cast<double>(dirty_bytes));
+}
+
 // A node that makes no backups has no values.
 void add_backups(MetricsWriter& out, const wire::StatReply& stat) {
   const auto gauge = [&](std::string_view name, std::string_view help, double value) {
@@ -365,6 +386,7 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
   add_audit(out, backend.authenticator.node().audit.get());
   add_pools(out, stat);
   add_disk_limit(out, stat);
+  add_compaction(out, stat);
   add_certificate(out, stat);
   add_backups(out, stat);
   add_alerting(out, backend.node.info.alerting());

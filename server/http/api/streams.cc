@@ -76,10 +76,17 @@ Result<void> take_setting(std::string_view name, const std::string& text, Stream
   } else if (name == "evict") {
     TRY_ASSIGN(policy, parse_eviction_policy(text));
     options.evict_after = policy;
+  } else if (name == "compact") {
+    if (text != "true" && text != "false") {
+      return fail(Errc::kInvalidArgument, fmt::format("compact: '{}' is not true or false", text));
+    }
+    if (text == "true") options.config["cleanup.policy"] = "compact";
   } else {
     return fail(
         Errc::kInvalidArgument,
-        fmt::format("unknown setting '{}'; use shards, retention, retention_bytes or evict", name));
+        fmt::format(
+            "unknown setting '{}'; use shards, retention, retention_bytes, evict or compact",
+            name));
   }
   return {};
 }
@@ -94,6 +101,9 @@ Result<StreamOptions> read_settings(std::string_view body) {
   }
   for (const auto& [key, value] : parsed.get_object()) {
     TRY(take_setting({key.data(), key.size()}, text_of(value), options));
+  }
+  if (!options.config.empty() && (options.retention || options.retention_bytes)) {
+    return fail(Errc::kInvalidArgument, "a compacted stream cannot have a retention");
   }
   return options;
 }
@@ -129,6 +139,9 @@ HandlerResult change_stream(const HandlerContext& backend, Exchange& exchange) {
     TRY(take_setting({key.data(), key.size()}, text_of(value), options));
   }
   if (options.shards) return fail(Errc::kInvalidArgument, "the shard count cannot be changed");
+  if (body.root().get_object().contains("compact")) {
+    return fail(Errc::kInvalidArgument, "compact can be set only when a stream is created");
+  }
   const std::string& name = exchange.request().path.at(2);
   TRY_ASSIGN(stream, backend.client.change_stream(name, {.retention = options.retention,
                                                          .retention_bytes = options.retention_bytes,

@@ -22,7 +22,8 @@
 
 namespace lignum::server {
 
-// The settings that have an effect. All others are only stored and returned.
+// The settings that have an effect, besides those of compaction_config.h. All others are only
+// stored and returned.
 inline constexpr std::string_view kCleanupPolicy = "cleanup.policy";
 inline constexpr std::string_view kRetentionMs = "retention.ms";
 // Per partition, whereas net::StreamRoute::retention_bytes is for the whole stream.
@@ -108,7 +109,7 @@ struct StreamUpdate {
 [[nodiscard]] Result<net::StreamRoute> update_stream(net::StreamRoute stream,
                                                      const StreamUpdate& update);
 
-// True if the cleanup policy is "compact" alone. No record of such a stream is ever deleted.
+// True if the cleanup policy is "compact" alone. Only compaction deletes its records.
 [[nodiscard]] bool is_compacted(const net::StreamRoute& stream);
 // True if the cleanup policy includes "compact", so that every record must have a key.
 [[nodiscard]] bool requires_keys(const net::StreamRoute& stream);

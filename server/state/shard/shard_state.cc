@@ -17,11 +17,13 @@
 
 #include "net/proto/commands.pb.h"
 #include "net/routing/shard_moves.h"
+#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "server/state/shard/compaction_state.h"
 #include "server/state/shard/consumer_table.h"
 #include "server/state/shard/producer_table.h"
 #include "server/state/shard/record_age_tracker.h"
@@ -56,6 +58,7 @@ std::optional<ShardKey> shard_of_command(Bytes payload) {
   if (command.has_drop()) return key_of(command.drop());
   if (command.has_seal()) return key_of(command.seal());
   if (command.has_erase()) return key_of(command.erase());
+  if (command.has_end_compaction()) return key_of(command.end_compaction());
   if (command.has_take()) return key_of(command.take().open());
   return std::nullopt;
 }
@@ -104,7 +107,7 @@ Result<void> ShardState::apply_batch(const Entry& entry) {
   }
   const auto parsed = parse_batch_header(entry.payload.bytes());
   if (!parsed || parsed->base_offset != static_cast<std::int64_t>(header.base_offset.value()) ||
-      parsed->record_count != static_cast<std::int64_t>(header.record_count)) {
+      parsed->offset_count() != static_cast<std::int64_t>(header.record_count)) {
     return fail(Errc::kCorrupt, fmt::format("entry {} does not hold the batch its header describes",
                                             header.index.value()));
   }
@@ -118,6 +121,9 @@ Result<void> ShardState::apply_batch(const Entry& entry) {
       std::max(shard.event_time_lead, event_time_lead(header.event_time_max, header.append_time));
   newest_batch_ = header.append_time;
   changed_shards_.insert(header.shard);
+  if (net::is_compacted_log(header.shard)) {
+    count_compacted(header.shard, static_cast<std::uint32_t>(parsed->record_count));
+  }
   const auto producer = parsed->producer();
   if (!producer) return {};
   const auto evicted = shard.producers.record(
@@ -151,12 +157,21 @@ Result<void> ShardState::apply_command(const Entry& entry) {
       const auto found = shards_.find(key_of(command.trim()));
       if (found == shards_.end()) return {};
       Shard& shard = found->second;
+      // It was proposed before the stream became compacted, or recovered metadata has forgotten
+      // that.
+      if (shard.compaction || net::is_compacted_log(found->first)) return {};
       shard.start = std::max(shard.start, std::min(Offset(command.trim().start()), shard.next));
       changed_shards_.insert(found->first);
       return {};
     }
     case schema::ShardCommand::kErase:
       return erase(command.erase());
+    case schema::ShardCommand::kBeginCompaction:
+      begin_compaction(command.begin_compaction());
+      return {};
+    case schema::ShardCommand::kEndCompaction:
+      end_compaction(command.end_compaction(), entry.header.append_time);
+      return {};
     case schema::ShardCommand::kNoteAge:
       note_age(command.note_age());
       return {};
@@ -235,7 +250,8 @@ Result<void> ShardState::erase(const schema::EraseRecords& body) {
   const auto offsets = OffsetSet::decode({body.offsets().begin(), body.offsets().end()});
   if (!offsets) return fail(Errc::kCorrupt, offsets.error().message());
   const auto found = shards_.find(key_of(body));
-  if (found == shards_.end()) return {};
+  // The offsets would not hide the copies in a compacted log.
+  if (found == shards_.end() || found->second.compaction) return {};
   Shard& shard = found->second;
   // Later records must not be born erased.
   const OffsetSet added = offsets->within({.from = Offset(), .to = shard.next});
@@ -267,6 +283,54 @@ void ShardState::merge_trimmed_erasures() {
     shard.erased = shard.erased.with(OffsetSet(std::vector{all}));
     changed_shards_.insert(key);
   }
+}
+
+void ShardState::begin_compaction(const schema::BeginCompaction& body) {
+  const auto found = shards_.find(key_of(body));
+  if (found == shards_.end()) return;
+  Shard& shard = found->second;
+  const ShardKey log_key = net::compacted_log_of(found->first);
+  const Shard* const log = find(log_key);
+  const CompactedRange range = decode_compacted_range(body.run());
+  const bool fits = range.below > shard.start && range.below >= shard.stored_from() &&
+                    range.below <= shard.next &&
+                    range.stored_at == (log == nullptr ? Offset() : log->next);
+  if (!fits || shard.successor || (shard.compaction && shard.compaction->next)) return;
+  if (!shard.compaction) shard.compaction = {.current = {.below = shard.start}};
+  shard.compaction->begin(range, Offset(body.tombstones_below()));
+  shards_.try_emplace(log_key, Shard{.producers = ProducerTable(sessions_max_)});
+  changed_shards_.insert({found->first, log_key});
+}
+
+void ShardState::count_compacted(ShardKey log, std::uint64_t records) {
+  const auto found = shards_.find(net::owner_of_compacted_log(log));
+  if (found == shards_.end()) return;
+  std::optional<CompactionState>& compaction = found->second.compaction;
+  if (!compaction || !compaction->next) return;
+  compaction->next->records += records;
+  changed_shards_.insert(found->first);
+}
+
+void ShardState::end_compaction(const schema::EndCompaction& body, WallTime now) {
+  const ShardKey key = key_of(body);
+  const std::optional<Offset> position = compaction_position(key);
+  if (!position) return;
+  std::optional<CompactionState>& compaction = shards_.at(key).compaction;
+  CHECK(compaction && compaction->next);
+  const CompactedRange copy = *compaction->next;
+  if (copy.stored_at != Offset(body.stored_at()) || *position != copy.below) return;
+  compaction->end(now);
+  shards_.at(net::compacted_log_of(key)).start = copy.stored_at;
+  newest_batch_ = now;
+  changed_shards_.insert({key, net::compacted_log_of(key)});
+}
+
+std::optional<Offset> ShardState::compaction_position(ShardKey key) const {
+  const Shard* const shard = find(key);
+  if (shard == nullptr || !shard->compaction || !shard->compaction->next) return std::nullopt;
+  const Shard* const log = find(net::compacted_log_of(key));
+  if (log == nullptr) return std::nullopt;
+  return shard->start + (log->next - shard->compaction->next->stored_at);
 }
 
 void ShardState::note_changed(ShardKey key, const Shard& shard) {
@@ -421,6 +485,9 @@ Result<void> ShardState::restore(std::string_view key, std::string_view value) {
     TRY(decode_shard_record(value, shard));
     if (shard.last_append != WallTime()) {
       newest_batch_ = std::max(newest_batch_.value_or(shard.last_append), shard.last_append);
+    }
+    if (shard.compaction && shard.compaction->finished != WallTime()) {
+      newest_batch_ = std::max(newest_batch_.value_or(WallTime()), shard.compaction->finished);
     }
     shards_.emplace(parsed.shard, std::move(shard));
     return {};

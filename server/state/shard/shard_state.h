@@ -28,6 +28,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/state_machine.h"
+#include "server/state/shard/compaction_state.h"
 #include "server/state/shard/consumer_table.h"
 #include "server/state/shard/producer_table.h"
 #include "server/state/shard/record_age_tracker.h"
@@ -35,6 +36,8 @@
 #include "storage/node/state_store.h"
 
 namespace lignum::schema {
+class BeginCompaction;
+class EndCompaction;
 class EraseRecords;
 class NoteAge;
 class SealShard;
@@ -81,6 +84,14 @@ struct Shard {
   // The offsets of erased records, which readers get as placeholders (invariant E1). The set only
   // grows. It keeps trimmed offsets, because a trim inside a batch retains the whole batch.
   OffsetSet erased{};
+  // Set from the first BeginCompaction on. `start` and `erased` then no longer change.
+  std::optional<CompactionState> compaction{};
+
+  // The first offset that the log stores under this shard's own key. The earlier ones are in its
+  // compacted log.
+  [[nodiscard]] Offset stored_from() const {
+    return compaction ? compaction->current.below : start;
+  }
   friend bool operator==(const Shard&, const Shard&) = default;
 };
 
@@ -93,6 +104,11 @@ struct Shard {
 [[nodiscard]] Payload encode_trim_shard(ShardKey shard, Offset start);
 // Erases the shard's records with these offsets, unless that exceeds ShardState::kErasedRangesMax.
 [[nodiscard]] Payload encode_erase_records(ShardKey shard, const OffsetSet& offsets);
+// Begins a compaction that copies `range` and removes the tombstones below `tombstones_below`.
+[[nodiscard]] Payload encode_begin_compaction(ShardKey shard, const CompactedRange& range,
+                                              Offset tombstones_below);
+// Ends the compaction whose copy begins at this offset of the compacted log.
+[[nodiscard]] Payload encode_end_compaction(ShardKey shard, Offset stored_at);
 // Seals the section and names `to` as the group that stores the next one.
 [[nodiscard]] Payload encode_seal_shard(ShardKey shard, GroupId to);
 // Seals the section again, with the successor that the cluster metadata lists. Used after a
@@ -118,8 +134,8 @@ struct Shard {
 // Returns the lowest command version (net::kCommandVersion) that a replica needs to apply the
 // command. The version rises whenever a release adds commands.
 [[nodiscard]] std::uint32_t version_of_shard_command(Bytes payload);
-// Returns the shard that this payload trims, drops, seals, takes or erases records of. Returns
-// nullopt for other commands.
+// Returns the shard that this payload trims, drops, seals, takes, erases records of or ends a
+// compaction of. Returns nullopt for other commands.
 [[nodiscard]] std::optional<ShardKey> shard_of_command(Bytes payload);
 
 // The state machine of a data group: the applied state of its shards.
@@ -163,6 +179,9 @@ class ShardState final : public StateMachine {
   // Returns null if the shard is not open. The pointer is valid until the next apply().
   [[nodiscard]] const Shard* find(ShardKey key) const;
   [[nodiscard]] const std::map<ShardKey, Shard>& shards() const { return shards_; }
+  // Returns the offset of the shard up to which the compaction in progress has copied it, or
+  // nullopt if none is in progress.
+  [[nodiscard]] std::optional<Offset> compaction_position(ShardKey key) const;
   [[nodiscard]] const RecordAgeTracker& ages() const { return ages_; }
   // Returns the offsets and members of the Kafka consumer groups that this group stores.
   [[nodiscard]] const ConsumerTable& consumers() const { return consumers_; }
@@ -173,8 +192,9 @@ class ShardState final : public StateMachine {
   // Validates a TakeShard from another node. Returns the section that it opens, and the time that
   // its entry's append time must exceed. Fails with kInvalidArgument if apply() would fail.
   [[nodiscard]] Result<std::pair<ShardKey, WallTime>> check_take(Bytes payload) const;
-  // Append time of the newest applied batch of any shard, or of a later change to a consumer group,
-  // because consumer groups also expire. Returns nullopt if there was neither.
+  // Append time of the newest applied batch of any shard, or of a later change to a consumer group
+  // or end of a compaction, because consumer groups and tombstones also expire. Returns nullopt if
+  // there was none of these.
   [[nodiscard]] std::optional<WallTime> newest_batch() const { return newest_batch_; }
 
  private:
@@ -188,6 +208,10 @@ class ShardState final : public StateMachine {
   Result<void> erase(const schema::EraseRecords& body);
   [[nodiscard]] std::size_t erased_ranges() const;
   void merge_trimmed_erasures();
+  void begin_compaction(const schema::BeginCompaction& body);
+  void end_compaction(const schema::EndCompaction& body, WallTime now);
+  // Adds a chunk of the compacted log `log` to the compaction in progress.
+  void count_compacted(ShardKey log, std::uint64_t records);
   void seal(const schema::SealShard& body, WallTime now);
   [[nodiscard]] Result<Shard> taken(const schema::TakeShard& body) const;
   Result<void> take(const schema::TakeShard& body);

@@ -20,6 +20,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "server/state/shard/compaction_state.h"
 #include "server/state/shard/consumer_table.h"
 #include "server/state/shard/producer_table.h"
 #include "server/state/shard/record_age_tracker.h"
@@ -92,6 +93,21 @@ Payload encode_erase_records(ShardKey shard, const OffsetSet& offsets) {
   schema::ShardCommand command;
   schema::EraseRecords& erase = name(shard, *command.mutable_erase());
   for (const std::uint64_t number : offsets.encode()) erase.add_offsets(number);
+  return encode(command);
+}
+
+Payload encode_begin_compaction(ShardKey shard, const CompactedRange& range,
+                                Offset tombstones_below) {
+  schema::ShardCommand command;
+  schema::BeginCompaction& begin = name(shard, *command.mutable_begin_compaction());
+  encode_compacted_range(range, *begin.mutable_run());
+  begin.set_tombstones_below(tombstones_below.value());
+  return encode(command);
+}
+
+Payload encode_end_compaction(ShardKey shard, Offset stored_at) {
+  schema::ShardCommand command;
+  name(shard, *command.mutable_end_compaction()).set_stored_at(stored_at.value());
   return encode(command);
 }
 
@@ -178,6 +194,9 @@ std::uint32_t version_of_shard_command(Bytes payload) {
       return net::kMovesCommandVersion;
     case schema::ShardCommand::kErase:
       return net::kEraseCommandVersion;
+    case schema::ShardCommand::kBeginCompaction:
+    case schema::ShardCommand::kEndCompaction:
+      return net::kKafkaProgramsCommandVersion;
     case schema::ShardCommand::kOpen:
     case schema::ShardCommand::kDrop:
     case schema::ShardCommand::kTrim:
@@ -228,6 +247,7 @@ std::string encode_shard_record(const Shard& shard) {
   record.set_event_lead_us(to_micros(shard.event_time_lead));
   if (shard.successor) encode_section(*shard.successor, *record.mutable_successor());
   for (const std::uint64_t number : shard.erased.encode()) record.add_erased(number);
+  if (shard.compaction) encode_compaction(*shard.compaction, *record.mutable_compaction());
   return record.SerializeAsString();
 }
 
@@ -261,6 +281,10 @@ Result<void> decode_shard_record(std::string_view bytes, Shard& shard) {
   shard.event_time_lead = Duration(record.event_lead_us());
   shard.before_first = wall_time(record.before_first_us());
   if (record.has_successor()) shard.successor = decode_section(record.successor());
+  if (record.has_compaction()) shard.compaction = decode_compaction(record.compaction());
+  if (shard.stored_from() < shard.start || shard.stored_from() > shard.next) {
+    return fail(Errc::kCorrupt, "a shard's record has an invalid compacted range");
+  }
   return {};
 }
 

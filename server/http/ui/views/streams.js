@@ -227,7 +227,7 @@ function showStream(element, signal, name) {
       const missing = shards.find(shard => shard.unavailable);
       const total = valueOf => sum(shards.filter(shard => !shard.unavailable).map(valueOf));
       const [records, size] = [
-        total(shard => shard.next - shard.start),
+        total(shard => shard.next - shard.start - (shard.compaction?.removed_records ?? 0)),
         total(shard => shard.bytes),
       ];
       const last = shards

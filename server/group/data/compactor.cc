@@ -1,0 +1,398 @@
+#include "server/group/data/compactor.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <fmt/core.h>
+
+#include "net/routing/routing_table.h"
+#include "net/routing/shard_moves.h"
+#include "raft/base/buggify.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "server/base/env.h"
+#include "server/base/waiters.h"
+#include "server/group/compaction_queue.h"
+#include "server/group/data/compaction_job.h"
+#include "server/group/data/shard_reader.h"
+#include "server/group/requests.h"
+#include "server/replica/housekeeper.h"
+#include "server/state/meta/cluster_map.h"
+#include "server/state/meta/compaction_config.h"
+#include "server/state/shard/compaction_state.h"
+#include "server/state/shard/shard_state.h"
+#include "storage/format/compacted_chunk.h"
+
+namespace lignum::server {
+
+namespace {
+
+// How often a group asks for its turn, or repeats a step that has failed.
+constexpr Duration kCompactionPoll = 50 * kMillisecond;
+constexpr int kCompactionRetriesMax = 100;
+constexpr Duration kCompactionStepTimeout = 10 * kSecond;
+constexpr Duration kCompactionBackoffMax = kMinute;
+
+// A shard that has moved has several sections, and only recovered metadata calls it compacted.
+std::optional<CompactionConfig> config_to_compact(const net::RoutingTable& table, ShardKey key,
+                                                  const Shard& shard) {
+  const net::StreamRoute* const stream = table.find(key);
+  if (stream == nullptr || shard.successor || !stream->moved.empty()) return std::nullopt;
+  return compaction_config(*stream);
+}
+
+const CompactedRange* range_in_progress(const Shard* shard) {
+  if (shard == nullptr || !shard->compaction || !shard->compaction->next) return nullptr;
+  return &*shard->compaction->next;
+}
+
+}  // namespace
+
+// One attempt to compact a shard. While a step runs on the read pool, only that step uses `job`.
+struct Compactor::Attempt {
+  ShardKey key;
+  CompactionJob job;
+  // Set until BeginCompaction is applied: the offset below which tombstones have expired.
+  std::optional<Offset> tombstones_below;
+  int retries = 0;
+  // The chunks that are not applied yet.
+  std::size_t appending = 0;
+};
+
+Compactor::Compactor(Deps deps) : deps_(std::move(deps)) {}
+
+template <class Callback>
+auto Compactor::while_current(Callback callback) {
+  return lifetime_.guard([this, attempt = std::weak_ptr(attempt_),
+                          then = std::move(callback)]<class Outcome>(Outcome&& outcome) mutable {
+    if (attempt_ != nullptr && attempt.lock() == attempt_) then(std::forward<Outcome>(outcome));
+  });
+}
+
+std::optional<MonotonicTime> Compactor::on_timer(const Now& now) {
+  if (!deps_.replica.admitting()) {
+    end();
+    return std::nullopt;
+  }
+  if (now.monotonic >= next_tick_) {
+    // The group's timer may come a little early.
+    next_tick_ = now.monotonic + kSecond * 9 / 10;
+    check_shards(now);
+  }
+  if (now.monotonic >= paused_until_) end_compactions();
+  if (attempt_ != nullptr) {
+    if (retry_at_ && *retry_at_ <= now.monotonic) step();
+    return retry_at_;
+  }
+  if (due_.empty() || now.monotonic < next_attempt_) return std::nullopt;
+  CompactionQueue& queue = deps_.router.compactions();
+  if (!queue.try_acquire(deps_.replica.group(), now.monotonic)) {
+    return now.monotonic + kCompactionPoll;
+  }
+  while (attempt_ == nullptr && !due_.empty()) {
+    auto next = due_.upper_bound(last_started_);
+    last_started_ = due_.extract(next == due_.end() ? due_.begin() : next).value();
+    attempt_ = plan(last_started_, now);
+  }
+  if (attempt_ == nullptr) {
+    queue.release(deps_.replica.group());
+  } else {
+    step();
+  }
+  return retry_at_;
+}
+
+void Compactor::end() {
+  if (attempt_ != nullptr || !due_.empty()) {
+    deps_.router.compactions().release(deps_.replica.group());
+  }
+  attempt_.reset();
+  retry_at_.reset();
+  due_.clear();
+  copied_.clear();
+  dirty_bytes_ = 0;
+  // The backup sends the end of its pause to the next leader.
+  paused_until_ = {};
+}
+
+void Compactor::pause(Duration duration) {
+  const MonotonicTime now = deps_.env.now().monotonic;
+  paused_until_ = now + std::min(duration, kPauseMax);
+  // At once, because the next backup may follow immediately.
+  if (paused_until_ <= now) end_compactions();
+}
+
+// ---------------------------------------------------------------- finding work
+
+void Compactor::check_shards(const Now& now) {
+  const auto table = deps_.router.table();
+  if (table == nullptr) return;
+  const auto& shards = deps_.state.shards();
+  auto next = last_checked_ ? shards.upper_bound(*last_checked_) : shards.begin();
+  for (std::size_t i = 0; i < kShardsPerTickMax && next != shards.end(); ++i, ++next) {
+    last_checked_ = next->first;
+    check_shard(*table, next->first, next->second, now);
+  }
+  if (next != shards.end()) return;
+  last_checked_.reset();
+  dirty_bytes_ = std::exchange(dirty_bytes_so_far_, 0);
+}
+
+void Compactor::check_shard(const net::RoutingTable& table, ShardKey key, const Shard& shard,
+                            const Now& now) {
+  if (net::is_compacted_log(key)) {
+    // It may have been opened while its stream was being deleted.
+    if (table.is_deleted(key.stream)) deps_.reconcile();
+    return;
+  }
+  const auto config = config_to_compact(table, key, shard);
+  if (!config) return;
+  dirty_bytes_so_far_ += deps_.replica.log().shard_bytes_below(key, shard.next).value_or(0);
+  if (const CompactedRange* const range = range_in_progress(&shard)) {
+    (deps_.state.compaction_position(key) == range->below ? copied_ : due_).insert(key);
+  } else if (due_range(key, shard, *config, now) &&
+             check_command_supported(table.nodes(), net::kKafkaProgramsCommandVersion)) {
+    due_.insert(key);
+  }
+}
+
+Offset Compactor::first_younger(ShardKey key, const Shard& shard, std::int64_t age_ms,
+                                const Now& now) const {
+  if (age_ms == 0 || shard.stored_from() == shard.next) return shard.next;
+  const std::optional<WallTime> until = deps_.ages.appended_before(age_ms, now);
+  if (!until) return shard.stored_from();
+  if (*until >= shard.last_append) return shard.next;
+  const auto first = deps_.replica.log().find_time(key, *until + Duration(1));
+  return std::clamp(first.value_or(shard.stored_from()), shard.stored_from(), shard.next);
+}
+
+Offset Compactor::expired_tombstones(const Shard& shard, const CompactionConfig& config,
+                                     const Now& now) const {
+  if (!shard.compaction) return {};
+  // A replica may still serve the deleted values for that much longer.
+  constexpr std::int64_t kStaleMs = to_millis(ShardReader::kCompactedStalenessMax);
+  const auto expired = deps_.ages.appended_before(
+      std::min(config.tombstone_ms, INT64_MAX - kStaleMs) + kStaleMs, now);
+  return shard.compaction->tombstones_expired_by(expired.value_or(WallTime::min()));
+}
+
+std::optional<Offset> Compactor::due_range(ShardKey key, const Shard& shard,
+                                           const CompactionConfig& config, const Now& now) const {
+  const Offset dirty_from = shard.stored_from();
+  const Offset below = first_younger(key, shard, config.lag_min_ms, now);
+  // Expired tombstones alone cause at most one compaction per maximum lag.
+  if (shard.compaction &&
+      expired_tombstones(shard, config, now) > shard.compaction->expired_below &&
+      deps_.ages.appended_before(config.lag_max_ms, now) >= shard.compaction->finished) {
+    return below;
+  }
+  if (below == dirty_from) return std::nullopt;
+  if (first_younger(key, shard, config.lag_max_ms, now) > dirty_from) return below;
+
+  const storage::Log& log = deps_.replica.log();
+  const std::uint64_t dirty = log.shard_bytes_below(key, below).value_or(0);
+  const Shard* const compacted = deps_.state.find(net::compacted_log_of(key));
+  const std::uint64_t clean =
+      compacted == nullptr
+          ? 0
+          : log.shard_bytes_below(net::compacted_log_of(key), compacted->next).value_or(0);
+  if (static_cast<double>(dirty) < config.dirty_ratio * static_cast<double>(dirty + clean)) {
+    return std::nullopt;
+  }
+  const bool enough = dirty >= config.dirty_bytes_min ||
+                      first_younger(key, shard, config.dirty_ms, now) > dirty_from;
+  return enough ? std::optional(below) : std::nullopt;
+}
+
+Compactor::AttemptPtr Compactor::plan(ShardKey key, const Now& now) const {
+  const Shard* const shard = deps_.state.find(key);
+  const auto table = deps_.router.table();
+  if (shard == nullptr || table == nullptr) return nullptr;
+  const auto config = config_to_compact(*table, key, *shard);
+  if (!config) return nullptr;
+  CompactionJob::Options options{
+      .dirty_from = shard->stored_from(),
+      .range = {},
+      .chunk_bytes = std::min<std::size_t>(ChunkBuilder::kBytesTarget, config->dirty_bytes_min)};
+  std::optional<Offset> tombstones_below;
+  if (const CompactedRange* const range = range_in_progress(shard)) {
+    if (deps_.state.compaction_position(key) == range->below) return nullptr;
+    options.range = *range;
+    options.keys_max.reset();
+  } else {
+    const std::optional<Offset> below = due_range(key, *shard, *config, now);
+    if (!below) return nullptr;
+    const Shard* const log = deps_.state.find(net::compacted_log_of(key));
+    options.range = {
+        .below = *below,
+        .stored_at = log == nullptr ? Offset() : log->next,
+        .last_append = shard->compaction ? shard->compaction->current.last_append : WallTime()};
+    if (buggify(Buggify::kServerShortRead)) options.keys_max = 4;
+    tombstones_below = expired_tombstones(*shard, *config, now);
+  }
+  return std::make_shared<Attempt>(
+      Attempt{.key = key, .job = CompactionJob(options), .tombstones_below = tombstones_below});
+}
+
+void Compactor::end_compactions() {
+  // If a proposal fails or is lost, the next check finds the shard again.
+  for (const ShardKey key : std::exchange(copied_, {})) {
+    const CompactedRange* const range = range_in_progress(deps_.state.find(key));
+    if (range == nullptr) continue;
+    static_cast<void>(
+        deps_.propose(encode_end_compaction(key, range->stored_at), EntryUse::kFreesSpace));
+  }
+}
+
+// ---------------------------------------------------------------- one attempt
+
+void Compactor::step() {
+  retry_at_.reset();
+  const MonotonicTime now = deps_.env.now().monotonic;
+  CompactionQueue& queue = deps_.router.compactions();
+  if (!queue.try_acquire(deps_.replica.group(), now)) {
+    return abandon(Error(Errc::kTimeout, "another group has begun a compaction meanwhile"));
+  }
+  const CompactionJob& job = attempt_->job;
+  if (job.at_end() && job.copying()) {
+    ++queue.totals().completed;
+    queue.release(deps_.replica.group());
+    copied_.insert(attempt_->key);
+    attempt_.reset();
+    backoff_ = {};
+    return deps_.replica.wake_by(now);
+  }
+  if (job.at_end()) return attempt_->tombstones_below ? propose_begin() : begin_copy();
+  deps_.reader.read(
+      {.shard = attempt_->key,
+       .from = job.position(),
+       .bytes_max = job.chunk_bytes() * (job.copying() ? kCopyStepChunks : kScanStepChunks),
+       .confirm_by = now + kCompactionStepTimeout},
+      while_current([this](const std::expected<ReadOutcome, Refusal>& read) {
+        if (!read) return retry(read.error().error);
+        process(read->batches);
+      }));
+}
+
+void Compactor::process(const std::vector<Entry>& batches) {
+  using Processed = Result<CompactionJob::Copied>;
+  deps_.env.run<Processed>(
+      Pool::kRead,
+      [attempt = attempt_, batches]() -> Processed {
+        if (attempt->job.copying()) return attempt->job.copy(batches);
+        TRY(attempt->job.scan(batches));
+        return CompactionJob::Copied();
+      },
+      while_current([this](Result<Processed> processed) {
+        if (!processed) return retry(processed.error());
+        if (!*processed) return abandon(processed->error());
+        attempt_->retries = 0;
+        deps_.router.compactions().totals().removed_records += (*processed)->removed_records;
+        append(std::move((*processed)->chunks));
+      }));
+  for (const Entry& batch : batches) {
+    deps_.router.compactions().totals().read_bytes += batch.payload.size();
+  }
+}
+
+void Compactor::propose_begin() {
+  CHECK(attempt_->tombstones_below.has_value());
+  const auto id = deps_.propose(
+      encode_begin_compaction(attempt_->key, attempt_->job.range(), *attempt_->tombstones_below),
+      EntryUse::kTakesSpace);
+  if (!id) return retry(id.error());
+  const auto waits = deps_.replica.wait_for(
+      *id, deps_.env.now().monotonic + kCompactionStepTimeout,
+      while_current([this](ProposalOutcome outcome) {
+        if (outcome != ProposalOutcome::kApplied) {
+          return abandon(Error(Errc::kTimeout, "the group did not commit its beginning in time"));
+        }
+        attempt_->tombstones_below.reset();
+        append({});
+      }));
+  CHECK(waits.has_value());
+}
+
+void Compactor::begin_copy() {
+  const Shard* const shard = deps_.state.find(attempt_->key);
+  const CompactedRange* const range = range_in_progress(shard);
+  const CompactedRange& scanned = attempt_->job.range();
+  const std::optional<Offset> position = deps_.state.compaction_position(attempt_->key);
+  // An entry of an earlier attempt may have been in flight, or the shard was trimmed or dropped.
+  if (range == nullptr || !position || range->stored_at != scanned.stored_at ||
+      range->below != scanned.below) {
+    return abandon(Error(Errc::kUnavailable, "the shard has changed during the scan"));
+  }
+  CHECK(shard->compaction.has_value());
+  attempt_->job.begin_copy(*position, shard->compaction->expired_below);
+  step();
+}
+
+void Compactor::append(std::vector<CompactedChunk> chunks) {
+  // Posted, because a callback may run while the replica applies an entry.
+  const auto continues = [this] {
+    deps_.env.post(
+        [next = while_current([this](Done /*done*/) { step(); })]() mutable { next(Done{}); });
+  };
+  if (chunks.empty()) return continues();
+  const Shard* const shard = deps_.state.find(attempt_->key);
+  if (shard == nullptr) return abandon(Error(Errc::kUnavailable, "the shard was dropped"));
+  const Offset start = shard->start;
+  const AttemptPtr attempt = attempt_;
+  attempt->appending = chunks.size();
+  for (CompactedChunk& chunk : chunks) {
+    if (attempt != attempt_) return;
+    const std::size_t bytes = chunk.bytes.size();
+    deps_.append(
+        {.shard = net::compacted_log_of(attempt->key),
+         .batch = Payload(std::move(chunk.bytes)),
+         .summary = {.record_count = chunk.offsets, .level_mask = kLevelMaskAll, .bytes = bytes},
+         .expected_offset = attempt->job.range().stored(start, chunk.from),
+         .deadline = deps_.env.now().monotonic + kCompactionStepTimeout,
+         // No user has such a name.
+         .account = "__compaction"},
+        while_current([this, bytes, continues](const std::expected<AppendOutcome, Refusal>& done) {
+          if (!done) return abandon(done.error().error);
+          deps_.router.compactions().totals().written_bytes += bytes;
+          if (--attempt_->appending == 0) continues();
+        }));
+  }
+}
+
+void Compactor::retry(const Error& error) {
+  const bool transient = error.may_retry() && error.code() != Errc::kNoSpace &&
+                         deps_.state.find(attempt_->key) != nullptr;
+  if (!transient || ++attempt_->retries > kCompactionRetriesMax) return abandon(error);
+  retry_at_ = deps_.env.now().monotonic + kCompactionPoll;
+  deps_.replica.wake_by(*retry_at_);
+}
+
+void Compactor::abandon(const Error& error) {
+  const ShardKey key = std::exchange(attempt_, nullptr)->key;
+  retry_at_.reset();
+  deps_.router.compactions().release(deps_.replica.group());
+  const auto table = deps_.router.table();
+  const net::StreamRoute* const stream = table ? table->find(key) : nullptr;
+  // The next leader continues, and a deleted stream needs no compaction.
+  if (!deps_.replica.admitting() || stream == nullptr) return;
+  ++deps_.router.compactions().totals().failed;
+  backoff_ = std::clamp(2 * backoff_, kSecond, kCompactionBackoffMax);
+  next_attempt_ = deps_.env.now().monotonic + backoff_;
+  deps_.env.report(Severity::kWarn,
+                   fmt::format("cannot compact {}/{}: {}. Group {} tries again in {} s",
+                               stream->name, key.shard.value(), error.message(),
+                               deps_.replica.group().value(), backoff_ / kSecond));
+}
+
+}  // namespace lignum::server
