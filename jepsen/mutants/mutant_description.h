@@ -87,6 +87,8 @@ inline constexpr std::string_view kTailProtocol = "a tail ended with protocol";
 inline constexpr std::string_view kYoungDeleted = "retention has deleted a record after # ms";
 inline constexpr std::string_view kTailStands = "a tail is stalled";
 inline constexpr std::string_view kTimeMoved = "a reader has moved the time of a group";
+// Compaction (jepsen/sim/checker/table_checker.cc).
+inline constexpr std::string_view kTable = "table: shard";
 // Authorization (jepsen/sim/workload/auth_workload.cc).
 inline constexpr std::string_view kForbidden = "although node # knew that it lacked permission";
 // Kafka clients (jepsen/sim/checker/owner_checker.cc, workload/deletion_workload.cc).

@@ -17,6 +17,7 @@
 
 #include "jepsen/sim/checker/final_check.h"
 #include "jepsen/sim/checker/safety_checks.h"
+#include "jepsen/sim/env/sim_client.h"
 #include "jepsen/sim/env/sim_network.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
@@ -30,6 +31,7 @@
 #include "jepsen/sim/run_plan.h"
 #include "jepsen/sim/workload/auth_workload.h"
 #include "jepsen/sim/workload/backup_workload.h"
+#include "jepsen/sim/workload/compaction_workload.h"
 #include "jepsen/sim/workload/shard_move_workload.h"
 #include "jepsen/sim/workload/workload.h"
 #include "net/peer/peer_message.h"
@@ -97,6 +99,12 @@ class Run final : public NodeObserver {
     clocks_ = std::make_unique<ClockSkewNemesis>(world_, all_nodes(), plan.clock_skew);
     promotions_ = std::make_unique<LeaderPromoter>(world_, all_nodes());
     auth_workload_ = std::make_unique<AuthWorkload>(world_, all_nodes(), *workload_);
+    if (plan.workload.compacts) {
+      compaction_ = std::make_unique<CompactionWorkload>(
+          world_, all_nodes(), [this]() -> SimClient& { return workload_->shared_client(); },
+          plan.faults.clock_jump == Duration::zero() &&
+              plan.faults.clock_drift == Duration::zero());
+    }
     if (plan.moves > Duration::zero()) {
       moves_ = std::make_unique<ShardMoveWorkload>(world_, network_, all_nodes(), plan.moves);
     } else if (plan.workload.erases || plan.workload.kafka) {
@@ -202,8 +210,10 @@ class Run final : public NodeObserver {
     // Permissions are guaranteed only as long as the metadata group survives.
     if (!plan_.faults.beyond) auth_workload_->begin();
     if (moves_) moves_->begin();
+    if (compaction_) compaction_->begin();
     if (plan_.backups) {
-      BackupWorkload(world_, all_nodes(), *workload_, plan_.moves > Duration::zero())
+      BackupWorkload(world_, all_nodes(), *workload_, plan_.moves > Duration::zero(),
+                     compaction_.get())
           .make_until(world_.now() + plan_.fault_duration);
       if (world_.violation()) return;
     } else if (!wait(plan_.fault_duration)) {
@@ -211,6 +221,7 @@ class Run final : public NodeObserver {
     }
     phase(3, "calm");
     workload_->quiet();
+    if (compaction_) compaction_->quiet();
     buggify_plan_.end();
     clocks_->end();
     promotions_->end();
@@ -231,11 +242,22 @@ class Run final : public NodeObserver {
     if (!steps(world_.now() + kDrainMax, [this] { return workload_->idle(); })) {
       return late("an append has neither a reply nor a deadline");
     }
-    if (!rest()) return;
+    if (!compact() || !rest()) return;
     if (!together() || !change_permissions_phase() || !replace()) return;
     if (plan_.faults.corruption > Duration::zero() && !heal()) return;
     if (plan_.workload.erases && !purge()) return;
     audit();
+  }
+
+  // The compacted stream must become readable, and shrink to the newest record of each key.
+  bool compact() {
+    if (!compaction_) return true;
+    // A backup may have failed to end its pause of compactions, which then lasts for minutes.
+    const bool done = steps(world_.now() + kDrainMax + plan_.recovery_time_max,
+                            [this] { return compaction_->settled(!plan_.backups); });
+    compaction_->stop();
+    if (!done) late("the compacted stream cannot be read, or is not compacted");
+    return done;
   }
 
   // Every node must remove the erased records from its disk (invariant E3).
@@ -522,6 +544,8 @@ class Run final : public NodeObserver {
   BuggifyPlan buggify_plan_;
   SimNetwork network_;
   SafetyChecks checks_;
+  // Nodes and clients hold callbacks into it.
+  std::unique_ptr<CompactionWorkload> compaction_;
   std::vector<std::unique_ptr<SimNode>> nodes_;
   std::unique_ptr<Workload> workload_;
   std::unique_ptr<SimNemesis> faults_;

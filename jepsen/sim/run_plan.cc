@@ -479,6 +479,9 @@ RunPlan draw_plan(std::uint64_t seed) {
   draw_heartbeat(random, plan.node.raft);
   draw_placement(seed, plan);
   draw_operator(seed, plan);
+  // Its model of the stream assumes that no acknowledged record is lost.
+  plan.workload.compacts = !plan.faults.beyond && plan.faults.quorum == Duration::zero() &&
+                           Random(seed, "compacts").chance(1, plan.backups ? 2 : 4);
   draw_kafka(seed, plan);
   return plan;
 }

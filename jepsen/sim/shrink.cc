@@ -172,6 +172,9 @@ class Shrinker {
     plan = best_.plan;
     if (std::exchange(plan.workload.kafka, std::nullopt)) attempt(plan);
     plan = best_.plan;
+    plan.workload.compacts = false;
+    attempt(plan);
+    plan = best_.plan;
     plan.faults.lose_state_rate = 0;
     plan.faults.crash_in_recovery_rate = 0;
     attempt(plan);

@@ -19,6 +19,7 @@
 #include "server/group/host/hosted_group.h"
 #include "server/group/router.h"
 #include "server/replica/replica.h"
+#include "server/state/shard/compaction_state.h"
 #include "server/state/shard/producer_table.h"
 #include "server/state/shard/shard_state.h"
 
@@ -69,6 +70,17 @@ std::uint64_t digest_shards(const server::ShardState& state) {
     digest.add(shard.successor ? shard.successor->after : WallTime());
     digest.add(std::uint64_t{shard.producers.size()});
     digest.add(shard.producers.evicted().value_or(ProducerId(-1)).value());
+    if (!shard.compaction) continue;
+    const server::CompactionState& compaction = *shard.compaction;
+    for (const auto& range : {compaction.current, compaction.next.value_or(compaction.current)}) {
+      digest.add(range.below.value());
+      digest.add(range.stored_at.value());
+      digest.add(range.last_append);
+      digest.add(range.records);
+    }
+    digest.add(compaction.finished);
+    digest.add(compaction.expired_below.value());
+    digest.add(std::uint64_t{compaction.tombstones.size()});
   }
   return digest.value();
 }

@@ -7,12 +7,14 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
 #include "jepsen/check/history.h"
 #include "jepsen/sim/env/sim_disk.h"
 #include "jepsen/sim/workload/record_registry.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
@@ -20,6 +22,10 @@
 #include "raft/hard_state.h"
 #include "server/group/host/data_directory.h"
 #include "server/group/host/group_files.h"
+#include "server/state/shard/shard_state.h"
+#include "server/state/shard/shard_state_codec.h"
+#include "storage/format/compacted_chunk.h"
+#include "storage/format/offset_set.h"
 #include "storage/format/record.h"
 #include "storage/format/record_batch_reader.h"
 #include "storage/io/data_layout.h"
@@ -28,6 +34,7 @@
 #include "storage/log/segmented_log.h"
 #include "storage/node/hard_state_file.h"
 #include "storage/node/identity_file.h"
+#include "storage/node/snapshot_file.h"
 
 namespace lignum::jepsen {
 
@@ -102,6 +109,32 @@ Result<OfflineLog> open_offline(SimDisk& disk, const server::SegmentStoreOptions
       .groups = std::move(groups), .directory = std::move(directory), .log = std::move(opened.log)};
 }
 
+Result<std::optional<server::Shard>> restored_state(SimDisk& disk, GroupId group, ShardKey key) {
+  const auto root = disk.root();
+  TRY_ASSIGN(groups, root->open_directory(storage::kSnapshotFilesDirectoryName));
+  TRY_ASSIGN(directory, groups->open_directory(server::group_directory_name(group)));
+  TRY_ASSIGN(names, storage::list_snapshot_files(*directory));
+  if (names.empty()) return fail(Errc::kCorrupt, "a restored group has no snapshot file");
+  std::optional<server::Shard> shard;
+  const auto visit = [&](std::string_view name, std::string_view value) -> Result<void> {
+    if (name != server::encode_shard_state_key(key)) return {};
+    return server::decode_shard_record(value, shard.emplace());
+  };
+  TRY(storage::read_snapshot_file(*directory, names.front(), visit));
+  return shard;
+}
+
+Result<std::vector<Entry>> read_entries(storage::Log& log, ShardKey key, OffsetRange range) {
+  std::vector<Entry> all;
+  while (range.from < range.to) {
+    TRY_ASSIGN(entries, log.read_shard(key, {.from = range.from, .below = range.to})->run());
+    if (entries.empty()) return fail(Errc::kCorrupt, "the log lacks the end of a restored shard");
+    range.from = entries.back().header.base_offset + entries.back().header.record_count;
+    all.insert(all.end(), entries.begin(), entries.end());
+  }
+  return all;
+}
+
 }  // namespace
 
 Result<LogId> durable_id_at(SimDisk& disk, const server::SegmentStoreOptions& limits, GroupId group,
@@ -155,6 +188,29 @@ Result<std::vector<Value>> read_replica_shard(SimDisk& disk,
                             extent.next.value()));
   }
   return values;
+}
+
+Result<std::optional<RestoredShard>> read_restored_shard(SimDisk& disk,
+                                                         const server::SegmentStoreOptions& limits,
+                                                         GroupId group, ShardKey key) {
+  const WithoutBuggify plain;
+  TRY_ASSIGN(shard, restored_state(disk, group, key));
+  if (!shard) return std::nullopt;
+  TRY_ASSIGN(opened, open_offline(disk, limits, group));
+  RestoredShard restored{.batches = {}, .next = shard->next};
+  if (shard->compaction) {
+    const auto& range = shard->compaction->current;
+    TRY_ASSIGN(chunks, read_entries(*opened.log, net::compacted_log_of(key),
+                                    {.from = range.stored_at,
+                                     .to = range.stored(shard->start, range.below)}));
+    for (const Entry& chunk : chunks) {
+      TRY(unpack_chunk(chunk.payload, key, shard->start, restored.batches));
+    }
+  }
+  TRY_ASSIGN(dirty,
+             read_entries(*opened.log, key, {.from = shard->stored_from(), .to = shard->next}));
+  restored.batches.insert(restored.batches.end(), dirty.begin(), dirty.end());
+  return restored;
 }
 
 }  // namespace lignum::jepsen

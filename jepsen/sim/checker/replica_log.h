@@ -13,6 +13,7 @@
 #include "jepsen/sim/env/sim_disk.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "raft/entry.h"
 #include "raft/hard_state.h"
 #include "server/group/host/group_files.h"
 
@@ -69,5 +70,15 @@ struct ShardExtent {
 // parsed, and with the errors of the log.
 [[nodiscard]] Result<std::vector<Value>> read_replica_shard(
     SimDisk& disk, const server::SegmentStoreOptions& limits, const ShardExtent& extent);
+
+struct RestoredShard {
+  // Those of its compacted log first.
+  std::vector<Entry> batches;
+  Offset next;
+};
+// Reads a shard from a disk that a restore has just written, as the group's snapshot file describes
+// it. Returns nothing if the group does not have the shard.
+[[nodiscard]] Result<std::optional<RestoredShard>> read_restored_shard(
+    SimDisk& disk, const server::SegmentStoreOptions& limits, GroupId group, ShardKey key);
 
 }  // namespace lignum::jepsen

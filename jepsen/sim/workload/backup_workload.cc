@@ -19,6 +19,7 @@
 #include "jepsen/sim/env/sim_disk.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
+#include "jepsen/sim/workload/compaction_workload.h"
 #include "jepsen/sim/workload/shard_move_workload.h"
 #include "jepsen/sim/workload/workload.h"
 #include "net/client/backup/backup_job.h"
@@ -60,11 +61,12 @@ const net::ClusterKeys& signing_keys() {
 }  // namespace
 
 BackupWorkload::BackupWorkload(World& world, std::vector<SimNode*> nodes, Workload& workload,
-                               bool moves)
+                               bool moves, CompactionWorkload* compaction)
     : world_(world),
       nodes_(std::move(nodes)),
       workload_(workload),
       moves_(moves),
+      compaction_(compaction),
       random_(world.stream("backups")) {}
 
 bool BackupWorkload::wait_until(MonotonicTime at) {
@@ -155,8 +157,17 @@ void BackupWorkload::make_one() {
   };
   store_.lists_late = random_.chance(1, 3);
   const MonotonicTime invoked = world_.now();
+  if (compaction_ != nullptr) compacted_ends_ = compaction_->acknowledged();
   net::ClusterReader cluster([this](const wire::Request& request) {
     net::CallResult result{.error = {}, .response = {}, .payload = {}};
+    if (request.read_group().pause_compaction_ms() > 0 && random_.chance(1, 3)) {
+      // As if a new leader did not know of the pause.
+      result.response.mutable_read_group();
+      return result;
+    }
+    if (compaction_ != nullptr && request.read_group().has_batches() && random_.chance(1, 8)) {
+      wait_until(world_.now() + draw_between(random_, kPause, kSecond));
+    }
     if (request.read_group().has_sign()) {
       result.response.mutable_read_group()->set_signature(
           signing_keys().sign_backup(request.read_group().sign()));
@@ -204,12 +215,17 @@ void BackupWorkload::verify(const net::BackupResult& outcome, MonotonicTime invo
   Extents extents;
   for (const schema::GroupBackup& group : outcome.backup.groups()) {
     // A group may be out of reach, and a stream deleted. But no fault of these runs loses records.
-    if (group.missing().contains("are lost")) {
+    // Only compactions may overtake every attempt of a backup, which then says so.
+    if (group.missing().contains("are lost") && !group.missing().contains("was compacted")) {
       return world_.violate(Verdict::kSafety, "a backup lacks records: " + group.missing());
     }
     if (!group.has_list() || !group.missing().empty()) continue;
     const auto added = add_extents(repository, group, extents);
     if (!added) return violation(added.error().message());
+    if (compaction_ == nullptr) continue;
+    const auto tables =
+        compaction_->check_restored(**disk, GroupId(group.group()), compacted_ends_);
+    if (!tables) return violation(tables.error().message());
   }
   // The group that is missing may have the end of any shard.
   if (moves_ && !outcome.complete()) return;

@@ -18,6 +18,7 @@
 #include "jepsen/sim/env/sim_disk.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
+#include "jepsen/sim/workload/compaction_workload.h"
 #include "jepsen/sim/workload/workload.h"
 #include "net/client/backup/backup_job.h"
 #include "net/client/backup/repository.h"
@@ -121,7 +122,9 @@ class BackupWorkload {
  public:
   // All arguments must outlive this object. `workload` is the simulation's client workload, which
   // owns the history. `moves` is true if the simulation moves shards between groups.
-  BackupWorkload(World& world, std::vector<SimNode*> nodes, Workload& workload, bool moves);
+  // `compaction` is null unless the run has a compacted stream.
+  BackupWorkload(World& world, std::vector<SimNode*> nodes, Workload& workload, bool moves,
+                 CompactionWorkload* compaction);
 
   // Takes backups back to back until the simulated time `end`, or until an invariant is violated.
   // The call itself runs the simulation's events meanwhile.
@@ -156,6 +159,9 @@ class BackupWorkload {
   const std::vector<SimNode*> nodes_;
   Workload& workload_;
   const bool moves_;
+  CompactionWorkload* const compaction_;
+  // What the current backup must have of the compacted stream.
+  std::vector<Offset> compacted_ends_;
   Random random_;
   MemoryStore store_;
   // Faults per million store calls.

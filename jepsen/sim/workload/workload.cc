@@ -101,6 +101,8 @@ void Workload::begin_trim_workloads() {
   retention_workload_->begin();
 }
 
+SimClient& Workload::shared_client() { return users_.front()->client(); }
+
 void Workload::client_lost() {
   for (const auto& stream : trim_workloads_) stream->client_lost();
 }

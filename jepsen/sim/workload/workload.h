@@ -66,6 +66,8 @@ struct WorkloadPlan {
   std::optional<bool> retains{};
   // Whether the run has an extra stream whose records are erased.
   bool erases = false;
+  // Whether the run has an extra stream that is compacted (compaction_workload.h).
+  bool compacts = false;
   // The retention time of an extra stream that tests expiry by age (retention_workload.h). With 0,
   // the run has no such stream. Set it only if the monotonic clocks of the run do not drift.
   Duration retention_time{};
@@ -141,6 +143,8 @@ class Workload {
   // Called after every event on a node.
   void observe(SimNode& node);
 
+  // The current client of the first user, which the workloads of extra streams share.
+  [[nodiscard]] SimClient& shared_client();
   [[nodiscard]] History& history() { return history_; }
   // Returns the registry of all appended records, with which the results of reads are compared.
   [[nodiscard]] RecordRegistry& registry() { return registry_; }
