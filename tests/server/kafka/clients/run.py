@@ -11,6 +11,7 @@ sys.dont_write_bytecode = True
 
 import basics
 import consumer_protocol
+import compaction
 import erasing
 import faults
 import migration
@@ -21,8 +22,8 @@ from harness import CLIENTS, HERE, Rig
 SCENARIOS = {scenario.__name__.replace("_", "-"): scenario for scenario in (
     basics.one_node, basics.three_nodes, basics.five_nodes, faults.leader_kills,
     faults.coordinator, faults.forgotten, consumer_protocol.consumer_protocol, erasing.erased,
-    programs.programs, migration.migration, usage.tools, usage.rsyslog, usage.logins,
-    usage.messages)}
+    compaction.compacted, programs.programs, migration.migration, usage.tools, usage.rsyslog,
+    usage.logins, usage.messages)}
 
 
 def absolute(path):
