@@ -12,6 +12,7 @@ lignum_library(lignum_state
     state/meta/meta_records.cc
     state/meta/meta_state.cc
     state/meta/move_table.cc
+    state/meta/stream_growth.cc
     state/meta/placement.cc
     state/meta/rule_table.cc
     state/meta/shard_balance.cc
@@ -144,6 +145,7 @@ lignum_library(lignum_service
     service/authorization.cc
     service/search.cc
     service/shard_section_routing.cc
+    service/added_shards.cc
     service/shards.cc
     service/streams.cc
     service/users.cc

@@ -514,6 +514,8 @@ Result<void> Agent::open_log() {
     if (shard.unavailable) return std::unexpected(*shard.unavailable);
     unsure_.push_back({.shard = shard.number.value(), .offset = shard.next.value()});
   }
+  // The stream may grow before the client has chosen its shard.
+  unsure_.push_back({.shard = static_cast<std::uint32_t>(stream.shards.size()), .offset = 0});
   files_.tell_lost();
   refused_since_.reset();
   tell_resumed();
@@ -831,6 +833,8 @@ void configure_follow(const FollowOptions& follow, ClientOptions& options) {
   options.buffer_bytes_max = follow.buffer_bytes_max;
   options.stop_at_failure = true;
   options.stop_at_lost_session = true;
+  // The state file names the one shard that may have unconfirmed records.
+  options.keep_key_shards = true;
   if (follow.once) return;
   options.append_deadline = kForever;
   options.wait_while_halted = true;

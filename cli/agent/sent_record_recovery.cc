@@ -237,7 +237,14 @@ Result<Positions> find_sent_records(Client& client, std::string_view stream,
                                     const std::vector<ShardOffset>& locations) {
   TRY_ASSIGN(description, client.describe_stream(stream));
   Positions positions;
-  for (const ShardOffset& location : locations) {
+  std::vector<ShardOffset> all = locations;
+  if (all.size() > 1) {
+    const std::uint32_t last = std::ranges::max(all, {}, &ShardOffset::shard).shard;
+    for (std::uint32_t shard = last + 1; shard < description.shards.size(); ++shard) {
+      all.push_back({.shard = shard, .offset = 0});
+    }
+  }
+  for (const ShardOffset& location : all) {
     // Otherwise the stream was created again with fewer shards.
     const auto found = std::ranges::find(description.shards, ShardNumber(location.shard),
                                          &StreamDescription::Shard::number);

@@ -35,6 +35,9 @@ namespace lignum::cli {
 //
 // A location that the stream does not have is skipped, because the stream was recreated and holds
 // nothing from that run.
+//
+// Several locations mean that the run did not know its shard yet. It may have written to a shard
+// that was added meanwhile, so all shards with higher numbers are then read from their start.
 [[nodiscard]] Result<std::unordered_map<std::string, FilePosition>> find_sent_records(
     Client& client, std::string_view stream, const std::vector<ShardOffset>& locations);
 

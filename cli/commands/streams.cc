@@ -68,11 +68,17 @@ code is 6; change them with 'logctl streams set'.)";
 
 constexpr const char* kStreamsSetHelp = R"(
 Changes only the specified settings. Records outside the new retention limits are permanently
-deleted within seconds. The number of shards cannot change.
+deleted within seconds.
+
+--shards adds shards while the stream is in use; they cannot be removed again. Existing records stay
+where they are, and keys then map to other shards. 'logctl read' and 'logctl tail' still return the
+records of each key in order, unless a Kafka client has written them. Kafka consumers may get them
+out of order across the change, as in Kafka.
 
 Examples:
   logctl streams set app --retention 1d
   logctl streams set app --retention forever --retention-bytes 10GiB
+  logctl streams set app --shards 12
   logctl streams set app --evict never   # keep its records even if the disk fills)";
 
 constexpr const char* kStreamsTrimHelp = R"(
@@ -201,8 +207,10 @@ Error explain_conflict(Client& client, const StreamsCreateOptions& options, cons
   std::vector<std::string> differ;
   std::string changes;
   if (wanted.shards && *wanted.shards != stream.shards.size()) {
-    differ.push_back(fmt::format("{} shards, not {} (their number is fixed)", stream.shards.size(),
-                                 *wanted.shards));
+    const bool more = *wanted.shards > stream.shards.size();
+    differ.push_back(fmt::format("{} shards, not {}{}", stream.shards.size(), *wanted.shards,
+                                 more ? "" : " (shards cannot be removed)"));
+    if (more) changes += fmt::format(" --shards {}", *wanted.shards);
   }
   const std::string retention = retention_flag(stream.retention.value_or(milliseconds(-1)));
   if (wanted.retention && retention_flag(*wanted.retention) != retention) {
@@ -550,7 +558,7 @@ void declare_streams(CLI::App& app, StreamsArguments& arguments) {
                    "Stream name: 1 to 249 of [A-Za-z0-9._-], not starting with '-'")
       ->required();
   create->add_option("-s,--shards", arguments.shards,
-                     "Number of shards; it cannot change later [the node's default: 4]");
+                     "Number of shards; more can be added later [the node's default: 4]");
   create->add_option("--retention", arguments.retention,
                      "Keep records this long, or 'forever' [the node's default: 7d]");
   create->add_option("--retention-bytes", arguments.retention_bytes,
@@ -568,8 +576,9 @@ void declare_streams(CLI::App& app, StreamsArguments& arguments) {
   create->footer(kStreamsCreateHelp);
   with_output(create);
   with_output(streams->add_subcommand("ls", "List streams"));
-  CLI::App* set = streams->add_subcommand("set", "Change the retention of a stream");
+  CLI::App* set = streams->add_subcommand("set", "Change the retention of a stream, or add shards");
   set->add_option("STREAM", arguments.set.stream, "The stream")->required();
+  set->add_option("-s,--shards", arguments.shards, "The new number of shards; it can only grow");
   set->add_option("--retention", arguments.retention, "Keep records this long, or 'forever'");
   set->add_option("--retention-bytes", arguments.retention_bytes,
                   "Keep at most this much, or 'unlimited'");
@@ -597,8 +606,13 @@ void declare_streams(CLI::App& app, StreamsArguments& arguments) {
   remove->add_flag("--dry-run", arguments.remove.dry_run, "Only show what would be deleted");
 }
 
-Result<StreamChanges> retention_options(const StreamsArguments& arguments) {
+Result<StreamChanges> stream_settings(const StreamsArguments& arguments) {
   StreamChanges changes;
+  if (arguments.shards) {
+    constexpr std::uint32_t kMost = std::numeric_limits<std::uint32_t>::max();
+    TRY_ASSIGN(shards, flag_value("--shards", parse_whole_number(*arguments.shards, kMost)));
+    changes.shards = static_cast<std::uint32_t>(shards);
+  }
   if (arguments.retention == "forever") {
     changes.retention = milliseconds(-1);
   } else if (arguments.retention) {
@@ -644,15 +658,11 @@ Result<void> add_compaction(StreamOptions& settings) {
 
 Result<Action> prepare_create(const StreamsArguments& arguments) {
   StreamsCreateOptions options = arguments.create;
-  if (arguments.shards) {
-    constexpr std::uint32_t kMost = std::numeric_limits<std::uint32_t>::max();
-    TRY_ASSIGN(shards, flag_value("--shards", parse_whole_number(*arguments.shards, kMost)));
-    options.settings.shards = static_cast<std::uint32_t>(shards);
-  }
-  TRY_ASSIGN(retention, retention_options(arguments));
-  options.settings.retention = retention.retention;
-  options.settings.retention_bytes = retention.retention_bytes;
-  options.settings.evict_after = retention.evict_after;
+  TRY_ASSIGN(given, stream_settings(arguments));
+  options.settings.shards = given.shards;
+  options.settings.retention = given.retention;
+  options.settings.retention_bytes = given.retention_bytes;
+  options.settings.evict_after = given.evict_after;
   for (const std::string& setting : arguments.config) {
     const std::size_t equals = setting.find('=');
     if (equals == std::string::npos || equals == 0) {
@@ -669,10 +679,10 @@ Result<Action> prepare_create(const StreamsArguments& arguments) {
 
 Result<Action> prepare_set(const StreamsArguments& arguments) {
   StreamsSetOptions options = arguments.set;
-  TRY_ASSIGN(changes, retention_options(arguments));
-  if (!changes.retention && !changes.retention_bytes && !changes.evict_after) {
+  TRY_ASSIGN(changes, stream_settings(arguments));
+  if (!changes.retention && !changes.retention_bytes && !changes.evict_after && !changes.shards) {
     return fail(Errc::kInvalidArgument,
-                "nothing to change: add --retention, --retention-bytes or --evict");
+                "nothing to change: add --retention, --retention-bytes, --evict or --shards");
   }
   options.changes = changes;
   TRY_ASSIGN(format, parse_list_format(arguments.output));

@@ -100,6 +100,8 @@ inline constexpr std::string_view kFetchMisses = "Fetch misses what was acknowle
 // Shard moves (jepsen/sim/workload/shard_move_workload.cc).
 inline constexpr std::string_view kSection = "section # of shard";
 inline constexpr std::string_view kSectionsDiffer = "and the cluster metadata disagree on section";
+// Added shards (jepsen/sim/workload/growth_workload.cc).
+inline constexpr std::string_view kKeyOrder = "key-order: ";
 // Backups (jepsen/sim/workload/backup_workload.cc).
 inline constexpr std::string_view kBackupLacks = "a backup lacks records";
 inline constexpr std::string_view kBackupUnusable = "a backup cannot be restored";

@@ -33,7 +33,7 @@
 
 namespace lignum {
 
-inline constexpr std::array<MutantDescription, 131> kMutantList = {{
+inline constexpr std::array<MutantDescription, 134> kMutantList = {{
     {.mutant = Mutant::kVoteBeforeFlush,
      .name = "vote-before-flush",
      .place = "raft/election.cc on_vote_request",
@@ -674,6 +674,21 @@ inline constexpr std::array<MutantDescription, 131> kMutantList = {{
      .place = "server/group/data/shard_mover.cc is_oldest",
      .bug = "retention trims a section before the older ones",
      .killers = {killers::kSection}},
+    {.mutant = Mutant::kAddedShardOpensEarly,
+     .name = "added-shard-opens-early",
+     .place = "server/group/meta/meta_group.cc add_shards",
+     .bug = "an added shard opens at the time of its own group",
+     .killers = {killers::kKeyOrder}},
+    {.mutant = Mutant::kGrowthNotAnnounced,
+     .name = "growth-not-announced",
+     .place = "net/client/tail/tail_shard.cc on_bulk_result",
+     .bug = "a wide tail ignores the number of shards in the result for an unchanged shard",
+     .killers = {killers::kKeyOrder}},
+    {.mutant = Mutant::kKeysMoveAtOnce,
+     .name = "keys-move-at-once",
+     .place = "net/client/producer/producer.cc move_keys",
+     .bug = "a producer maps keys to added shards while their earlier records are in flight",
+     .killers = {killers::kKeyOrder}},
     {.mutant = Mutant::kSilentPeerIsEmpty,
      .name = "silent-peer-is-empty",
      .place = "server/group/host/cluster_bootstrap.cc obstacle",

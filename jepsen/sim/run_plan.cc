@@ -367,6 +367,14 @@ void draw_operator(std::uint64_t seed, RunPlan& plan) {
   if (plan.faults.quorum > Duration::zero()) plan.recovery_time_max += 15 * kSecond;
 }
 
+void draw_added_shards(std::uint64_t seed, RunPlan& plan) {
+  if (plan.faults.beyond || !Random(seed, "adds shards").chance(1, 4)) return;
+  plan.workload.grows = true;
+  plan.node.data_groups = std::max(plan.node.data_groups, 2U);
+  // The long polls of a second tail, with up to ten shards, must not block appends.
+  plan.node.outstanding_max = 4096;
+}
+
 // Several heartbeats fit into an election timeout.
 void draw_heartbeat(Random& random, raft::Options& options) {
   if (options.election_ticks >= 9) {
@@ -482,6 +490,7 @@ RunPlan draw_plan(std::uint64_t seed) {
   // Its model of the stream assumes that no acknowledged record is lost.
   plan.workload.compacts = !plan.faults.beyond && plan.faults.quorum == Duration::zero() &&
                            Random(seed, "compacts").chance(1, plan.backups ? 2 : 4);
+  draw_added_shards(seed, plan);
   draw_kafka(seed, plan);
   return plan;
 }

@@ -161,6 +161,9 @@ class Shrinker {
     plan.workload.users = 1;
     attempt(plan);
     plan = best_.plan;
+    plan.workload.grows = false;
+    attempt(plan);
+    plan = best_.plan;
     plan.workload.recreates = false;
     attempt(plan);
     plan = best_.plan;

@@ -76,6 +76,7 @@ Producer::Options producer_options(const ClientOptions& options) {
   producer.settings.append_deadline = options.append_deadline;
   producer.settings.stop_at_failure = options.stop_at_failure;
   producer.settings.stop_at_lost_session = options.stop_at_lost_session;
+  producer.settings.keep_key_shards = options.keep_key_shards;
   producer.settings.wait_while_halted = options.wait_while_halted;
   producer.settings.codec = codec_from_name(options.compression).value_or(Codec::kNone);
   producer.buffer_bytes_max = options.buffer_bytes_max;
@@ -295,6 +296,7 @@ void AsioClient::send_batches(std::vector<SendBatch> sends, MonotonicTime now) {
     if (send.expected) {
       request.set_expected_offset(send.expected->value());
     }
+    request.set_after_us(to_micros(send.after));
     call.payload = std::move(send.batch);
     call.shard = send.shard;
     call.deadline = send.deadline;

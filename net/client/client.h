@@ -146,6 +146,8 @@ struct ClientOptions {
   // kUnknownProducer) instead of resetting the producer state. Either the shard has lost
   // acknowledged records, for example in a restore, or it has merely evicted the producer.
   bool stop_at_lost_session = false;
+  // Keys keep their shards when a stream gets more, for as long as the client exists.
+  bool keep_key_shards = false;
   // A batch is sent when it reaches `batch_bytes` or when `linger` has elapsed. With zero linger,
   // it is sent as soon as fewer than two batches are in flight for its shard, so a single append
   // goes out immediately and a burst accumulates into large batches.
@@ -187,11 +189,13 @@ struct StreamOptions {
   bool for_logs = false;
 };
 
-// Unset settings are left unchanged. The shard count cannot be changed.
+// Unset settings are left unchanged.
 struct StreamChanges {
   std::optional<std::chrono::milliseconds> retention;  // as in StreamOptions
   std::optional<std::int64_t> retention_bytes;
   std::optional<std::chrono::milliseconds> evict_after{};
+  // The new number of shards. Shards can be added, but not removed (docs/routing.md).
+  std::optional<std::uint32_t> shards{};
 };
 
 struct StreamDescription {

@@ -40,6 +40,8 @@ void RoutingCache::observe(const wire::Response& response) {
     }
   } else if (response.has_create_stream()) {
     observe_stream(response.create_stream().stream());
+  } else if (response.has_change_stream()) {
+    observe_stream(response.change_stream().stream());
   } else if (response.has_describe_stream()) {
     observe_stream(response.describe_stream().stream());
   } else if (response.has_consumers()) {
@@ -91,8 +93,10 @@ std::optional<std::string_view> RoutingCache::leader_of(GroupId group) const {
 }
 
 void RoutingCache::correct_group(ShardKey shard, const wire::Failure& failure) {
-  const auto known = groups_.find(shard);
-  if (known != groups_.end() && failure.has_group()) known->second = GroupId(failure.group());
+  // An added shard may be in use before any reply has listed it.
+  if (failure.has_group() && (groups_.size() < kShardsMax || groups_.contains(shard))) {
+    groups_.insert_or_assign(shard, GroupId(failure.group()));
+  }
 }
 
 bool RoutingCache::correct_leader(ShardKey shard, std::optional<std::string> hint) {

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <array>
 #include <cstddef>
+#include <cstdint>
 #include <functional>
+#include <iterator>
 #include <map>
 #include <memory>
 #include <optional>
@@ -46,6 +48,17 @@ Section StreamRoute::newest(ShardNumber shard) const {
 Section StreamRoute::oldest(ShardNumber shard) const {
   const auto found = moved.find(shard);
   return found == moved.end() ? newest(shard) : found->second.sections.front();
+}
+
+const Growth* StreamRoute::growth_of(ShardNumber shard) const {
+  const auto later = std::ranges::upper_bound(growths, shard, {}, &Growth::first_shard);
+  return later == growths.begin() ? nullptr : &*std::prev(later);
+}
+
+std::uint32_t StreamRoute::shards_for(ProducerId producer) const {
+  const auto later = std::ranges::upper_bound(growths, producer, {}, &Growth::first_producer);
+  return later == growths.end() ? static_cast<std::uint32_t>(shards.size())
+                                : later->first_shard.value();
 }
 
 const PlannedMove* StreamRoute::plan(ShardNumber shard) const {

@@ -34,6 +34,17 @@ namespace lignum::net {
 // Kafka's topic settings by name (server/state/meta/stream_config.h).
 using StreamConfig = std::map<std::string, std::string, std::less<>>;
 
+// One increase of a stream's number of shards (docs/design/0047-adding-shards.md).
+struct Growth {
+  // The first added shard, which is also the number of shards before.
+  ShardNumber first_shard;
+  // The records of the added shards have later append times than this.
+  WallTime after{};
+  // Lower producer ids were allocated before the shards were added.
+  ProducerId first_producer;
+  friend bool operator==(const Growth&, const Growth&) = default;
+};
+
 // One stream: its settings and the placement of its shards.
 struct StreamRoute {
   StreamId id;
@@ -45,6 +56,10 @@ struct StreamRoute {
   WallTime created{};
   // The move history, only for shards that have moved to another group, or have a planned move.
   std::map<ShardNumber, MovedShard> moved{};
+  // The oldest first. Empty if the stream has the shards with which it was created.
+  std::vector<Growth> growths{};
+  // The groups of the shards that will follow `shards` once shard 0 has announced them.
+  std::vector<GroupId> planned_shards{};
   // Only the settings that were set explicitly.
   StreamConfig config{};
   // The user who created the stream; its shards count against that user's --max-shards limit. Empty
@@ -61,6 +76,12 @@ struct StreamRoute {
   [[nodiscard]] Section oldest(ShardNumber shard) const;
   // Returns the planned move of `shard`, or null. Valid as long as this object.
   [[nodiscard]] const PlannedMove* plan(ShardNumber shard) const;
+  // Returns the growth that has added `shard`, or null. Valid as long as this object.
+  [[nodiscard]] const Growth* growth_of(ShardNumber shard) const;
+  // The number of shards that the stream had when the id `producer` was allocated.
+  [[nodiscard]] std::uint32_t shards_for(ProducerId producer) const;
+  // The number of shards, including the planned ones.
+  [[nodiscard]] std::size_t target_shards() const { return shards.size() + planned_shards.size(); }
   friend bool operator==(const StreamRoute&, const StreamRoute&) = default;
 };
 

@@ -140,7 +140,7 @@ Result<std::vector<Buckets>> ClusterRecords::read_closed(SharedScan& shared, con
   if (scanner.levels() != 0) TRY(read_records(shared, scanner, check));
   if (!std::ranges::includes(groups, groups_of(shared.streams))) {
     // The new group may still give records an append time within the scan.
-    return fail(Errc::kUnavailable, "a shard has moved while it was read; retry");
+    return fail(Errc::kUnavailable, "a shard has moved or was added while it was read; retry");
   }
   return scanner.finish();
 }
@@ -191,7 +191,9 @@ std::set<GroupId> ClusterRecords::groups_of(const std::vector<std::string>& stre
   std::set<GroupId> groups;
   for (const std::string& name : streams) {
     const net::StreamRoute* const stream = table->find(name);
-    for (std::uint32_t shard = 0; stream != nullptr && shard < stream->shards.size(); ++shard) {
+    if (stream == nullptr) continue;
+    groups.insert(stream->planned_shards.begin(), stream->planned_shards.end());
+    for (std::uint32_t shard = 0; shard < stream->shards.size(); ++shard) {
       groups.insert(node_.router.newest_section(*stream, ShardNumber(shard)).group);
     }
   }

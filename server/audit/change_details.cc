@@ -193,7 +193,13 @@ std::string change_details(const wire::Request& request, std::string_view summar
     if (create.has_shards()) list.set("shards", std::to_string(create.shards()));
     add_stream_settings(create, nullptr, list);
   } else if (request.has_change_stream()) {
-    add_stream_settings(request.change_stream(), table.find(request.change_stream().name()), list);
+    const wire::ChangeStreamRequest& change = request.change_stream();
+    const net::StreamRoute* const old = table.find(change.name());
+    if (change.has_shards()) {
+      list.set("shards", std::to_string(change.shards()),
+               old != nullptr ? std::to_string(old->shards.size()) : "");
+    }
+    add_stream_settings(change, old, list);
   } else if (request.has_trim()) {
     list.add(fmt::format("records before offset {}", request.trim().before_offset()));
   } else if (request.has_erase()) {

@@ -239,6 +239,7 @@ class Restore {
       if (group.has_state()) groups_.emplace(group.group(), &group);
     }
     TRY(read_metadata());
+    TRY(find_added_shards());
     TRY(find_sections());
     // Nothing has been modified before this point.
     TRY(begin(root_));
@@ -323,6 +324,26 @@ class Restore {
     CompactionState state;
     schema::ShardEnd log;
   };
+
+  // Lists the shards that shard 0 of a stream has announced. The metadata lacks them if a recovery
+  // from a lost quorum has made it forget them.
+  Result<void> find_added_shards() {
+    for (const auto& [number, group] : groups_) {
+      if (GroupId(number) == kMetaGroup) continue;
+      TRY_ASSIGN(state, repository_.state(*group));
+      for (const schema::StatePair& pair : state.pairs()) {
+        const auto key = parse_state_key(pair.key());
+        if (!key || key->producer || metadata_.table()->find(key->shard.stream) == nullptr)
+          continue;
+        Shard shard;
+        TRY(decode_shard_record(pair.value(), shard));
+        if (shard.announced.groups.empty()) continue;
+        TRY(metadata_.note_growth(key->shard.stream, shard.announced));
+      }
+    }
+    return {};
+  }
+
   // A section as the backup has it, and as it is restored.
   struct Part {
     GroupId group;
@@ -500,6 +521,10 @@ class Restore {
         shard.first = part.section.first;
         shard.after = part.section.after;
         shard.successor = part.successor;
+        if (const auto& stream = *table->find(key);
+            key.shard == ShardNumber(0) && !stream.growths.empty()) {
+          shard.announced = {.groups = stream.shards, .time = stream.growths.back().after};
+        }
         // A bundle that could not be copied again still has these records.
         TRY_ASSIGN(erased, OffsetSet::decode({part.end.erased().begin(), part.end.erased().end()}));
         shard.erased = std::move(erased);

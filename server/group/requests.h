@@ -57,6 +57,8 @@ struct ShardBounds {
   std::optional<WallTime> before_start = std::nullopt;
   // The next section of the shard. Set if the bounds belong to a sealed section.
   std::optional<net::Section> successor = std::nullopt;
+  // In shard 0 of a stream that has grown: the stream's number of shards. Otherwise 0.
+  std::uint32_t stream_shards = 0;
   // The most by which a record's event time (the producer's timestamp) has been ahead of its append
   // time in this shard.
   Duration event_time_lead{};
@@ -109,6 +111,8 @@ struct AppendRequest {
   BatchSummary summary;
   // If set, the append fails with kOffsetMismatch unless this is the shard's next offset.
   std::optional<Offset> expected_offset;
+  // The batch gets a later append time than this.
+  WallTime after{};
   MonotonicTime deadline{};
   // How the producer continues after the shard has evicted the producer's sequence numbers: with a
   // new producer ID or, as Kafka clients do, with a new epoch.
@@ -162,6 +166,8 @@ struct ReadRequest {
   // If set, a waiting read also ends, even without records, once the group's closed time has
   // reached this time.
   std::optional<WallTime> close;
+  // If not 0, a waiting read also ends once ShardBounds::stream_shards is larger than this.
+  std::uint32_t known_shards = 0;
   // If true, the reply reflects every append that was acknowledged before the request, on any node.
   // The read fails with kTimeout if a majority has not confirmed the leader by `confirm_by`.
   bool linearizable = false;

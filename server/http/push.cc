@@ -23,11 +23,13 @@
 #include "net/client/client.h"
 #include "net/client/ingest/record_builder.h"
 #include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/base/stream_validation.h"
+#include "server/group/router.h"
 #include "server/http/api/request_appender.h"
 #include "server/http/authorized_client.h"
 #include "server/http/exchange.h"
@@ -39,6 +41,7 @@
 #include "server/http/request.h"
 #include "server/http/routes.h"
 #include "server/http/tenants.h"
+#include "server/service/dispatch.h"
 #include "storage/format/compression.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_builder.h"
@@ -307,6 +310,15 @@ std::string describe_rejected(const RejectedStreams& rejected) {
                      rejected.begin()->second.message());
 }
 
+// The cache does not notice that a stream grows. With the routing table, all nodes begin to use the
+// new shards at about the same time, so few retries choose another shard than their first attempt.
+KnownStream with_added_shards(KnownStream stream, const net::RoutingTable& table) {
+  if (const net::StreamRoute* const route = table.find(stream.id)) {
+    stream.shards = std::max(stream.shards, static_cast<std::uint32_t>(route->shards.size()));
+  }
+  return stream;
+}
+
 // Looks up the streams of a batch, and creates those that do not exist. Records for a stream that
 // would be rejected again on a retry are removed from the batch and counted in `batch.refused`:
 // agents drop a request after a 4xx status, and with it the records of all its other streams.
@@ -324,7 +336,7 @@ Result<ResolvedStreams> resolve_streams(const HandlerContext& backend, Exchange&
     if (streams.contains(sent.stream) || rejected.contains(sent.stream)) continue;
     const auto stream = backend.streams.find(sent.stream, true, backend.client);
     if (stream) {
-      streams.emplace(sent.stream, *stream);
+      streams.emplace(sent.stream, with_added_shards(*stream, *backend.node.router.table()));
       continue;
     }
     const Errc code = stream.error().code();

@@ -144,6 +144,26 @@ void add_all_offsets(const Exchange& exchange, const CommittedOffsets& offsets,
   }
 }
 
+// True if the shard was added to a stream that the consumer group reads. Without an offset, a
+// member with auto.offset.reset=latest would skip what was appended before it noticed the shard.
+bool reads_from_start(const net::RoutingTable& table, const CommittedOffsets& offsets,
+                      ShardKey shard) {
+  const auto first = offsets.lower_bound({.stream = shard.stream, .shard = ShardNumber(0)});
+  return first != offsets.end() && first->first.stream == shard.stream &&
+         table.find(shard)->growth_of(shard.shard) != nullptr;
+}
+
+// True if this node's metadata may be too old for the request: it asks for all topics, or for a
+// partition that may have just been added.
+bool needs_current_metadata(const Job<OffsetFetch>& job, const OffsetFetch::Group& group) {
+  return !group.topics || std::ranges::any_of(*group.topics, [&job](const auto& topic) {
+    const auto stream = job.find_stream(topic.name);
+    return stream && std::ranges::any_of(topic.partitions, [&stream](std::int32_t partition) {
+             return !shard_of(stream, partition);
+           });
+  });
+}
+
 void fill_offsets(Job<OffsetFetch>& job, const OffsetFetch::Group& request,
                   CommittedOffsets offsets, OffsetFetch::Response::Group& group) {
   if (!request.topics) return add_all_offsets(job, offsets, group);
@@ -151,7 +171,10 @@ void fill_offsets(Job<OffsetFetch>& job, const OffsetFetch::Group& request,
       job, *request.topics, group.topics,
       [&](std::int32_t /*partition*/, OffsetFetch::Response::Partition& response, ShardKey shard) {
         const auto found = offsets.find(shard);
-        if (found == offsets.end()) return;
+        if (found == offsets.end()) {
+          if (reads_from_start(job.table(), offsets, shard)) response.offset = 0;
+          return;
+        }
         response.offset = found->second.offset;
         response.leader_epoch = found->second.leader_epoch;
         // Once: a request that repeats a partition must not multiply the text.
@@ -566,8 +589,10 @@ void serve(Job<OffsetFetch>& job) {
               });
   }
   job.then([&job, &groups, offsets, batched] {
-    // The list of all topics must include those that are newer than this node's metadata.
-    if (std::ranges::any_of(groups, [](const auto& group) { return !group.topics; })) job.confirm();
+    const auto may_be_stale = [&job](const auto& group) {
+      return needs_current_metadata(job, group);
+    };
+    if (std::ranges::any_of(groups, may_be_stale)) job.confirm();
     job.then([&job, &groups, offsets, batched] {
       for (std::size_t i = 0; i < groups.size(); ++i) {
         job.response.groups.push_back(fetched_offsets(job, groups[i], std::move((*offsets)[i])));

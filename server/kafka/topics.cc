@@ -25,6 +25,7 @@
 #include "server/kafka/request_context.h"
 #include "server/kafka/topic_config.h"
 #include "server/state/meta/stream_config.h"
+#include "server/state/meta/stream_growth.h"
 
 namespace lignum::server::kafka {
 
@@ -148,6 +149,34 @@ void alter_all(Job<Request>& job) {
   confirm_afterwards(job);
 }
 
+Checked<void> add_partitions(Job<CreatePartitions>& job, const CreatePartitions::Topic& topic,
+                             CreatePartitions::Response::Topic& response) {
+  TRY_ASSIGN(stream, job.find_stream(topic.name));
+  if (std::cmp_less_equal(topic.partitions, stream->shards.size()) ||
+      std::cmp_greater(topic.partitions, kShardsPerStreamMax)) {
+    return kafka_error(
+        Code::kInvalidPartitions,
+        fmt::format(
+            "topic '{}' already has {} partitions; the new number must be larger, and at most {}",
+            topic.name, stream->shards.size(), kShardsPerStreamMax));
+  }
+  if (topic.placements) {
+    return kafka_error(
+        Code::kInvalidReplicaAssignment,
+        "replica assignments are not supported; specify only the number of partitions");
+  }
+  const auto shards = static_cast<std::uint32_t>(topic.partitions);
+  if (const auto valid = check_growth(*stream, shards); !valid) {
+    return kafka_error(Code::kPolicyViolation, valid.error().message());
+  }
+  if (job.request.validate_only) return {};
+  net::Call call;
+  call.request.mutable_change_stream()->set_name(topic.name);
+  call.request.mutable_change_stream()->set_shards(shards);
+  change_metadata(job, std::move(call), "change stream", response);
+  return {};
+}
+
 using Entries = std::vector<DescribeConfigs::Response::Entry>;
 
 Entries broker_settings(const MetaDefaults& defaults) {
@@ -251,15 +280,15 @@ void serve(Job<DeleteTopics>& job) {
 }
 
 void serve(Job<CreatePartitions>& job) {
-  for (const CreatePartitions::Topic& topic : job.request.topics) {
-    const auto stream = job.find_stream(topic.name);
-    job.response.topics.push_back({.name = topic.name});
-    set_error(job.response.topics.back(),
-              !stream ? stream.error()
-                      : KafkaError{.code = Code::kInvalidPartitions,
-                                   .message = "the number of partitions cannot change in Lignum; "
-                                              "create a new topic"});
+  job.response.topics.resize(job.request.topics.size());
+  for (std::size_t i = 0; i < job.request.topics.size(); ++i) {
+    CreatePartitions::Response::Topic& response = job.response.topics[i];
+    response.name = job.request.topics[i].name;
+    const auto started =
+        i < kChangesMax ? add_partitions(job, job.request.topics[i], response) : too_many();
+    if (!started) set_error(response, started.error());
   }
+  confirm_afterwards(job);
 }
 
 void serve(Job<DeleteRecords>& job) {

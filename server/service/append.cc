@@ -1,6 +1,8 @@
 
 #include <fmt/format.h>
 
+#include <cstddef>
+#include <cstdint>
 #include <expected>
 #include <memory>
 #include <optional>
@@ -17,6 +19,7 @@
 #include "server/group/data/data_group.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
+#include "server/service/added_shards.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "server/service/quota.h"
@@ -33,13 +36,14 @@ namespace lignum::server {
 
 namespace {
 
-ServiceReply encode(const AppendOutcome& outcome) {
+ServiceReply encode(const AppendOutcome& outcome, std::size_t stream_shards) {
   ServiceReply result;
   wire::AppendReply& reply = *result.response.mutable_append();
   reply.set_base_offset(outcome.base_offset.value());
   reply.set_append_time_us(to_micros(outcome.append_time));
   reply.set_shard_chain(chain_bytes(outcome.shard_chain));
   reply.set_duplicate(outcome.duplicate);
+  reply.set_stream_shards(static_cast<std::uint32_t>(stream_shards));
   if (outcome.start) reply.set_start_offset(outcome.start->value());
   return result;
 }
@@ -87,7 +91,8 @@ void serve_append(const ServiceContext& context, Call call, Respond respond) {
   const ShardKey shard{.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())};
   const auto table = router.table();
   const auto stream = find_stream(router, *table, shard);
-  if (!stream) return respond(failure(stream.error()));
+  if (!stream)
+    return refuse_unknown_shard(router, shard, stream.error(), call.deadline, std::move(respond));
   const net::Section section =
       call.section ? *call.section : router.newest_section(**stream, shard.shard);
   auto summary = validate_batch(call.payload.bytes());
@@ -116,6 +121,7 @@ void serve_append(const ServiceContext& context, Call call, Respond respond) {
       .batch = std::move(call.payload),
       .summary = *summary,
       .expected_offset = std::nullopt,
+      .after = wall_time(wanted.after_us()),
       .deadline = call.deadline,
       .eviction_recovery = call.from_kafka ? EvictionRecovery::kNewEpoch : EvictionRecovery::kNewId,
       .retained_from = (*stream)->oldest(shard.shard).first,
@@ -127,9 +133,10 @@ void serve_append(const ServiceContext& context, Call call, Respond respond) {
   if (wanted.has_expected_offset()) request.expected_offset = Offset(wanted.expected_offset());
   // Shared with the refusal below; exactly one of the two paths uses it.
   auto back = std::make_shared<Respond>(std::move(respond));
-  const auto reply = [&router, back, shard,
-                      section](const std::expected<AppendOutcome, Refusal>& outcome) {
-    if (outcome) return (*back)(encode(*outcome));
+  const auto reply = [&router, back, shard, section,
+                      shards = (*stream)->growths.empty() ? 0 : (*stream)->shards.size()](
+                         const std::expected<AppendOutcome, Refusal>& outcome) {
+    if (outcome) return (*back)(encode(*outcome, shards));
     (*back)(for_shard(router, shard, section, failure(outcome.error())));
   };
   const auto sent = router.on_group(

@@ -157,6 +157,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
       const auto section = find(group, shard, result);
       if (!section) continue;
       const Shard& state = *section->state;
+      result.set_stream_shards(static_cast<std::uint32_t>(state.announced.groups.size()));
       const Offset from(shard.from_offset());
       if (from == state.next && shard.has_after_us() == (state.last_append != WallTime()) &&
           wall_time(shard.after_us()) == state.last_append) {
@@ -287,6 +288,8 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
       if (state == nullptr || next >= state->next) continue;
       const auto time = group.replica().log().append_time_at(unread.stored, next);
       if (time) result.set_next_time_us(to_micros(*time));
+      // That batch may be newer than the request, and follow an announcement of more shards.
+      result.set_stream_shards(static_cast<std::uint32_t>(state->announced.groups.size()));
     }
   }
 

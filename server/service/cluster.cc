@@ -79,6 +79,11 @@ ServiceReply resolved(const Router& router, const StreamFilter& visible,
     reply.set_names_left(static_cast<std::uint32_t>(count - i + left));
     break;
   }
+  if (!request.has_producer()) return result;
+  for (wire::StreamInfo& stream : *reply.mutable_streams()) {
+    stream.set_producer_shards(
+        table->find(StreamId(stream.id()))->shards_for(ProducerId(request.producer())));
+  }
   return result;
 }
 
@@ -92,10 +97,16 @@ void serve_resolve(const Router& router, const AccessPolicy& access, const Call&
   wire::ResolveRequest request;
   request.set_after(call.request.resolve().after());
   request.mutable_names()->Add(names.begin(), names.begin() + count);
+  if (call.request.resolve().has_producer())
+    request.set_producer(call.request.resolve().producer());
+  // A node that does not know the producer may also have missed a growth before its allocation.
+  const bool confirms =
+      call.request.resolve().linearizable() ||
+      (request.has_producer() && ProducerId(request.producer()) >= router.producers_end());
   const auto table = router.table();
   const bool all = std::ranges::all_of(
       request.names(), [&](const std::string& name) { return table->find(name) != nullptr; });
-  if (all) {
+  if (all && !confirms) {
     return respond(resolved(router, visible_streams(router, access, call.caller), request, left));
   }
   // Only up-to-date metadata may report that a stream does not exist.

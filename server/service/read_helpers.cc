@@ -80,6 +80,7 @@ ServiceReply encode(ReadOutcome outcome) {
   reply.set_start_offset(outcome.bounds.start.value());
   reply.set_watermark(outcome.bounds.next.value());
   reply.set_closed_time_us(to_micros(outcome.closed_time));
+  reply.set_stream_shards(outcome.bounds.stream_shards);
   if (outcome.next_after) reply.set_next_after_us(to_micros(*outcome.next_after));
   if (outcome.bounds.compacted) reply.set_compacted_below(outcome.bounds.dirty_from().value());
   return result;
@@ -110,6 +111,7 @@ void encode_offsets(const OffsetsOutcome& outcome, WallTime now, wire::OffsetsRe
   reply.set_now_us(to_micros(now));
   reply.set_sealed(outcome.bounds.successor.has_value());
   reply.set_bytes(outcome.bytes);
+  reply.set_stream_shards(outcome.bounds.stream_shards);
   reply.set_event_lead_us(to_micros(outcome.bounds.event_time_lead));
   for (const SearchSplit& split : outcome.splits) {
     wire::OffsetsReply::Split& encoded = *reply.add_splits();
@@ -153,6 +155,7 @@ void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wa
   request.deadline = std::min(waits_until, deadline);
   request.linearizable = wanted.linearizable();
   request.confirm_by = deadline;
+  request.known_shards = wanted.known_shards();
   if (wanted.has_close_us()) request.close = wall_time(wanted.close_us());
   const auto sent = router.on_group(group, [read](DataGroup& data_group) {
     data_group.read(read->request, std::move(read->reply));

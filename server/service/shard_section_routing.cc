@@ -22,6 +22,7 @@
 #include "server/group/group.h"
 #include "server/group/host/hosted_group.h"
 #include "server/group/router.h"
+#include "server/service/added_shards.h"
 #include "server/service/call.h"
 #include "server/service/request_handlers.h"
 #include "server/service/search.h"
@@ -418,7 +419,8 @@ void serve_in_sections(const Router& router, Call call, Respond respond) {
   const ShardKey shard = key_of(request);
   const auto table = router.table();
   const auto stream = find_stream(router, *table, shard);
-  if (!stream) return respond(failure(stream.error()));
+  if (!stream)
+    return refuse_unknown_shard(router, shard, stream.error(), deadline, std::move(respond));
   const net::Section newest = router.newest_section(**stream, shard.shard);
   if (request.has_read() && request.read().from_offset() >= newest.first.value()) {
     set_shard(request, net::stored_key(shard, newest.number));

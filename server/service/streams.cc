@@ -25,6 +25,7 @@
 #include "server/group/meta/meta_group.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
+#include "server/service/added_shards.h"
 #include "server/service/authorization.h"
 #include "server/service/call.h"
 #include "server/service/request_handlers.h"
@@ -386,12 +387,15 @@ void serve_change_stream(const Router& router, const Call& call, Respond respond
   if (wanted.has_retention_ms()) request.retention_ms = wanted.retention_ms();
   if (wanted.has_retention_bytes()) request.retention_bytes = wanted.retention_bytes();
   if (wanted.has_evict_after_ms()) request.evict_after_ms = wanted.evict_after_ms();
-  router.on_meta(call.audit, [request = std::move(request),
+  if (wanted.has_shards()) request.shards = wanted.shards();
+  router.on_meta(call.audit, [&router, request = std::move(request),
                               respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.change_stream(
-        request, [respond = std::move(respond)](
+        request, [&router, &meta, request, respond = std::move(respond)](
                      const std::expected<net::StreamRoute, Refusal>& changed) mutable {
           if (!changed) return respond(failure(changed.error()));
+          if (request.shards)
+            return reply_when_grown(router, meta, *changed, request.deadline, std::move(respond));
           ServiceReply result;
           encode_stream(*changed, *result.response.mutable_change_stream()->mutable_stream());
           respond(std::move(result));

@@ -350,7 +350,7 @@ TEST_F(Cli, ChangesStreamRetention) {
   EXPECT_EQ(other.exit_code, kConflict);
   EXPECT_THAT(other.err, HasSubstr("2 shards, not 3"));
   EXPECT_THAT(other.err, HasSubstr("retention 7d, not 1d; change it with 'logctl streams set "
-                                   "orders --retention 1d'"));
+                                   "orders --shards 3 --retention 1d'"));
   output({"streams", "set", "orders", "--retention", "1d"});
   output({"streams", "create", "orders", "--shards", "2", "--retention", "1d"});
   const std::string described =

@@ -233,6 +233,7 @@ void SimClient::send_batches(std::vector<net::SendBatch> sends) {
     request.set_stream(send.shard.stream.value());
     request.set_shard(send.shard.shard.value());
     if (send.expected) request.set_expected_offset(send.expected->value());
+    request.set_after_us(to_micros(send.after));
     call.payload = std::move(send.batch);
     call.shard = send.shard;
     call.deadline = send.deadline;

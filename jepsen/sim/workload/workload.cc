@@ -19,6 +19,7 @@
 #include "jepsen/sim/kafka/kafka_workload.h"
 #include "jepsen/sim/workload/client_workload.h"
 #include "jepsen/sim/workload/deletion_workload.h"
+#include "jepsen/sim/workload/growth_workload.h"
 #include "jepsen/sim/workload/resuming_reader.h"
 #include "jepsen/sim/workload/retention_workload.h"
 #include "net/client/call.h"
@@ -95,6 +96,11 @@ void Workload::begin_trim_workloads() {
   if (plan_.recreates.value_or(recreates)) add(DeletionWorkload::Kind::kRecreated);
   if (plan_.retains.value_or(retains)) add(DeletionWorkload::Kind::kRetained);
   if (plan_.erases) add(DeletionWorkload::Kind::kErased);
+  if (plan_.grows) {
+    growth_workload_ = std::make_unique<GrowthWorkload>(
+        world_, [this]() -> SimClient& { return users_.front()->client(); });
+    growth_workload_->begin();
+  }
   if (plan_.retention_time == Duration::zero()) return;
   retention_workload_ = std::make_unique<RetentionWorkload>(
       world_, plan_.retention_time, [this]() -> SimClient& { return users_.front()->client(); });
@@ -105,6 +111,7 @@ SimClient& Workload::shared_client() { return users_.front()->client(); }
 
 void Workload::client_lost() {
   for (const auto& stream : trim_workloads_) stream->client_lost();
+  if (growth_workload_) growth_workload_->client_lost();
 }
 
 std::set<StreamId> Workload::deleted_streams() const {
@@ -131,6 +138,7 @@ void Workload::verify_fetched(const FetchedRecords& fetched) {
 }
 
 void Workload::observe(SimNode& node) {
+  if (growth_workload_) growth_workload_->observe(node);
   if (kafka_) kafka_->observe(node);
 }
 
@@ -140,6 +148,7 @@ void Workload::quiet() {
   for (const auto& resuming_reader : resuming_readers_) resuming_reader->quiet();
   for (const auto& stream : trim_workloads_) stream->quiet();
   if (retention_workload_) retention_workload_->quiet();
+  if (growth_workload_) growth_workload_->quiet();
 }
 
 void Workload::probe(std::function<void()> done) {
@@ -158,6 +167,7 @@ void Workload::settle() {
   if (kafka_) kafka_->settle();
   for (const auto& stream : trim_workloads_) stream->settle();
   if (retention_workload_) retention_workload_->settle();
+  if (growth_workload_) growth_workload_->settle();
   for (const auto& resuming_reader : resuming_readers_) resuming_reader->settle();
 }
 
@@ -166,6 +176,7 @@ bool Workload::idle() const {
   return std::ranges::all_of(users_, [](const auto& user) { return user->idle(); }) &&
          std::ranges::all_of(trim_workloads_, [](const auto& stream) { return stream->idle(); }) &&
          (!retention_workload_ || retention_workload_->idle()) &&
+         (!growth_workload_ || growth_workload_->idle()) &&
          std::ranges::all_of(resuming_readers_,
                              [](const auto& resuming_reader) { return resuming_reader->idle(); });
 }

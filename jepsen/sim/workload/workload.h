@@ -18,9 +18,11 @@
 #include "jepsen/check/history.h"
 #include "jepsen/sim/env/sim_client.h"
 #include "jepsen/sim/env/sim_network.h"
+#include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
 #include "jepsen/sim/kafka/kafka_plan.h"
 #include "jepsen/sim/workload/deletion_workload.h"
+#include "jepsen/sim/workload/growth_workload.h"
 #include "jepsen/sim/workload/record_registry.h"
 #include "jepsen/sim/workload/retention_workload.h"
 #include "raft/base/payload.h"
@@ -71,6 +73,8 @@ struct WorkloadPlan {
   // The retention time of an extra stream that tests expiry by age (retention_workload.h). With 0,
   // the run has no such stream. Set it only if the monotonic clocks of the run do not drift.
   Duration retention_time{};
+  // Whether the run has an extra stream that keeps getting more shards (growth_workload.h).
+  bool grows = false;
   // Number of readers that keep resuming their tails from saved positions (resuming_reader.h).
   std::uint32_t resuming_readers = 0;
   // The Kafka clients, if the run has any (kafka/kafka_workload.h).
@@ -194,6 +198,7 @@ class Workload {
   // These workloads must outlive the clients, which hold callbacks into them.
   std::vector<std::unique_ptr<DeletionWorkload>> trim_workloads_;
   std::unique_ptr<RetentionWorkload> retention_workload_;
+  std::unique_ptr<GrowthWorkload> growth_workload_;
   std::vector<std::unique_ptr<ClientWorkload>> users_;
   std::vector<std::unique_ptr<ResumingReader>> resuming_readers_;
   std::unique_ptr<KafkaWorkload> kafka_;

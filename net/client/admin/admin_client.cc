@@ -183,10 +183,14 @@ Result<StreamDescription> AdminClient::change_stream(std::string_view name, Stre
   if (changes.retention_bytes) {
     body.set_retention_bytes(*changes.retention_bytes);
   }
+  if (changes.shards) body.set_shards(*changes.shards);
   if (changes.evict_after) body.set_evict_after_ms(evict_after_ms(*changes.evict_after));
   TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kIdempotent));
   if (!response.has_change_stream()) {
     return std::unexpected(unexpected_reply());
+  }
+  if (std::cmp_less(response.change_stream().stream().shards_size(), changes.shards.value_or(0))) {
+    return fail(Errc::kUnsupported, "the server is too old to add shards; upgrade all nodes");
   }
   TRY(check_eviction_applied(changes.evict_after, response.change_stream().stream()));
   return description_of(response.change_stream().stream());

@@ -19,6 +19,7 @@
 #include "net/client/producer/producer_shard.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/hash_ring.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -109,7 +110,8 @@ std::size_t Producer::bytes_of(const BorrowedRecord& record) {
 }
 
 bool Producer::direct(const Stream& stream) const {
-  return !stream.shards.empty() && first_id_ && stream.staged.empty();
+  return !stream.shards.empty() && first_id_ && stream.staged.empty() &&
+         stream.key_shards == stream.shards.size();
 }
 
 Result<void> Producer::check_capacity(std::size_t bytes) const {
@@ -163,17 +165,22 @@ RecordInput Producer::input_of(const BorrowedRecord& record, TimeMs wall) {
           .headers = headers_};
 }
 
-Result<ProducerShard*> Producer::shard_for(const Stream& stream,
-                                           const BorrowedRecord& record) const {
+Result<ProducerShard*> Producer::shard_for(Stream& stream, const BorrowedRecord& record) {
   CHECK(first_id_.has_value());
   const auto count = static_cast<std::uint32_t>(stream.shards.size());
   if (record.shard) {
     if (record.shard->value() < count) return stream.shards.at(record.shard->value());
+    // If the stream has grown, a later attempt succeeds.
+    want_stream(stream);
     return std::unexpected(no_such_shard(stream.name, count));
   }
-  const ShardNumber shard =
-      record.key ? shard_of_key(*record.key, count) : shard_of_key(identity_key(*first_id_), count);
-  return stream.shards.at(shard.value());
+  if (!record.key || options_.settings.keep_key_shards) {
+    const auto own_key = identity_key(*first_id_);
+    return stream.shards.at(
+        shard_of_key(record.key.value_or(Bytes(own_key)), stream.first_shards).value());
+  }
+  stream.has_keys = true;
+  return stream.shards.at(shard_of_key(*record.key, stream.key_shards).value());
 }
 
 Result<void> Producer::add(Stream& stream, const BorrowedRecord& record, AppendWaiter waiter,
@@ -210,7 +217,7 @@ Result<void> Producer::stage(Stream& stream, const BorrowedRecord& record, Appen
 }
 
 void Producer::unstage(Stream& stream, Now now) {
-  if (stream.shards.empty() || !first_id_ || stream.staged.empty()) {
+  if (stream.shards.empty() || !first_id_ || stream.staged.empty() || !move_keys(stream)) {
     return;
   }
   std::erase(staging_, &stream);
@@ -230,7 +237,7 @@ void Producer::unstage(Stream& stream, Now now) {
   wants_turn_ = true;
 }
 
-Result<void> Producer::release(const Stream& stream, Staged& staged, Now now) {
+Result<void> Producer::release(Stream& stream, Staged& staged, Now now) {
   const Now since{.moment = staged.deadline - options_.settings.append_deadline, .wall = now.wall};
   if (staged.condition) {
     return add_expecting(stream, *staged.condition, staged.records, std::move(staged.waiter),
@@ -350,18 +357,46 @@ void Producer::on_stream(const wire::StreamInfo& info, Now now) {
   if (stream == nullptr || stopped_) return;
   stream->resolving = false;
   const StreamId id(info.id());
+  const auto count = static_cast<std::uint32_t>(info.shards_size());
+  if (!stream->shards.empty() && id == stream->id) add_shards(*stream, count);
   // Stream IDs only increase. An equal or lower ID comes from a node that has not yet applied the
   // deletion.
   if (!stream->shards.empty() && id <= stream->id) return;
   drop_shards(*stream, Error(Errc::kNotFound, "stream '" + stream->name + "' was deleted"));
   stream->id = id;
-  for (int i = 0; i < info.shards_size(); ++i) {
-    const ShardKey key{.stream = id, .shard = ShardNumber(static_cast<std::uint32_t>(i))};
+  stream->key_shards = stream->first_shards = count;
+  stream->has_keys = false;
+  add_shards(*stream, count);
+  unstage(*stream, now);
+}
+
+void Producer::add_shards(Stream& stream, std::size_t count) {
+  if (count <= stream.shards.size()) return;
+  known_.insert_or_assign(stream.id.value(), &stream);
+  // New records will wait for these batches, so they must not linger.
+  for (ProducerShard* shard : stream.shards) shard->flush();
+  while (stream.shards.size() < count) {
+    const ShardKey key{.stream = stream.id,
+                       .shard = ShardNumber(static_cast<std::uint32_t>(stream.shards.size()))};
     auto shard = std::make_unique<ProducerShard>(options_.settings, spares_, key, ++seed_);
-    stream->shards.push_back(shard.get());
+    stream.shards.push_back(shard.get());
     shards_.emplace(key, std::move(shard));
   }
-  unstage(*stream, now);
+  move_keys(stream);
+  wants_turn_ = true;
+}
+
+bool Producer::move_keys(Stream& stream) {
+  if (stream.key_shards == stream.shards.size()) return true;
+  if (stream.has_keys) {
+    if (!std::ranges::all_of(stream.shards, &ProducerShard::idle)) return false;
+    // The clock of a key's new group may be behind that of its old one.
+    WallTime last;
+    for (const ProducerShard* shard : stream.shards) last = std::max(last, shard->last_append());
+    for (ProducerShard* shard : stream.shards) shard->append_after(last);
+  }
+  stream.key_shards = static_cast<std::uint32_t>(stream.shards.size());
+  return true;
 }
 
 void Producer::on_stream_changed(const wire::StreamInfo& info, Now now) {
@@ -373,7 +408,9 @@ void Producer::on_stream_failed(std::string_view name, const Error& error) {
   if (found == streams_.end()) return;
   Stream& stream = *found->second;
   stream.resolving = false;
-  if (error.code() != Errc::kTimeout) {
+  // Records that are only held for a growth do not depend on the lookup.
+  const bool is_held = stream.key_shards < stream.shards.size() && error.code() != Errc::kNotFound;
+  if (error.code() != Errc::kTimeout && !is_held) {
     fail_staged(stream, error);
   } else if (stream.shards.empty() && !stream.staged.empty()) {
     // The request had the deadline of the first record. Only records whose own deadline has passed
@@ -390,7 +427,10 @@ void Producer::on_stream_failed(std::string_view name, const Error& error) {
 void Producer::drop_shards(Stream& stream, const Error& error) {
   // If the stream comes back, its shards begin at sequence 0 again. With the old producer id, their
   // first batches would look like duplicates and be acknowledged without being stored.
-  if (!stream.shards.empty()) identity_.reset();
+  if (!stream.shards.empty()) {
+    identity_.reset();
+    known_.erase(stream.id.value());
+  }
   for (ProducerShard* shard : std::exchange(stream.shards, {})) {
     shard->fail_all(error, output_);
     std::erase(active_, shard);
@@ -418,12 +458,13 @@ void Producer::on_reply(ShardKey shard, std::uint64_t attempt, const CallResult&
   if (found == shards_.end()) {
     return;
   }
-  if (found->second->on_reply(attempt, result, now, output_)) {
-    for (const auto& [name, stream] : streams_) {
-      if (stream->id == shard.stream && !stream->shards.empty()) {
-        want_stream(*stream);
-      }
-    }
+  const bool may_be_gone = found->second->on_reply(attempt, result, now, output_);
+  const std::uint32_t count = std::min(result.response.append().stream_shards(), kStoredStep);
+  if (may_be_gone || count > 0) {
+    Stream& stream = *known_.at(shard.stream.value());
+    // The lookup also tells the client the groups of new shards.
+    if (may_be_gone || count > stream.shards.size()) want_stream(stream);
+    add_shards(stream, count);
   }
   wants_turn_ = true;
 }
@@ -473,6 +514,10 @@ void Producer::turn(MonotonicTime now) {
     shard->active = !shard->idle();
     return !shard->active;
   });
+  // The last batch that held records back may have just expired.
+  for (Stream* stream : staging_) {
+    if (stream->key_shards < stream->shards.size() && move_keys(*stream)) next_wakeup_ = now;
+  }
   want_identity(now);
   wants_turn_ = false;
 }

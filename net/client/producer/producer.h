@@ -35,6 +35,10 @@ namespace lignum::net {
 // owner takes the outcomes and delivers them without the lock. Options::buffer_bytes_max limits the
 // records awaiting an outcome.
 //
+// When a stream gets more shards, keys map to other shards. The producer then holds new records
+// until the earlier ones have their outcomes, and asks for later append times than theirs. So a
+// merged tail returns the records of each key in order (invariant F6).
+//
 // The owner calls turn() and then take_output() when wants_turn() is true after an append, after
 // every reply, and at next_wakeup(). A turn does all work that is due, such as sending batches and
 // expiring records. One turn serves any number of appends, so a burst needs only one lock and one
@@ -138,8 +142,9 @@ class Producer {
     ShardNumber shard;
     Offset expected;
   };
-  // A record that waits until its stream or the first producer id is known. Also a conditional
-  // append that was made after such a record and must not overtake it.
+  // A record that waits until its stream or the first producer id is known, or until keys may move
+  // to other shards. Also a conditional append that was made after such a record and must not
+  // overtake it.
   struct Staged {
     std::vector<Record> records;
     std::optional<Condition> condition;
@@ -153,6 +158,12 @@ class Producer {
     StreamId id;
     // Empty until the stream is known.
     std::vector<ProducerShard*> shards;
+    // The number of shards that keys map to. Less than shards.size() while records are held.
+    std::uint32_t key_shards = 0;
+    // The number of shards when the stream became known. Records without a key keep their shard.
+    std::uint32_t first_shards = 0;
+    // True once a key has selected one of the key_shards.
+    bool has_keys = false;
     std::vector<Staged> staged;
     // flush() was called while records were staged, so they must be sent without waiting for a
     // batch to fill.
@@ -170,6 +181,11 @@ class Producer {
   // Removes an unknown stream if no record waits for it.
   void forget_unused(const Stream& stream);
   void want_stream(Stream& stream);
+  // Adds shards until the stream has `count`.
+  void add_shards(Stream& stream, std::size_t count);
+  // Maps keys to all shards of the stream, unless earlier records still await their outcomes.
+  // Returns false in that case.
+  static bool move_keys(Stream& stream);
   [[nodiscard]] Result<void> check_capacity(std::size_t bytes) const;
   // True if a record can go straight to its shard, without waiting in Stream::staged.
   [[nodiscard]] bool direct(const Stream& stream) const;
@@ -179,15 +195,14 @@ class Producer {
                                    AppendWaiter waiter, std::size_t bytes, Now now);
   void unstage(Stream& stream, Now now);
   // Passes staged records to their shard. Fails as append() and append_expecting().
-  [[nodiscard]] Result<void> release(const Stream& stream, Staged& staged, Now now);
+  [[nodiscard]] Result<void> release(Stream& stream, Staged& staged, Now now);
   [[nodiscard]] Result<void> add_expecting(const Stream& stream, const Condition& condition,
                                            const std::vector<Record>& records, AppendWaiter waiter,
                                            Now now);
   void fail_staged(Stream& stream, const Error& error);
   void expire_staged(MonotonicTime now);
   void drop_shards(Stream& stream, const Error& error);
-  [[nodiscard]] Result<ProducerShard*> shard_for(const Stream& stream,
-                                                 const BorrowedRecord& record) const;
+  [[nodiscard]] Result<ProducerShard*> shard_for(Stream& stream, const BorrowedRecord& record);
   // Converts the record for the batch builder. The result points into `record` and headers_.
   [[nodiscard]] RecordInput input_of(const BorrowedRecord& record, TimeMs wall);
   [[nodiscard]] static std::size_t bytes_of(const BorrowedRecord& record);
@@ -204,6 +219,8 @@ class Producer {
   Stream* last_stream_ = nullptr;
   std::vector<Stream*> staging_;
   std::unordered_map<ShardKey, std::unique_ptr<ProducerShard>> shards_;
+  // The streams that have shards, by their ids.
+  std::unordered_map<std::uint64_t, Stream*> known_;
   std::vector<ProducerShard*> active_;
   // The first producer ID. It selects the shard for keyless records throughout the client's
   // lifetime.

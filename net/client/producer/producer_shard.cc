@@ -299,7 +299,8 @@ void ProducerShard::send(ProducerBatch& batch, MonotonicTime now, ProducerOutput
                           .shard = key_,
                           .expected = batch.expected,
                           .batch = batch.bytes,
-                          .deadline = std::min(batch.deadline, now + timeout)});
+                          .deadline = std::min(batch.deadline, now + timeout),
+                          .after = after_});
 }
 
 void ProducerShard::resend(MonotonicTime now, ProducerOutput& output) {
@@ -347,6 +348,7 @@ bool ProducerShard::on_reply(std::uint64_t attempt, const CallResult& result, Mo
     ProducerBatch batch = std::move(*found);
     sent_.erase(found);
     const wire::AppendReply& reply = result.response.append();
+    last_append_ = std::max(last_append_, wall_time(reply.append_time_us()));
     end(std::move(batch),
         AppendAck{.stream = key_.stream,
                   .shard = key_.shard,

@@ -41,6 +41,8 @@ struct ProducerSettings {
   // If the server no longer knows this producer's last batch, fail the refused batch instead of
   // sending it again under a new epoch or producer ID.
   bool stop_at_lost_session = false;
+  // Keys keep their shards when a stream gets more.
+  bool keep_key_shards = false;
   // Keep retrying appends to a Raft group that has stopped serving because its log is corrupt,
   // instead of failing them.
   bool wait_while_halted = false;
@@ -62,6 +64,8 @@ struct SendBatch {
   std::optional<Offset> expected;
   Payload batch;
   MonotonicTime deadline;
+  // The batch must get a later append time than this.
+  WallTime after{};
 };
 // Collects the work that all shards of a producer hand back to it.
 struct ProducerOutput {
@@ -125,6 +129,11 @@ class ProducerShard {
   [[nodiscard]] Result<void> append_alone(std::span<const RecordInput> records, Offset expected,
                                           AppendWaiter waiter, std::size_t accounted_bytes,
                                           MonotonicTime now);
+
+  // Makes all batches that are sent from now on ask for a later append time than `time`.
+  void append_after(WallTime time) { after_ = time; }
+  // The latest append time of the acknowledged batches; 0 if there are none.
+  [[nodiscard]] WallTime last_append() const { return last_append_; }
 
   // Lets the open batch be sent without waiting for linger.
   void flush();
@@ -212,6 +221,8 @@ class ProducerShard {
   // Set during recovery: nothing is sent before this time.
   std::optional<MonotonicTime> resume_at_;
   bool retries_stopped_ = false;
+  WallTime after_;
+  WallTime last_append_;
 };
 
 }  // namespace lignum::net

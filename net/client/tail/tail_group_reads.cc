@@ -103,6 +103,14 @@ void TailGroups::refresh(TailShard& shard) {
   schedule(shard);
 }
 
+void TailGroups::add(TailShard& shard) {
+  // Earlier watches may have named the shard, in a group that is not known yet.
+  for (auto& [id, group] : groups_) {
+    if (group.since) group.changed.insert_or_assign(shard.index(), *group.since);
+  }
+  schedule(shard);
+}
+
 void TailGroups::regroup(TailShard& shard, GroupId group) {
   if (shard.group() == group) return;
   wake(group_of(shard), shard);
@@ -288,6 +296,7 @@ TailGroups::Outcome TailGroups::on_results(Group& group, const CallResult& resul
         (each.has_read() && each.read().next_offset() >= each.read().watermark())) {
       on_caught_up(group, shard, closed);
     }
+    if (const auto added = shard.take_added()) outcome.added.emplace_back(shard.index(), *added);
     outcome.progress = outcome.progress || before != std::pair(shard.fetched(), shard.bound());
     refresh(shard);
   }

@@ -68,6 +68,8 @@ class TailGroups {
     // The group keeps failing, so its shards may have moved. The caller should look up the shards'
     // groups in the cluster metadata again.
     bool resolve = false;
+    // The shards that have announced more shards of their streams, with what they have announced.
+    std::vector<std::pair<std::uint32_t, TailShard::Added>> added{};
     // If set, the tail must end with this error.
     std::optional<Error> error;
   };
@@ -82,6 +84,8 @@ class TailGroups {
   // Queues the shard for a fetch if it needs more records (TailShard::wants_read()). Call it after
   // every change of a shard.
   void schedule(TailShard& shard);
+  // Schedules a shard that was added after begin().
+  void add(TailShard& shard);
   // Called when the cluster metadata assigns the shard to `group`.
   void regroup(TailShard& shard, GroupId group);
 

@@ -39,6 +39,11 @@ void TailMerge::begin(std::optional<WallTime> until) {
   for (TailShard& shard : shards_) update(shard);
 }
 
+void TailMerge::add(TailShard& shard) {
+  slots_.resize(shards_.size());
+  update(shard);
+}
+
 void TailMerge::update(TailShard& shard) {
   if (shard.head() != nullptr && until_ && shard.head()->append_time >= *until_) shard.finish();
   const std::uint32_t index = shard.index();

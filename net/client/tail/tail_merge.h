@@ -60,6 +60,8 @@ class TailMerge {
   // Starts tracking all shards. Call after TailShard::begin() of each shard. The merge ends before
   // the append time `until`.
   void begin(std::optional<WallTime> until);
+  // Starts tracking a shard that was added after begin().
+  void add(TailShard& shard);
   // Call after every change of a shard. Also finishes the shard if its first batch was appended at
   // or after `until`.
   void update(TailShard& shard);
@@ -125,6 +127,8 @@ struct TailBounds {
   // The maximum amount by which a record's event time (the producer's timestamp) has exceeded its
   // append time.
   Duration event_time_lead{};
+  // Only for shard 0 of a stream that has grown: the stream's number of shards.
+  std::uint32_t stream_shards = 0;
 };
 
 // Finds the last N records of several shards in merged order. It searches backwards in time windows

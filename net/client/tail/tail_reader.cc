@@ -78,6 +78,8 @@ void TailReader::on_reply(std::uint64_t token, const CallResult& result, Monoton
     const TailGroups::Outcome outcome = groups_->on_reply(token, result, now, requests_);
     if (outcome.progress) silent_since_.reset();
     if (outcome.resolve) resolve_soon(now);
+    for (const auto& [index, added] : outcome.added)
+      follow_added_shards(shards_[index], added, now);
     if (outcome.error) fail(*outcome.error);
     return;
   }
@@ -90,6 +92,7 @@ void TailReader::on_reply(std::uint64_t token, const CallResult& result, Monoton
     silent_since_.reset();
   }
   refresh(shard);
+  if (const auto added = shard.take_added()) follow_added_shards(shard, *added, now);
   switch (effect) {
     case TailShard::Effect::kNone:
       return;
@@ -100,6 +103,27 @@ void TailReader::on_reply(std::uint64_t token, const CallResult& result, Monoton
       fail(shard.error());
       return;
   }
+}
+
+void TailReader::follow_added_shards(const TailShard& first, const TailShard::Added& added,
+                                     MonotonicTime now) {
+  const std::size_t before = shards_.size();
+  if (const auto extended = extend_stream(first, added.count); !extended)
+    return fail(extended.error());
+  extend_cursor_times();
+  for (std::size_t index = before; index < shards_.size(); ++index) {
+    shards_[index].begin_added(added.after);
+    merge_.add(shards_[index]);
+    if (groups_) groups_->add(shards_[index]);
+  }
+  const bool was_narrow = !groups_;
+  fit_to_shard_count();
+  if (was_narrow && groups_) {
+    settings_.follow = false;
+    for (TailShard& shard : shards_) shard.forget_reads();
+    groups_->begin(true);
+  }
+  resolve_soon(now);
 }
 
 void TailReader::resolve_soon(MonotonicTime now) {

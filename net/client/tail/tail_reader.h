@@ -47,6 +47,9 @@ namespace lignum::net {
 // A narrow tail, one with few shards, sends requests per shard, which gives the lowest latency. A
 // wide tail sends requests per group (tail_group_reads.h), and uses about 700 bytes per shard.
 //
+// Shard 0 of a stream announces the shards that are added to it (invariant F5). The reader adds
+// them while it locates the bounds and, if it follows, while it reads.
+//
 // The reader resolves the stream names to shards, locates the bounds (first and end offsets) of
 // each shard, and then reads. To start at the last N records (TailStart::Kind::kLast), it first
 // scans a window of recent records, and widens the window if it holds too few.
@@ -151,6 +154,18 @@ class TailReader {
   void on_all_resolved(MonotonicTime now);
   [[nodiscard]] Result<void> add_streams();
   [[nodiscard]] Result<void> add_shards(const wire::StreamInfo& stream);
+  // Adds shards to the stream of `first`, its shard 0, until it has `count`. They get the group of
+  // `first`, until a lookup or a reply corrects that.
+  [[nodiscard]] Result<void> extend_stream(const TailShard& first, std::uint32_t count);
+  // Adds the shards that the replies to locate() have announced. Returns true if there are some.
+  [[nodiscard]] Result<bool> add_announced_shards();
+  // Starts to read the shards that a reply for `first` has announced.
+  void follow_added_shards(const TailShard& first, const TailShard::Added& added,
+                           MonotonicTime now);
+  // Adapts the memory of each shard, and the kind of requests, to the number of shards.
+  void fit_to_shard_count();
+  // Fills cursor_times_ for the shards that are not in it yet.
+  void extend_cursor_times();
   // Finds the streams that were deleted, or replaced by one with the same name. Fails with
   // kNotFound if there is one, unless such streams are skipped.
   [[nodiscard]] Result<void> drop_deleted();
@@ -217,6 +232,10 @@ class TailReader {
   TailShard::Settings settings_;
   Phase phase_ = Phase::kStart;
   bool resolving_ = false;
+  // True if the lookup must be linearizable, because the last one has lacked shards.
+  bool confirms_names_ = false;
+  // True if shards were added in kLocating, and locate() must be repeated after the lookup.
+  bool locates_again_ = false;
   // While names are looked up: the streams of the first names_done_ names.
   std::map<std::string, wire::StreamInfo, std::less<>> resolved_;
   std::size_t resolved_shards_ = 0;

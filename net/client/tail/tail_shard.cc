@@ -77,6 +77,19 @@ void TailShard::begin(const TailPosition& from, const std::optional<TailPosition
   check_end();
 }
 
+void TailShard::begin_added(WallTime after) {
+  begin({.offset = Offset(0)}, std::nullopt);
+  opening_ = true;
+  raise_bound(after);
+}
+
+void TailShard::note_stream_shards(std::uint32_t stream_shards) {
+  if (known_shards_ == 0 || stream_shards <= known_shards_) return;
+  // The bound comes from replies without these shards, so it precedes their announcement.
+  if (!added_) added_ = Added{.after = bound_};
+  added_->count = known_shards_ = stream_shards;
+}
+
 void TailShard::read_ahead(std::span<const TailPosition> splits, std::size_t shards,
                            std::size_t bytes_max) {
   // With these, one shard begins with as many reads as a stream with the default four shards.
@@ -141,6 +154,7 @@ TailRequest TailShard::read(const TailPosition& from, MonotonicTime now, std::ui
     body.set_stop_offset(stop->value());
   }
   body.set_wait_ms(wait_ms);
+  body.set_known_shards(known_shards_);
   describe_read(body);
   return request;
 }
@@ -196,6 +210,7 @@ bool TailShard::end_bulk_read(std::optional<std::uint64_t> token) {
 TailShard::Effect TailShard::on_bulk_result(const wire::BulkResult& result, const Payload& payload,
                                             WallTime closed, MonotonicTime now) {
   clear_stall();
+  note_stream_shards(result.stream_shards());
   const Offset from = fetch_;
   if (result.has_read() && take_reply(result.read(), payload) == Effect::kFailed) {
     return Effect::kFailed;
@@ -307,7 +322,7 @@ TailShard::Effect TailShard::on_error(const Error& error, const wire::Response& 
   if (error.may_retry() || error.code() == Errc::kNotFound) {
     const bool moves = static_cast<Errc>(response.failure().code()) == Errc::kNotFound &&
                        response.failure().has_group();
-    if (!moves || ++redirects_ > kQuietRedirectsMax) stalled_ = error;
+    if ((!moves && !opening_) || ++redirects_ > kQuietRedirectsMax) stalled_ = error;
     retry = now + std::max(backoff_.next(), retry_after_of(response));
     return error.code() == Errc::kNotFound ? Effect::kStreamMayBeGone : Effect::kNone;
   }
@@ -335,6 +350,7 @@ void TailShard::on_gap(Offset to, const Error& error) {
 void TailShard::clear_stall() {
   stalled_.reset();
   redirects_ = 0;
+  opening_ = false;
   backoff_.reset();
 }
 
@@ -353,6 +369,7 @@ TailShard::Effect TailShard::on_read(const Read& read, const CallResult& result)
 
 TailShard::Effect TailShard::take_reply(const wire::ReadReply& reply, const Payload& payload) {
   const Offset from = fetch_;
+  note_stream_shards(reply.stream_shards());
   knows_next_time_ = false;
   if (const auto taken = take_batches(reply, payload); !taken) {
     error_ = taken.error();
@@ -487,23 +504,27 @@ std::string TailShard::position_text() const {
 
 TailShard& TailShards::add(const TailShard::Settings& settings, ShardKey key, std::string stream,
                            std::uint64_t seed) {
-  first_.try_emplace(key.stream.value(), shards_.size());
+  Stream& known =
+      streams_.try_emplace(key.stream.value(), Stream{.first = shards_.size()}).first->second;
+  if (known.first + known.count++ != shards_.size()) apart_.emplace(key, shards_.size());
   const auto token_base = static_cast<std::uint32_t>(shards_.size() + 1);
   return shards_.emplace_back(settings, key, std::move(stream), token_base, seed + token_base);
 }
 
 TailShard* TailShards::find(ShardKey key) {
-  const auto first = first_.find(key.stream.value());
-  if (first == first_.end()) return nullptr;
-  const std::uint32_t lowest = shards_[first->second].key().shard.value();
-  const std::size_t index = first->second + (key.shard.value() - lowest);
-  return index < shards_.size() && shards_[index].key() == key ? &shards_[index] : nullptr;
+  const auto stream = streams_.find(key.stream.value());
+  if (stream == streams_.end()) return nullptr;
+  const std::uint32_t lowest = shards_[stream->second.first].key().shard.value();
+  const std::size_t index = stream->second.first + (key.shard.value() - lowest);
+  if (index < shards_.size() && shards_[index].key() == key) return &shards_[index];
+  const auto apart = apart_.find(key);
+  return apart == apart_.end() ? nullptr : &shards_[apart->second];
 }
 
 std::vector<std::uint64_t> TailShards::stream_ids() const {
   std::vector<std::uint64_t> ids;
-  ids.reserve(first_.size());
-  for (const auto& [id, index] : first_) ids.push_back(id);
+  ids.reserve(streams_.size());
+  for (const auto& [id, stream] : streams_) ids.push_back(id);
   return ids;
 }
 

@@ -16,6 +16,7 @@
 #include <span>
 #include <string>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "net/client/call.h"
@@ -89,6 +90,13 @@ class TailShard {
     kFailed,           // error() ends the tail
   };
 
+  // The stream has grown to `count` shards. All records of the added ones have later append times
+  // than `after`.
+  struct Added {
+    std::uint32_t count = 0;
+    WallTime after{};
+  };
+
   // How long a node may hold a read while it waits for new records (long polling).
   static constexpr std::uint32_t kPollWaitMs = 10'000;
   // The time allowed for a read in addition to its long-poll wait.
@@ -106,6 +114,19 @@ class TailShard {
   // Reads from `from` up to `end` (exclusive), or indefinitely without `end`. Drops everything
   // fetched so far, and ignores replies to earlier requests.
   void begin(const TailPosition& from, const std::optional<TailPosition>& end);
+
+  // Makes shard 0 report it if its stream has more than `known` shards (invariant F5).
+  void watch_for_growth(std::uint32_t known) { known_shards_ = known; }
+  // Returns the shards that a reply has announced since the last call. The owner must add them to
+  // the merge before its next step.
+  [[nodiscard]] std::optional<Added> take_added() { return std::exchange(added_, std::nullopt); }
+  // Like begin(), for such a shard. It may not be open yet, so its first errors are no stall.
+  void begin_added(WallTime after);
+  // Ignores the replies to the reads in flight, so that the shard can be read in another way.
+  void forget_reads() {
+    poll_.reset();
+    close_.reset();
+  }
 
   // Lets a search read ahead from `splits` on. `shards` that do so share the reads in flight, and
   // `bytes_max` further bytes of memory. Call it after begin() with an end.
@@ -242,6 +263,8 @@ class TailShard {
   [[nodiscard]] Effect on_read(const Read& read, const CallResult& result);
   [[nodiscard]] Effect take_reply(const wire::ReadReply& reply, const Payload& payload);
   void clear_stall();
+  // Call this before the bound is raised by the reply that has `stream_shards`.
+  void note_stream_shards(std::uint32_t stream_shards);
   [[nodiscard]] Effect on_error(const Error& error, const wire::Response& response,
                                 MonotonicTime now, std::optional<MonotonicTime>& retry);
   // Handles a node's reply that it cannot return the records before `to`.
@@ -294,18 +317,27 @@ class TailShard {
   std::optional<Error> stalled_;
   // Consecutive replies reporting that the shard has moved.
   int redirects_ = 0;
+  // True for an added shard until its first reply.
+  bool opening_ = false;
+  // 0 unless the shard watches for growth.
+  std::uint32_t known_shards_ = 0;
+  std::optional<Added> added_;
   std::optional<Error> error_;
 };
 
 // The shards of a tail, in the order in which they were added. References to them stay valid.
 class TailShards {
  public:
-  // The shards of a stream must be added one after the other, with consecutive numbers.
+  // The shards of a stream must be added with consecutive numbers.
   TailShard& add(const TailShard::Settings& settings, ShardKey key, std::string stream,
                  std::uint64_t seed);
   // Null if the tail does not read this shard.
   [[nodiscard]] TailShard* find(ShardKey key);
-  [[nodiscard]] bool contains(StreamId stream) const { return first_.contains(stream.value()); }
+  [[nodiscard]] bool contains(StreamId stream) const { return streams_.contains(stream.value()); }
+  // The number of shards of this stream, which must have some.
+  [[nodiscard]] std::uint32_t count_of(StreamId stream) const {
+    return streams_.at(stream.value()).count;
+  }
   // In no particular order.
   [[nodiscard]] std::vector<std::uint64_t> stream_ids() const;
 
@@ -319,8 +351,15 @@ class TailShards {
 
  private:
   std::deque<TailShard> shards_;
-  // The index of the first shard of each stream, by its id.
-  std::unordered_map<std::uint64_t, std::size_t> first_;
+  struct Stream {
+    // The index of its first shard.
+    std::size_t first = 0;
+    std::uint32_t count = 0;
+  };
+  // By their ids.
+  std::unordered_map<std::uint64_t, Stream> streams_;
+  // The indexes of the shards that do not follow the first one of their stream without a gap.
+  std::unordered_map<ShardKey, std::size_t> apart_;
 };
 
 }  // namespace lignum::net

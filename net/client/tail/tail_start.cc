@@ -19,6 +19,7 @@
 #include "net/client/tail/tail_reader.h"
 #include "net/client/tail/tail_shard.h"
 #include "net/proto/client.pb.h"
+#include "net/routing/shard_moves.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -104,6 +105,7 @@ void TailReader::send_names(MonotonicTime now) {
                       .retry = Retry::kIdempotent,
                       .deadline = now + options_.request_timeout};
   wire::ResolveRequest& body = *request.request.mutable_resolve();
+  body.set_linearizable(confirms_names_);
   std::size_t bytes = 0;
   for (const std::string& name : std::span(options_.tail.streams).subspan(names_done_)) {
     bytes += name.size();
@@ -128,7 +130,7 @@ void TailReader::on_resolve(const CallResult& result, MonotonicTime now) {
   if (result.error || !result.response.has_resolve()) {
     resolving_ = false;
     // Once the tail is running, its reads report whether the cluster is reachable.
-    if (phase_ == Phase::kResolving || missing_) {
+    if (phase_ == Phase::kResolving || missing_ || locates_again_) {
       fail(result.error.value_or(Error(Errc::kProtocol, "invalid reply to a resolve request")));
     }
     return;
@@ -148,6 +150,12 @@ void TailReader::on_resolve(const CallResult& result, MonotonicTime now) {
     send_names(now);
     return;
   }
+  const std::optional<ShardNumber>& shard = options_.tail.shard;
+  const bool lacks_shard = phase_ == Phase::kResolving && shard && !resolved_.empty() &&
+                           shard->value() >= resolved_shards_;
+  // It may have just been added.
+  if (lacks_shard && !std::exchange(confirms_names_, true)) return send_resolve(now);
+  confirms_names_ = false;
   on_all_resolved(now);
   resolving_ = false;
   resolved_.clear();
@@ -157,6 +165,8 @@ void TailReader::on_all_resolved(MonotonicTime now) {
   if (phase_ != Phase::kResolving) {
     if (const auto alive = drop_deleted(); !alive) return fail(alive.error());
     regroup();
+    extend_cursor_times();
+    if (std::exchange(locates_again_, false)) locate(now);
     if (const auto missing = std::exchange(missing_, std::nullopt)) {
       deleted_.contains(missing->first) ? locate(now) : fail(missing->second);
     }
@@ -164,8 +174,7 @@ void TailReader::on_all_resolved(MonotonicTime now) {
   }
   if (const auto added = add_streams(); !added) return fail(added.error());
   const TailOptions& tail = options_.tail;
-  settings_ = {.buffer_bytes = tail.buffer_bytes_max / std::max<std::size_t>(1, shards_.size()),
-               .level_mask = tail.level_mask,
+  settings_ = {.level_mask = tail.level_mask,
                .query = tail.query,
                .count = tail.count,
                .follow = false,
@@ -176,27 +185,63 @@ void TailReader::on_all_resolved(MonotonicTime now) {
     if (tail.start.by_event_time) event_since_ = tail.start.time;
     allow_event_lead(kUsualEventLead);
   }
-  if (shards_.size() > options_.narrow_shards_max) {
-    groups_.emplace(shards_, merge_,
-                    TailGroups::Options{.buffer_bytes_max = tail.buffer_bytes_max,
-                                        .until = tail.until,
-                                        .backoff = options_.backoff,
-                                        .seed = options_.seed});
-  }
-  if (time_cursor_) {
-    // The cursor has a position in the newest stream that its tail read. Newer streams are read
-    // from the beginning.
-    const TailPositions& positions = time_cursor_->positions;
-    for (const TailShard& shard : shards_) {
-      const bool is_new =
-          !positions.empty() && shard.key().stream > positions.rbegin()->first.stream;
-      cursor_times_.push_back(is_new ? WallTime() : time_cursor_->time_of(shard.group()));
-    }
-  }
+  fit_to_shard_count();
+  extend_cursor_times();
   // A following tail eventually sees records that a new leader does not yet know to be committed.
   // Other tails would end before them.
   ends_confirmed_ = !tail.follow;
   locate(now);
+}
+
+void TailReader::fit_to_shard_count() {
+  const TailOptions& tail = options_.tail;
+  settings_.buffer_bytes = tail.buffer_bytes_max / std::max<std::size_t>(1, shards_.size());
+  if (groups_ || shards_.size() <= options_.narrow_shards_max) return;
+  groups_.emplace(shards_, merge_,
+                  TailGroups::Options{.buffer_bytes_max = tail.buffer_bytes_max,
+                                      .until = tail.until,
+                                      .backoff = options_.backoff,
+                                      .seed = options_.seed});
+}
+
+void TailReader::extend_cursor_times() {
+  if (!time_cursor_) return;
+  // The cursor has a position in the newest stream that its tail read. Newer streams are read from
+  // the beginning.
+  const TailPositions& positions = time_cursor_->positions;
+  while (cursor_times_.size() < shards_.size()) {
+    const TailShard& shard = shards_[cursor_times_.size()];
+    const bool is_new = !positions.empty() && shard.key().stream > positions.rbegin()->first.stream;
+    // The group of a shard that is added while the tail reads is not known yet.
+    const WallTime time =
+        phase_ == Phase::kReading ? time_cursor_->time : time_cursor_->time_of(shard.group());
+    cursor_times_.push_back(is_new ? WallTime() : time);
+  }
+}
+
+Result<void> TailReader::extend_stream(const TailShard& first, std::uint32_t count) {
+  const StreamId id = first.key().stream;
+  if (count > kStoredStep || shards_.size() + count - shards_.count_of(id) > kShardsMax) {
+    return lignum::fail(Errc::kTooLarge,
+                        "stream '" + first.stream() + "' has grown to " + std::to_string(count) +
+                            " shards, which is too many for this read; use a narrower pattern");
+  }
+  while (shards_.count_of(id) < count) {
+    const ShardKey key{.stream = id, .shard = ShardNumber(shards_.count_of(id))};
+    shards_.add(settings_, key, first.stream(), options_.seed).set_group(first.group());
+  }
+  return {};
+}
+
+Result<bool> TailReader::add_announced_shards() {
+  // The search for the last records keeps the ends of its first round.
+  if (options_.tail.shard || last_) return false;
+  for (std::size_t index = 0; index < bounds_.size(); ++index) {
+    const std::uint32_t count = bounds_[index].stream_shards;
+    if (count > 0 && count > shards_.count_of(shards_[index].key().stream))
+      TRY(extend_stream(shards_[index], count));
+  }
+  return shards_.size() > bounds_.size();
 }
 
 Result<void> TailReader::add_streams() {
@@ -387,7 +432,8 @@ void TailReader::take_offsets(std::size_t shard, const wire::OffsetsReply& reply
             .watermark = Offset(reply.watermark()),
             .at = Offset(reply.has_offset() ? reply.offset() : reply.watermark()),
             .closed = wall_time(reply.closed_time_us()),
-            .event_time_lead = Duration(reply.event_lead_us())};
+            .event_time_lead = Duration(reply.event_lead_us()),
+            .stream_shards = reply.stream_shards()};
   if (reply.has_watermark_after_us()) bounds.last_append = wall_time(reply.watermark_after_us());
   if (reply.has_offset_time_us()) bounds.at_time = wall_time(reply.offset_time_us());
   splits_.erase(shard);
@@ -407,6 +453,14 @@ bool TailReader::allow_event_lead(Duration lead) {
 }
 
 void TailReader::on_all_located(MonotonicTime now) {
+  const auto added = add_announced_shards();
+  if (!added) return fail(added.error());
+  if (*added) {
+    fit_to_shard_count();
+    // The lookup finds the groups of these shards.
+    confirms_names_ = locates_again_ = true;
+    return send_resolve(now);
+  }
   Duration lead{};
   for (const TailBounds& bounds : bounds_) lead = std::max(lead, bounds.event_time_lead);
   if (allow_event_lead(lead)) return locate(now);
@@ -414,6 +468,12 @@ void TailReader::on_all_located(MonotonicTime now) {
     search_last(now);
     return;
   }
+  // The cursor may name an added shard, which only the leader of shard 0 is sure to announce.
+  const bool lacks_shard =
+      cursor_ && !options_.tail.shard && std::ranges::any_of(*cursor_, [this](const auto& each) {
+        return shards_.contains(each.first.stream) && shards_.find(each.first) == nullptr;
+      });
+  if (lacks_shard && !std::exchange(ends_confirmed_, true)) return locate(now);
   // A TimeCursor does not say which streams it belongs to.
   if (cursor_ && !time_cursor_) {
     if (const auto checked = check_cursor(); !checked) {
@@ -515,6 +575,10 @@ void TailReader::begin_reading(const std::vector<TailPosition>& starts,
     const bool at_end = starts.at(i).offset == end.offset && !starts.at(i).after;
     shards_[i].begin(at_end ? end : starts.at(i),
                      options_.tail.follow ? std::nullopt : std::optional(end));
+    if (const ShardKey key = shards_[i].key();
+        options_.tail.follow && !options_.tail.shard && key.shard == ShardNumber(0)) {
+      shards_[i].watch_for_growth(shards_.count_of(key.stream));
+    }
     // With the time of its first record, a shard is not read before the merge needs it.
     const std::optional<WallTime>& first = ends.at(i).at_time;
     if (groups_ && first && starts.at(i).offset == ends.at(i).at)

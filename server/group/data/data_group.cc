@@ -399,6 +399,13 @@ void DataGroup::admit(AppendRequest request, Reply<AppendOutcome> reply) {
 }
 
 void DataGroup::propose_batch(AppendRequest request, Reply<AppendOutcome> reply, Offset base) {
+  // A producer must not push the group's time far ahead, any more than a reader (invariant F2).
+  if (request.after != WallTime() &&
+      request.after > closed_time_request_max(replica_, env_.now())) {
+    return reply(refuse(Errc::kSkew,
+                        "the producer's earlier records have append times that are ahead of this "
+                        "node's clock; retry"));
+  }
   const BatchSummary& summary = request.summary;
   Entry entry;
   entry.payload = std::move(request.batch);
@@ -412,7 +419,7 @@ void DataGroup::propose_batch(AppendRequest request, Reply<AppendOutcome> reply,
   entry.header.event_time_max = summary.event_time_max;
   entry.header.payload_bytes = static_cast<std::uint32_t>(entry.payload.size());
   entry.header.payload_crc = crc32c(entry.payload.bytes());
-  const auto id = replica_.propose(std::move(entry));
+  const auto id = replica_.propose_at_least(request.after + Duration(1), std::move(entry));
   if (!id) return reply(refuse(id.error()));
   admission_.accepted(admission_request(request), base, *id);
   const auto waits = replica_.wait_for(
@@ -841,6 +848,13 @@ void DataGroup::reconcile(const std::vector<ShardSettings>& wanted, const net::R
   const auto dropped = propose_drops(table);
   const auto opened = propose_opens(wanted);
   mover_.check_all_sections();
+  if (opened && *opened) {
+    // The stream of a shard that opens now may already wait for it to announce more shards.
+    reply = [this, reply = std::move(reply)](std::expected<Done, Refusal> outcome) mutable {
+      if (outcome) env_.post(lifetime_.guard([this] { mover_.check_all_sections(); }));
+      reply(std::move(outcome));
+    };
+  }
   reply_after(dropped && (!opened || *opened) ? opened : dropped, deadline, std::move(reply));
 }
 

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstddef>
 #include <cstdint>
 #include <expected>
 #include <functional>
@@ -28,6 +29,7 @@
 #include "server/replica/housekeeper.h"
 #include "server/state/meta/cluster_map.h"
 #include "server/state/meta/move_table.h"
+#include "server/state/meta/stream_growth.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/log/log.h"
 
@@ -43,6 +45,14 @@ net::Section own_section(ShardKey stored, const Shard& section, GroupId group) {
           .group = group,
           .first = section.first,
           .after = section.after};
+}
+
+// True for a section of shard 0 that has announced other shards than the metadata lists and plans.
+bool is_growing(ShardKey stored, const Shard& section, const net::StreamRoute& stream) {
+  if (net::shard_of(stored).shard != ShardNumber(0)) return false;
+  const std::size_t announced = section.announced.groups.size();
+  if (announced == 0 && stream.growths.empty()) return !stream.planned_shards.empty();
+  return announced != stream.shards.size() || announced != stream.target_shards();
 }
 
 }  // namespace
@@ -63,7 +73,9 @@ void ShardMover::update_router(ShardKey stored, const Shard& section) const {
 
 void ShardMover::on_applied(ShardKey stored) {
   const Shard* const section = deps_.state.find(stored);
-  if (section == nullptr || (!section->successor && net::section_of(stored) == 0)) return;
+  if (section == nullptr) return;
+  if (!section->successor && net::section_of(stored) == 0 && section->announced.groups.empty())
+    return;
   update_router(stored, *section);
   // Post, to avoid re-entering the replica.
   deps_.env.post(lifetime_.guard([this, stored] { check_section(stored); }));
@@ -82,7 +94,9 @@ bool ShardMover::check_all_sections() {
     const ShardKey shard = net::shard_of(stored);
     const net::StreamRoute* const stream = table->find(shard);
     const bool listed = stream != nullptr && stream->moved.contains(shard.shard);
-    if (!listed && stored == shard && !section.successor) continue;
+    const bool grows = stream != nullptr ? is_growing(stored, section, *stream)
+                                         : !section.announced.groups.empty();
+    if (!listed && !grows && stored == shard && !section.successor) continue;
     check_section(stored);
     const bool continues = listed && net::section_of(stored) < stream->newest(shard.shard).number;
     if (continues && !section.successor && !deps_.admission.is_sealing(stored)) sealed = false;
@@ -171,6 +185,7 @@ bool ShardMover::step(ShardKey stored, const Shard& section) {
     seal(stored, encode_seal_shard(stored, *next));
     return true;
   }
+  if (is_growing(stored, section, *stream)) return step_growth(stored, section, *stream);
   const net::PlannedMove* const plan = plan_of(*table, stored);
   if (plan != nullptr && !pauses_appends()) make_offer(stored, plan->to);
   return plan != nullptr;
@@ -195,6 +210,20 @@ bool ShardMover::step_sealed(ShardKey stored, const Shard& section, const net::S
   if (number < oldest && !empty) return propose(encode_trim_shard(stored, section.next));
   if (number != oldest || !empty) return false;
   send(stored, kMetaGroup, encode_forget_section(shard, number));
+  return true;
+}
+
+bool ShardMover::step_growth(ShardKey stored, const Shard& section,
+                             const net::StreamRoute& stream) {
+  if (section.announced.groups.size() > stream.shards.size()) {
+    send(stored, kMetaGroup, encode_note_growth(stream.id, section.announced));
+  } else if (!pauses_appends()) {
+    std::vector<GroupId> groups = stream.shards;
+    groups.insert(groups.end(), stream.planned_shards.begin(), stream.planned_shards.end());
+    // If this fails, the next tick retries.
+    static_cast<void>(deps_.propose(encode_grow_stream(stored, std::move(groups)),
+                                    EntryUse::kFreesSpace, WallTime()));
+  }
   return true;
 }
 

@@ -47,6 +47,9 @@ namespace lignum::server {
 // new section to the metadata, and ForgetSection removes the old one once all its records have been
 // deleted.
 //
+// The newest section of shard 0 also announces the shards that the metadata plans to add to its
+// stream, and reports that (server/state/meta/stream_growth.h).
+//
 // Each step of this protocol is derived only from the applied state and the cluster metadata, and
 // is retried every second until its effect is visible there. Any leader can therefore continue a
 // move. After the seal a move cannot be rolled back. Owned by a data group; called on its reactor
@@ -120,6 +123,7 @@ class ShardMover {
   bool step(ShardKey stored, const Shard& section);
   bool step_sealed(ShardKey stored, const Shard& section, const net::Section& successor,
                    const net::StreamRoute& stream);
+  bool step_growth(ShardKey stored, const Shard& section, const net::StreamRoute& stream);
   void make_offer(ShardKey stored, GroupId to);
   void seal(ShardKey stored, Payload command);
   void hand_over(ShardKey stored, const Shard& section, const net::Section& successor);

@@ -121,6 +121,7 @@ ShardBounds bounds_of(const Shard& shard) {
   ShardBounds bounds{.start = shard.start,
                      .next = shard.next,
                      .successor = shard.successor,
+                     .stream_shards = static_cast<std::uint32_t>(shard.announced.groups.size()),
                      .event_time_lead = shard.event_time_lead,
                      .erased = shard.erased};
   if (shard.last_append != WallTime()) bounds.last_append = shard.last_append;
@@ -221,7 +222,8 @@ void ShardReader::read_at_watermark(const ReadRequest& request, const ShardBound
   const Now now = env_.now();
   const bool closed = request.close && replica_.closed_time() >= *request.close;
   const bool over = request.from < bounds.next || (request.canceled && *request.canceled);
-  const bool waits = !closed && !over && request.deadline > now.monotonic;
+  const bool grew = request.known_shards > 0 && bounds.stream_shards > request.known_shards;
+  const bool waits = !closed && !over && !grew && request.deadline > now.monotonic;
   if (auto refusal = waits ? wait_refusal(request.close, now) : std::nullopt) {
     if (refusal->error.code() == Errc::kSkew) refusal->bounds = bounds;
     return reply(std::unexpected(*std::move(refusal)));

@@ -59,13 +59,16 @@ using GroupShards = std::map<GroupId, std::vector<ShardSettings>>;
 void add_shards(const net::StreamRoute& stream, GroupShards& shards) {
   for (std::uint32_t number = 0; number < stream.shards.size(); ++number) {
     const ShardKey shard{.stream = stream.id, .shard = ShardNumber(number)};
+    // A merged tail hears of an added shard before it can have records (invariant F5).
+    const net::Growth* const growth = stream.growth_of(shard.shard);
+    const WallTime announced = growth == nullptr ? WallTime() : growth->after;
     for (const net::Section& section : stream.sections(shard.shard)) {
       shards[section.group].push_back({.key = net::stored_key(shard, section.number),
                                        .start = section.first,
                                        .chain = {},
                                        .retention_ms = stream.retention_ms,
                                        .retention_bytes = stream.retention_bytes,
-                                       .after = section.after});
+                                       .after = std::max(section.after, announced)});
     }
   }
 }
@@ -99,8 +102,8 @@ std::int64_t eviction_of_new_stream(const CreateStreamRequest& request,
 }
 
 // The shards of the streams that were created or changed since `before`. Returns nothing if the
-// groups must compare all their shards with the cluster metadata: a stream was deleted or a shard
-// moves.
+// groups must compare all their shards with the cluster metadata: a stream was deleted or grows, or
+// a shard moves.
 std::optional<GroupShards> changed_shards(const net::RoutingTable& table,
                                           const net::RoutingTable& before) {
   GroupShards shards;
@@ -110,6 +113,8 @@ std::optional<GroupShards> changed_shards(const net::RoutingTable& table,
     if (stream == nullptr || !stream->moved.empty() || (old != nullptr && !old->moved.empty())) {
       return std::nullopt;
     }
+    const bool grew = old == nullptr ? !stream->growths.empty() : old->growths != stream->growths;
+    if (grew || !stream->planned_shards.empty()) return std::nullopt;
     add_shards(*stream, shards);
   }
   return shards;
@@ -543,7 +548,8 @@ void MetaGroup::change_stream(const ChangeStreamRequest& request, Reply<net::Str
                             .retention_ms = request.retention_ms,
                             .retention_bytes = request.retention_bytes,
                             .config = request.config,
-                            .evict_after_ms = request.evict_after_ms}),
+                            .evict_after_ms = request.evict_after_ms,
+                            .shards = request.shards}),
       request.deadline,
       [this, deadline = request.deadline,
        reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
@@ -551,6 +557,7 @@ void MetaGroup::change_stream(const ChangeStreamRequest& request, Reply<net::Str
         const MetaOutcome& became = state_->last_outcome();
         if (const auto* error = std::get_if<Error>(&became)) return reply(refuse(*error));
         const net::StreamRoute stream = *state_->table()->find(std::get<StreamChanged>(became).id);
+        if (!stream.planned_shards.empty()) reconcile_soon();
         settle_shards(stream, deadline,
                       [stream, reply = std::move(reply)](
                           const std::expected<Done, Refusal>& settled) mutable {
@@ -560,7 +567,7 @@ void MetaGroup::change_stream(const ChangeStreamRequest& request, Reply<net::Str
                         reply(stream);
                       });
       },
-      EntryUse::kFreesSpace);
+      request.shards ? EntryUse::kTakesSpace : EntryUse::kFreesSpace);
 }
 
 void MetaGroup::delete_stream(const std::string& name, MonotonicTime deadline,

@@ -84,6 +84,8 @@ struct ChangeStreamRequest {
   MonotonicTime deadline{};
   ConfigChanges config{};
   std::optional<std::int64_t> evict_after_ms{};
+  // The new number of shards. The additional ones are only planned when the reply is sent.
+  std::optional<std::uint32_t> shards{};
 };
 
 struct CreateStreamOutcome {
@@ -194,6 +196,8 @@ class MetaGroup final : public Group {
   // Changes a stream's settings, and replies once its shards have them too. Fails with kNotFound if
   // there is no such stream, or with kInvalidArgument if a setting is invalid.
   void change_stream(const ChangeStreamRequest& request, Reply<net::StreamRoute> reply);
+  // Opens the stream's missing shards and gives all its shards its settings.
+  void settle_shards(const net::StreamRoute& stream, MonotonicTime deadline, Reply<Done> reply);
   // Deletes a stream and replies with its id. Fails with kNotFound if there is no such stream.
   void delete_stream(const std::string& name, MonotonicTime deadline, Reply<StreamId> reply);
   // Adds a node without data to the cluster. A repeated request with the same `incarnation` gets
@@ -312,8 +316,6 @@ class MetaGroup final : public Group {
   void request_groups(const std::map<GroupId, std::vector<ShardSettings>>& shards,
                       const GroupRequest& ask, Reply<Done> done);
   void created(const CreateStreamRequest& request, bool existed, Reply<CreateStreamOutcome> reply);
-  // Opens the stream's missing shards and gives all its shards its settings.
-  void settle_shards(const net::StreamRoute& stream, MonotonicTime deadline, Reply<Done> reply);
   // Returns a random number that chooses among reserved ids. Two runs that start from copies of one
   // data directory get different numbers, because the clocks have moved on, if only by
   // microseconds.

@@ -115,9 +115,11 @@ ShardNumber shard_for(const IdempotencyKey& idempotency_key, std::uint32_t shard
   return net::shard_of_key(key, shards);
 }
 
-Result<wire::StreamInfo> resolve(net::AdminClient& client, const std::string& name) {
+Result<wire::StreamInfo> resolve(net::AdminClient& client, const std::string& name,
+                                 ProducerId producer) {
   wire::Request request;
   request.mutable_resolve()->add_names(name);
+  request.mutable_resolve()->set_producer(producer.value());
   TRY_ASSIGN(response,
              client.send_request(std::move(request), std::nullopt, net::Retry::kIdempotent));
   const auto& streams = response.resolve().streams();
@@ -168,10 +170,13 @@ Result<IdempotentAck> append_idempotent(net::AdminClient& client, const std::str
                                                .base_sequence = static_cast<std::int32_t>(
                                                    idempotency_key.sequence % kSequences)},
                                   Codec::kNone));
-  TRY_ASSIGN(info, resolve(client, stream));
-  const ShardKey shard{
-      .stream = StreamId(info.id()),
-      .shard = shard_for(idempotency_key, static_cast<std::uint32_t>(info.shards_size()))};
+  TRY_ASSIGN(info, resolve(client, stream, idempotency_key.producer));
+  // A producer keeps its shard when the stream grows, because only that shard knows its sequence.
+  // An older node, with which no stream can grow, sends no such number.
+  const std::uint32_t shards = info.producer_shards() > 0
+                                   ? info.producer_shards()
+                                   : static_cast<std::uint32_t>(info.shards_size());
+  const ShardKey shard{.stream = StreamId(info.id()), .shard = shard_for(idempotency_key, shards)};
   wire::Request request;
   request.mutable_append()->set_stream(shard.stream.value());
   request.mutable_append()->set_shard(shard.shard.value());

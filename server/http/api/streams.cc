@@ -138,14 +138,14 @@ HandlerResult change_stream(const HandlerContext& backend, Exchange& exchange) {
   for (const auto& [key, value] : body.root().get_object()) {
     TRY(take_setting({key.data(), key.size()}, text_of(value), options));
   }
-  if (options.shards) return fail(Errc::kInvalidArgument, "the shard count cannot be changed");
   if (body.root().get_object().contains("compact")) {
     return fail(Errc::kInvalidArgument, "compact can be set only when a stream is created");
   }
   const std::string& name = exchange.request().path.at(2);
   TRY_ASSIGN(stream, backend.client.change_stream(name, {.retention = options.retention,
                                                          .retention_bytes = options.retention_bytes,
-                                                         .evict_after = options.evict_after}));
+                                                         .evict_after = options.evict_after,
+                                                         .shards = options.shards}));
   return admin_reply(json_stream(stream));
 }
 

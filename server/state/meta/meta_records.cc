@@ -31,6 +31,7 @@
 #include "server/state/meta/placement.h"
 #include "server/state/meta/rule_table.h"
 #include "server/state/meta/stream_config.h"
+#include "server/state/meta/stream_growth.h"
 #include "server/state/meta/user_table.h"
 #include "storage/format/byte_order.h"
 #include "storage/node/state_store.h"
@@ -102,6 +103,7 @@ std::string stream_record(const net::StreamRoute& stream) {
   record.set_created_us(to_micros(stream.created));
   record.set_creator(stream.creator);
   encode_moved(stream, record);
+  encode_growths(stream, record);
   encode_config(stream.config, *record.mutable_config());
   return record.SerializeAsString();
 }
@@ -163,6 +165,7 @@ Payload encode_change_stream(const ChangeStreamCommand& command) {
   schema::MetaCommand out;
   schema::ChangeStream& body = *out.mutable_change_stream();
   body.set_name(command.name);
+  if (command.shards) body.set_shards(*command.shards);
   if (command.retention_ms) body.set_retention_ms(*command.retention_ms);
   if (command.retention_bytes) body.set_retention_bytes(*command.retention_bytes);
   if (command.evict_after_ms) body.set_evict_after_ms(*command.evict_after_ms);
@@ -237,6 +240,7 @@ std::uint32_t command_version_of(const Payload& command) {
   schema::MetaCommand parsed;
   const Bytes bytes = command.bytes();
   CHECK(parsed.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())));
+  if (parsed.change_stream().has_shards()) return net::kKafkaProgramsCommandVersion;
   if (parsed.has_audit() || names_audit_stream(parsed)) return net::kOperationsCommandVersion;
   switch (parsed.body_case()) {
     case schema::MetaCommand::kAddAuditEvents:
@@ -268,6 +272,8 @@ std::uint32_t command_version_of(const Payload& command) {
     case schema::MetaCommand::kForgetSection:
     case schema::MetaCommand::kBalanceOff:
       return net::kMovesCommandVersion;
+    case schema::MetaCommand::kNoteGrowth:
+      return net::kKafkaProgramsCommandVersion;
     case schema::MetaCommand::kRules:
       return net::kOperationsCommandVersion;
     case schema::MetaCommand::kCreateStream:
@@ -452,7 +458,8 @@ Result<void> MetaState::restore_stream(StreamId id, std::string_view value) {
     stream.config.emplace(entry.name(), entry.value());
   }
   TRY(decode_moved(record, stream));
-  shards_by_creator_[stream.creator] += stream.shards.size();
+  TRY(decode_growths(record, stream));
+  shards_by_creator_[stream.creator] += stream.target_shards();
   streams_.emplace(id, std::move(stream));
   table_ = nullptr;
   return {};

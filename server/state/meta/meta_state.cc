@@ -32,7 +32,10 @@
 #include "server/state/meta/placement.h"
 #include "server/state/meta/rule_table.h"
 #include "server/state/meta/stream_config.h"
+#include "server/state/meta/stream_growth.h"
 #include "server/state/meta/user_table.h"
+#include "server/state/shard/shard_state.h"
+#include "server/state/shard/shard_state_codec.h"
 #include "storage/format/record_batch.h"
 
 namespace lignum::server {
@@ -165,6 +168,10 @@ MetaOutcome MetaState::execute(const schema::MetaCommand& command, WallTime now)
       return create_stream(command.create_stream(), now);
     case schema::MetaCommand::kChangeStream:
       return change_stream(command.change_stream());
+    case schema::MetaCommand::kNoteGrowth:
+      return outcome_or_error(note_growth(StreamId(command.note_growth().stream()),
+                                          decode_announced(command.note_growth().announced())),
+                              MapChanged{});
     case schema::MetaCommand::kDeleteStream:
       return delete_stream(command.delete_stream().name());
     case schema::MetaCommand::kAllocateProducers:
@@ -304,16 +311,41 @@ MetaOutcome MetaState::change_stream(const schema::ChangeStream& command) {
   if (found == nullptr) {
     return Error(Errc::kNotFound, fmt::format("stream '{}' does not exist", command.name()));
   }
-  net::StreamRoute& stream = streams_.at(found->id);
   StreamUpdate update{.config = decode_config(command.config())};
   if (command.has_retention_ms()) update.retention_ms = command.retention_ms();
   if (command.has_retention_bytes()) update.retention_bytes = command.retention_bytes();
   if (command.has_evict_after_ms()) update.evict_after_ms = command.evict_after_ms();
-  auto updated = update_stream(stream, update);
+  auto updated = update_stream(*found, update);
+  if (updated && command.has_shards()) updated = with_shards(*updated, command.shards());
   if (!updated) return updated.error();
-  stream = *std::move(updated);
+  replace_stream(*std::move(updated));
+  return StreamChanged{.id = found->id};
+}
+
+Result<net::StreamRoute> MetaState::with_shards(net::StreamRoute stream,
+                                                std::uint32_t shards) const {
+  TRY(check_growth(stream, shards));
+  const auto added = static_cast<std::uint32_t>(shards - stream.target_shards());
+  if (added == 0) return stream;
+  TRY(check_shard_quota(stream.creator, added));
+  return plan_growth(std::move(stream), shards, data_groups_, streams_);
+}
+
+Result<void> MetaState::note_growth(StreamId id, const AnnouncedShards& announced) {
+  const auto found = streams_.find(id);
+  if (found == streams_.end()) return fail(Errc::kNotFound, "the stream was deleted");
+  TRY(check_shard_count(static_cast<std::uint32_t>(announced.groups.size())));
+  if (announced.groups.size() > found->second.shards.size()) {
+    replace_stream(list_announced(found->second, announced, data_groups_, next_producer_));
+  }
+  return {};
+}
+
+void MetaState::replace_stream(net::StreamRoute stream) {
+  net::StreamRoute& old = streams_.at(stream.id);
+  shards_by_creator_[stream.creator] += stream.target_shards() - old.target_shards();
   metadata_changed(stream.id);
-  return StreamChanged{.id = stream.id};
+  old = std::move(stream);
 }
 
 MetaOutcome MetaState::delete_stream(const std::string& name) {
@@ -323,7 +355,7 @@ MetaOutcome MetaState::delete_stream(const std::string& name) {
   }
   const StreamId id = stream->id;
   std::uint64_t& held = shards_by_creator_.at(stream->creator);
-  held -= stream->shards.size();
+  held -= stream->target_shards();
   if (held == 0) shards_by_creator_.erase(stream->creator);
   by_name_.erase(name);
   streams_.erase(id);

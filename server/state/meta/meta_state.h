@@ -74,6 +74,8 @@ class SetReplicas;
 
 namespace lignum::server {
 
+struct AnnouncedShards;
+
 using ClusterId = std::array<std::byte, 16>;
 
 // The number of ids reserved for each producer, which gets one of them at random. If a data
@@ -118,6 +120,8 @@ struct ChangeStreamCommand {
   // Kafka topic settings by name. A nullopt value resets a setting to its default.
   ConfigChanges config{};
   std::optional<std::int64_t> evict_after_ms{};
+  // The new number of shards (stream_growth.h).
+  std::optional<std::uint32_t> shards{};
 };
 
 // Each encode function returns a command as the payload of a log entry, for the caller to propose.
@@ -203,6 +207,9 @@ class MetaState final : public StateMachine {
   // Sets the sections of an existing shard when a backup is restored. The sections must be
   // consecutive.
   void set_sections(ShardKey shard, std::vector<net::Section> sections);
+  // Lists the shards that shard 0 of the stream has announced, if they are not listed yet. Fails
+  // with kNotFound if the stream was deleted.
+  [[nodiscard]] Result<void> note_growth(StreamId id, const AnnouncedShards& announced);
 
   // Returns the result of the newest command. Precondition: a command was applied.
   [[nodiscard]] const MetaOutcome& last_outcome() const;
@@ -239,6 +246,9 @@ class MetaState final : public StateMachine {
   [[nodiscard]] Result<void> check_shard_quota(const std::string& creator,
                                                std::uint32_t shards) const;
   [[nodiscard]] MetaOutcome change_stream(const schema::ChangeStream& command);
+  [[nodiscard]] Result<net::StreamRoute> with_shards(net::StreamRoute stream,
+                                                     std::uint32_t shards) const;
+  void replace_stream(net::StreamRoute stream);
   [[nodiscard]] MetaOutcome delete_stream(const std::string& name);
   [[nodiscard]] MetaOutcome allocate_producers(std::uint32_t count);
   [[nodiscard]] MetaOutcome add_node(const schema::AddNode& command);

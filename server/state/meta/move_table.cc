@@ -106,7 +106,7 @@ Payload encode_balance(bool on) {
 bool is_section_report(Bytes payload) {
   schema::MetaCommand command;
   return command.ParseFromArray(payload.data(), static_cast<int>(payload.size())) &&
-         (command.has_note_section() || command.has_forget_section());
+         (command.has_note_section() || command.has_forget_section() || command.has_note_growth());
 }
 
 Result<void> check_move(const net::StreamRoute& stream, ShardNumber shard, GroupId to,

@@ -39,7 +39,7 @@ namespace lignum::server {
 [[nodiscard]] Payload encode_forget_section(ShardKey shard, std::uint32_t number);
 // Turns automatic rebalancing on or off.
 [[nodiscard]] Payload encode_balance(bool on);
-// True for a NoteSection or ForgetSection, which data groups send.
+// True for a NoteSection, ForgetSection or GrowStream, which data groups send.
 [[nodiscard]] bool is_section_report(Bytes payload);
 
 // Fails with a user-facing message if the shard cannot move to `to`, which must be one of the data

@@ -57,6 +57,7 @@ std::optional<ShardKey> shard_of_command(Bytes payload) {
   if (command.has_trim()) return key_of(command.trim());
   if (command.has_drop()) return key_of(command.drop());
   if (command.has_seal()) return key_of(command.seal());
+  if (command.has_grow()) return key_of(command.grow());
   if (command.has_erase()) return key_of(command.erase());
   if (command.has_end_compaction()) return key_of(command.end_compaction());
   if (command.has_take()) return key_of(command.take().open());
@@ -183,6 +184,9 @@ Result<void> ShardState::apply_command(const Entry& entry) {
       return apply_consumers(command.consumers(), entry.header);
     case schema::ShardCommand::kSeal:
       seal(command.seal(), entry.header.append_time);
+      return {};
+    case schema::ShardCommand::kGrow:
+      grow(command.grow(), entry.header.append_time);
       return {};
     case schema::ShardCommand::kTake:
       return take(command.take());
@@ -352,6 +356,19 @@ void ShardState::seal(const schema::SealShard& body, WallTime now) {
   changed_shards_.insert(found->first);
 }
 
+void ShardState::grow(const schema::GrowStream& body, WallTime now) {
+  const auto found = shards_.find(key_of(body));
+  // The next section has taken over the announcements of a sealed one.
+  if (found == shards_.end() || found->second.successor) return;
+  AnnouncedShards& announced = found->second.announced;
+  const std::vector<GroupId> groups = decode_announced(body.announced()).groups;
+  for (std::size_t number = announced.groups.size(); number < groups.size(); ++number) {
+    announced.groups.push_back(groups[number]);
+    announced.time = now;
+  }
+  changed_shards_.insert(found->first);
+}
+
 Result<Shard> ShardState::taken(const schema::TakeShard& body) const {
   const schema::OpenShard& open = body.open();
   Shard shard{.start = Offset(open.start()),
@@ -365,6 +382,7 @@ Result<Shard> ShardState::taken(const schema::TakeShard& body) const {
               .after = wall_time(body.after_us()),
               .before_first = wall_time(body.last_append_us()),
               .event_time_lead = Duration(body.event_lead_us())};
+  shard.announced = decode_announced(body.announced());
   const auto wrong = [] { return fail(Errc::kCorrupt, "a moved shard has an invalid producer"); };
   if (body.evicted_producer() < 0) return wrong();
   if (body.has_evicted_producer()) {

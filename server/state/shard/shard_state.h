@@ -39,6 +39,7 @@ namespace lignum::schema {
 class BeginCompaction;
 class EndCompaction;
 class EraseRecords;
+class GrowStream;
 class NoteAge;
 class SealShard;
 class ShardCommand;
@@ -57,6 +58,15 @@ struct ShardSettings {
   std::int64_t retention_bytes = -1;  // -1: unlimited; of the whole stream
   // Only for a section other than the first: its records are appended after this time.
   WallTime after{};
+};
+
+// What shard 0 of a stream that has grown tells its readers (invariant F5).
+struct AnnouncedShards {
+  // The group of each shard of the stream when it was announced. Empty if the stream has not grown.
+  std::vector<GroupId> groups{};
+  // The append time of the last announcement.
+  WallTime time{};
+  friend bool operator==(const AnnouncedShards&, const AnnouncedShards&) = default;
 };
 
 // The applied state of one shard, or of one section of a shard that has moved.
@@ -81,6 +91,7 @@ struct Shard {
   // The next section, set once this one is sealed. The successor begins at `next`, unless a forced
   // recovery from a lost quorum has lost the records in between.
   std::optional<net::Section> successor{};
+  AnnouncedShards announced{};
   // The offsets of erased records, which readers get as placeholders (invariant E1). The set only
   // grows. It keeps trimmed offsets, because a trim inside a batch retains the whole batch.
   OffsetSet erased{};
@@ -117,6 +128,8 @@ struct Shard {
 // Opens `shard` where the sealed section `before` ends, with that section's retention and
 // producers. `after` is the append time of the seal. The payload has at most 3 MB.
 [[nodiscard]] Payload encode_take_shard(ShardKey shard, const Shard& before, WallTime after);
+// Announces in a section of shard 0 that its stream has one shard for each of `groups`.
+[[nodiscard]] Payload encode_grow_stream(ShardKey shard, std::vector<GroupId> groups);
 // Deletes the producers of a sealed section, once the next section has taken them over.
 [[nodiscard]] Payload encode_forget_producers(ShardKey shard);
 // Sets ShardState::compared() to `recovery`.
@@ -134,8 +147,8 @@ struct Shard {
 // Returns the lowest command version (net::kCommandVersion) that a replica needs to apply the
 // command. The version rises whenever a release adds commands.
 [[nodiscard]] std::uint32_t version_of_shard_command(Bytes payload);
-// Returns the shard that this payload trims, drops, seals, takes, erases records of or ends a
-// compaction of. Returns nullopt for other commands.
+// Returns the shard that this payload trims, drops, seals, takes, erases records of, announces more
+// shards in or ends a compaction of. Returns nullopt for other commands.
 [[nodiscard]] std::optional<ShardKey> shard_of_command(Bytes payload);
 
 // The state machine of a data group: the applied state of its shards.
@@ -213,6 +226,7 @@ class ShardState final : public StateMachine {
   // Adds a chunk of the compacted log `log` to the compaction in progress.
   void count_compacted(ShardKey log, std::uint64_t records);
   void seal(const schema::SealShard& body, WallTime now);
+  void grow(const schema::GrowStream& body, WallTime now);
   [[nodiscard]] Result<Shard> taken(const schema::TakeShard& body) const;
   Result<void> take(const schema::TakeShard& body);
   void forget_producers(ShardKey key);

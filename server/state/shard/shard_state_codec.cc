@@ -133,6 +133,8 @@ Payload encode_take_shard(ShardKey shard, const Shard& before, WallTime after) {
        .retention_bytes = before.retention_bytes},
       *take.mutable_open());
   take.set_after_us(to_micros(after));
+  if (!before.announced.groups.empty())
+    encode_announced(before.announced, *take.mutable_announced());
   take.set_last_append_us(to_micros(before.last_append));
   take.set_event_lead_us(to_micros(before.event_time_lead));
   if (const auto evicted = before.producers.evicted()) take.set_evicted_producer(evicted->value());
@@ -141,6 +143,13 @@ Payload encode_take_shard(ShardKey shard, const Shard& before, WallTime after) {
     producer.set_id(id.value());
     producer.set_record(encode_producer_record(session));
   }
+  return encode(command);
+}
+
+Payload encode_grow_stream(ShardKey shard, std::vector<GroupId> groups) {
+  schema::ShardCommand command;
+  encode_announced({.groups = std::move(groups)},
+                   *name(shard, *command.mutable_grow()).mutable_announced());
   return encode(command);
 }
 
@@ -192,6 +201,8 @@ std::uint32_t version_of_shard_command(Bytes payload) {
     case schema::ShardCommand::kForgetProducers:
     case schema::ShardCommand::kCompared:
       return net::kMovesCommandVersion;
+    case schema::ShardCommand::kGrow:
+      return net::kKafkaProgramsCommandVersion;
     case schema::ShardCommand::kErase:
       return net::kEraseCommandVersion;
     case schema::ShardCommand::kBeginCompaction:
@@ -245,6 +256,8 @@ std::string encode_shard_record(const Shard& shard) {
   record.set_after_us(to_micros(shard.after));
   record.set_before_first_us(to_micros(shard.before_first));
   record.set_event_lead_us(to_micros(shard.event_time_lead));
+  if (!shard.announced.groups.empty())
+    encode_announced(shard.announced, *record.mutable_announced());
   if (shard.successor) encode_section(*shard.successor, *record.mutable_successor());
   for (const std::uint64_t number : shard.erased.encode()) record.add_erased(number);
   if (shard.compaction) encode_compaction(*shard.compaction, *record.mutable_compaction());
@@ -280,6 +293,7 @@ Result<void> decode_shard_record(std::string_view bytes, Shard& shard) {
   shard.after = wall_time(record.after_us());
   shard.event_time_lead = Duration(record.event_lead_us());
   shard.before_first = wall_time(record.before_first_us());
+  shard.announced = decode_announced(record.announced());
   if (record.has_successor()) shard.successor = decode_section(record.successor());
   if (record.has_compaction()) shard.compaction = decode_compaction(record.compaction());
   if (shard.stored_from() < shard.start || shard.stored_from() > shard.next) {
@@ -302,6 +316,17 @@ net::Section decode_section(const schema::SectionRecord& record) {
           .first = Offset(record.first()),
           .after = wall_time(record.after_us()),
           .listed = wall_time(record.listed_us())};
+}
+
+void encode_announced(const AnnouncedShards& announced, schema::AnnouncedShards& record) {
+  for (const GroupId group : announced.groups) record.add_groups(group.value());
+  record.set_time_us(to_micros(announced.time));
+}
+
+AnnouncedShards decode_announced(const schema::AnnouncedShards& record) {
+  AnnouncedShards announced{.time = wall_time(record.time_us())};
+  for (const std::uint32_t group : record.groups()) announced.groups.emplace_back(group);
+  return announced;
 }
 
 std::string encode_producer_record(const ProducerState& session) {

@@ -20,6 +20,7 @@
 #include "server/state/shard/shard_state.h"
 
 namespace lignum::schema {
+class AnnouncedShards;
 class SectionRecord;
 }  // namespace lignum::schema
 
@@ -45,6 +46,8 @@ struct StateKey {
 // A section is the contiguous offset range of a shard that one Raft group stores.
 void encode_section(const net::Section& section, schema::SectionRecord& record);
 [[nodiscard]] net::Section decode_section(const schema::SectionRecord& record);
+void encode_announced(const AnnouncedShards& announced, schema::AnnouncedShards& record);
+[[nodiscard]] AnnouncedShards decode_announced(const schema::AnnouncedShards& record);
 
 [[nodiscard]] std::string encode_producer_record(const ProducerState& session);
 [[nodiscard]] Result<ProducerState> decode_producer_record(std::string_view bytes);

@@ -185,6 +185,43 @@ TEST(ProducerTest, SingleAppendIsSentImmediately) {
   EXPECT_EQ(bench.producer.buffered_bytes(), 0U);
 }
 
+// Acknowledges a batch in a stream that has grown to `shards`.
+CallResult ack_with_shards(std::uint32_t shards, std::int64_t append_time_us) {
+  CallResult result{.error = {}, .response = {}, .payload = {}};
+  result.response.mutable_append()->set_stream_shards(shards);
+  result.response.mutable_append()->set_append_time_us(append_time_us);
+  return result;
+}
+
+TEST(ProducerTest, KeysMoveToAddedShardsAfterEarlierRecords) {
+  Bench bench;
+  for (const char* value : {"a", "b"}) {
+    bench.append(value, "key");
+    bench.turn();
+  }
+  bench.reply(bench.take_send(), ack_with_shards(1000, 70));
+  bench.append("c", "key");
+  bench.turn();
+  ASSERT_EQ(bench.sends.size(), 1U);
+  bench.reply(bench.take_send(), ack_with_shards(1000, 80));
+  ASSERT_EQ(bench.sends.size(), 1U);
+  EXPECT_NE(bench.sends.front().shard.shard, ShardNumber(0));
+  EXPECT_EQ(bench.sends.front().after, wall_time(80));
+}
+
+TEST(ProducerTest, RecordsWithoutKeyKeepTheirShardAndDoNotWait) {
+  Bench bench;
+  for (const char* value : {"a", "b"}) {
+    bench.append(value);
+    bench.turn();
+  }
+  bench.reply(bench.take_send(), ack_with_shards(1000, 70));
+  bench.append("c");
+  bench.turn();
+  ASSERT_EQ(bench.sends.size(), 2U);
+  EXPECT_EQ(bench.sends.back().shard.shard, ShardNumber(0));
+}
+
 TEST(ProducerTest, BurstIsBatchedWhileRequestsAreInFlight) {
   Bench bench;
   bench.append("0");

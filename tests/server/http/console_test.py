@@ -70,7 +70,7 @@ class Console(PageCase):
         page.act("edit")
         # Another user changes a setting while the form is open.
         self.api("/v1/streams/new-1", {"retention": "2d"}, "PATCH")
-        page.submit(retention_bytes="5GiB")
+        page.submit(retention_bytes="5GiB", shards="2")
         page.expect_text("Keeps records for 2d Size limit 5.0 GiB")
         self.append("new-1", 20)
         page.act("go-to-offset")

@@ -106,8 +106,24 @@ TEST_F(KafkaNode, RejectsInvalidTopics) {
   check.validate_only = true;
   EXPECT_EQ(create(check).error, Code::kNone);
   EXPECT_EQ(native->list_streams().value().size(), 1U);
-  const CreatePartitions more{.topics = {{.name = kTopic, .partitions = 3, .placements = {}}}};
-  EXPECT_EQ(client->call(more).topics.at(0).error, Code::kInvalidPartitions);
+}
+
+TEST_F(KafkaNode, CreatePartitionsOnlyAdds) {
+  const auto grow = [this](const std::string& name, std::int32_t partitions, bool validate_only) {
+    const CreatePartitions request{
+        .topics = {{.name = name, .partitions = partitions, .placements = {}}},
+        .validate_only = validate_only};
+    return client->call(request).topics.at(0).error;
+  };
+  EXPECT_EQ(grow(kTopic, 5, true), Code::kNone);
+  EXPECT_EQ(grow(kTopic, 3, false), Code::kNone);
+  EXPECT_EQ(native->describe_stream(kTopic).value().shards.size(), 3U);
+  for (const std::int32_t partitions : {-1, 2, 3, 1025}) {
+    EXPECT_EQ(grow(kTopic, partitions, false), Code::kInvalidPartitions);
+  }
+  const auto compacted = creation_of("c", 1, {{.name = "cleanup.policy", .value = "compact"}});
+  ASSERT_EQ(client->call(compacted).topics.at(0).error, Code::kNone);
+  EXPECT_EQ(grow("c", 2, false), Code::kPolicyViolation);
 }
 
 TEST_F(KafkaNode, RetentionConfigsMapToStreamRetention) {
@@ -214,6 +230,22 @@ TEST_F(KafkaConsumers, RecreatedTopicHasNoCommittedOffsets) {
   ASSERT_EQ(client->call(creation_of(kTopic, 2)).topics.at(0).error, Code::kNone);
   EXPECT_EQ(committed(), -1);
   EXPECT_TRUE(client->call(OffsetFetch{.group = kGroup, .topics = {}}).topics.empty());
+}
+
+TEST_F(KafkaConsumers, AddedPartitionBeginsAtItsStart) {
+  const auto offset_of = [this](std::int32_t partition) {
+    OffsetFetch request = committed_offset();
+    request.topics->at(0).partitions = {partition};
+    return first_of(client->call(request)).offset;
+  };
+  const CreatePartitions more{.topics = {{.name = kTopic, .partitions = 3, .placements = {}}}};
+  ASSERT_EQ(client->call(more).topics.at(0).error, Code::kNone);
+  EXPECT_EQ(offset_of(2), -1);
+  ASSERT_EQ(commit(5), Code::kNone);
+  EXPECT_EQ(offset_of(2), 0);
+  // The other original partition has no offset.
+  EXPECT_THAT((std::vector{offset_of(0), offset_of(1)}), ::testing::UnorderedElementsAre(5, -1));
+  EXPECT_EQ(offset_of(3), -1);
 }
 
 TEST_F(KafkaConsumers, OnlyEmptyGroupCanBeDeleted) {

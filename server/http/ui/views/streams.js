@@ -52,7 +52,7 @@ function askToCreateStream() {
         textField('shards', 'Shards', {
           inputmode: 'numeric',
           placeholder: 'default',
-          hint: 'Cannot be changed later',
+          hint: 'More can be added later',
         }),
       ),
       settingFields(),
@@ -69,11 +69,19 @@ function askToCreateStream() {
 }
 
 function askToChangeStream(stream, refresh) {
-  const before = settingsOf(stream);
+  const before = {...settingsOf(stream), shards: String(stream.shards.length)};
   ask({
     title: `Settings of ${stream.name}`,
     submit: 'Save',
-    fields: settingFields(before),
+    fields: [
+      settingFields(before),
+      textField('shards', 'Shards', {
+        inputmode: 'numeric',
+        required: '',
+        value: before.shards,
+        hint: 'Shards can be added, but never removed. Keys then map to other shards.',
+      }),
+    ],
     text: 'A lower limit deletes the records beyond it within seconds.',
     async run(values) {
       const changes = changedMembers(before, values);

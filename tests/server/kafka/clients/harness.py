@@ -79,8 +79,9 @@ class Rig(contextlib.ExitStack):
 
 
 class Cluster:
-    def __init__(self, rig, size, groups=3):
+    def __init__(self, rig, size, groups=3, flags=lambda port: ()):
         self.rig = rig
+        self.flags = flags
         self.groups = groups
         self.ports = [rig.arguments.port + i for i in range(size)]
         self.bootstrap = ",".join(f"127.0.0.1:{port}" for port in self.ports)
@@ -98,7 +99,7 @@ class Cluster:
         ready.unlink(missing_ok=True)
         self.nodes[port] = self.rig.start(f"logd-{port}", [
             self.rig.arguments.bin / "logd", "--listen", f"127.0.0.1:{port}", "--port-file", ready,
-            "--data", self.rig.directory / f"data-{port}",
+            "--data", self.rig.directory / f"data-{port}", *self.flags(port),
             *(["--groups", str(self.groups)] if port == first else joining)])
         wait_for("ready node", ready.exists)
 

@@ -10,10 +10,11 @@ import tempfile
 sys.dont_write_bytecode = True
 
 import basics
-import consumer_protocol
 import compaction
+import consumer_protocol
 import erasing
 import faults
+import growing
 import migration
 import programs
 import usage
@@ -22,8 +23,8 @@ from harness import CLIENTS, HERE, Rig
 SCENARIOS = {scenario.__name__.replace("_", "-"): scenario for scenario in (
     basics.one_node, basics.three_nodes, basics.five_nodes, faults.leader_kills,
     faults.coordinator, faults.forgotten, consumer_protocol.consumer_protocol, erasing.erased,
-    compaction.compacted, programs.programs, migration.migration, usage.tools, usage.rsyslog,
-    usage.logins, usage.messages)}
+    compaction.compacted, growing.growth, programs.programs, migration.migration, usage.tools,
+    usage.rsyslog, usage.logins, usage.messages)}
 
 
 def absolute(path):
@@ -38,7 +39,7 @@ def parse_arguments():
     parser.add_argument("--clients", type=absolute, default=HERE.parents[3] / "build/kafka-clients",
                         help="directory that install.sh has filled")
     parser.add_argument("--only", action="append", choices=CLIENTS, help="run only this client")
-    parser.add_argument("--port", type=int, default=7900, help="the first of five ports")
+    parser.add_argument("--port", type=int, default=7900, help="the first of eight ports")
     parser.add_argument("--seconds", type=int, default=60, help="how long `programs` kills leaders")
     parser.add_argument("--karapace", metavar="PYTHON",
                         help="for `programs`: a Python interpreter that has Karapace installed")

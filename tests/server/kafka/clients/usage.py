@@ -41,7 +41,7 @@ def tools(rig):
 
     tool("topics --create --topic t --partitions 2 --replication-factor 3", "Created topic t")
     tool("topics --list", "^t\n$")
-    tool("topics --alter --topic t --partitions 3", "cannot")
+    tool("topics --alter --topic t --partitions 1", "must be larger")
     tool("configs --alter --topic t --add-config retention.ms=3600000", "Completed")
     assert cluster.json("streams", "describe", "t")[0]["retention_ms"] == 3600000
     tool("configs --describe --topic t", "retention.ms=3600000")

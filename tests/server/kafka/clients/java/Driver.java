@@ -86,7 +86,8 @@ public class Driver {
         "instance", "group.instance.id", "assignor", "group.remote.assignor");
     boolean commits = options.containsKey("commit");
     if (commits) settings.put("enable.auto.commit", false);
-    settings.put("auto.offset.reset", "earliest");
+    settings.put("auto.offset.reset", options.getOrDefault("reset", "earliest"));
+    if (options.containsKey("metadata")) settings.put("metadata.max.age.ms", options.get("metadata"));
     var waiter = new Thread(() -> input.lines().count());
     waiter.start();
     var text = new StringDeserializer();
