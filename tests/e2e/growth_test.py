@@ -45,7 +45,8 @@ class Writer:
     """One `logctl append` that writes numbered records with KEYS keys until it is stopped."""
 
     def __init__(self, case, stream):
-        self.process = case.spawn("append", stream, "--json", "--key-field", "key", stdin=subprocess.PIPE)
+        self.process = case.spawn("append", stream, "--json", "--key-field", "key", stdin=subprocess.PIPE,
+                                  stderr=subprocess.DEVNULL)
         self.sent = 0
         self.stopped = threading.Event()
         self.thread = threading.Thread(target=self.write, daemon=True)
@@ -69,7 +70,7 @@ class Writer:
 def numbers_by_key(records):
     keys = {}
     for record in records:
-        keys.setdefault(record["key"], []).append(int(record["message"]))
+        keys.setdefault(record["key"], []).append(int(record["msg"]))
     return keys
 
 
@@ -117,7 +118,7 @@ class Growth(GrowthCase):
             self.logctl("streams", "set", "idle", "--shards", "3")
             self.logctl("append", "idle/2", "--expect-offset", "0", stdin="second\n")
             self.assertEqual(tail.lines(1)[0][1], "second")
-        self.assertEqual([r["message"] for r in self.logctl_json("read", "idle", "--cursor-file", cursor)], ["second"])
+        self.assertEqual([r["msg"] for r in self.logctl_json("read", "idle", "--cursor-file", cursor)], ["second"])
 
     def test_http_producers_keep_their_shards_and_pushes_use_new_ones(self):
         self.logctl("streams", "create", "web", "--shards", "1")
@@ -156,7 +157,7 @@ class Growth(GrowthCase):
         agent.send_signal(signal.SIGKILL)
         agent.wait()
         self.logctl(*words, "--once")
-        self.assertEqual([(record["shard"], record["message"]) for record in self.logctl_json("read", "files")],
+        self.assertEqual([(record["shard"], record["msg"]) for record in self.logctl_json("read", "files")],
                          [(0, line) for line in lines])
 
     def test_refusals_change_nothing(self):
@@ -215,6 +216,7 @@ class Backups(GrowthCase):
 
 class Users(GrowthCase):
     def test_quota_permission_and_audit_event(self):
+        self.logctl("users", "add", "root", "--admin")
         logins = {}
         for name, flags in [("owner", ("--manage", "a*", "--max-shards", "6")), ("writer", ("--write", "a*"))]:
             logins[name] = self.directory / name

@@ -123,6 +123,7 @@ void TailReader::follow_added_shards(const TailShard& first, const TailShard::Ad
     for (TailShard& shard : shards_) shard.forget_reads();
     groups_->begin(true);
   }
+  backoff_.reset();
   resolve_soon(now);
 }
 

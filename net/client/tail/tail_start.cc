@@ -167,6 +167,12 @@ void TailReader::on_all_resolved(MonotonicTime now) {
     regroup();
     extend_cursor_times();
     if (std::exchange(locates_again_, false)) locate(now);
+    // The client learns the group of an announced shard only once it is listed.
+    const bool lacks_shards = std::ranges::any_of(resolved_, [this](const auto& each) {
+      const StreamId id(each.second.id());
+      return shards_.contains(id) && std::cmp_less(each.second.shards_size(), shards_.count_of(id));
+    });
+    if (lacks_shards) resolve_at_ = now + backoff_.next();
     if (const auto missing = std::exchange(missing_, std::nullopt)) {
       deleted_.contains(missing->first) ? locate(now) : fail(missing->second);
     }

@@ -13,7 +13,8 @@ from harness import Cluster, wait_for
 from usage import TOOLS
 
 TOPIC = "app"
-KEYS = 50
+# Enough for every partition to get some.
+KEYS = 200
 PHASE_SECONDS = float(os.environ.get("GROWTH_SECONDS", 10))
 
 
@@ -145,7 +146,7 @@ def growth(rig):
     assert {int(partition) for partition, *_ in consumed()} == set(range(12)), "a partition has no records"
     for what, records in [("the tail", map(json.loads, tailed.read_text().splitlines())),
                           ("a later read", cluster.json("read", TOPIC))]:
-        values = [record["message"] for record in records]
+        values = [record["msg"] for record in records]
         check_once(what, values, sent)
         check_key_order(values)
     print(f"{len(sent)} records, each read once; the step from 7 to 12 shards took {took * 1000:.0f} ms")
