@@ -108,6 +108,11 @@ void refuse_unknown_shard(const Router& router, ShardKey shard, const Error& err
     if (current && (stream == nullptr || shard.shard.value() >= stream->target_shards())) {
       return respond(failure(error));
     }
+    if (current) {
+      return respond(
+          failure(Error(Errc::kUnavailable, fmt::format("shard {}/{} is being added; retry",
+                                                        stream->name, shard.shard.value()))));
+    }
     respond(failure(
         Error(Errc::kUnavailable, fmt::format("shard {}/{} is not known on this node yet; retry",
                                               shard.stream.value(), shard.shard.value()))));

@@ -511,7 +511,9 @@ class KafkaPermissions : public KafkaSessions {
         IncrementalAlterConfigs{
             .resources = {{.type = kTopicResource, .name = kTopic, .changes = {}}}},
         resource);
-    ask(CreatePartitions{.topics = {{.name = kTopic, .partitions = 3, .placements = {}}}}, topic);
+    ask(CreatePartitions{.topics = {{.name = kTopic, .partitions = 3, .placements = {}}},
+                         .validate_only = true},
+        topic);
     ask(OffsetDelete{.group = kGroup, .topics = in_topic<std::int32_t>({0})}, whole);
     ask(DescribeLogDirs(), [](const auto& reply) { return reply.directories.at(0).error; });
     ask(DeleteGroups{.groups = {kGroup}}, group);
