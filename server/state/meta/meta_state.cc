@@ -77,6 +77,11 @@ MetaOutcome outcome_or_error(const Result<void>& applied, MetaOutcome outcome) {
   return applied ? std::move(outcome) : MetaOutcome(applied.error());
 }
 
+MetaOutcome apply_growth(const schema::GrowStream& command, MetaState& state) {
+  const AnnouncedShards announced = decode_announced(command.announced());
+  return outcome_or_error(state.note_growth(StreamId(command.stream()), announced), MapChanged{});
+}
+
 // A new user or role must not inherit the rules of a former one, whose history may have values from
 // streams that the new one may not read.
 Result<void> check_owns_no_rules(const schema::MetaCommand& command, const UserTable& users,
@@ -169,9 +174,7 @@ MetaOutcome MetaState::execute(const schema::MetaCommand& command, WallTime now)
     case schema::MetaCommand::kChangeStream:
       return change_stream(command.change_stream());
     case schema::MetaCommand::kNoteGrowth:
-      return outcome_or_error(note_growth(StreamId(command.note_growth().stream()),
-                                          decode_announced(command.note_growth().announced())),
-                              MapChanged{});
+      return apply_growth(command.note_growth(), *this);
     case schema::MetaCommand::kDeleteStream:
       return delete_stream(command.delete_stream().name());
     case schema::MetaCommand::kAllocateProducers:
