@@ -39,9 +39,11 @@ WITHOUT_CASE = {
             "query", "query_range", "labels", "label/*/values", "series", "index/stats", "index/volume",
             "index/volume_range", "detected_labels", "detected_fields", "detected_field/*/values")),
         "POST /v1/backtest", "POST /v1/sso/*/start", "POST /v1/sso/*/device",
-        1, 2, 9, 10, 15, 16, 17, 18, 32, 35, 36],
+        1, 2, 9, 10, 15, 16, 17, 18, 32, 35, 36, 69],
     "belongs to producing or consuming, which is not audited": [
-        "append", "init_producer", "POST /v1/producers", 0, 22, 11, 12, 13, 14],
+        "append", "init_producer", "POST /v1/producers", 0, 22, 11, 12, 13, 14, 68],
+    "is recorded best effort, and group_reader_test.py counts its events": [
+        "consumers.commit", "PUT /v1/consumers/*"],
     "is sent by nodes, for the audit log itself or as a step of 'move shard'": ["audit", "section.command"],
     "needs a provider, so sso_test.py counts its events": ["POST /v1/sso/*/code", "POST /v1/sso/*/token"],
 }
@@ -243,9 +245,8 @@ class Coverage(audit_test.Case):
         expect(33, "change stream", "orders")
         kafka.change("orders", ("retention.ms", SET, "60000"))
         expect(44, "change stream", "orders")
-        # CreatePartitions is refused, and needs an event as soon as it is not.
-        kafka.ask(37, 0, array([text("orders") + pack("ii", 2, -1)]) + pack("i?", 30000, False))
-        self.senders[37] = {"ada"}
+        kafka.ask(37, 0, array([text("orders") + pack("ii", 9, -1)]) + pack("i?", 30000, False))
+        expect(37, "change stream", "orders")
         self.assertEqual(kafka.delete_records("orders", 0), 0)
         expect(21, "trim", "orders/0:0", "started")
         # An OffsetCommit from outside the group, which is recorded best effort.
