@@ -149,7 +149,7 @@ enum class Mutant : std::uint8_t {
   kEmptySectionDropped,
   kNewestTrimsFirst,
   kAddedShardOpensEarly,
-  kGrowthNotAnnounced,
+  kAnnouncementIgnored,
   kKeysMoveAtOnce,
   kSilentPeerIsEmpty,
   kServesWhileForming,

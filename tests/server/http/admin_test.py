@@ -127,7 +127,7 @@ class Administration(HttpCase):
     def test_mistakes_are_explained(self):
         seek = "/v1/consumers/g/seek"
         for method, path, body, message in [
-                ("PATCH", "/v1/streams/a", {"shards": 2000}, "between 1 and 1024"),
+                ("PATCH", "/v1/streams/a", {"shards": 0}, "not a valid shard count"),
                 ("PATCH", "/v1/streams/a", {"retension": "1d"}, "unknown setting 'retension'"),
                 ("POST", "/v1/users", {"name": "a", "admin": True}, "unknown member 'admin'"),
                 ("POST", "/v1/users", {"name": "a", "permissions": ["admin"]}, "must be a list such as"),
