@@ -298,6 +298,8 @@ class Space(CompactionCase):
 
 class ColumnFiles(CompactionCase):
     groups = 1
+    # With a limit, segments are compressed even if no CPU is idle.
+    flags = ("--limits-disk", "10GiB")
 
     def test_a_compressed_segment_keeps_the_compacted_log(self):
         self.create(segment_bytes="1000000")
