@@ -79,6 +79,7 @@ Examples:
   logctl streams set app --retention 1d
   logctl streams set app --retention forever --retention-bytes 10GiB
   logctl streams set app --shards 12
+  logctl streams set prices --config min.compaction.lag.ms=60000
   logctl streams set app --evict never   # keep its records even if the disk fills)";
 
 constexpr const char* kStreamsTrimHelp = R"(
@@ -567,18 +568,22 @@ void declare_streams(CLI::App& app, StreamsArguments& arguments) {
                      "When a disk limit may delete records: after:DURATION or never [never]");
   create->add_flag("--compact", arguments.compact,
                    "Keep the newest record of each key, instead of a retention");
-  create
-      ->add_option("--config", arguments.config,
-                   "A Kafka topic setting, such as min.compaction.lag.ms=0; may be repeated")
-      ->expected(1)
-      ->take_all()
-      ->allow_extra_args(false);
+  const auto with_config = [&arguments](CLI::App* command) {
+    command
+        ->add_option("--config", arguments.config,
+                     "A Kafka topic setting, such as min.compaction.lag.ms=0; may be repeated")
+        ->expected(1)
+        ->take_all()
+        ->allow_extra_args(false);
+  };
+  with_config(create);
   create->footer(kStreamsCreateHelp);
   with_output(create);
   with_output(streams->add_subcommand("ls", "List streams"));
-  CLI::App* set = streams->add_subcommand("set", "Change the retention of a stream, or add shards");
+  CLI::App* set = streams->add_subcommand("set", "Change the settings of a stream, or add shards");
   set->add_option("STREAM", arguments.set.stream, "The stream")->required();
   set->add_option("-s,--shards", arguments.shards, "The new number of shards; it can only grow");
+  with_config(set);
   set->add_option("--retention", arguments.retention, "Keep records this long, or 'forever'");
   set->add_option("--retention-bytes", arguments.retention_bytes,
                   "Keep at most this much, or 'unlimited'");
@@ -608,6 +613,14 @@ void declare_streams(CLI::App& app, StreamsArguments& arguments) {
 
 Result<StreamChanges> stream_settings(const StreamsArguments& arguments) {
   StreamChanges changes;
+  for (const std::string& setting : arguments.config) {
+    const std::size_t equals = setting.find('=');
+    if (equals == std::string::npos || equals == 0) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("--config takes name=value, not '{}'", setting));
+    }
+    changes.config[setting.substr(0, equals)] = setting.substr(equals + 1);
+  }
   if (arguments.shards) {
     constexpr std::uint32_t kMost = std::numeric_limits<std::uint32_t>::max();
     TRY_ASSIGN(shards, flag_value("--shards", parse_whole_number(*arguments.shards, kMost)));
@@ -663,14 +676,7 @@ Result<Action> prepare_create(const StreamsArguments& arguments) {
   options.settings.retention = given.retention;
   options.settings.retention_bytes = given.retention_bytes;
   options.settings.evict_after = given.evict_after;
-  for (const std::string& setting : arguments.config) {
-    const std::size_t equals = setting.find('=');
-    if (equals == std::string::npos || equals == 0) {
-      return fail(Errc::kInvalidArgument,
-                  fmt::format("--config takes name=value, not '{}'", setting));
-    }
-    options.settings.config[setting.substr(0, equals)] = setting.substr(equals + 1);
-  }
+  options.settings.config = given.config;
   if (arguments.compact) TRY(add_compaction(options.settings));
   TRY_ASSIGN(format, parse_list_format(arguments.output));
   options.format = format;
@@ -680,9 +686,15 @@ Result<Action> prepare_create(const StreamsArguments& arguments) {
 Result<Action> prepare_set(const StreamsArguments& arguments) {
   StreamsSetOptions options = arguments.set;
   TRY_ASSIGN(changes, stream_settings(arguments));
-  if (!changes.retention && !changes.retention_bytes && !changes.evict_after && !changes.shards) {
-    return fail(Errc::kInvalidArgument,
-                "nothing to change: add --retention, --retention-bytes, --evict or --shards");
+  const bool retains = changes.retention || changes.retention_bytes;
+  if (!retains && !changes.evict_after && !changes.shards && changes.config.empty()) {
+    return fail(
+        Errc::kInvalidArgument,
+        "nothing to change: add --retention, --retention-bytes, --evict, --shards or --config");
+  }
+  // Topic settings would silently take precedence.
+  if (retains && !changes.config.empty()) {
+    return fail(Errc::kInvalidArgument, "change the retention and --config with separate commands");
   }
   options.changes = changes;
   TRY_ASSIGN(format, parse_list_format(arguments.output));

@@ -384,8 +384,8 @@ The flags of a rule:
 	".", ".." or "\_\_consumer\_offsets".
 *ls*, *describe* _STREAM_
 	List the streams; show the shards of a stream. Supports *-o* *json*.
-*set* _STREAM_ [*--retention* _DURATION_] [*--retention-bytes* _SIZE_] [*--evict* _POLICY_] [*-s*, *--shards* _N_]
-	Change the retention of a stream, or add shards until it has _N_. Shards cannot be removed. Keys
+*set* _STREAM_ [*--retention* _DURATION_] [*--retention-bytes* _SIZE_] [*--evict* _POLICY_] [*-s*, *--shards* _N_] [*--config* _NAME=VALUE_]
+	Change the retention or the topic settings of a stream, or add shards until it has _N_. Shards cannot be removed. Keys
 	then map to other shards, but *read* and *tail* keep the order of each key. With *--evict* _after:6h_, a node that is above its disk limit
 	may delete records that are at least six hours old; with _never_, the default of *create*, it may
 	not. See *--limits-disk* in *logd*(8).

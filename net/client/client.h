@@ -196,6 +196,8 @@ struct StreamChanges {
   std::optional<std::chrono::milliseconds> evict_after{};
   // The new number of shards. Shards can be added, but not removed (docs/routing.md).
   std::optional<std::uint32_t> shards{};
+  // The topic settings to change, as in StreamOptions. The others stay.
+  std::map<std::string, std::string> config{};
 };
 
 struct StreamDescription {

@@ -189,6 +189,23 @@ class Settings(CompactionCase):
         self.assertEqual(self.kafka().offsets(self.stream), (1, 6))
         self.assertEqual(self.shards()[0]["compaction"]["removed_records"], 3)
 
+    def test_logctl_changes_the_settings(self):
+        self.create()
+        self.logctl("streams", "set", self.stream, "--config", "delete.retention.ms=5")
+        config = self.logctl_json("streams", "describe", self.stream)[0]["config"]
+        self.assertEqual((config["delete.retention.ms"], config["cleanup.policy"]), ("5", "compact"))
+        for words in (("--config", "nonsense=1"), ("--config", "segment.ms=1", "--retention", "1d")):
+            self.assertEqual(self.run_logctl("streams", "set", self.stream, *words).returncode, 2)
+
+    def test_compaction_and_added_shards_exclude_each_other(self):
+        self.logctl("streams", "create", self.stream, "--shards", "1")
+        compact, grow = ("--config", "cleanup.policy=compact"), ("--shards", "2")
+        done = self.run_logctl("streams", "set", self.stream, *compact, *grow)
+        self.assertIn("cannot get more shards", done.stderr)
+        self.logctl("streams", "set", self.stream, *grow)
+        done = self.run_logctl("streams", "set", self.stream, *compact)
+        self.assertIn("partitions were added", done.stderr)
+
     def test_compact_excludes_a_retention(self):
         for words in (("--retention", "1d"), ("--config", "cleanup.policy=delete")):
             done = self.run_logctl("streams", "create", self.stream, "--compact", *words)

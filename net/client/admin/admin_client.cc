@@ -184,6 +184,11 @@ Result<StreamDescription> AdminClient::change_stream(std::string_view name, Stre
     body.set_retention_bytes(*changes.retention_bytes);
   }
   if (changes.shards) body.set_shards(*changes.shards);
+  for (const auto& [setting, value] : changes.config) {
+    wire::ConfigEntry& entry = *body.add_config();
+    entry.set_name(setting);
+    entry.set_value(value);
+  }
   if (changes.evict_after) body.set_evict_after_ms(evict_after_ms(*changes.evict_after));
   TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kIdempotent));
   if (!response.has_change_stream()) {

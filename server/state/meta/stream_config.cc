@@ -307,6 +307,14 @@ Result<net::StreamRoute> update_stream(net::StreamRoute stream, const StreamUpda
                             "moved to another group; create a new topic",
                             stream.name));
   }
+  // A key's older values would stay in its former shard, and outlive its tombstone.
+  if (!was_compacted && is_compacted(stream) &&
+      !(stream.growths.empty() && stream.planned_shards.empty())) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("cleanup.policy of '{}' cannot become compact, because partitions were "
+                            "added to it; create a new topic",
+                            stream.name));
+  }
   if (update.evict_after_ms) TRY(set_eviction(stream, *update.evict_after_ms));
   derive_retention(stream);
   return stream;
