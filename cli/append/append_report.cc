@@ -214,10 +214,13 @@ std::string AppendReport::advise_resume_from(const SentItem& first, const Error&
   const bool halted = why.code() == Errc::kHalted;
   const InputPosition position{
       .file = options.files.at(first.file), .item = first.item, .format = options.input.format};
-  return fmt::format("{}, {} (with the same flags)",
-                     halted ? "Once the group accepts appends again" : "To continue",
-                     position.resume_hint(options.stream)) +
-         then_files(std::span(options.files).subspan(first.file + 1));
+  const std::string hint = position.resume_hint(options.stream);
+  const std::string rest = then_files(std::span(options.files).subspan(first.file + 1));
+  if (why.code() == Errc::kInvalidArgument) {
+    return fmt::format("Correct the input or the flags, and {}{}", hint, rest);
+  }
+  return fmt::format("{}, {} (with the same flags){}",
+                     halted ? "Once the group accepts appends again" : "To continue", hint, rest);
 }
 
 std::string AppendReport::say_what_is_appended(const AppendStats::Counts& counts) const {

@@ -61,8 +61,8 @@ than --retention-bytes.
 --evict after:6h also lets a node that is above its disk limit (logd --limits-disk) delete records
 that are at least six hours old.
 
-With --compact, every record needs a key, and is removed once a later record with its key is an hour
-old (--config min.compaction.lag.ms=...). A compacted stream stays compacted.
+With --compact, every record needs a key, and may be removed once a later record with its key is an
+hour old (--config min.compaction.lag.ms=...). A compacted stream stays compacted.
 If the stream exists with the same settings, create succeeds. If it has other settings, the exit
 code is 6; change them with 'logctl streams set'.)";
 

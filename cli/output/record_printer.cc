@@ -204,6 +204,10 @@ std::string print_short(const ReadRecord& record, const PrintOptions& options) {
   const std::string_view level = record.level ? level_name(*record.level) : std::string_view("-");
   out += fmt::format("{:<5} ", level);
   out += text_of(record.value);
+  if (record.null_value && record.key) {
+    out += "(tombstone)";
+    net::add_logfmt_pair("key", text_of(*record.key), out);
+  }
   for (const FieldView& field : record.fields) {
     // This field is internal to `logctl follow`.
     if (field.name == kPositionField) continue;

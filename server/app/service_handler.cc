@@ -230,7 +230,7 @@ AuditedAction audited_action_of(const wire::Request& request, const net::Routing
     case Body::kAlerts:
       return audited_action_of(request.alerts());
     case Body::kSection:
-      return {.action = "move section", .changes = request.section().has_command()};
+      return {.action = "update shard section", .changes = request.section().has_command()};
     case Body::kAppend:
     case Body::kRead:
     case Body::kOffsets:

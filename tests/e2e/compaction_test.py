@@ -189,6 +189,13 @@ class Settings(CompactionCase):
         self.assertEqual(self.kafka().offsets(self.stream), (1, 6))
         self.assertEqual(self.shards()[0]["compaction"]["removed_records"], 3)
 
+    def test_logctl_shows_a_tombstone_and_explains_a_missing_key(self):
+        self.create()
+        self.append([("tea", None)])
+        self.assertIn("(tombstone) key=tea", self.run_logctl("read", self.stream).stdout)
+        done = self.run_logctl("append", self.stream, stdin="x\n")
+        self.assertRegex(done.stderr, "needs a key.*Correct the input or the flags")
+
     def test_logctl_changes_the_settings(self):
         self.create()
         self.logctl("streams", "set", self.stream, "--config", "delete.retention.ms=5")
@@ -204,7 +211,7 @@ class Settings(CompactionCase):
         self.assertIn("cannot get more shards", done.stderr)
         self.logctl("streams", "set", self.stream, *grow)
         done = self.run_logctl("streams", "set", self.stream, *compact)
-        self.assertIn("partitions were added", done.stderr)
+        self.assertIn("shards were added", done.stderr)
 
     def test_compact_excludes_a_retention(self):
         for words in (("--retention", "1d"), ("--config", "cleanup.policy=delete")):

@@ -311,8 +311,8 @@ Result<net::StreamRoute> update_stream(net::StreamRoute stream, const StreamUpda
   if (!was_compacted && is_compacted(stream) &&
       !(stream.growths.empty() && stream.planned_shards.empty())) {
     return fail(Errc::kInvalidArgument,
-                fmt::format("cleanup.policy of '{}' cannot become compact, because partitions were "
-                            "added to it; create a new topic",
+                fmt::format("cleanup.policy of '{}' cannot become compact, because shards were "
+                            "added to it; create a new stream",
                             stream.name));
   }
   if (update.evict_after_ms) TRY(set_eviction(stream, *update.evict_after_ms));
