@@ -160,6 +160,24 @@ class Growth(GrowthCase):
         self.assertEqual([(record["shard"], record["msg"]) for record in self.logctl_json("read", "files")],
                          [(0, line) for line in lines])
 
+    def test_a_seek_takes_a_cursor_from_before_the_growth(self):
+        def append(text):
+            lines = (json.dumps({"key": f"k{key}", "msg": text}) + "\n" for key in range(KEYS))
+            self.logctl("append", "sought", "--records", stdin="".join(lines))
+
+        whole, second = self.directory / "whole-cursor", self.directory / "second-cursor"
+        self.logctl("streams", "create", "sought", "--shards", "2")
+        append("old")
+        self.logctl("read", "sought", "--cursor-file", whole)
+        self.logctl("read", "sought/1", "--cursor-file", second)
+        self.logctl("streams", "set", "sought", "--shards", "5")
+        append("new")
+        done = self.run_logctl("consumers", "seek", "late", "sought", "--cursor-file", second)
+        self.assertIn("no position in shard 0", done.stderr)
+        self.logctl("consumers", "seek", "late", "sought", "--cursor-file", whole)
+        records = self.logctl_json("read", "sought", "--group", "late")
+        self.assertEqual([record["msg"] for record in records], ["new"] * KEYS)
+
     def test_refusals_change_nothing(self):
         self.logctl("streams", "create", "fixed", "--shards", "3", "--retention", "1d")
         self.logctl("streams", "create", "table", "--shards", "1", "--config", "cleanup.policy=compact")

@@ -754,6 +754,16 @@ void add_lags(AdminClient& client, std::vector<ConsumerGroup>& groups) {
   collect();
 }
 
+// True if `cursor` may be older than `shard`: it has just the first shards of that stream.
+bool precedes_shard(const TailPositions& cursor, ShardKey shard) {
+  std::uint32_t count = 0;
+  for (auto each = cursor.lower_bound({.stream = shard.stream, .shard = ShardNumber(0)});
+       each != cursor.end() && each->first.stream == shard.stream; ++each) {
+    if (each->first.shard.value() != count++) return false;
+  }
+  return count > 0;
+}
+
 Result<Offset> offset_for(AdminClient& client, ShardKey shard, const TailStart& to,
                           const TailPositions& cursor) {
   using Kind = TailStart::Kind;
@@ -769,6 +779,8 @@ Result<Offset> offset_for(AdminClient& client, ShardKey shard, const TailStart& 
   if (to.kind == Kind::kLast) return Offset(next.value() - std::min(to.count, next - start));
   const auto entry = cursor.find(shard);
   if (to.kind == Kind::kCursor && entry == cursor.end()) {
+    // As for a read from the cursor.
+    if (precedes_shard(cursor, shard)) return start;
     return fail(Errc::kInvalidArgument,
                 fmt::format("the cursor has no position in shard {}", shard.shard.value()));
   }
