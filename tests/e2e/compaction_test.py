@@ -118,6 +118,15 @@ class Readers(CompactionCase):
         self.logctl("consumers", "seek", "late", self.stream + "/0", "--from", "1")
         self.assertGreater(self.logctl_json("consumers", "describe", "late")[0]["lag_ms"], 0)
 
+    def test_a_seek_to_the_last_records_does_not_count_removed_offsets(self):
+        self.create()
+        self.append([("a", "1"), ("b", "1"), ("c", "1")] + [("d", str(i)) for i in range(20)])
+        self.compact()
+        records = self.read()
+        for count in (0, 1, 3, 10):
+            self.logctl("consumers", "seek", "last", self.stream, "-n", str(count))
+            self.assertEqual(self.read("--group", "last"), records[-count:] if count else [])
+
     def test_kafka_fetches_and_finds_the_remaining_records(self):
         self.create()
         kafka = self.kafka()

@@ -18,6 +18,7 @@
 #include <string_view>
 #include <tuple>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "net/client/admin/access_admin.h"
@@ -764,8 +765,24 @@ bool precedes_shard(const TailPositions& cursor, ShardKey shard) {
   return count > 0;
 }
 
-Result<Offset> offset_for(AdminClient& client, ShardKey shard, const TailStart& to,
-                          const TailPositions& cursor) {
+bool has_compact_policy(const wire::StreamInfo& stream) {
+  return std::ranges::any_of(stream.config(), [](const auto& entry) {
+    return entry.name() == "cleanup.policy" && entry.value() == "compact";
+  });
+}
+
+// Returns the offset of the first record that a read of one shard finds, or `end` if there is none.
+Result<Offset> first_offset_read(Client& client, TailOptions options, Offset end) {
+  TRY_ASSIGN(tail, client.tail(std::move(options)));
+  while (true) {
+    TRY_ASSIGN(item, tail->next(std::chrono::seconds(1)));
+    if (const auto* const record = std::get_if<ReadRecord>(&item)) return record->offset;
+    if (std::holds_alternative<Tail::End>(item)) return end;
+  }
+}
+
+Result<Offset> offset_for(AdminClient& client, const wire::StreamInfo& stream, ShardKey shard,
+                          const TailStart& to, const TailPositions& cursor) {
   using Kind = TailStart::Kind;
   wire::Request request = offsets_request(shard);
   if (to.kind == Kind::kTime) request.mutable_offsets()->set_at_us(to_micros(to.time));
@@ -776,6 +793,13 @@ Result<Offset> offset_for(AdminClient& client, ShardKey shard, const TailStart& 
   if (to.kind == Kind::kEarliest) return start;
   if (to.kind == Kind::kLatest) return next;
   if (to.kind == Kind::kTime) return reply.has_offset() ? Offset(reply.offset()) : next;
+  // Compaction leaves offsets without a record, so only a read can count records.
+  if (to.kind == Kind::kLast && to.count > 0 && has_compact_policy(stream)) {
+    return first_offset_read(
+        client,
+        {.streams = {stream.name()}, .shard = shard.shard, .start = to, .until = std::nullopt},
+        next);
+  }
   if (to.kind == Kind::kLast) return Offset(next.value() - std::min(to.count, next - start));
   const auto entry = cursor.find(shard);
   if (to.kind == Kind::kCursor && entry == cursor.end()) {
@@ -840,7 +864,7 @@ Result<std::vector<ConsumerOffset>> AdminClient::seek_consumers(const ConsumerSe
   for (std::uint32_t number = 0; number < shards; ++number) {
     const ShardKey shard{.stream = StreamId(stream.id()), .shard = ShardNumber(number)};
     if (seek.shard && shard.shard != *seek.shard) continue;
-    TRY_ASSIGN(offset, offset_for(*this, shard, to, cursor));
+    TRY_ASSIGN(offset, offset_for(*this, stream, shard, to, cursor));
     offsets.push_back({.shard = shard.shard, .offset = offset});
     wire::ConsumedShard& out = *request.mutable_consumers()->mutable_set_offsets()->add_offsets();
     out.set_stream(stream.id());
