@@ -130,8 +130,8 @@ class Console(PageCase):
 
     def test_consumer_group_shows_its_members(self):
         page = self.page
-        self.append("shop-live", 30)
-        self.logctl("consumers", "seek", "live", "shop-live", "-n", "10")
+        self.append("shop-members", 30)
+        self.logctl("consumers", "seek", "live", "shop-members", "-n", "10")
         (self.directory / "ca.pem").write_text(self.logctl("cluster", "certificate").stdout)
         kafka = Admin(self.node.endpoint, "ada", self.admin, self.directory / "ca.pem")
         self.addCleanup(kafka.file.close)
@@ -140,14 +140,14 @@ class Console(PageCase):
                           + array([string("range") + pack("i", 0)]))
         error, generation = reply.take("hi")
         _protocol, _leader, member = reply.text(), reply.text(), reply.text()
-        assignment = pack("h", 0) + one_partition("shop-live", 0) + pack("i", -1)
+        assignment = pack("h", 0) + one_partition("shop-members", 0) + pack("i", -1)
         reply = kafka.ask(14, 0, string("live") + pack("i", generation) + string(member)
                           + array([string(member) + pack("i", len(assignment)) + assignment]))
         self.assertEqual((error, *reply.take("h")), (0, 0))
         self.show("#/consumers/live")
         page.expect_texts(".heading .badge", ["stable"])
         page.expect_texts("[data-key=Members] td", ["raw", "127.0.0.1", "1", member])
-        page.expect_texts("[data-key='shop-live/0'] td:last-child", ["raw"])
+        page.expect_texts("[data-key='shop-members/0'] td:last-child", ["raw"])
         self.expect_refused("reset-offsets", "Stop the members of this consumer group first")
         self.expect_fits_phone("#/consumers/live", "assigned by range")
         kafka.ask(13, 0, string("live") + string(member))
