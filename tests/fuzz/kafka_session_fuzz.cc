@@ -61,6 +61,8 @@ class FuzzScript {
         data.coordinator().end();
       }));
     }
+    // This node cannot send requests, so CreatePartitions waits until its deadline.
+    if (broker_->held() > 0) node_.world.advance(5 * kSecond);
     node_.world.run();
     CHECK(broker_->held() == 0);
   }

@@ -34,6 +34,7 @@ inline std::vector<std::byte> bare_batch(std::uint32_t records,
   const std::span<std::byte> out(bytes);
   store_be<std::int32_t>(out, 8, static_cast<std::int32_t>(kBatchHeaderBytes) - 12);
   store_be<std::int8_t>(out, 16, 2);
+  store_be<std::uint32_t>(out, 23, records - 1);
   store_be<std::int64_t>(out, 43, producer ? producer->id.value() : -1);
   store_be<std::int16_t>(out, 51, producer ? producer->epoch : std::int16_t{-1});
   store_be<std::int32_t>(out, 53, producer ? producer->base_sequence : -1);

@@ -69,6 +69,7 @@ inline void shape_batch(std::vector<std::byte>& bytes, const EntryHeader& entry)
   store_be<std::int32_t>(bytes, 8, static_cast<std::int32_t>(bytes.size()) - 12);
   store_be<std::int32_t>(bytes, 12, -1);
   store_be<std::int8_t>(bytes, 16, 2);
+  store_be<std::uint32_t>(bytes, 23, entry.record_count - 1);
   store_be<std::uint32_t>(bytes, 57, entry.record_count);
   store_be<std::uint32_t>(bytes, 17, crc32c(Bytes(bytes).subspan(21)));
 }

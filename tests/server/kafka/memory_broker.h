@@ -7,6 +7,7 @@
 #include <array>
 #include <atomic>
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <span>
@@ -72,7 +73,7 @@ class MemoryBroker final : net::RequestHandler {
       .node = context,
       .is_open = [] { return true; },
       .serve = std::bind_front(dispatch, std::cref(context)),
-      .call_cluster = [this](net::Call call, Duration /*time_limit*/) { ask(std::move(call)); },
+      .call_cluster = [this](net::Call call, Duration limit) { ask(std::move(call), limit); },
       .is_alive = [](NodeId /*node*/) { return true; },
       .note = [](const auto& /*caller*/, const auto& /*event*/) {},
       .warn = [](const std::string& /*text*/) {},
@@ -80,7 +81,8 @@ class MemoryBroker final : net::RequestHandler {
       .cluster_id = "sim"};
 
  private:
-  void ask(net::Call call) {
+  void ask(net::Call call, Duration time_limit) {
+    call.request.set_deadline_ms(static_cast<std::uint32_t>(to_millis(time_limit)));
     Caller caller = Caller::node();
     caller.acts_for = call.request.acts_for();
     dispatch(context, {.request = std::move(call.request), .payload = {}, .caller = caller},
