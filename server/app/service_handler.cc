@@ -260,6 +260,13 @@ AuditedAction audited_action_of(const wire::Request& request, const net::Routing
   return {.action = "connect", .changes = false};
 }
 
+AuditedAction audited_action_of(const Call& call, const net::RoutingTable& table) {
+  AuditedAction audited = audited_action_of(call.request, table);
+  // The front end logs these, because a best-effort event would not name the real client.
+  if (audited.frequent && call.caller.acts_for_others) audited.changes = false;
+  return audited;
+}
+
 // Returns `respond`, extended to record a change or a search in the audit log.
 Respond tracked(AuditLog& audit, Call& call, const AuditedAction& audited, Respond respond) {
   if (audited.changes && !audited.frequent) {
@@ -358,10 +365,8 @@ void ServiceHandler::serve(Call call, Respond respond) {
   // Appends and reads are too frequent to prepare an audit entry that only a refusal needs.
   const std::uint64_t stream = request.append().stream() + request.read().stream();
   AuditedAction audited{.action = {}, .changes = false};
-  if (stream == 0) audited = audited_action_of(request, *context_.router.table());
+  if (stream == 0) audited = audited_action_of(call, *context_.router.table());
   if (request.has_users()) respond = sso_.warn_if_forbidden(call, std::move(respond));
-  // The front end logs these, because a best-effort event would not name the real client.
-  if (audited.frequent && call.caller.acts_for_others) audited.changes = false;
   if (context_.audit) respond = tracked(*context_.audit, call, audited, std::move(respond));
   Respond noted = [this, audited = std::move(audited), caller = call.caller, append_from, stream,
                    respond = std::move(respond)](ServiceReply result) mutable {

@@ -276,17 +276,21 @@ class Job final : public Exchange {
   Request::Response response;
 
  private:
+  // An item of a request's list is a name, or has one.
+  static const auto& name_of(const auto& item) {
+    if constexpr (requires { item.name; }) {
+      return item.name;
+    } else {
+      return item;
+    }
+  }
+
   // All requests use the same names for the fields that name streams and consumer groups.
   [[nodiscard]] std::vector<Requirement> needs(Permission on_streams) const override {
     std::vector<Requirement> needs;
     const auto add = [&needs](Permission permission, const auto& list) {
-      for (const auto& each : list) {
-        if constexpr (requires { each.name; }) {
-          needs.push_back({.permission = permission, .name = each.name});
-        } else {
-          needs.push_back({.permission = permission, .name = each});
-        }
-      }
+      for (const auto& each : list)
+        needs.push_back({.permission = permission, .name = name_of(each)});
     };
     if constexpr (requires { request.topics.has_value(); }) {
       if (request.topics) add(on_streams, *request.topics);

@@ -252,6 +252,26 @@ Result<StreamDescription> AdminClient::describe_stream(std::string_view name) {
   return stream;
 }
 
+namespace {
+
+// Describes `stream`, unless one of its groups is in `silent`. Adds the groups that do not respond.
+void measure_alone(AdminClient& client, StreamDescription& stream,
+                   std::map<GroupId, Error>& silent) {
+  std::optional<Error> error;
+  for (const StreamDescription::Shard& shard : stream.shards) {
+    if (shard.unavailable) silent.emplace(shard.group, *shard.unavailable);
+    if (silent.contains(shard.group)) error = silent.at(shard.group);
+  }
+  auto described = error ? std::unexpected(*error) : client.describe_stream(stream.name);
+  if (described) stream.shards = std::move(described->shards);
+  for (StreamDescription::Shard& shard : stream.shards) {
+    if (described && shard.unavailable) silent.emplace(shard.group, *shard.unavailable);
+    if (!described) shard.unavailable = described.error();
+  }
+}
+
+}  // namespace
+
 void AdminClient::measure_streams(std::span<StreamDescription> streams) {
   // Query all groups concurrently, so that several unavailable groups cost a single timeout.
   std::vector<SizeRequest> requests = size_requests(streams);
@@ -266,19 +286,7 @@ void AdminClient::measure_streams(std::span<StreamDescription> streams) {
   // These streams have moved shards, or were just created or deleted. Wait only once for each
   // unresponsive group.
   std::map<GroupId, Error> silent;
-  for (StreamDescription* const stream : declined) {
-    std::optional<Error> error;
-    for (const StreamDescription::Shard& shard : stream->shards) {
-      if (shard.unavailable) silent.emplace(shard.group, *shard.unavailable);
-      if (silent.contains(shard.group)) error = silent.at(shard.group);
-    }
-    auto described = error ? std::unexpected(*error) : describe_stream(stream->name);
-    if (described) stream->shards = std::move(described->shards);
-    for (StreamDescription::Shard& shard : stream->shards) {
-      if (described && shard.unavailable) silent.emplace(shard.group, *shard.unavailable);
-      if (!described) shard.unavailable = described.error();
-    }
-  }
+  for (StreamDescription* const stream : declined) measure_alone(*this, *stream, silent);
 }
 
 Result<StreamDescription> AdminClient::describe_sections(std::string_view name) {

@@ -154,9 +154,9 @@ Result<void> MetaState::note_recovery(const Entry& entry) {
   return {};
 }
 
+// A forming cluster may turn out to be the second one, so it must not acknowledge anything. All
+// other data depends on a stream or a user.
 MetaOutcome MetaState::execute(const schema::MetaCommand& command, WallTime now) {
-  // A forming cluster may turn out to be the second one, so it must not acknowledge anything. All
-  // other data depends on a stream or a user.
   if (!founders_.empty() && (command.has_create_stream() || command.has_add_user())) {
     return forming_error(founders_);
   }

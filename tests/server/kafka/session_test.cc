@@ -22,7 +22,6 @@
 #include "server/consumers/coordinator.h"
 #include "server/group/data/data_group.h"
 #include "server/kafka/apis.h"
-#include "server/kafka/kafka_session.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/consumer_messages.h"
 #include "server/kafka/protocol/record_messages.h"
