@@ -138,7 +138,7 @@ endif()
 
 # A static library. Sources are listed explicitly, so that the link graph is the include graph.
 # Unity builds compile several sources as one, so file-local names must be unique within a library.
-# FRONT_END: command lines, HTTP, Kafka and process setup, which the simulator does not run.
+# FRONT_END: command lines, HTTP, Kafka and process setup, where the simulator spends little time.
 # Development builds compile them without optimization, in less than half the time.
 function(lignum_library name)
   cmake_parse_arguments(ARG "FRONT_END" "" "SOURCES;PUBLIC;PRIVATE" ${ARGN})

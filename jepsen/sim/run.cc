@@ -220,6 +220,11 @@ class Run final : public NodeObserver {
     } else if (!wait(plan_.fault_duration)) {
       return;
     }
+    recover();
+  }
+
+  // Ends the faults, and checks that the cluster recovers.
+  void recover() {
     phase(3, "calm");
     workload_->quiet();
     if (compaction_) compaction_->quiet();

@@ -34,7 +34,6 @@
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "server/service/quota.h"
-#include "server/state/shard/consumer_table.h"
 
 namespace lignum::server::kafka {
 

@@ -141,7 +141,8 @@ void GrowthWorkload::on_tail_update(SimTail& tail) {
   const std::size_t before = returned_.size();
   auto next = tail.reader.next();
   for (; next && *next; next = tail.reader.next()) {
-    const auto* const record = std::get_if<ReadRecord>(&**next);
+    const auto& item = *next;
+    const auto* const record = item ? std::get_if<ReadRecord>(&*item) : nullptr;
     if (record == nullptr) return violation("a following tail has ended, or reports a gap");
     on_record(*record);
   }

@@ -51,6 +51,11 @@ Error group_error(GroupId group, Errc code, const std::string& message) {
   return {code, "group " + std::to_string(group.value()) + ": " + message};
 }
 
+bool reaches_watermark(const wire::BulkResult& result) {
+  return result.unchanged() ||
+         (result.has_read() && result.read().next_offset() >= result.read().watermark());
+}
+
 }  // namespace
 
 std::vector<std::uint64_t> covering_ranges(std::vector<std::uint64_t> ids, std::size_t ranges_max) {
@@ -268,7 +273,7 @@ TailGroups::Outcome TailGroups::on_fetch(Group& group, const CallResult& result,
 TailGroups::Outcome TailGroups::on_results(Group& group, const CallResult& result,
                                            MonotonicTime now, std::vector<TailRequest>& requests) {
   const wire::BulkReply& reply = result.response.bulk();
-  const Outcome malformed{
+  Outcome malformed{
       .error = group_error(group.id, Errc::kProtocol, "the reply to a bulk read is incomplete")};
   if (std::cmp_not_equal(reply.results_size(), group.fetching.size())) return malformed;
   const WallTime closed = wall_time(reply.closed_time_us());
@@ -292,10 +297,7 @@ TailGroups::Outcome TailGroups::on_results(Group& group, const CallResult& resul
     } else if (shard.on_bulk_result(each, payload, closed, now) == TailShard::Effect::kFailed) {
       return {.error = shard.error()};
     }
-    if (each.unchanged() ||
-        (each.has_read() && each.read().next_offset() >= each.read().watermark())) {
-      on_caught_up(group, shard, closed);
-    }
+    if (reaches_watermark(each)) on_caught_up(group, shard, closed);
     if (const auto added = shard.take_added()) outcome.added.emplace_back(shard.index(), *added);
     outcome.progress = outcome.progress || before != std::pair(shard.fetched(), shard.bound());
     refresh(shard);
