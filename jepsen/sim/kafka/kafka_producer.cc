@@ -285,7 +285,10 @@ void KafkaProducer::on_error(Partition& partition, Batch& batch, std::optional<k
   client_.invalidate_metadata();
   if (mode_ == Mode::kPlain) {
     // Before its first acknowledgement, the shard may not have been open.
-    const bool was_busy = client_.plan().fault_free && partition.acknowledged &&
+    // A slow disk may exhaust the request's timeout, and a retry after that can reorder records.
+    const bool timed_out =
+        client_.world().now() - batch.created >= client_.plan().request_timeout / 2;
+    const bool was_busy = client_.plan().fault_free && partition.acknowledged && !timed_out &&
                           code == kafka::Code::kNotEnoughReplicas;
     if (!was_busy) complete(partition, batch, std::nullopt);
     return;
