@@ -327,7 +327,7 @@ std::string acting_user_name(const AccessTable& users, const Caller& caller) {
 
 std::string name_to_act_for(const AccessTable& users, const Caller& caller) {
   const User* const user = caller.login ? find_user(users, *caller.login) : nullptr;
-  return user == nullptr ? Caller::kAnybody : user->name;
+  return user == nullptr ? Caller::kAnonymous : user->name;
 }
 
 bool is_internal_client(const AccessTable& users, const Caller& caller) {
@@ -361,7 +361,7 @@ Result<void> check_access(const AccessTable& users, const AccessPolicy& policy,
     if (caller.acts_for == Caller::kNode) return {};
     const auto user = users.find(caller.acts_for);
     if (user != users.end()) return check_user(user->second, permission, name);
-    if (caller.acts_for != Caller::kAnybody) {
+    if (caller.acts_for != Caller::kAnonymous) {
       return fail(Errc::kUnauthenticated, fmt::format("there is no user '{}'", caller.acts_for));
     }
   } else if (caller.has_token) {

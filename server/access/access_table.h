@@ -241,7 +241,7 @@ enum class TokenState : std::uint8_t {
 [[nodiscard]] std::string acting_user_name(const AccessTable& users, const Caller& caller);
 
 // Returns the user name that the node puts in Caller::acts_for when it sends requests on behalf of
-// `caller`; Caller::kAnybody if the caller has no valid login.
+// `caller`; Caller::kAnonymous if the caller has no valid login.
 [[nodiscard]] std::string name_to_act_for(const AccessTable& users, const Caller& caller);
 
 // True if `caller` is an internal client of a node. One that does not act for others is recognized

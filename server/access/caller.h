@@ -20,7 +20,9 @@ namespace lignum::server {
 struct Caller {
   // Special values of `acts_for`: the node itself, and a client that has not logged in.
   static constexpr const char* kNode = "__node";
-  static constexpr const char* kAnybody = "__anybody";
+  static constexpr const char* kAnonymous = "__anonymous";
+  // The user name that the access log and the audit log show for a holder of the cluster token.
+  static constexpr const char* kToken = "__token";
 
   // host:port
   std::string address;

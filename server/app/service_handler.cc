@@ -64,9 +64,9 @@ std::string_view change_of(const wire::UsersRequest& users) {
     case wire::UsersRequest::kRemoveProvider:
       return "remove provider";
     case wire::UsersRequest::kLogIn:
-      return "record external login";
+      return "create session";
     case wire::UsersRequest::kLogOut:
-      return "log out";
+      return "logout";
     case wire::UsersRequest::CHANGE_NOT_SET:
       return {};
   }
@@ -139,7 +139,8 @@ AuditedAction audited_action_of(const wire::UsersRequest& users) {
 }
 
 AuditedAction audited_action_of(const wire::ConsumersRequest& consumers) {
-  if (consumers.has_set_offsets()) return {.action = "seek consumers", .name = consumers.name()};
+  if (consumers.has_set_offsets())
+    return {.action = "seek consumer group", .name = consumers.name()};
   if (consumers.has_commit()) {
     // A reader's later commits are routine, like those of a member.
     const bool continues =
@@ -149,8 +150,8 @@ AuditedAction audited_action_of(const wire::ConsumersRequest& consumers) {
             .changes = !continues,
             .frequent = true};
   }
-  if (consumers.has_forget()) return {.action = "delete consumers", .name = consumers.name()};
-  return {.action = "list consumers", .name = consumers.name(), .changes = false};
+  if (consumers.has_forget()) return {.action = "delete consumer group", .name = consumers.name()};
+  return {.action = "list consumer groups", .name = consumers.name(), .changes = false};
 }
 
 // Omits the JSON, which may have a receiver's URL. The alert service describes the changes of
@@ -169,7 +170,7 @@ AuditedAction audited_action_of(const wire::AlertsRequest& alerts) {
   if (action == Alerts::ADD_RECEIVER) return change("add receiver");
   if (action == Alerts::SET_RECEIVER) return change("change receiver");
   if (action == Alerts::REMOVE_RECEIVER) return change("remove receiver");
-  return {.action = action == Alerts::TEST_RECEIVER ? "test receiver" : "show alerts",
+  return {.action = action == Alerts::TEST_RECEIVER ? "test receiver" : "list alerts",
           .name = alerts.name(),
           .changes = false};
 }
@@ -178,11 +179,12 @@ AuditedAction audited_action_of(const wire::ShardsRequest& shards) {
   if (shards.has_move()) {
     const wire::MoveShardRequest& move = shards.move();
     return {.action = "move shard",
-            .name = fmt::format("{}/{}:{}", move.stream(), move.shard(), move.group())};
+            .name = fmt::format("{}/{}", move.stream(), move.shard()),
+            .detail = fmt::format("to group {}", move.group())};
   }
   if (!shards.has_balance()) return {.action = "list shards", .changes = false};
-  if (!shards.balance().has_on()) return {.action = "show balance", .changes = false};
-  return {.action = "switch balance", .name = shards.balance().on() ? "on" : "off"};
+  if (!shards.balance().has_on()) return {.action = "describe balancer", .changes = false};
+  return {.action = "change balancer", .name = shards.balance().on() ? "on" : "off"};
 }
 
 // Returns the name of the stream of a trim, an erasure or an offsets request, if it exists.
@@ -191,6 +193,12 @@ std::string stream_of(const wire::Request& request, const net::RoutingTable& tab
   const net::StreamRoute* const route = table.find(
       StreamId(request.trim().stream() + request.erase().stream() + request.offsets().stream()));
   return route == nullptr ? std::string() : route->name;
+}
+
+// Returns the action of a request that appends or reads records.
+std::string_view record_action_of(const wire::Request& request) {
+  if (request.has_append()) return "append";
+  return net::is_search(request) ? "query" : "read";
 }
 
 AuditedAction audited_action_of(const wire::Request& request, const net::RoutingTable& table) {
@@ -203,11 +211,11 @@ AuditedAction audited_action_of(const wire::Request& request, const net::Routing
     case Body::kDeleteStream:
       return {.action = "delete stream", .name = request.delete_stream().name()};
     case Body::kTrim:
-      return {.action = request.has_group() ? "trim section" : "trim",
-              .name = fmt::format("{}/{}:{}", stream_of(request, table), request.trim().shard(),
-                                  request.trim().before_offset())};
+      return {.action = request.has_group() ? "trim section" : "trim shard",
+              .name = fmt::format("{}/{}", stream_of(request, table), request.trim().shard()),
+              .detail = fmt::format("records before offset {}", request.trim().before_offset())};
     case Body::kErase:
-      return {.action = request.has_group() ? "erase records of section" : "erase records",
+      return {.action = request.has_group() ? "erase section" : "erase records",
               .name = fmt::format("{}/{}", stream_of(request, table), request.erase().shard())};
     case Body::kRemoveNode:
       return {.action = "remove node", .name = number(request.remove_node().node())};
@@ -220,7 +228,7 @@ AuditedAction audited_action_of(const wire::Request& request, const net::Routing
     case Body::kSetLogLevel:
       return {.action = "set log level", .name = request.set_log_level().level()};
     case Body::kJoin:
-      return {.action = "join", .name = request.join().address()};
+      return {.action = "join node", .name = request.join().address()};
     case Body::kUsers:
       return audited_action_of(request.users());
     case Body::kConsumers:
@@ -237,9 +245,12 @@ AuditedAction audited_action_of(const wire::Request& request, const net::Routing
     case Body::kBulk:
     case Body::kWatch:
     case Body::kAudit:
-      return {.action = "read", .name = stream_of(request, table), .changes = false};
+      return {
+          .action = record_action_of(request), .name = stream_of(request, table), .changes = false};
     case Body::kReadGroup:
-      return {.action = "back up", .name = number(request.read_group().group()), .changes = false};
+      return {.action = "create backup",
+              .name = number(request.read_group().group()),
+              .changes = false};
     case Body::kDescribeStream:
       return {
           .action = "describe stream", .name = request.describe_stream().name(), .changes = false};
@@ -297,11 +308,10 @@ Caller caller_of(const net::RequestContext& context, std::string acts_for) {
 
 }  // namespace
 
-ServiceHandler::AuditedAction ServiceHandler::stream_action(std::uint64_t id, bool appends) const {
-  const net::StreamRoute* const stream = context_.router.table()->find(StreamId(id));
-  return {.action = appends ? "append" : "read",
-          .name = stream == nullptr ? std::string() : stream->name,
-          .changes = false};
+std::string ServiceHandler::stream_name(std::uint64_t id) const {
+  const auto table = context_.router.table();
+  const net::StreamRoute* const stream = table->find(StreamId(id));
+  return stream == nullptr ? std::string() : stream->name;
 }
 
 bool ServiceHandler::is_revoked(const net::Login& login) const {
@@ -364,7 +374,7 @@ void ServiceHandler::serve(Call call, Respond respond) {
       request.has_append() ? context_.router.now().monotonic : MonotonicTime();
   // Appends and reads are too frequent to prepare an audit entry that only a refusal needs.
   const std::uint64_t stream = request.append().stream() + request.read().stream();
-  AuditedAction audited{.action = {}, .changes = false};
+  AuditedAction audited{.action = record_action_of(request), .changes = false};
   if (stream == 0) audited = audited_action_of(call, *context_.router.table());
   if (request.has_users()) respond = sso_.warn_if_forbidden(call, std::move(respond));
   if (context_.audit) respond = tracked(*context_.audit, call, audited, std::move(respond));
@@ -377,7 +387,7 @@ void ServiceHandler::serve(Call call, Respond respond) {
     const bool refused = is_refusal(result.response);
     // Every holder of the token can act for others, so such changes are logged here, too.
     if (refused ? !(caller.acts_for_others && caller.has_token) : audited.changes) {
-      if (stream != 0) audited = stream_action(stream, append_from != MonotonicTime());
+      if (stream != 0) audited.name = stream_name(stream);
       const auto error = net::failure_of(result.response);
       const bool failed = error && !net::may_have_been_applied(*error);
       log_.note(caller, {.action = audited.action,

@@ -61,7 +61,8 @@ class ServiceHandler final : public net::RequestHandler {
  private:
   // Continues greet() once the login is known.
   void authorize_client(const Caller& caller, net::Reply reply);
-  [[nodiscard]] AuditedAction stream_action(std::uint64_t id, bool appends) const;
+  // Empty if the stream does not exist.
+  [[nodiscard]] std::string stream_name(std::uint64_t id) const;
 
   const ServiceContext& context_;
   AccessLog& log_;

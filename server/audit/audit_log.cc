@@ -71,14 +71,13 @@ wire::Origin origin_of_caller(const AccessTable& users, const Caller& caller) {
 std::string audited_user(const AccessTable& users, const Caller& caller,
                          const wire::Origin& origin) {
   if (is_internal_client(users, caller)) {
-    if (caller.acts_for == Caller::kAnybody) return "nobody";
     if (!caller.acts_for.empty() && caller.acts_for != Caller::kNode) return caller.acts_for;
     if (origin.protocol().empty()) return Caller::kNode;
-    return origin.protocol() == kSyslogProtocol ? "nobody" : "token";
+    return origin.protocol() == kSyslogProtocol ? Caller::kAnonymous : Caller::kToken;
   }
-  if (caller.has_token) return "token";
+  if (caller.has_token) return Caller::kToken;
   if (const User* const user = acting_user(users, caller)) return user->name;
-  return caller.login && !caller.login->user.empty() ? caller.login->user : "nobody";
+  return caller.login && !caller.login->user.empty() ? caller.login->user : Caller::kAnonymous;
 }
 
 // Returns the group whose leader must serve a change outside the metadata; nothing if any node can.
@@ -356,7 +355,7 @@ void AuditLog::note_failure(const AuditTicket& ticket, std::string_view reason) 
   event.set_outcome("failed");
   event.set_detail(clean(reason, kAuditReasonBytesMax));
   const Sender sender =
-      event.user() == "nobody" ? Sender::kUnauthenticated : Sender::kAuthenticated;
+      event.user() == Caller::kAnonymous ? Sender::kUnauthenticated : Sender::kAuthenticated;
   admit(std::move(event), sender);
 }
 
@@ -365,7 +364,7 @@ void AuditLog::set_detail(AuditTicket& ticket, std::string_view detail) const {
 }
 
 AuditLog::Sender AuditLog::sender_of(const Caller& caller) const {
-  const bool known = (caller.has_token && caller.acts_for != Caller::kAnybody) ||
+  const bool known = (caller.has_token && caller.acts_for != Caller::kAnonymous) ||
                      acting_user(*router_.users(), caller) != nullptr;
   return known ? Sender::kAuthenticated : Sender::kUnauthenticated;
 }

@@ -200,12 +200,8 @@ std::string change_details(const wire::Request& request, std::string_view summar
                old != nullptr ? std::to_string(old->shards.size()) : "");
     }
     add_stream_settings(change, old, list);
-  } else if (request.has_trim()) {
-    list.add(fmt::format("records before offset {}", request.trim().before_offset()));
   } else if (request.has_erase()) {
     add_erased_offsets(request.erase(), list);
-  } else if (request.shards().has_move()) {
-    list.add(fmt::format("to group {}", request.shards().move().group()));
   }
   for (const wire::ConsumedShard& shard : request.consumers().set_offsets().offsets()) {
     const net::StreamRoute* const stream = table.find(StreamId(shard.stream()));

@@ -64,7 +64,7 @@ class Authenticator {
   [[nodiscard]] Result<void> check(const Caller& caller, const Requirement& requirement,
                                    Freshness rules) const;
   // Returns the user on whose behalf the node sends requests (Request.acts_for), or the pseudo-user
-  // Caller::kAnybody without a valid login.
+  // Caller::kAnonymous without a valid login.
   [[nodiscard]] std::string user_of(const Caller& caller) const;
 
  private:

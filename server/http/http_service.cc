@@ -138,15 +138,15 @@ class HttpService::Impl final : public Application {
     authenticator_.confirm(exchange, std::move(refusal), std::move(confirmed));
   }
   void on_refusal(Exchange& exchange, const Error& refusal) override {
-    const std::string action = action_of(exchange.request());
     // This is how the web UI learns that it must ask for a login.
-    const bool only_asks = action == "GET /v1/whoami" && refusal.code() == Errc::kUnauthenticated &&
+    const bool only_asks = route_name(exchange.request()) == "GET /v1/whoami" &&
+                           refusal.code() == Errc::kUnauthenticated &&
                            exchange.caller().login == nullptr &&
                            exchange.request().header("authorization").empty();
-    if (!only_asks) deps_.log.note_refusal(exchange.caller(), action, refusal);
+    if (!only_asks) log_refusal(deps_.log, exchange, refusal);
   }
   void on_http2(const Caller& caller) override {
-    deps_.log.note(caller, {.action = "HTTP/2", .failure = kHttp2Advice, .refused = true});
+    deps_.log.note(caller, {.action = "connect", .failure = kHttp2Advice, .refused = true});
   }
   std::optional<Reply> serve_inline(Exchange& exchange) override {
     return serve_public(exchange.request(), *readiness_, !exchange.account().name.empty());

@@ -343,7 +343,7 @@ Result<ResolvedStreams> resolve_streams(const HandlerContext& backend, Exchange&
     const bool permanent = code == Errc::kPermissionDenied || code == Errc::kInvalidArgument ||
                            code == Errc::kTooLarge;
     if (!permanent) return std::unexpected(stream.error());
-    backend.log.note_refusal(exchange.caller(), action_of(exchange.request()), stream.error());
+    log_refusal(backend.log, exchange, stream.error());
     rejected.emplace(sent.stream, stream.error());
   }
   if (rejected.empty()) return resolved;

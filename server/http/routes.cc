@@ -20,99 +20,110 @@
 #include "server/http/readiness.h"
 #include "server/http/request.h"
 #include "server/http/tenants.h"
+#include "server/process/access_log.h"
 
 namespace lignum::server::http {
 
 namespace {
 
 constexpr Route route(std::string_view method, std::string_view path, Permission permission,
-                      HandlerResult (*handler)(const HandlerContext&, Exchange&)) {
-  return {.method = method, .path = path, .permission = permission, .handler = handler};
+                      HandlerResult (*handler)(const HandlerContext&, Exchange&),
+                      std::string_view action) {
+  return {.method = method,
+          .path = path,
+          .permission = permission,
+          .handler = handler,
+          .action = action};
 }
 
 constexpr std::array kRoutes = {
-    route("GET", "/", Permission::kNothing, nullptr),
-    route("POST", "/v1/streams/*/records", Permission::kWrite, append_records),
-    route("GET", "/v1/streams/*/records", Permission::kLogin, read_records),
-    route("GET", "/v1/streams/*/counts", Permission::kLogin, count_records),
-    route("GET", "/v1/streams/*/hint", Permission::kLogin, serve_search_hint),
-    route("GET", "/v1/streams", Permission::kLogin, list_streams),
-    route("GET", "/v1/streams/*", Permission::kLogin, describe_stream),
-    route("PUT", "/v1/streams/*", Permission::kLogin, create_stream),
-    route("PATCH", "/v1/streams/*", Permission::kLogin, change_stream),
-    route("DELETE", "/v1/streams/*", Permission::kLogin, delete_stream),
-    route("GET", "/v1/consumers", Permission::kLogin, list_consumer_groups),
-    route("GET", "/v1/consumers/*", Permission::kLogin, describe_consumer_group),
-    route("PUT", "/v1/consumers/*", Permission::kLogin, commit_consumer_cursor),
-    route("DELETE", "/v1/consumers/*", Permission::kLogin, delete_consumer_group),
-    route("POST", "/v1/consumers/*/seek", Permission::kLogin, seek_consumer_group),
-    route("GET", "/v1/roles", Permission::kLogin, list_roles),
-    route("POST", "/v1/roles", Permission::kLogin, add_role),
-    route("PATCH", "/v1/roles/*", Permission::kLogin, change_role),
-    route("DELETE", "/v1/roles/*", Permission::kLogin, remove_role),
-    route("GET", "/v1/users", Permission::kLogin, list_users),
-    route("POST", "/v1/users", Permission::kLogin, add_user),
-    route("PATCH", "/v1/users/*", Permission::kLogin, change_user),
-    route("DELETE", "/v1/users/*", Permission::kLogin, remove_user),
-    route("POST", "/v1/users/*/keys", Permission::kLogin, add_user_key),
-    route("DELETE", "/v1/users/*/keys/*", Permission::kLogin, remove_user_key),
-    route("PUT", "/v1/nodes/*/drain", Permission::kLogin, drain_node),
-    route("DELETE", "/v1/nodes/*/drain", Permission::kLogin, undrain_node),
-    route("GET", "/ui/*/*", Permission::kNothing, nullptr),
-    route("POST", "/v1/producers", Permission::kLogin, new_producer),
-    route("POST", "/v1/logs", Permission::kWrite, ingest_otlp_logs),
-    route("POST", "/otlp/v1/logs", Permission::kWrite, ingest_otlp_logs),
-    route("POST", "/loki/api/v1/push", Permission::kWrite, ingest_loki_push),
-    route("POST", "/api/prom/push", Permission::kWrite, ingest_loki_push),
-    route("GET", "/es/**", Permission::kLogin, serve_elasticsearch),
-    route("POST", "/es/**", Permission::kWrite, serve_elasticsearch),
-    route("PUT", "/es/**", Permission::kWrite, serve_elasticsearch),
-    route("GET", "/loki/api/v1/query", Permission::kLogin, serve_loki_query),
-    route("POST", "/loki/api/v1/query", Permission::kLogin, serve_loki_query),
-    route("GET", "/loki/api/v1/query_range", Permission::kLogin, serve_loki_query),
-    route("POST", "/loki/api/v1/query_range", Permission::kLogin, serve_loki_query),
-    route("GET", "/loki/api/v1/tail", Permission::kLogin, follow_loki_lines),
-    route("GET", "/loki/api/v1/labels", Permission::kLogin, serve_loki_index),
-    route("POST", "/loki/api/v1/labels", Permission::kLogin, serve_loki_index),
-    route("GET", "/loki/api/v1/label", Permission::kLogin, serve_loki_index),
-    route("GET", "/loki/api/v1/label/*/values", Permission::kLogin, serve_loki_index),
-    route("POST", "/loki/api/v1/label/*/values", Permission::kLogin, serve_loki_index),
-    route("GET", "/loki/api/v1/series", Permission::kLogin, serve_loki_index),
-    route("POST", "/loki/api/v1/series", Permission::kLogin, serve_loki_index),
-    route("GET", "/loki/api/v1/index/stats", Permission::kLogin, serve_loki_index),
-    route("POST", "/loki/api/v1/index/stats", Permission::kLogin, serve_loki_index),
-    route("GET", "/loki/api/v1/index/volume", Permission::kLogin, serve_loki_index),
-    route("POST", "/loki/api/v1/index/volume", Permission::kLogin, serve_loki_index),
-    route("GET", "/loki/api/v1/index/volume_range", Permission::kLogin, serve_loki_index),
-    route("POST", "/loki/api/v1/index/volume_range", Permission::kLogin, serve_loki_index),
-    route("GET", "/loki/api/v1/detected_labels", Permission::kLogin, serve_loki_index),
-    route("POST", "/loki/api/v1/detected_labels", Permission::kLogin, serve_loki_index),
-    route("GET", "/loki/api/v1/detected_fields", Permission::kLogin, serve_loki_index),
-    route("POST", "/loki/api/v1/detected_fields", Permission::kLogin, serve_loki_index),
-    route("GET", "/loki/api/v1/detected_field/*/values", Permission::kLogin, serve_loki_index),
-    route("POST", "/loki/api/v1/detected_field/*/values", Permission::kLogin, serve_loki_index),
-    route("GET", "/loki/api/v1/patterns", Permission::kLogin, serve_loki_index),
-    route("GET", "/loki/api/v1/status/buildinfo", Permission::kLogin, serve_loki_index),
-    route("GET", "/v1/alerts", Permission::kLogin, list_alerts),
-    route("POST", "/v1/alerts", Permission::kLogin, create_alert),
-    route("GET", "/v1/alerts/*", Permission::kLogin, serve_alert),
-    route("PATCH", "/v1/alerts/*", Permission::kLogin, serve_alert),
-    route("DELETE", "/v1/alerts/*", Permission::kLogin, serve_alert),
-    route("GET", "/v1/alerts/*/history", Permission::kLogin, serve_alert_history),
-    route("POST", "/v1/backtest", Permission::kLogin, serve_backtest),
-    route("GET", "/v1/receivers", Permission::kLogin, list_receivers),
-    route("GET", "/metrics/logs", Permission::kLogin, serve_log_metrics),
-    route("GET", "/v1/cluster", Permission::kLogin, serve_cluster_state),
-    route("GET", "/v1/sso", Permission::kNothing, nullptr),
-    route("POST", "/v1/sso/*/start", Permission::kNothing, nullptr),
-    route("POST", "/v1/sso/*/code", Permission::kNothing, nullptr),
-    route("POST", "/v1/sso/*/device", Permission::kNothing, nullptr),
-    route("POST", "/v1/sso/*/token", Permission::kNothing, nullptr),
-    route("GET", "/v1/whoami", Permission::kLogin, serve_whoami),
-    route("POST", "/v1/logout", Permission::kLogin, serve_logout),
-    route("GET", "/livez", Permission::kNothing, nullptr),
-    route("GET", "/readyz", Permission::kNothing, nullptr),
-    route("GET", "/metrics", Permission::kLogin, serve_metrics),
+    route("GET", "/", Permission::kNothing, nullptr, "connect"),
+    route("POST", "/v1/streams/*/records", Permission::kWrite, append_records, "append"),
+    route("GET", "/v1/streams/*/records", Permission::kLogin, read_records, "query"),
+    route("GET", "/v1/streams/*/counts", Permission::kLogin, count_records, "query"),
+    route("GET", "/v1/streams/*/hint", Permission::kLogin, serve_search_hint, "query"),
+    route("GET", "/v1/streams", Permission::kLogin, list_streams, "list streams"),
+    route("GET", "/v1/streams/*", Permission::kLogin, describe_stream, "describe stream"),
+    route("PUT", "/v1/streams/*", Permission::kLogin, create_stream, "create stream"),
+    route("PATCH", "/v1/streams/*", Permission::kLogin, change_stream, "change stream"),
+    route("DELETE", "/v1/streams/*", Permission::kLogin, delete_stream, "delete stream"),
+    route("GET", "/v1/consumers", Permission::kLogin, list_consumer_groups, "list consumer groups"),
+    route("GET", "/v1/consumers/*", Permission::kLogin, describe_consumer_group,
+          "list consumer groups"),
+    route("PUT", "/v1/consumers/*", Permission::kLogin, commit_consumer_cursor, "commit offsets"),
+    route("DELETE", "/v1/consumers/*", Permission::kLogin, delete_consumer_group,
+          "delete consumer group"),
+    route("POST", "/v1/consumers/*/seek", Permission::kLogin, seek_consumer_group,
+          "seek consumer group"),
+    route("GET", "/v1/roles", Permission::kLogin, list_roles, "list users"),
+    route("POST", "/v1/roles", Permission::kLogin, add_role, "add role"),
+    route("PATCH", "/v1/roles/*", Permission::kLogin, change_role, "change role"),
+    route("DELETE", "/v1/roles/*", Permission::kLogin, remove_role, "remove role"),
+    route("GET", "/v1/users", Permission::kLogin, list_users, "list users"),
+    route("POST", "/v1/users", Permission::kLogin, add_user, "add user"),
+    route("PATCH", "/v1/users/*", Permission::kLogin, change_user, "change user"),
+    route("DELETE", "/v1/users/*", Permission::kLogin, remove_user, "remove user"),
+    route("POST", "/v1/users/*/keys", Permission::kLogin, add_user_key, "add key"),
+    route("DELETE", "/v1/users/*/keys/*", Permission::kLogin, remove_user_key, "remove key"),
+    route("PUT", "/v1/nodes/*/drain", Permission::kLogin, drain_node, "drain node"),
+    route("DELETE", "/v1/nodes/*/drain", Permission::kLogin, undrain_node, "undrain node"),
+    route("GET", "/ui/*/*", Permission::kNothing, nullptr, "connect"),
+    route("POST", "/v1/producers", Permission::kLogin, new_producer, "connect"),
+    route("POST", "/v1/logs", Permission::kWrite, ingest_otlp_logs, "append"),
+    route("POST", "/otlp/v1/logs", Permission::kWrite, ingest_otlp_logs, "append"),
+    route("POST", "/loki/api/v1/push", Permission::kWrite, ingest_loki_push, "append"),
+    route("POST", "/api/prom/push", Permission::kWrite, ingest_loki_push, "append"),
+    route("GET", "/es/**", Permission::kLogin, serve_elasticsearch, "connect"),
+    route("POST", "/es/**", Permission::kWrite, serve_elasticsearch, "append"),
+    route("PUT", "/es/**", Permission::kWrite, serve_elasticsearch, "append"),
+    route("GET", "/loki/api/v1/query", Permission::kLogin, serve_loki_query, "query"),
+    route("POST", "/loki/api/v1/query", Permission::kLogin, serve_loki_query, "query"),
+    route("GET", "/loki/api/v1/query_range", Permission::kLogin, serve_loki_query, "query"),
+    route("POST", "/loki/api/v1/query_range", Permission::kLogin, serve_loki_query, "query"),
+    route("GET", "/loki/api/v1/tail", Permission::kLogin, follow_loki_lines, "query"),
+    route("GET", "/loki/api/v1/labels", Permission::kLogin, serve_loki_index, "query"),
+    route("POST", "/loki/api/v1/labels", Permission::kLogin, serve_loki_index, "query"),
+    route("GET", "/loki/api/v1/label", Permission::kLogin, serve_loki_index, "query"),
+    route("GET", "/loki/api/v1/label/*/values", Permission::kLogin, serve_loki_index, "query"),
+    route("POST", "/loki/api/v1/label/*/values", Permission::kLogin, serve_loki_index, "query"),
+    route("GET", "/loki/api/v1/series", Permission::kLogin, serve_loki_index, "query"),
+    route("POST", "/loki/api/v1/series", Permission::kLogin, serve_loki_index, "query"),
+    route("GET", "/loki/api/v1/index/stats", Permission::kLogin, serve_loki_index, "query"),
+    route("POST", "/loki/api/v1/index/stats", Permission::kLogin, serve_loki_index, "query"),
+    route("GET", "/loki/api/v1/index/volume", Permission::kLogin, serve_loki_index, "query"),
+    route("POST", "/loki/api/v1/index/volume", Permission::kLogin, serve_loki_index, "query"),
+    route("GET", "/loki/api/v1/index/volume_range", Permission::kLogin, serve_loki_index, "query"),
+    route("POST", "/loki/api/v1/index/volume_range", Permission::kLogin, serve_loki_index, "query"),
+    route("GET", "/loki/api/v1/detected_labels", Permission::kLogin, serve_loki_index, "query"),
+    route("POST", "/loki/api/v1/detected_labels", Permission::kLogin, serve_loki_index, "query"),
+    route("GET", "/loki/api/v1/detected_fields", Permission::kLogin, serve_loki_index, "query"),
+    route("POST", "/loki/api/v1/detected_fields", Permission::kLogin, serve_loki_index, "query"),
+    route("GET", "/loki/api/v1/detected_field/*/values", Permission::kLogin, serve_loki_index,
+          "query"),
+    route("POST", "/loki/api/v1/detected_field/*/values", Permission::kLogin, serve_loki_index,
+          "query"),
+    route("GET", "/loki/api/v1/patterns", Permission::kLogin, serve_loki_index, "query"),
+    route("GET", "/loki/api/v1/status/buildinfo", Permission::kLogin, serve_loki_index, "connect"),
+    route("GET", "/v1/alerts", Permission::kLogin, list_alerts, "list alerts"),
+    route("POST", "/v1/alerts", Permission::kLogin, create_alert, "add alert"),
+    route("GET", "/v1/alerts/*", Permission::kLogin, serve_alert, "list alerts"),
+    route("PATCH", "/v1/alerts/*", Permission::kLogin, serve_alert, "change alert"),
+    route("DELETE", "/v1/alerts/*", Permission::kLogin, serve_alert, "remove alert"),
+    route("GET", "/v1/alerts/*/history", Permission::kLogin, serve_alert_history, "list alerts"),
+    route("POST", "/v1/backtest", Permission::kLogin, serve_backtest, "list alerts"),
+    route("GET", "/v1/receivers", Permission::kLogin, list_receivers, "list alerts"),
+    route("GET", "/metrics/logs", Permission::kLogin, serve_log_metrics, "list alerts"),
+    route("GET", "/v1/cluster", Permission::kLogin, serve_cluster_state, "connect"),
+    route("GET", "/v1/sso", Permission::kNothing, nullptr, "sso login"),
+    route("POST", "/v1/sso/*/start", Permission::kNothing, nullptr, "sso login"),
+    route("POST", "/v1/sso/*/code", Permission::kNothing, nullptr, "sso login"),
+    route("POST", "/v1/sso/*/device", Permission::kNothing, nullptr, "sso login"),
+    route("POST", "/v1/sso/*/token", Permission::kNothing, nullptr, "sso login"),
+    route("GET", "/v1/whoami", Permission::kLogin, serve_whoami, "connect"),
+    route("POST", "/v1/logout", Permission::kLogin, serve_logout, "logout"),
+    route("GET", "/livez", Permission::kNothing, nullptr, "connect"),
+    route("GET", "/readyz", Permission::kNothing, nullptr, "connect"),
+    route("GET", "/metrics", Permission::kLogin, serve_metrics, "connect"),
 };
 
 bool matches(std::string_view pattern, const std::vector<std::string>& path) {
@@ -194,9 +205,15 @@ Result<void> charge_reply(const Reply& reply, std::size_t used_before, net::Memo
 
 std::span<const Route> routes() { return kRoutes; }
 
-std::string action_of(const Request& request) {
+std::string route_name(const Request& request) {
   const Route* const found = route_of(request);
-  return found == nullptr ? "http" : fmt::format("{} {}", found->method, found->path);
+  return found == nullptr ? "unknown route" : fmt::format("{} {}", found->method, found->path);
+}
+
+void log_refusal(AccessLog& log, Exchange& exchange, const Error& error) {
+  const Route* const found = route_of(exchange.request());
+  log.note_refusal(exchange.caller(), found == nullptr ? "connect" : found->action,
+                   Error(error.code(), route_name(exchange.request()) + ": " + error.message()));
 }
 
 Permission required_permission(const Request& request) {
@@ -242,7 +259,7 @@ void serve(const HandlerContext& backend, Exchange& exchange) {
     }
   }
   if (!replied) {
-    backend.log.note_refusal(exchange.caller(), action_of(exchange.request()), replied.error());
+    log_refusal(backend.log, exchange, replied.error());
     // The client may retry as soon as it has the error.
     backend.memory.trim();
     return exchange.reply(reply_to(replied.error()));

@@ -17,6 +17,7 @@
 #include "server/http/handler_context.h"
 #include "server/http/readiness.h"
 #include "server/http/request.h"
+#include "server/process/access_log.h"
 
 namespace lignum::server::http {
 
@@ -132,11 +133,16 @@ struct Route {
   Permission permission;
   // Null if the I/O thread replies; see serve_public().
   HandlerResult (*handler)(const HandlerContext&, Exchange&);
+  // The action that is logged for a refusal: that of the equivalent native request.
+  std::string_view action;
 };
 
-// Returns the request's route as the name of an action for logs, free of client-supplied text: "GET
-// /v1/streams/*/records".
-[[nodiscard]] std::string action_of(const Request& request);
+// Returns the request's route, free of client-supplied text: "GET /v1/streams/*/records", or
+// "unknown route".
+[[nodiscard]] std::string route_name(const Request& request);
+
+// Logs `error` with the action and the name of the request's route, if it denies access.
+void log_refusal(AccessLog& log, Exchange& exchange, const Error& error);
 
 // Returns all routes.
 [[nodiscard]] std::span<const Route> routes();

@@ -31,6 +31,8 @@ struct Api {
   // The permission that the client needs on the topics that a request names. A consumer group
   // always requires Permission::kGroup. With kNothing, the request is served before authentication.
   Permission permission = Permission::kNothing;
+  // The action that is logged for a refusal: that of the equivalent native request.
+  std::string_view action;
   // Decodes a request and returns its Exchange, the object that runs the handler and holds the
   // reply. The caller starts it. Returns null if `body` is malformed.
   std::shared_ptr<Exchange> (*decode)(std::shared_ptr<ConnectionState> link, RequestHeader header,

@@ -556,7 +556,7 @@ void serve(Job<OffsetCommit>& job) {
         if (outcome && job.request.generation < 0) {
           job.broker().note(
               job.link().caller,
-              {.action = "seek consumers", .name = job.request.group, .frequent = true});
+              {.action = "seek consumer group", .name = job.request.group, .frequent = true});
         }
         if (outcome) return;
         const bool full = outcome.error() == Code::kGroupMaxSizeReached;
@@ -673,7 +673,7 @@ void serve(Job<DeleteGroups>& job) {
     DeleteGroups::Response::Group& response = job.response.groups[i];
     response.name = job.request.groups[i];
     change_consumer_group<void>(
-        job, {.action = "delete consumers", .name = response.name},
+        job, {.action = "delete consumer group", .name = response.name},
         [](Coordinator& coordinator, const ConsumerKey& key, CoordinatorCallback<void> callback) {
           coordinator.forget(key, std::move(callback));
         },
@@ -681,7 +681,7 @@ void serve(Job<DeleteGroups>& job) {
           response.error = code_in(outcome);
           if (outcome)
             job.broker().note(job.link().caller,
-                              {.action = "delete consumers", .name = response.name});
+                              {.action = "delete consumer group", .name = response.name});
         });
   }
 }

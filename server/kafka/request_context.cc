@@ -28,6 +28,7 @@
 #include "server/audit/audit_log.h"
 #include "server/base/env.h"
 #include "server/base/stream_validation.h"
+#include "server/kafka/apis.h"
 #include "server/kafka/broker.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/service/authorization.h"
@@ -168,10 +169,12 @@ Checked<void> Exchange::check(const Requirement& requirement) const {
     return kafka_error(Code::kInvalidTopic, error.message());
   const bool unauthenticated = caller.login == nullptr && !router().users()->empty();
   std::string message = unauthenticated ? kLogInFirst : error.message();
-  const std::string_view action = permission_name(requirement.permission);
-  broker().note(caller, {.action = action.empty() ? "connect" : action,
+  // The session creates an exchange only for a known API.
+  const Api& api = *find_api(header_.key);
+  const std::string reason = fmt::format("{}: {}", api.name, message);
+  broker().note(caller, {.action = api.action,
                          .name = requirement.name,
-                         .failure = message,
+                         .failure = reason,
                          .refused = true,
                          .changes = false});
   return kafka_error(refusal_code(requirement.permission), std::move(message));

@@ -28,7 +28,7 @@ namespace {
 // Together they keep a line below Logging::kTextBytesMax, even if every byte is escaped.
 constexpr std::size_t kAccessUserBytesMax = 128;
 constexpr std::size_t kAccessNameBytesMax = 320;
-constexpr std::size_t kAccessReasonBytesMax = 512;
+constexpr std::size_t kAccessDetailBytesMax = 512;
 
 // Truncates a value, and quotes it if it could be parsed as more than one word.
 std::string value_of(std::string_view whole, std::size_t bytes_max = kAccessUserBytesMax) {
@@ -47,7 +47,7 @@ std::string value_of(std::string_view whole, std::size_t bytes_max = kAccessUser
 std::string access_line(const AccessLog::KeyOwner& who, const Caller& caller, std::string_view from,
                         const AccessLog::Event& event) {
   std::string line = "access user=" + value_of(who.user);
-  if (who.key > 0) line += fmt::format(" key={}", who.key);
+  if (who.key > 0) line += fmt::format(" key_number={}", who.key);
   if (caller.acts_for_others) line += " acts_for=" + value_of(caller.acts_for);
   line += fmt::format(" from={}", from);
   if (!caller.name.empty()) line += " client=" + value_of(caller.name);
@@ -56,10 +56,10 @@ std::string access_line(const AccessLog::KeyOwner& who, const Caller& caller, st
   if (event.failure.empty()) {
     line += " outcome=done";
     return event.detail.empty() ? line
-                                : line + " detail=" + value_of(event.detail, kAccessReasonBytesMax);
+                                : line + " detail=" + value_of(event.detail, kAccessDetailBytesMax);
   }
-  return line + fmt::format(" outcome={} reason={}", event.refused ? "refused" : "failed",
-                            value_of(event.failure, kAccessReasonBytesMax));
+  return line + fmt::format(" outcome={} detail={}", event.refused ? "refused" : "failed",
+                            value_of(event.failure, kAccessDetailBytesMax));
 }
 
 }  // namespace
@@ -77,10 +77,10 @@ void AccessLog::note_refusal(const Caller& caller, std::string_view action, cons
 
 void AccessLog::note_at(MonotonicTime now, const Caller& caller, const Event& event) {
   if (observer_) observer_(caller, event);
-  KeyOwner who{.user = "nobody"};
+  KeyOwner who{.user = Caller::kAnonymous};
   if (caller.login) who = find_key_owner_(*caller.login);
   // The token takes precedence; a login is not verified in that case.
-  if (caller.has_token) who = {.user = "token"};
+  if (caller.has_token) who = {.user = Caller::kToken};
   const bool identified = caller.has_token || who.key > 0 || who.external;
   const bool audited = event.changes && !event.refused && (identified || event.failure.empty());
   const std::string_view address = caller.address;

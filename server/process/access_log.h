@@ -23,8 +23,8 @@ namespace lignum::server {
 
 // Writes logins, refusals and changes to streams, nodes and users to the node's log:
 //
-//     access user=ada key=2 from=10.0.0.7:51234 client=logctl action="delete stream" name=app
-//            outcome=refused reason="..."
+//     access user=ada key_number=2 from=10.0.0.7:51234 client=logctl action="delete stream"
+//            name=app outcome=refused detail="..."
 //
 // (on one line). Values are escaped and truncated, and no other part of a request is logged. Every
 // change is logged, at every log level. Other lines that repeat for one host appear once a minute;
@@ -37,13 +37,13 @@ class AccessLog {
   static constexpr std::size_t kUserLinesMax = 1000;
 
   struct Event {
-    // "login", "create stream", "remove node".
+    // "login", "create stream", "remove node". docs/operating/audit.md lists them all.
     std::string_view action;
     // The object of the action; may be empty.
     std::string_view name{};
     // The values that a change sets; may be empty. Logged only on success.
     std::string_view detail{};
-    // The reason for the refusal or failure; empty on success.
+    // The reason for the refusal or failure, which is logged as the detail; empty on success.
     std::string_view failure{};
     // True if the caller was denied access, as opposed to an action that failed.
     bool refused = false;

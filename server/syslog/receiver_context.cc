@@ -23,7 +23,7 @@ void ReceiverContext::note_refusal(const HostPort& sender, std::string_view reas
   log.note({.address = sender.host + ":" + std::to_string(sender.port),
             .name = {},
             .protocol = kSyslogProtocol},
-           {.action = "send syslog", .failure = reason, .refused = true});
+           {.action = "connect", .failure = reason, .refused = true});
 }
 
 std::string canonical_address(std::string_view address) {

@@ -81,7 +81,7 @@ class Coverage(audit_test.Case):
         super().setUp()
         self.node = self.start("first", "--syslog-udp", "127.0.0.1:0", "--syslog-stream", "syslog-{app}")
         self.ada = self.node.add_user("ada", "--admin")
-        self.wanted = [("token", "native", "add user", "ada", "done")]
+        self.wanted = [("__token", "native", "add user", "ada", "done")]
         # The users who have sent each request.
         self.senders = {}
         self.nodes = 1
@@ -91,7 +91,7 @@ class Coverage(audit_test.Case):
         self.wanted.append((user, protocol, action, name, outcome))
 
     def logctl(self, who, *words):
-        return self.node.run(*words) if who == "token" else self.run_as(self.node, self.ada, *words)
+        return self.node.run(*words) if who == "__token" else self.run_as(self.node, self.ada, *words)
 
     def command(self, who, request, action, name, line, outcome="done"):
         done = self.logctl(who, *line.split())
@@ -116,16 +116,16 @@ class Coverage(audit_test.Case):
         self.node.logctl("streams", "create", "app", "--shards", "1")
         self.node.logctl("append", "app", stdin="a\nb\nhunter2\n")
         run("change_stream", "change stream", "app", "streams set app --retention 1h")
-        run("trim", "trim", "app/0:1", "streams trim app/0 --before 1 -y", "started")
+        run("trim", "trim shard", "app/0", "streams trim app/0 --before 1 -y", "started")
         run("erase", "erase records", "app/0", "erase app --query hunter2 -y", "started")
-        run("consumers.set_offsets", "seek consumers", "billing", "consumers seek billing app --from end", "started")
-        run("consumers.forget", "delete consumers", "billing", "consumers delete billing -y", "started")
+        run("consumers.set_offsets", "seek consumer group", "billing", "consumers seek billing app --from end", "started")
+        run("consumers.forget", "delete consumer group", "billing", "consumers delete billing -y", "started")
         run("set_log_level", "set log level", "error", "node log-level error", "started")
         run("add_groups", "add groups", "1", "groups add 1")
         other = 2 if json.loads(self.node.logctl("shards", "ls", "app", "-o", "json"))["group"] == 1 else 1
-        run("shards.move", "move shard", f"app/0:{other}", f"shards move app/0 --to {other}")
+        run("shards.move", "move shard", "app/0", f"shards move app/0 --to {other}")
         # The second one proposes no command, and still gets its event.
-        run("shards.balance", "switch balance", "off", "balance off")
+        run("shards.balance", "change balancer", "off", "balance off")
         run("delete_stream", "delete stream", "app", "streams delete app -y")
 
     def change_access(self, who):
@@ -161,7 +161,7 @@ class Coverage(audit_test.Case):
         self.nodes += 1
         number = str(self.nodes)
         other = self.start(f"node{number}", "--join", self.node.endpoint, "--token-file", self.node.token)
-        self.expect("join", "token", "native", "join", "")
+        self.expect("join", "__token", "native", "join node", "")
         wait_for(lambda: other.endpoint in self.node.run("cluster", "status").stdout)
         self.logctl(who, "node", "drain", number, "--dry-run")
         if who == "ada":
@@ -175,25 +175,25 @@ class Coverage(audit_test.Case):
         self.expect("remove_node", who, "native", "remove node", number)
 
     def log_in_and_out(self):
-        self.command("token", "users.add_provider", "add provider", "id", f"sso add id --issuer {ISSUER} --client-id logs")
-        self.command("token", "users.add_role", "add role", "all", "roles add all --read app --match id:sub=*")
+        self.command("__token", "users.add_provider", "add provider", "id", f"sso add id --issuer {ISSUER} --client-id logs")
+        self.command("__token", "users.add_role", "add role", "all", "roles add all --read app --match id:sub=*")
         node = self.as_node(self.node)
 
         def log_in():
             """Sends what a node sends after it has verified a person."""
             login = {1: "id", 2: ISSUER, 3: "eve", 4: "eve", 5: {1: "sub", 2: "eve"}, 6: 1}
             reply = decode(decode(node.ask({audit_test.ACTS_FOR: "__node", USERS: {LOG_IN: login}})[0])[USERS])
-            self.expect("users.log_in", "__node", "native", "record external login", "eve")
+            self.expect("users.log_in", "__node", "native", "create session", "eve")
             return decode(reply[1])[1].decode(), reply[3].decode()
 
         eve = log_in()
-        self.route("POST /v1/logout", [], None, "log out", "", user=eve)
+        self.route("POST /v1/logout", [], None, "logout", "", user=eve)
         eve = log_in()
         login = f"lignum://{':'.join(eve)}@{self.node.endpoint}/{self.node.logctl('cluster', 'key').strip()}"
         for command in "login", "logout":
             subprocess.run([secrets_test.PROGRAMS / "logctl", "--timeout", "30s", command], input=login, text=True,
                            env={"HOME": str(self.directory)}, capture_output=True, timeout=100, check=True)
-        self.expect("users.log_out", eve[0], "native", "log out", "")
+        self.expect("users.log_out", eve[0], "native", "logout", "")
         self.assertEqual(self.node.get("/v1/streams", eve).status, 401)
 
     def change_over_http(self):
@@ -201,9 +201,9 @@ class Coverage(audit_test.Case):
         web, = self.events(self.node, "name=web")
         self.assertEqual((web["from"], web["key_number"], web["detail"]), (address, "1", "shards=2"))
         for case in [("PATCH /v1/streams/*", ["web"], {"retention": "1d"}, "change stream", "web"),
-                     ("POST /v1/consumers/*/seek", ["shop"], {"stream": "web", "from": "end"}, "seek consumers",
+                     ("POST /v1/consumers/*/seek", ["shop"], {"stream": "web", "from": "end"}, "seek consumer group",
                       "shop", "started"),
-                     ("DELETE /v1/consumers/*", ["shop"], None, "delete consumers", "shop", "started"),
+                     ("DELETE /v1/consumers/*", ["shop"], None, "delete consumer group", "shop", "started"),
                      ("POST /v1/alerts", [], {"name": "quiet", "streams": ["web"]}, "add alert", "quiet"),
                      ("PATCH /v1/alerts/*", ["quiet"], {"paused": True}, "change alert", "quiet"),
                      ("DELETE /v1/alerts/*", ["quiet"], None, "remove alert", "quiet"),
@@ -230,7 +230,7 @@ class Coverage(audit_test.Case):
             sender.sendto(b"<13>Dec 29 10:00:00 router cron: a", ("127.0.0.1", port))
         event, = wait_for(lambda: self.events(self.node, "name=syslog-cron"))
         self.assertEqual(event["from"], "127.0.0.1")
-        self.wanted.append(("nobody", "syslog", "create stream", "syslog-cron", "done"))
+        self.wanted.append(("__anonymous", "syslog", "create stream", "syslog-cron", "done"))
 
     def change_over_kafka(self, kafka):
         def expect(api, *event):
@@ -248,21 +248,21 @@ class Coverage(audit_test.Case):
         kafka.ask(37, 0, array([text("orders") + pack("ii", 9, -1)]) + pack("i?", 30000, False))
         expect(37, "change stream", "orders")
         self.assertEqual(kafka.delete_records("orders", 0), 0)
-        expect(21, "trim", "orders/0:0", "started")
+        expect(21, "trim shard", "orders/0", "started")
         # An OffsetCommit from outside the group, which is recorded best effort.
         kafka.ask(8, 2, text("billing") + pack("i", -1) + text("") + pack("q", -1) + one_partition("orders", 0)
                   + pack("q", 0) + text(""))
-        wait_for(lambda: self.events(self.node, "protocol=kafka", 'action="seek consumers"'))
-        expect(8, "seek consumers", "billing")
+        wait_for(lambda: self.events(self.node, "protocol=kafka", 'action="seek consumer group"'))
+        expect(8, "seek consumer group", "billing")
         kafka.ask(47, 0, text("billing") + one_partition("orders", 0))
         expect(47, "delete offsets", "billing", "started")
         kafka.ask(42, 0, array([text("billing")]))
-        expect(42, "delete consumers", "billing", "started")
+        expect(42, "delete consumer group", "billing", "started")
         kafka.ask(20, 0, array([text("orders")]) + pack("i", 30000))
         expect(20, "delete stream", "orders")
 
     def test_every_change_has_exactly_one_event(self):
-        for who in "token", "ada":
+        for who in "__token", "ada":
             self.change_streams(who)
             self.change_access(who)
             self.change_rules(who)
@@ -271,14 +271,15 @@ class Coverage(audit_test.Case):
         self.create_streams_with_records()
         kafka = self.node.kafka(self.ada)
         self.change_over_kafka(kafka)
-        for who in "token", "ada":
+        for who in "__token", "ada":
             self.change_nodes(who)
 
         # The name of a join is an address, and the steps of a shard move are recorded best effort.
-        found = [(*event[:3], "" if event[2] == "join" else event[3] or "", event[4])
+        found = [(*event[:3], "" if event[2] == "join node" else event[3] or "", event[4])
                  for event in self.changes(self.node) if not (event[0] == "__node" and event[2].endswith("section"))]
         self.assertEqual(found, self.wanted)
         self.assertLessEqual({"retention=1h (was 7d)", "records=1, offset 2", "app/0 to offset 3",
+                              "records before offset 1",
                               "read app, read_rate=1MiB/s (was read app)"},
                              {event.get("detail") for event in self.events(self.node)})
         self.assertNotIn("hunter2", self.node.logctl("audit"))
@@ -289,7 +290,7 @@ class Coverage(audit_test.Case):
                          "each request needs a case in this test, or an entry in WITHOUT_CASE")
         # HTTP and Kafka do not accept the token. The requests below are each for one kind of caller.
         for request in native_requests() - exempt - {"join", "users.log_in", "users.log_out"}:
-            self.assertEqual(self.senders[request], {"token", "ada"}, request)
+            self.assertEqual(self.senders[request], {"__token", "ada"}, request)
 
 
 if __name__ == "__main__":

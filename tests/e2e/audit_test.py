@@ -124,7 +124,7 @@ class Events(Case):
         for event in (direct, relayed):
             self.assertEqual((event["user"], event["protocol"], event["client"]), ("ada", "native", "test"))
         self.assertEqual(("via" in direct, "via" in relayed), (False, True))
-        self.assertEqual([event["user"] for event in self.events(first, "action=join")], ["token"])
+        self.assertEqual([event["user"] for event in self.events(first, 'action="join node"')], ["__token"])
 
     def test_repeated_rules_cannot_hide_a_permission(self):
         node = self.start()
@@ -178,9 +178,27 @@ class Events(Case):
         node.add_user("ada", "--admin")
         for path, user in ("/v1/whoami", None), ("/v1/whoami", ("ada", "wrong")), ("/v1/streams", None):
             self.assertEqual(node.get(path, user).status, 401)
-        wait_for(lambda: self.events(node, 'action="GET /v1/streams"'))
-        self.assertEqual([(event["user"], event["action"]) for event in self.events(node, "kind=refusal")],
-                         [("ada", "GET /v1/whoami"), ("nobody", "GET /v1/streams")])
+        wait_for(lambda: self.events(node, 'action="list streams"'))
+        self.assertEqual([(event["user"], event["detail"].partition(":")[0]) for event in self.events(node, "kind=refusal")],
+                         [("ada", "GET /v1/whoami"), ("__anonymous", "GET /v1/streams")])
+
+    def test_refusal_has_the_same_action_for_every_protocol(self):
+        node = self.start()
+        node.add_user("ada", "--admin")
+        ben = node.add_user("ben", "--read", "app")
+        node.logctl("streams", "create", "app")
+        failure_of(node.native(ben), {DELETE: {1: "app"}})
+        self.http(node, ben, "DELETE", "/v1/streams/app")
+        node.kafka(ben).ask(20, 0, array([text("app")]) + pack("i", 30000))
+
+        def details():
+            found = {event["protocol"]: event["detail"]
+                     for event in self.events(node, "kind=refusal", 'action="delete stream"')}
+            return len(found) == 3 and found
+
+        found = wait_for(details)
+        self.assertRegex(found["http"], r"^DELETE /v1/streams/\*: user 'ben' may not")
+        self.assertRegex(found["kafka"], "^DeleteTopics: user 'ben' may not")
 
     def test_settings(self):
         node = self.start()
@@ -198,7 +216,7 @@ class Events(Case):
         self.assertFalse(restart("--audit-retention", "89d"))
         restart("--audit-mode", "on")
         self.http(node, None, "PUT", "/v1/streams/web")
-        self.assertEqual(self.changes(node), [("nobody", "http", "create stream", "web", "done")])
+        self.assertEqual(self.changes(node), [("__anonymous", "http", "create stream", "web", "done")])
         self.assertEqual(self.http(node, None, "POST", "/v1/streams/__audit/records", "x")[0], 403)
         restart("--audit-mode", "off", "--audit-retention", "90d")
         node.add_user("ada", "--admin")
@@ -235,7 +253,7 @@ class Protection(Case):
                              {TOPIC_AUTHORIZATION_FAILED})
             self.assertEqual(self.http(node, ada, "POST", f"/v1/streams/{topic}/records", "x")[0], 403)
         self.verified_head(node, "--head", head)
-        self.assertEqual(self.changes(node), [("token", "native", "add user", "ada", "done")])
+        self.assertEqual(self.changes(node), [("__token", "native", "add user", "ada", "done")])
 
     def test_reading_needs_the_exact_name(self):
         node = self.start()
@@ -451,7 +469,7 @@ class LeaderCrashes(Case):
         self.assertLessEqual(set(created), streams)
         self.assertEqual({name for action, name in counts if action == "create stream"}, streams)
         self.assertLessEqual(set(seeks), groups)
-        self.assertLessEqual(groups, {name for action, name in counts if action == "seek consumers"})
+        self.assertLessEqual(groups, {name for action, name in counts if action == "seek consumer group"})
         numbered = [int(event["seq"]) for event in self.events(node)]
         self.assertEqual(numbered, list(range(1, len(numbered) + 1)))
         self.verified_head(node)

@@ -280,7 +280,7 @@ class Permissions(GroupCase):
                     for event in self.logctl_json("audit", f"name={name}")]
         self.wait_until(lambda: events("last"), "the events are stored")
         self.assertEqual(events("last"), [("commit offsets", "ada", "http")])
-        self.assertEqual(events("quiet"), [("commit offsets", "token", "native")])
+        self.assertEqual(events("quiet"), [("commit offsets", "__token", "native")])
         self.assertEqual((self.directory / "log").read_text().count("name=quiet"), 1)
         # The audit log itself can be exported in this way.
         first = self.logctl_json("read", "__audit", "--group", "siem", "-n", "1")

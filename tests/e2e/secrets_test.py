@@ -362,15 +362,16 @@ class Audit(Case):
         commit = text("billing") + pack("i", -1) + text("") + pack("q", -1)
         commit += one_partition("app", 0) + pack("q", 0) + text("")
         wait_for(lambda: kafka.ask(8, 2, commit).getvalue().endswith(b"\0\0"))
-        for who, what in (("token", '"set log level" name=warn'),
-                          ("token", '"add user" name=ada'),
-                          ("ada key=1", '"trim section" name=app/0:0'),
-                          ("token acts_for=__node", '"add user" name=ghost'),
-                          ("ada key=1", '"set log level" name=error'),
-                          ("ada key=1", '"create stream" name=orders'),
-                          ("ada key=1", '"seek consumers" name=billing')):
+        for who, what in (("__token", '"set log level" name=warn'),
+                          ("__token", '"add user" name=ada'),
+                          ("ada key_number=1", '"trim section" name=app/0'),
+                          ("__token acts_for=__node", '"add user" name=ghost'),
+                          ("ada key_number=1", '"set log level" name=error'),
+                          ("ada key_number=1", '"create stream" name=orders'),
+                          ("ada key_number=1", '"seek consumer group" name=billing')):
             self.assertRegex(node.log(), f"access user={who} from=.* action={what} outcome=done")
         self.assertIn('"add user" name=ada outcome=done detail=admin', node.log())
+        self.assertIn('name=app/0 outcome=done detail="records before offset 0"', node.log())
 
     def test_callers_cannot_put_secrets_or_long_text_into_the_log(self):
         node = self.node

@@ -275,7 +275,7 @@ class Programs(SsoCase):
     def test_known_identity_causes_no_write(self):
         for number in range(3):
             self.visible(bearer(self.token(sub="system:serviceaccount:logs:quiet", jti=number)))
-        self.assertEqual(len(re.findall("record external login.*logs:quiet",
+        self.assertEqual(len(re.findall("create session.*logs:quiet",
                                         (self.directory / "log").read_text())), 1)
 
     def test_restore_keeps_providers_only_from_an_authenticated_backup(self):
@@ -463,7 +463,7 @@ class People(SsoCase):
         return {"Cookie": f"other=1; {cookie}"}
 
     def recorded_logins(self):
-        return len(self.logctl_json("audit", 'action="record external login"', "outcome=done"))
+        return len(self.logctl_json("audit", 'action="create session"', "outcome=done"))
 
     def robot_token(self):
         request = urllib.request.Request(

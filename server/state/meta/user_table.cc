@@ -285,7 +285,7 @@ std::unexpected<Error> no_such_entry(std::string_view what, std::string_view nam
 Result<void> check_user(const User& user) {
   const std::string_view what = user.kind == UserKind::kRole ? "role" : "user";
   TRY(check_new_name(what, user.name));
-  // See Caller::kNode and Caller::kAnybody.
+  // See Caller::kNode and Caller::kAnonymous.
   if (user.name.starts_with("__")) {
     return fail(
         Errc::kInvalidArgument,

@@ -119,10 +119,10 @@ TEST_F(AccessLogTest, LogsUserActionAndOutcome) {
   log_.note_at(kBegin, ada(51234), {.action = "delete stream", .name = "app"});
   log_.note_at(kBegin, {.address = "10.0.0.8:1"},
                {.action = "read", .name = "a\nb", .failure = "log in first", .refused = true});
-  EXPECT_THAT(lines(), ElementsAre("access user=ada key=2 from=10.0.0.7:51234 client=logctl "
-                                   "action=\"delete stream\" name=app outcome=done",
-                                   "access user=nobody from=10.0.0.8:1 action=read name=\"a\\nb\" "
-                                   "outcome=refused reason=\"log in first\""));
+  EXPECT_THAT(lines(), ElementsAre("access user=ada key_number=2 from=10.0.0.7:51234 "
+                                   "client=logctl action=\"delete stream\" name=app outcome=done",
+                                   "access user=__anonymous from=10.0.0.8:1 action=read "
+                                   "name=\"a\\nb\" outcome=refused detail=\"log in first\""));
 }
 
 TEST_F(AccessLogTest, EveryChangeIsLogged) {

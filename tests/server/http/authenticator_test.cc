@@ -97,7 +97,7 @@ TEST_F(AuthenticatorTest, WithUsersOnlyPageProbesAndSsoNeedNoLogin) {
       const auto refused = admit(route, wrong);
       ASSERT_FALSE(refused) << wrong;
       EXPECT_EQ(status_of(refused.error()), 401U);
-      EXPECT_EQ(user, "__anybody");
+      EXPECT_EQ(user, "__anonymous");
     }
   }
   EXPECT_EQ(open, 4);

@@ -141,8 +141,8 @@ class Audit(PageCase):
         self.page.expect("document.getElementById('login').open && !!texts('#login-submit')[0]")
         self.assertEqual(self.call("/v1/roles").status, 401)
         wait_until(lambda: "GET /v1/roles" in str(self.records("__audit")), "a later refusal")
-        self.assertEqual([record["msg"] for record in self.records("__audit") if record["fields"].get("user") == "nobody"],
-                         ["GET /v1/roles"])
+        self.assertEqual([record["msg"] for record in self.records("__audit") if record["fields"].get("user") == "__anonymous"],
+                         ["list users"])
 
 
 class Eviction(PageCase):

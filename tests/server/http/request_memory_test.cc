@@ -418,8 +418,8 @@ TEST(RequestMemoryTable, CoversEveryPathThatNeedsALogin) {
       Request request;
       request.method = attack.method;
       ASSERT_TRUE(set_target(request, attack.target));
-      const std::string action = action_of(request);
-      covered.insert(action.substr(action.find(' ') + 1));
+      const std::string name = route_name(request);
+      covered.insert(name.substr(name.find(' ') + 1));
     }
   }
   for (const Route& route : routes()) {

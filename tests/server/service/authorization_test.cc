@@ -322,7 +322,7 @@ class Access : public testing::NodeTest {
         for_user("reader", reader),
         for_user("eve", nobody),
         for_user("", nobody),
-        for_user(Caller::kAnybody, nobody),
+        for_user(Caller::kAnonymous, nobody),
         for_user(Caller::kNode, {.token = true}),
         {.name = "acts for others without the token",
          .caller = {.acts_for_others = true, .acts_for = Caller::kNode}},
