@@ -54,15 +54,19 @@ CommandInput gather_input(int argc, char** argv) {
 
 void print_fatal(std::string_view text) { write_fatal_message(text, kFatalWriteTimeout); }
 
+// Like complain(), but allocates no memory.
+int report_out_of_memory() {
+  print_fatal("logd: fatal: out of memory: see limits.memory in docs/operating/configuration.md\n");
+  return exit_code(lignum::Error(Errc::kOverloaded, {}));
+}
+
 // The std::terminate handler. Exiting is safe if an allocation that cannot be refused fails:
 // acknowledged records are on disk, and the next start recovers.
 [[noreturn]] void end_for_exception() {
   try {
     if (const auto thrown = std::current_exception()) std::rethrow_exception(thrown);
   } catch (const std::bad_alloc&) {
-    print_fatal(
-        "logd: fatal: out of memory: see limits.memory in docs/operating/configuration.md\n");
-    std::_Exit(1);
+    std::_Exit(report_out_of_memory());
   } catch (...) {
     __gnu_cxx::__verbose_terminate_handler();
   }
@@ -184,6 +188,8 @@ int main(int argc, char** argv) {
     return complain(start_error(error.code(), error.what()));
   } catch (const std::system_error& error) {
     return complain(start_error(error.code(), error.what()));
+  } catch (const std::bad_alloc&) {
+    return report_out_of_memory();
   } catch (const std::exception& error) {
     return complain({Errc::kInternal, fmt::format("unexpected: {}", error.what())});
   }

@@ -659,7 +659,7 @@ Result<Action> prepare_backtest(const CLI::App& command, AlertsOptions options, 
   }
   options.request.set_action(Alerts::BACKTEST);
   return Action([options = std::move(options)](Runtime& runtime) {
-    // The node ends the test at limits.query_time.
+    // The node ends the test at limits.query_timeout.
     return run_with_client(
         runtime, [&](Session& session) { return run_backtest(session, options); },
         [](ClientOptions& client) { client.request_timeout = std::chrono::minutes(5); });

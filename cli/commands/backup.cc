@@ -57,7 +57,7 @@ the stream settings. It never contains the cluster token: keep a separate copy o
 backup resumes an interrupted one.
 If a backup is missing records, the first line starts with INCOMPLETE and the exit code is 10.
 Exit code 7 indicates corruption. Only 'create' needs a running cluster.
-If backup.to is set, logd creates a backup every day. Use 'logd restore' to restore one.
+If backup.url is set, logd creates a backup every day. Use 'logd restore' to restore one.
 
 The cluster signs each backup. 'ls' and 'verify' trust the cluster of your login or --token-file,
 and those of --cluster-key. With --key-file, or the setting backup.key_file, a backup is also

@@ -10,7 +10,7 @@ logd - serve a durable log
 *logd* *check-config* [*--config* _FILE_]++
 *logd* *--print-config* [_flags_]++
 *logd* *recover-group* [*--data* _DIR_] [*--group* _N_] [*--survivors* _FILE_... [*--dry-run*]]++
-*logd* *restore* _BACKUPS_ [*--data* _DIR_] [*--at* _TIME_] [*--cluster* _ID_] [*--cluster-key* _KEY_] [*--dry-run*]
+*logd* *restore* _URL_ [*--data* _DIR_] [*--at* _TIME_] [*--cluster* _ID_] [*--cluster-key* _KEY_] [*--dry-run*]
 
 # DESCRIPTION
 
@@ -106,16 +106,17 @@ rejected.
 	their segment is live. Erased records are always removed at once. Default: 1d.
 
 *--reactor-threads* _N_ (*LOGD_REACTOR_THREADS*, _reactor_threads_)
-	Number of threads that run connections and groups. Default: 0, the number of cores minus one.
+	Number of threads that run connections and groups. Default: auto, which is the number of cores
+	minus one.
 
-*--flush-workers* _N_ (*LOGD_FLUSH_WORKERS*, _flush_workers_)
+*--flush-threads* _N_ (*LOGD_FLUSH_THREADS*, _flush_threads_)
 	Number of threads that write and sync logs. Default: 8.
 
 *--port-file* _FILE_ (*LOGD_PORT_FILE*, _port_file_)
 	Write the bound port to this file when the node is ready. The file is removed on shutdown; a
 	stale one is removed at the next start.
 
-*--tls-certificate* _FILE_ (*LOGD_TLS_CERTIFICATE*, _tls.certificate_), *--tls-key* _FILE_ (*LOGD_TLS_KEY*, _tls.key_)
+*--tls-cert-file* _FILE_ (*LOGD_TLS_CERT_FILE*, _tls.cert_file_), *--tls-key-file* _FILE_ (*LOGD_TLS_KEY_FILE*, _tls.key_file_)
 	Certificate chain and private key, in PEM format, for browsers, curl and other third-party
 	clients. Changed files are reloaded within seconds, and the node warns before the certificate
 	expires. Default: a cluster-signed certificate; *logctl cluster certificate* prints the CA
@@ -150,7 +151,7 @@ rejected.
 
 *--syslog-udp* _ADDRESS_ (*LOGD_SYSLOG_UDP*, _syslog.udp_)
 	Receive syslog over UDP on HOST:PORT, or on :PORT of all addresses (docs/inputs.md). A port
-	below 1024 needs CAP\_NET\_BIND\_SERVICE. Default: off.
+	below 1024 needs CAP\_NET\_BIND\_SERVICE. _off_ disables it. Default: off.
 
 *--syslog-tcp* _ADDRESS_ (*LOGD_SYSLOG_TCP*, _syslog.tcp_)
 	The same for TCP. Default: off.
@@ -173,15 +174,15 @@ rejected.
 *--elasticsearch-version* _VERSION_ (*LOGD_ELASTICSEARCH_VERSION*, _elasticsearch.version_)
 	The version that Elasticsearch clients see at the HTTP path /es. Default: 8.19.0.
 
-*--backup-to* _URL_ (*LOGD_BACKUP_TO*, _backup.to_)
+*--backup-url* _URL_ (*LOGD_BACKUP_URL*, _backup.url_)
 	Write backups to this directory, or to s3://BUCKET/PATH. Must be the same on all nodes. S3
 	credentials are read from the AWS\_\* environment variables or from /etc/lignum/backup.env
 	(docs/operating/backup.md). Default: no backups.
 
-*--backup-every* _DURATION_ (*LOGD_BACKUP_EVERY*, _backup.every_)
+*--backup-interval* _DURATION_ (*LOGD_BACKUP_INTERVAL*, _backup.interval_)
 	Interval between backups. Default: 24h.
 
-*--backup-keep* _DURATION_ (*LOGD_BACKUP_KEEP*, _backup.keep_)
+*--backup-retention* _DURATION_ (*LOGD_BACKUP_RETENTION*, _backup.retention_)
 	Retention period of backups, or forever. The newest complete backup is always kept. Default:
 	30d.
 
@@ -192,7 +193,7 @@ rejected.
 	Encrypt backups with the first key in this file; *restore* decrypts with any of them. *logctl backup key*
 	prints a new key. Default: none; backups are signed, but not encrypted.
 
-*--limits-connections* _N_ (*LOGD_LIMITS_CONNECTIONS*, _limits.connections_)
+*--limits-connections-per-user* _N_ (*LOGD_LIMITS_CONNECTIONS_PER_USER*, _limits.connections_per_user_)
 	Maximum number of connections per user, or for all unauthenticated clients together. The total
 	for all users is twice this value. Default: 4096.
 
@@ -214,7 +215,7 @@ rejected.
 *--outbound-ca-file* _FILE_ (*LOGD_OUTBOUND_CA_FILE*, _outbound.ca_file_)
 	The CA certificates that these requests trust. Default: those of the host.
 
-*--limits-query-time* _DURATION_ (*LOGD_LIMITS_QUERY_TIME*, _limits.query_time_)
+*--limits-query-timeout* _DURATION_ (*LOGD_LIMITS_QUERY_TIMEOUT*, _limits.query_timeout_)
 	Time limit for non-streaming HTTP queries, such as counts and LogQL. Default: 2m.
 
 *--print-config*
@@ -243,7 +244,7 @@ Without *--survivors*, it prints this node's recovery report, with one line per 
 
 # RESTORING A BACKUP
 
-*restore* _BACKUPS_ creates a data directory from the newest complete backup in a directory or
+*restore* _URL_ creates a data directory from the newest complete backup in a directory or
 in S3. The data directory must be empty. *logd* then serves the restored records as a new
 single-node cluster, which other nodes can join. docs/operating/backup.md describes the
 procedure. If a restore is interrupted, run it again.
@@ -257,9 +258,9 @@ procedure. If a restore is interrupted, run it again.
 	authenticated, and *restore* prints a warning.
 
 *--cluster* _ID_
-	Select a cluster, if _BACKUPS_ contains backups of several.
+	Select a cluster, if _URL_ contains backups of several.
 
-*--incomplete*
+*--allow-incomplete*
 	Also accept an incomplete backup.
 
 *--old-cluster-is-gone*
@@ -269,6 +270,23 @@ procedure. If a restore is interrupted, run it again.
 
 *--dry-run*
 	Print the selected backup and the disk space that it needs.
+
+# ENVIRONMENT
+
+Each setting has a *LOGD\_\** variable; see *SETTINGS*.
+
+*LOGD_CONFIG*
+	The configuration file, unless *--config* is given.
+
+*AWS_ACCESS_KEY_ID*, *AWS_SECRET_ACCESS_KEY*, *AWS_SESSION_TOKEN*
+	Credentials for backups in S3.
+
+*AWS_ENDPOINT_URL*, *AWS_REGION*, *AWS_CA_BUNDLE*
+	The address, region and CA certificates of the S3 store (docs/operating/backup.md).
+
+*LIGNUM_BACKUP_ENV*
+	A file with NAME=VALUE lines for these AWS variables, which is read on each use. The
+	environment takes precedence. Default: /etc/lignum/backup.env.
 
 # SIGNALS
 

@@ -74,7 +74,7 @@ NodePlan draw_node(Random& random) {
   plan.pace.least = draw_between(random, Duration(1), Duration(200));
   plan.pace.most = plan.pace.least + draw_between(random, Duration(1), 5 * kMillisecond);
   plan.pace.stall_rate = draw_rate(random, 20'000);
-  plan.pace.flush_workers = static_cast<std::uint32_t>(1 + random.below(8));
+  plan.pace.flush_threads = static_cast<std::uint32_t>(1 + random.below(8));
   plan.pace.refuse_rate = draw_rate(random, 50'000);
   plan.snapshot_chunk_bytes =
       pick(random, std::array<std::size_t, 3>{1, 10'000, net::kSnapshotChunkBytes});

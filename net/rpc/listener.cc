@@ -343,7 +343,7 @@ class Listener::Impl : public std::enable_shared_from_this<Listener::Impl> {
         shared_->limiter.admit(address, local) == ConnectionLimiter::Admission::kProvisional;
     if (provisional) {
       shared_->counters.connections_refused.fetch_add(1);
-      report("connection limit reached, refusing connections (see limits.connections)");
+      report("connection limit reached, refusing connections (see limits.connections_per_user)");
     }
     shared_->counters.connections_accepted.fetch_add(1);
     const auto number =

@@ -161,11 +161,11 @@ void AlertService::Impl::start_scans(std::vector<Scan> scans) {
   const std::uint64_t generation = generation_;
   // The time in the queue counts, so that an overloaded evaluator fails instead of falling silent.
   const auto check = [this, generation,
-                      deadline = now().monotonic + deps_.query_time]() -> Result<void> {
+                      deadline = now().monotonic + deps_.query_timeout]() -> Result<void> {
     if (stopping_ || generation != generation_) return fail(Errc::kCancelled, "the node stops");
     if (now().monotonic < deadline) return {};
     return fail(Errc::kTimeout,
-                "reading the records took longer than limits.query_time; narrow the streams or "
+                "reading the records took longer than limits.query_timeout; narrow the streams or "
                 "the query, or delete rules");
   };
   ClusterRecords::Grouped grouped = records_.group(std::move(scans));
@@ -272,13 +272,14 @@ Result<void> AlertService::Impl::check_request(const Call& call) const {
   if (stopping_) return fail(Errc::kShuttingDown, "the node is stopping; use another node");
   if (call.closed && *call.closed) return fail(Errc::kCancelled, "the client has disconnected");
   if (now().monotonic < call.deadline) return {};
-  return fail(Errc::kTimeout,
-              call.request.alerts().action() == wire::AlertsRequest::BACKTEST
-                  ? fmt::format("the test took longer than limits.query_time ({}); choose a "
-                                "shorter time range or a narrower query",
-                                exact_period(
-                                    std::chrono::ceil<std::chrono::milliseconds>(deps_.query_time)))
-                  : "the request about alerts did not finish before its deadline");
+  return fail(
+      Errc::kTimeout,
+      call.request.alerts().action() == wire::AlertsRequest::BACKTEST
+          ? fmt::format(
+                "the test took longer than limits.query_timeout ({}); choose a "
+                "shorter time range or a narrower query",
+                exact_period(std::chrono::ceil<std::chrono::milliseconds>(deps_.query_timeout)))
+          : "the request about alerts did not finish before its deadline");
 }
 
 ServiceReply AlertService::Impl::reply_to(const Call& call) {
@@ -316,7 +317,7 @@ void AlertService::Impl::serve(Call call, Respond respond) {
   const Action::Action action = call.request.alerts().action();
   const bool is_slow =
       action == Action::BACKTEST || action == Action::HISTORY || action == Action::TEST_RECEIVER;
-  call.deadline = std::min(call.deadline, now().monotonic + deps_.query_time);
+  call.deadline = std::min(call.deadline, now().monotonic + deps_.query_timeout);
   const std::string account = call.account.name;
   const auto back = std::make_shared<Respond>(std::move(respond));
   FairPool& pool = is_slow ? slow_request_pool_ : request_pool_;

@@ -28,8 +28,8 @@ class AlertService {
     InternalClients& clients;
     Logging& logging;
     OutboundPolicy outbound;
-    // The time limit of one scan, and of a back-test (the setting limits.query_time).
-    Duration query_time{};
+    // The time limit of one scan, and of a back-test (the setting limits.query_timeout).
+    Duration query_timeout{};
     // The address of the web UI, for links in notifications. May be empty.
     std::string public_url;
   };

@@ -360,7 +360,7 @@ void App::Impl::open_startup_http() {
 Result<void> App::Impl::open_groups(const Joined& joined) {
   const Options& options = settings_.options;
   flush_pool_ = std::make_unique<WorkPool>(
-      WorkPoolOptions{.threads = options.flush_workers, .queue_max = SIZE_MAX});
+      WorkPoolOptions{.threads = options.flush_threads, .queue_max = SIZE_MAX});
   const std::size_t cores = std::max<std::size_t>(2, resources_->cores());
   read_pool_ =
       std::make_unique<WorkPool>(WorkPoolOptions{.threads = std::max(kReadThreadsMin, cores / 2)});
@@ -373,9 +373,9 @@ Result<void> App::Impl::open_groups(const Joined& joined) {
                        : WorkPoolOptions{.threads = 1, .idle = true});
   search_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{
       .threads = resources_->budgets().searches.options().units, .nice = kRequestThreadNice});
-  // Leave one core for the flush workers and the kernel.
+  // Leave one core for the flush threads and the kernel.
   reactors_ = std::make_unique<net::EventLoopPool>(
-      net::ReactorsOptions{.count = options.reactors == 0 ? cores - 1 : options.reactors});
+      net::ReactorsOptions{.count = options.reactors ? *options.reactors : cores - 1});
   const Pools pools{.flush = flush_pool_.get(),
                     .read = read_pool_.get(),
                     .background = background_pool_.get(),
@@ -430,7 +430,7 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
                              std::move_only_function<void()> wake) {
     return links_->sessions()(info, std::move(wake));
   };
-  if (!settings_.options.backup_to.empty()) {
+  if (!settings_.options.backup_url.empty()) {
     backups_ =
         std::make_unique<BackupSchedule>(settings_.options, host_->identity().cluster.text());
   }
@@ -487,7 +487,7 @@ void App::Impl::create_alert_service() {
                                  .clients = front_ends_->clients(),
                                  .logging = logging_,
                                  .outbound = outbound_policy(options),
-                                 .query_time = options.query_time,
+                                 .query_timeout = options.query_timeout,
                                  .public_url = options.http_public_url});
   services_->serve_alerts = std::bind_front(&alerts::AlertService::serve, alerts_.get());
 }
@@ -592,7 +592,7 @@ Result<void> App::Impl::open_http() {
                               .elasticsearch_version = settings_.options.elasticsearch_version,
                               .sso = front_ends_->sso(),
                               .host_names = names_of_node(settings_.options),
-                              .query_time = settings_.options.query_time,
+                              .query_timeout = settings_.options.query_timeout,
                               .pending_catch_up = [this] { return catch_up_->pending(); }});
   const auto started = http_->start();
   if (started) return {};

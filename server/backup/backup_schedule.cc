@@ -113,7 +113,7 @@ void BackupSchedule::Worker::run() {
   constexpr int kNice = 10;
   ::setpriority(PRIO_PROCESS, static_cast<id_t>(::gettid()), kNice);
   const Duration check_interval =
-      std::clamp<Duration>(options_.backup_every / 4, kCheckIntervalMin, kCheckIntervalMax);
+      std::clamp<Duration>(options_.backup_interval / 4, kCheckIntervalMin, kCheckIntervalMax);
   Duration retry = kFirstRetry;
   Clock::time_point next = Clock::now();
   while (const auto node = wait_until(next)) {
@@ -153,7 +153,7 @@ std::optional<BackupSchedule::Worker::Node> BackupSchedule::Worker::wait_until(
 
 Result<Duration> BackupSchedule::Worker::turn(const Node& node) {
   // Reopened each time, so that new credentials and keys take effect without a restart.
-  TRY_ASSIGN(store, storage::open_store(options_.backup_to, interrupted_));
+  TRY_ASSIGN(store, storage::open_store(options_.backup_url, interrupted_));
   net::BackupKeys keys{.clusters = {node.cluster_key}};
   TRY_ASSIGN(due, check_backups(*store, keys));
   // Read on every node, so that a missing file is reported before that node becomes the leader.
@@ -185,7 +185,7 @@ Result<Duration> BackupSchedule::Worker::check_backups(storage::ObjectStore& sto
   // The warnings concern a backup that is no longer the newest.
   if (ages.newest > warnings_of_) warnings_.clear();
   ages_ = std::move(ages);
-  return ages_.due(now, options_.backup_every) - now;
+  return ages_.due(now, options_.backup_interval) - now;
 }
 
 Result<void> BackupSchedule::Worker::back_up(storage::ObjectStore& store, const Node& node,
@@ -213,7 +213,7 @@ Result<void> BackupSchedule::Worker::back_up(storage::ObjectStore& store, const 
       Severity::kInfo,
       fmt::format("{} records, {} stored in {} (copied now: {} in {})",
                   grouped(outcome.backup.records()), human_bytes(outcome.backup.bytes()),
-                  options_.backup_to, human_bytes(outcome.copied.bytes_done),
+                  options_.backup_url, human_bytes(outcome.copied.bytes_done),
                   human_duration(std::chrono::ceil<std::chrono::seconds>(Clock::now() - started))));
   {
     const MutexLock lock(mutex_);
@@ -230,7 +230,7 @@ void BackupSchedule::Worker::expire(net::BackupRepository repository, const std:
   constexpr int kExpiriesPerKeep = 32;
   if (Clock::now() < next_expiry_) return;
   // Even with keep = forever, interrupted backups leave orphan objects.
-  const Duration keep = options_.backup_keep.value_or(std::chrono::days(36500));
+  const Duration keep = options_.backup_retention.value_or(std::chrono::days(36500));
   const auto expired = net::expire_backups(repository, newest, keep);
   if (!expired && expired.error().code() == Errc::kCancelled) return;
   next_expiry_ = Clock::now() + std::min(keep, 30 * kDay) / kExpiriesPerKeep;
@@ -279,8 +279,8 @@ bool BackupSchedule::Worker::wait_for_end() {
 
 wire::BackupStatus BackupSchedule::Worker::status() const {
   wire::BackupStatus status;
-  status.set_to(options_.backup_to);
-  status.set_every_ms(static_cast<std::uint64_t>(options_.backup_every.count()));
+  status.set_to(options_.backup_url);
+  status.set_every_ms(static_cast<std::uint64_t>(options_.backup_interval.count()));
   const MutexLock lock(mutex_);
   status.set_exists(ages_.complete.has_value());
   const auto age = std::chrono::duration_cast<std::chrono::milliseconds>(Clock::now() - age_from_);

@@ -13,7 +13,7 @@
 
 namespace lignum::server {
 
-// Takes the backups configured by the setting `backup.to`, and monitors the age of the newest one.
+// Takes the backups configured by the setting `backup.url`, and monitors the age of the newest one.
 //
 // Every node reads the age from the object store. The leader of the Raft group that stores the
 // cluster metadata also takes a backup when one is due, and then deletes expired ones. Nodes keep

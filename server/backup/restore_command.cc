@@ -186,13 +186,13 @@ Result<Chosen> choose(const RestoreRequest& request, const RestoreDeps& deps,
     }
     if (!read) return explain_corruption(read.error());
     schema::BackupRecord& backup = *read;
-    if (request.incomplete || net::is_complete(backup)) {
+    if (request.allow_incomplete || net::is_complete(backup)) {
       return Chosen{
           .cluster = std::move(cluster), .backup = std::move(backup), .deleted = file.deleted};
     }
     ++incomplete;
     deps.warn(fmt::format(
-        "skipping the backup of {} because it lacks records; use --incomplete to restore it",
+        "skipping the backup of {} because it lacks records; use --allow-incomplete to restore it",
         rfc3339(wall_time(backup.moment_us()), Zone::kLocal)));
   }
   return fail(Errc::kNotFound, fmt::format("{} has no {}backup{}; see 'logctl backup ls'",

@@ -232,7 +232,7 @@ class HttpService::Impl final : public Application {
     net::MemoryMeter memory(exchange.memory(), {.used = received_bytes(exchange.request()),
                                                 .limit = rounded_limit(pool)});
     const auto deadline = std::chrono::steady_clock::now() + HttpServer::kWaitMax;
-    QueryWatchdog watchdog(deps_.node, exchange, deps_.query_time);
+    QueryWatchdog watchdog(deps_.node, exchange, deps_.query_timeout);
     AuthorizedClient client(clients_.now(), authenticator_, exchange.caller(), memory, watchdog);
     http::serve(
         {.client = client,

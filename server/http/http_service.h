@@ -44,8 +44,8 @@ class HttpService {
     // The host names, or patterns with '*', under which unauthenticated clients may reach this
     // node, in addition to localhost.
     std::vector<std::string> host_names;
-    // The time limit of a query (the setting limits.query_time).
-    std::chrono::milliseconds query_time;
+    // The time limit of a query (the setting limits.query_timeout).
+    std::chrono::milliseconds query_timeout;
     // Returns CatchUpMonitor::pending().
     std::function<std::string()> pending_catch_up = [] { return std::string(); };
   };

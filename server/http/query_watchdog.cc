@@ -65,7 +65,7 @@ Result<void> QueryWatchdog::check_wanted() const {
   const auto taken = std::chrono::floor<std::chrono::milliseconds>(Clock::now() - started_);
   if (exchange_.has_started() || taken < time_limit_) return {};
   return fail(Errc::kTimeout,
-              fmt::format("the query took longer than limits.query_time ({}); choose a shorter "
+              fmt::format("the query took longer than limits.query_timeout ({}); choose a shorter "
                           "time range or a simpler query",
                           exact_period(time_limit_)));
 }

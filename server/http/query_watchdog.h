@@ -35,8 +35,8 @@ namespace lignum::server::http {
 // Created, used and destroyed by the thread of one handler.
 class QueryWatchdog {
  public:
-  // `time_limit` is limits.query_time. It applies until the reply begins, so streamed results are
-  // exempt. `node` and `exchange` must outlive the watchdog.
+  // `time_limit` is limits.query_timeout. It applies until the reply begins, so streamed results
+  // are exempt. `node` and `exchange` must outlive the watchdog.
   QueryWatchdog(const ServiceContext& node, Exchange& exchange,
                 std::chrono::milliseconds time_limit);
   ~QueryWatchdog();
@@ -46,7 +46,7 @@ class QueryWatchdog {
   // The name of the account that pays for the request.
   [[nodiscard]] const std::string& account() const { return exchange_.account().name; }
   // Returns the reason why the query was canceled, if it was; all match results are then undefined.
-  // kTimeout means that limits.query_time has expired, kShuttingDown that the client has
+  // kTimeout means that limits.query_timeout has expired, kShuttingDown that the client has
   // disconnected or the node is stopping, and kInvalidArgument that a pattern is too expensive.
   [[nodiscard]] const Result<void>& status() const { return guard_.status(); }
   // Like status(), but first checks the clock and the connection if a check is due. Blocks while

@@ -97,8 +97,8 @@ Result<void> MetricArena::charge_visits(std::size_t samples) {
   constexpr std::size_t kSampleWork = 8;
   if (!query::may_continue(samples * kSampleWork)) {
     return fail(Errc::kTimeout,
-                "the query was stopped, or took longer than limits.query_time; use a longer step "
-                "or a shorter range");
+                "the query was stopped, or took longer than limits.query_timeout; use a longer "
+                "step or a shorter range");
   }
   visits_ += samples;
   if (visits_ <= limits_.visits_max) return {};

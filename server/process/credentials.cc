@@ -187,8 +187,8 @@ std::string validity_warning(const net::ChainValidity& validity, TimeMs now) {
 
 CertificateManager::CertificateManager(const Options& options, net::TlsServer& server,
                                        std::function<void(const std::string&)> report)
-    : certificate_file_(options.tls_certificate),
-      key_file_(options.tls_key),
+    : certificate_file_(options.tls_cert_file),
+      key_file_(options.tls_key_file),
       names_(names_of_node(options)),
       server_(server),
       report_(std::move(report)) {}
@@ -219,7 +219,7 @@ void CertificateManager::check_validity(TimeMs now) {
   const net::ChainValidity validity = *validity_;
   std::string warning = validity_warning(validity, now);
   if (!warning.empty()) {
-    warning = fmt::format("a certificate in tls.certificate '{}' {}", certificate_file_, warning);
+    warning = fmt::format("a certificate in tls.cert_file '{}' {}", certificate_file_, warning);
     if (warning != warning_ || now - warned_at_ >= kCertificateDayMs) {
       report_(warning);
       warned_at_ = now;
@@ -246,7 +246,7 @@ Result<void> CertificateManager::read_files() {
   net::ClusterKeys::Certificate found{.chain = std::move(chain), .key = std::move(key)};
   if (const auto taken = server_.set_certificate(found); !taken) {
     return fail(taken.error().code(),
-                fmt::format("tls.certificate '{}' with tls.key '{}': {}", certificate_file_,
+                fmt::format("tls.cert_file '{}' with tls.key_file '{}': {}", certificate_file_,
                             key_file_, taken.error().message()));
   }
   used_ = std::move(found);

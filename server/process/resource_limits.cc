@@ -199,18 +199,19 @@ net::Budgets make_budgets(const MemoryPlan& plan, std::uint64_t files, std::size
       std::clamp<std::size_t>(sockets / 4, 1, net::LoginSlots::Options().slots);
   // One user gets half of the pool.
   const std::size_t connections = std::min(2 * connections_max, sockets - slots);
-  return {.memory = net::Budget(
-              {.name = "memory", .units = plan.callers, .bytes = true, .setting = "limits.memory"}),
-          .internal_memory = net::Budget({.name = "internal memory",
-                                          .units = plan.internal,
-                                          .bytes = true,
-                                          .setting = "limits.memory"}),
-          .workers = net::Budget({.name = "HTTP worker", .units = 256}),
-          .follows = net::Budget({.name = "live tail", .units = 256}),
-          .searches = net::Budget({.name = "search", .units = std::max<std::size_t>(2 * cores, 8)}),
-          .connections = net::Budget(
-              {.name = "connection", .units = connections, .setting = "limits.connections"}),
-          .logins = net::LoginSlots({.slots = slots, .bytes = plan.logins})};
+  return {
+      .memory = net::Budget(
+          {.name = "memory", .units = plan.callers, .bytes = true, .setting = "limits.memory"}),
+      .internal_memory = net::Budget({.name = "internal memory",
+                                      .units = plan.internal,
+                                      .bytes = true,
+                                      .setting = "limits.memory"}),
+      .workers = net::Budget({.name = "HTTP worker", .units = 256}),
+      .follows = net::Budget({.name = "live tail", .units = 256}),
+      .searches = net::Budget({.name = "search", .units = std::max<std::size_t>(2 * cores, 8)}),
+      .connections = net::Budget(
+          {.name = "connection", .units = connections, .setting = "limits.connections_per_user"}),
+      .logins = net::LoginSlots({.slots = slots, .bytes = plan.logins})};
 }
 
 }  // namespace

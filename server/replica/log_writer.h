@@ -33,7 +33,7 @@ namespace lignum::server {
 // Writes the persist operations of one replica to disk, in order. raft/output.h specifies what must
 // be durable before the replica may act on it.
 //
-//     stage ── log ── launch ── flush worker: hard state, then the log's job ── on_persisted
+//     stage ── log ── launch ── flush thread: hard state, then the log's job ── on_persisted
 //        │                                                          │
 //        └─ held: a truncation and all operations after it, until ──┘
 //           no flush is running
@@ -52,7 +52,7 @@ namespace lignum::server {
 // Owned by a replica; called on its reactor (event-loop thread).
 class LogWriter {
  public:
-  // The work that installs a snapshot. A flush worker runs `before`, `job` and `after` in this
+  // The work that installs a snapshot. A flush thread runs `before`, `job` and `after` in this
   // order, and stops at the first error.
   struct Restore {
     Work before;
@@ -94,7 +94,7 @@ class LogWriter {
     GroupId group;
     storage::Log& log;
     Env& env;
-    // Makes a hard state durable. Called from a flush worker, one call at a time.
+    // Makes a hard state durable. Called from a flush thread, one call at a time.
     std::function<Result<void>(const raft::HardState&)> save_hard_state;
   };
 

@@ -83,7 +83,7 @@ struct ReplicaDeps {
   // What the core starts from, as read from disk by read_initial_state() (initial_state.h).
   raft::InitialState boot;
   std::unique_ptr<storage::Log> log;
-  // Makes a hard state durable. Called from a flush worker.
+  // Makes a hard state durable. Called from a flush thread.
   std::function<Result<void>(const raft::HardState&)> save_hard_state;
   // Writes the group's checkpoints and snapshot files.
   std::unique_ptr<Checkpoints> checkpoints;
@@ -138,7 +138,7 @@ struct ReplicaStatus {
 // Owned by a group (data_group.h, meta_group.h); called on its reactor. Never blocks. Uses clocks,
 // threads and the network only through Env. The path of an entry:
 //
-//     propose ─┐                        ┌─ stage ─ log_writer.h ─ flush worker
+//     propose ─┐                        ┌─ stage ─ log_writer.h ─ flush thread
 //     receive ─┼─ core ─ Output ─ drain ┼─ fetch ─ catch_up_reader.h ─ supply ─ core
 //     tick ────┘                        └─ send ─ Env::send
 //

@@ -115,7 +115,8 @@ CLI::App* declare_restore(CLI::App& app, RestoreRequest& request) {
                    "require a backup signed with this key (the last part of a connection string)")
       ->type_name("KEY")
       ->check([](const std::string& key) { return key.empty() ? "must not be empty" : ""; });
-  restore->add_flag("--incomplete", request.incomplete, "allow a backup with missing records");
+  restore->add_flag("--allow-incomplete", request.allow_incomplete,
+                    "allow a backup with missing records");
   restore->add_flag("--old-cluster-is-gone", request.old_cluster_is_gone,
                     "replace the old cluster, reusing its token from --token-file");
   restore->add_flag(
@@ -131,8 +132,9 @@ CLI::App* declare_restore(CLI::App& app, RestoreRequest& request) {
 // CLI11's own message names the flag but suggests nothing.
 std::unexpected<Error> refuse(const CommandInput& input, const CLI::ParseError& error) {
   std::vector<std::string> known = {
-      "--config",  "--print-config", "--version", "--help",       "--survivors",          "--group",
-      "--dry-run", "--at",           "--cluster", "--incomplete", "--old-cluster-is-gone"};
+      "--config",    "--print-config", "--version",          "--help",
+      "--survivors", "--group",        "--dry-run",          "--at",
+      "--cluster",   "--cluster-key",  "--allow-incomplete", "--old-cluster-is-gone"};
   for (const SettingInfo& info : setting_infos()) known.push_back(info.flag);
   for (const std::string& argument : input.arguments) {
     const std::string flag = argument.substr(0, argument.find('='));

@@ -53,7 +53,7 @@ struct RestoreRequest {
   // The public key that must have signed the backup. May be empty.
   std::string cluster_key{};
   // Allows a backup that has missing records.
-  bool incomplete = false;
+  bool allow_incomplete = false;
   // The restored cluster replaces the old one and reuses its token (shared secret) from
   // --token-file.
   bool old_cluster_is_gone = false;

@@ -84,16 +84,20 @@ Kind text(std::string Options::* member, Result<void> (*check)(std::string_view)
   return value(member, parse, std::identity());
 }
 
+Result<std::uint32_t> parse_count_between(std::string_view text, std::uint32_t low,
+                                          std::uint32_t high) {
+  std::uint32_t number = 0;
+  const auto [rest, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  const bool whole = error == std::errc{} && rest == text.data() + text.size();
+  if (whole && number >= low && number <= high) return number;
+  return invalid(fmt::format("'{}' is not an integer from {} to {}", text, low, high));
+}
+
+std::string print_count(std::uint32_t number) { return std::to_string(number); }
+
 Kind count(std::uint32_t Options::* member, std::uint32_t low, std::uint32_t high) {
-  const auto parse = [=](std::string_view text) -> Result<std::uint32_t> {
-    std::uint32_t number = 0;
-    const auto [rest, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-    const bool whole = error == std::errc{} && rest == text.data() + text.size();
-    if (whole && number >= low && number <= high) return number;
-    return invalid(fmt::format("'{}' is not an integer from {} to {}", text, low, high));
-  };
-  return value(
-      member, parse, [](std::uint32_t number) { return std::to_string(number); }, Shape::kNumber);
+  const auto parse = [=](std::string_view text) { return parse_count_between(text, low, high); };
+  return value(member, parse, print_count, Shape::kNumber);
 }
 
 Kind yes_or_no(bool Options::* member) {
@@ -142,10 +146,17 @@ Result<void> check_networks(std::string_view text) {
   return {};
 }
 
-Result<void> check_syslog_address(std::string_view text) {
-  if (text.empty() || parse_syslog_address(text)) return {};
+// Returns an empty string for "off".
+Result<std::string> parse_syslog_listener(std::string_view text) {
+  if (text.empty() || text == "off") return std::string();
+  if (parse_syslog_address(text)) return std::string(text);
   return invalid(fmt::format(
-      "'{}' is not an address: use HOST:PORT, or :PORT for all addresses, such as :514", text));
+      "'{}' is not an address: use HOST:PORT, :PORT for all addresses (such as :514), or off",
+      text));
+}
+
+std::string print_syslog_listener(const std::string& address) {
+  return address.empty() ? "off" : address;
 }
 
 Result<void> check_syslog_allow(std::string_view text) {
@@ -200,7 +211,7 @@ Result<void> check_data(std::string_view text) {
   return {};
 }
 
-Result<void> check_backup_to(std::string_view text) {
+Result<void> check_backup_url(std::string_view text) {
   if (!text.empty()) TRY(storage::check_store_url(std::string(text)));
   return {};
 }
@@ -234,6 +245,12 @@ Result<T> at_least(Result<T> parsed, T least, std::string why) {
   return parsed;
 }
 
+Result<std::uint32_t> parse_reactor_threads(std::string_view text) {
+  const Result<std::uint32_t> threads = parse_count_between(text, 1, 256);
+  if (!threads) return invalid(threads.error().message() + ", or auto");
+  return *threads;
+}
+
 Result<milliseconds> parse_replace_after(std::string_view text) {
   return at_least(parse_period(text), milliseconds(10'000),
                   "must be at least 10s, or restarting nodes would be replaced");
@@ -262,7 +279,7 @@ Result<milliseconds> parse_maintenance_period(std::string_view text) {
   return invalid(fmt::format("'{}' is not between 1s and 365d, or off", text));
 }
 
-Result<milliseconds> parse_query_time(std::string_view text) {
+Result<milliseconds> parse_query_timeout(std::string_view text) {
   return at_least(parse_period(text), milliseconds(1), "must be greater than 0, such as 2m or 1h");
 }
 
@@ -346,9 +363,9 @@ std::vector<Setting> top_level_settings() {
        "allow access without encryption or authentication; for trusted networks only"},
       {"groups", count(&Options::groups, 1, 1024),
        "number of data groups in a new data directory (1-1024)"},
-      {"reactor_threads", count(&Options::reactors, 0, 256),
-       "threads that run connections and groups (0: number of cores minus one)"},
-      {"flush_workers", count(&Options::flush_workers, 1, 256),
+      {"reactor_threads", value_or("auto", &Options::reactors, parse_reactor_threads, print_count),
+       "threads that run connections and groups (1-256, or auto: number of cores minus one)"},
+      {"flush_threads", count(&Options::flush_threads, 1, 256),
        "threads that write and sync logs (1-256)"},
       {"search_index", yes_or_no(&Options::search_indexes),
        "build search indexes to speed up searches and counts (disable: --search-index=false)"},
@@ -377,9 +394,10 @@ std::vector<Setting> section_settings() {
       {"audit.retention",
        value_or("forever", &Options::audit_retention, parse_audit_retention, exact_period),
        "age at which audit events are deleted (at least 90d, or forever)"},
-      {"tls.certificate", text(&Options::tls_certificate),
+      {"tls.cert_file", text(&Options::tls_cert_file),
        "certificate for third-party clients such as curl (PEM; default: signed by the cluster)"},
-      {"tls.key", text(&Options::tls_key), "private key for tls.certificate (PEM, unencrypted)"},
+      {"tls.key_file", text(&Options::tls_key_file),
+       "private key for tls.cert_file (PEM, unencrypted)"},
       {"tls.names", text(&Options::tls_names),
        "additional host names for the cluster-signed certificate (comma-separated)"},
       {"log.level", text(&Options::log_level, check_log_level),
@@ -396,12 +414,12 @@ std::vector<Setting> section_settings() {
        "default size above which a stream's oldest records are deleted (or unlimited)"},
       {"streams.evict", value(&Options::stream_evict, parse_eviction_policy, eviction_policy_text),
        "when limits.disk may delete records of streams that log inputs create (or never)"},
-      {"syslog.udp", text(&Options::syslog_udp, check_syslog_address),
-       "receive syslog over UDP on this address (HOST:PORT, or :PORT such as :514)"},
-      {"syslog.tcp", text(&Options::syslog_tcp, check_syslog_address),
-       "receive syslog over TCP on this address (such as :514)"},
-      {"syslog.tls", text(&Options::syslog_tls, check_syslog_address),
-       "receive syslog over TLS on this address (such as :6514)"},
+      {"syslog.udp", value(&Options::syslog_udp, parse_syslog_listener, print_syslog_listener),
+       "receive syslog over UDP on this address (HOST:PORT, :PORT such as :514, or off)"},
+      {"syslog.tcp", value(&Options::syslog_tcp, parse_syslog_listener, print_syslog_listener),
+       "receive syslog over TCP on this address (such as :514, or off)"},
+      {"syslog.tls", value(&Options::syslog_tls, parse_syslog_listener, print_syslog_listener),
+       "receive syslog over TLS on this address (such as :6514, or off)"},
       {"syslog.allow", text(&Options::syslog_allow, check_syslog_allow),
        "networks that may send syslog (comma-separated)"},
       {"syslog.user", text(&Options::syslog_user, check_syslog_user),
@@ -412,23 +430,30 @@ std::vector<Setting> section_settings() {
        "give syslog records the time of their arrival instead of the sender's timestamp"},
       {"elasticsearch.version", text(&Options::elasticsearch_version, check_elasticsearch_version),
        "Elasticsearch version that shippers see at /es"},
-      {"backup.to", text(&Options::backup_to, check_backup_to),
+  };
+}
+
+// The sections about backups, limits and outbound requests.
+std::vector<Setting> operations_settings() {
+  return {
+      {"backup.url", text(&Options::backup_url, check_backup_url),
        "backup location: a directory or s3://BUCKET/PATH; must be the same on all nodes"},
-      {"backup.every", value(&Options::backup_every, parse_backup_period, exact_period),
+      {"backup.interval", value(&Options::backup_interval, parse_backup_period, exact_period),
        "interval between backups"},
-      {"backup.keep", value_or("forever", &Options::backup_keep, parse_backup_period, exact_period),
+      {"backup.retention",
+       value_or("forever", &Options::backup_retention, parse_backup_period, exact_period),
        "age at which backups are deleted; the latest is always kept (or forever)"},
       {"backup.rate", value_or("unlimited", &Options::backup_rate, parse_backup_rate, print_rate),
        "maximum rate at which a backup reads records (such as 50MiB/s, or unlimited)"},
       {"backup.key_file", text(&Options::backup_key_file),
        "encrypt backups with the first key in this file (see logctl backup key)"},
-      {"limits.connections", count(&Options::connections_max, 1, 65536),
-       "maximum number of concurrent connections (1-65536)"},
+      {"limits.connections_per_user", count(&Options::connections_max, 1, 65536),
+       "maximum number of connections per user; all users together get twice as many (1-65536)"},
       {"limits.memory", value_or("auto", &Options::memory_max, parse_memory, exact_size),
        "memory limit of the process (at least 64MiB; auto: based on the container limit)"},
       {"limits.disk", value_or("off", &Options::disk_max, parse_disk_amount, print_disk_amount),
        "disk space above which the oldest logs are deleted (such as 80% or 2TiB, or off)"},
-      {"limits.query_time", value(&Options::query_time, parse_query_time, exact_period),
+      {"limits.query_timeout", value(&Options::query_timeout, parse_query_timeout, exact_period),
        "timeout for non-streaming HTTP queries, such as counts and LogQL"},
       {"outbound.allow", text(&Options::outbound_allow, check_networks),
        "internal networks that alert receivers and identity providers may be in, as "
@@ -443,6 +468,7 @@ const std::vector<Setting>& settings_table() {
   static const std::vector<Setting> kSettings = [] {
     std::vector<Setting> settings = top_level_settings();
     for (Setting& setting : section_settings()) settings.push_back(std::move(setting));
+    for (Setting& setting : operations_settings()) settings.push_back(std::move(setting));
     return settings;
   }();
   return kSettings;
@@ -603,9 +629,9 @@ Result<void> validate(const Settings& settings) {
     return invalid(fmt::format(
         "{}: {}: {}", source == settings.sources.end() ? "default" : source->second, name, why));
   };
-  if (options.tls_certificate.empty() != options.tls_key.empty()) {
-    return reject(options.tls_key.empty() ? "tls.certificate" : "tls.key",
-                  "a certificate needs its key; set tls.certificate and tls.key");
+  if (options.tls_cert_file.empty() != options.tls_key_file.empty()) {
+    return reject(options.tls_key_file.empty() ? "tls.cert_file" : "tls.key_file",
+                  "a certificate needs its key; set tls.cert_file and tls.key_file");
   }
   if (options.syslog_stream.starts_with('{') && options.syslog_user.empty()) {
     return reject("syslog.stream",

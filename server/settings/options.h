@@ -75,18 +75,18 @@ struct Options {
   bool insecure = false;
   // PEM files with the certificate for third-party clients, such as browsers, and its private key.
   // If empty, the node uses a certificate signed with the cluster's own key.
-  std::string tls_certificate;
-  std::string tls_key;
+  std::string tls_cert_file;
+  std::string tls_key_file;
   // Additional names and addresses for the cluster-signed certificate, separated by commas.
   std::string tls_names;
   // Number of data groups (Raft groups that store shards, which are Kafka's partitions) in a new
   // data directory; an existing one keeps its number.
   std::uint32_t groups = 8;
-  // Number of event-loop threads that run connections and groups. 0 means one fewer than there are
-  // CPU cores, but at least one.
-  std::uint32_t reactors = 0;
+  // Number of event-loop threads that run connections and groups. If unset, one fewer than there
+  // are CPU cores, but at least one.
+  std::optional<std::uint32_t> reactors;
   // Number of threads that write and sync logs.
-  std::uint32_t flush_workers = 8;
+  std::uint32_t flush_threads = 8;
   // Whether to build search indexes for finished log files (segments), and to compress those files.
   // Existing search indexes and compressed segments are used either way.
   bool search_indexes = true;
@@ -127,16 +127,17 @@ struct Options {
   std::string elasticsearch_version = "8.19.0";
 
   // Where backups are written: a directory or an S3 URL. If empty, the node makes no backups.
-  std::string backup_to;
+  std::string backup_url;
   // The file with the keys that encrypt backups (net/client/backup/encryption_key_file.h). If
   // empty, backups are not encrypted.
   std::string backup_key_file;
-  std::chrono::milliseconds backup_every = std::chrono::days(1);
+  std::chrono::milliseconds backup_interval = std::chrono::days(1);
   // How long backups are kept. If unset, backups are never deleted.
-  std::optional<std::chrono::milliseconds> backup_keep = std::chrono::days(30);
+  std::optional<std::chrono::milliseconds> backup_retention = std::chrono::days(30);
   // The speed limit of a backup, in bytes of records per second. If unset, there is no limit.
   std::optional<std::uint64_t> backup_rate = std::uint64_t{20} << 20;
 
+  // The connection limit of each user, and of all unauthenticated clients together.
   std::uint32_t connections_max = 4096;
   // Memory limit of the whole process, in bytes. If unset, the limit is derived from the memory of
   // the machine or its container (resource_limits.h).
@@ -144,7 +145,7 @@ struct Options {
   // The disk space above which the oldest records are evicted. If unset, there is no limit.
   std::optional<DiskAmount> disk_max;
   // Time limit of an HTTP query until its reply begins.
-  std::chrono::milliseconds query_time = std::chrono::minutes(2);
+  std::chrono::milliseconds query_timeout = std::chrono::minutes(2);
   // Internal networks that outbound HTTP requests may reach (AddressRange::parse_list()).
   std::string outbound_allow;
   // A file with the CA certificates for outbound HTTPS requests. Empty: those of the host.

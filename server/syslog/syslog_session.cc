@@ -67,7 +67,8 @@ SyslogSession::SyslogSession(const ReceiverContext& context, const net::Connecti
   const net::Identity identity{.kind = net::Identity::Kind::kUser,
                                .name = std::string(kSyslogAccount)};
   if (!refused_ && !resources_.set_identity(identity)) {
-    context.note_refusal(sender(), "too many syslog connections; raise limits.connections");
+    context.note_refusal(sender(),
+                         "too many syslog connections; raise limits.connections_per_user");
     refused_ = true;
   }
   ++(refused_ ? context.counters.refused_connections : context.counters.connections);

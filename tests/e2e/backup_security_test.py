@@ -177,7 +177,7 @@ class Backups(BackupCase):
 
 
 class Schedule(BackupCase):
-    flags = ("--backup-to", "{directory}/backups", "--backup-every", "1s", "--backup-key-file", "{directory}/backup.key")
+    flags = ("--backup-url", "{directory}/backups", "--backup-interval", "1s", "--backup-key-file", "{directory}/backup.key")
 
     def test_no_backup_is_made_until_the_key_file_exists(self):
         store = self.directory / "backups"

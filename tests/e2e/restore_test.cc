@@ -228,7 +228,7 @@ class Disaster : public testing::Test {
 
 TEST_F(Disaster, RestoresLastBackupAndClientsContinue) {
   for (const char* const name : {"old1", "old2", "old3"}) {
-    add(old_, name, {"--backup-to=" + url_, "--backup-every=1s", "--backup-keep=5s"});
+    add(old_, name, {"--backup-url=" + url_, "--backup-interval=1s", "--backup-retention=5s"});
   }
   ASSERT_TRUE(can_lose_one(*old_.back()));
   ASSERT_EQ(old_[0]->logctl({"streams", "create", "app", "--shards", "6"}).exit_code, 0);

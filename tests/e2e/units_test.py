@@ -169,7 +169,7 @@ class BackupByHand(BackupCase):
 
 
 class BackupSchedule(BackupCase):
-    flags = ("--backup-to", "{directory}/backups", "--backup-every", "1s", "--backup-keep", "4s")
+    flags = ("--backup-url", "{directory}/backups", "--backup-interval", "1s", "--backup-retention", "4s")
 
     def test_a_backup_is_deleted_by_the_first_one_that_is_later_by_more_than_keep(self):
         # The listed time is the moment of the records, shortly after the backup began.

@@ -57,7 +57,7 @@ bool SimThreadPools::submit(Pool pool, std::uint32_t line, server::Work& work,
 
 void SimThreadPools::pump(Queue& queue) {
   while (!queue.jobs.empty() && queue.running < queue.width && !queue.failed) {
-    if (queue.pool == Pool::kFlush && flushing_ >= pace_.flush_workers) return;
+    if (queue.pool == Pool::kFlush && flushing_ >= pace_.flush_threads) return;
     start(queue);
   }
 }

@@ -31,7 +31,7 @@ struct DiskLatency {
   std::uint32_t stall_rate = 0;
   Duration stall = 200 * kMillisecond;
   // The number of flush jobs that can run in parallel.
-  std::uint32_t flush_workers = 8;
+  std::uint32_t flush_threads = 8;
   // Rate (per million) at which the read and background pools (see SimThreadPools) reject work
   // although their queues are not full.
   std::uint32_t refuse_rate = 0;

@@ -47,7 +47,7 @@ struct NodeGroupStat {
 
 // The state of the backup location as last observed by a node.
 struct NodeBackupStat {
-  // The backup location (the setting backup.to), and the interval between backups.
+  // The backup location (the setting backup.url), and the interval between backups.
   std::string to;
   std::chrono::milliseconds every{0};
   // True if a complete backup exists. `age` is the time since the newest one began or, if there is
@@ -124,7 +124,7 @@ struct NodeStat {
   // Totals since the node started.
   std::uint64_t appended_records = 0, appended_bytes = 0;
   std::vector<NodeGroupStat> groups;
-  // Unset if backup.to is not set on the node.
+  // Unset if backup.url is not set on the node.
   std::optional<NodeBackupStat> backup{};
   // Unset while the node has no certificate.
   std::optional<NodeCertificateStat> certificate{};

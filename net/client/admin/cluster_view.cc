@@ -334,7 +334,7 @@ std::vector<std::string> backup_lines(const std::vector<NodeView>& nodes) {
     };
     const std::optional<NodeBackupStat>& backup = node.stat->backup;
     if (!backup) {
-      add(" has no backup.to setting, so no backups run while it is the metadata leader");
+      add(" has no backup.url setting, so no backups run while it is the metadata leader");
       continue;
     }
     if (!backup->missing.empty()) missing = {"backup: INCOMPLETE: " + backup->missing};

@@ -68,7 +68,7 @@ agent:
   namespace: ""
   # A Secret in that namespace with the agent's connection string under the key `login`.
   # Default: NAME-agent, where NAME is the name of the StatefulSet.
-  loginSecret: ""
+  existingSecret: ""
   stream: k8s-{namespace}
   # Further arguments of `logctl follow`, such as [--json] or [--exclude, /var/log/pods/test_*].
   extraArgs: []
@@ -89,7 +89,7 @@ serviceMonitor:
   enabled: false
   # A Secret with a user's key under `key`, and the cluster's CA certificate under `ca.pem`.
   # Default: NAME-monitoring.
-  secret: ""
+  existingSecret: ""
   interval: 15s
   # The labels by which your Prometheus selects ServiceMonitors.
   labels: {}

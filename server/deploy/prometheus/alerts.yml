@@ -76,7 +76,7 @@ groups:
         annotations:
           summary: >-
             The TLS certificate of {{ $labels.instance }} has expired or is not valid yet, so HTTPS and Kafka clients
-            cannot connect. Replace the files of tls.certificate and tls.key.
+            cannot connect. Replace the files of tls.cert_file and tls.key_file.
           page: docs/operating/access.md#certificate-expiry
 
       - alert: LignumRecordsRejected

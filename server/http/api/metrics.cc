@@ -237,7 +237,7 @@ void add_backups(MetricsWriter& out, const wire::StatReply& stat) {
   const wire::BackupStatus& backup = stat.backup();
   gauge("backup_age_seconds", "Time since the start of the latest complete backup",
         static_cast<double>(backup.age_ms()) / 1000);
-  gauge("backup_interval_seconds", "Configured backup interval (backup.every)",
+  gauge("backup_interval_seconds", "Configured backup interval (backup.interval)",
         static_cast<double>(backup.every_ms()) / 1000);
   gauge("backup_complete", "0 if the latest backup is missing records",
         backup.missing().empty() ? 1 : 0);

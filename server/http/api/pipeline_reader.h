@@ -31,7 +31,7 @@ class PipelineReader final : public Tail {
                  net::MemoryMeter& memory, QueryWatchdog& watchdog);
 
   // If the pipeline aggregates or sorts, reads all records. Call it before the reply begins, so
-  // that limits.query_time applies and an error becomes the status of the reply.
+  // that limits.query_timeout applies and an error becomes the status of the reply.
   // A tail skips the rest of a deleted stream, so the report warns if one of the streams in
   // `matched` no longer exists afterwards.
   [[nodiscard]] Result<void> collect(Client& client, const SelectedStreams& matched);

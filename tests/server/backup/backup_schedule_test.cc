@@ -1,4 +1,4 @@
-// Tests scheduled backups (backup.to) and backup stores.
+// Tests scheduled backups (backup.url) and backup stores.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -41,7 +41,7 @@ class Schedule : public ::testing::Test {
     settings_.options.data = home_.path() + "/data";
     settings_.options.groups = 2;
     settings_.options.log_level = "error";
-    settings_.options.backup_to = place_;
+    settings_.options.backup_url = place_;
     app_ = std::make_unique<App>(settings_);
     ASSERT_TRUE(app_->start());
     client_ = *Client::connect({.endpoints = {"127.0.0.1:" + std::to_string(app_->port())}});
@@ -87,8 +87,8 @@ TEST_F(Schedule, MakesOneBackupWhenItIsDue) {
 }
 
 TEST_F(Schedule, ReportsErrorAndRetries) {
-  settings_.options.backup_every = std::chrono::seconds(1);
-  settings_.options.backup_keep = std::chrono::seconds(1);
+  settings_.options.backup_interval = std::chrono::seconds(1);
+  settings_.options.backup_retention = std::chrono::seconds(1);
   start();
   append();
   ASSERT_TRUE(wait_for([this] { return !status().error.empty(); }));

@@ -49,8 +49,8 @@ TEST_F(CertificateManagerTest, ReloadKeepsOldCertificateWhileNewFilesAreInvalid)
   write("chain", old.chain);
   write("key", old.key);
   Options options;
-  options.tls_certificate = directory + "/chain";
-  options.tls_key = directory + "/key";
+  options.tls_cert_file = directory + "/chain";
+  options.tls_key_file = directory + "/key";
   CertificateManager manager(options, server,
                              [this](const std::string& text) { reports.push_back(text); });
   ASSERT_TRUE(manager.start(nullptr, kNow));
@@ -79,8 +79,8 @@ TEST_F(CertificateManagerTest, WarnsFourteenDaysBeforeExpiryAndThenDaily) {
   write("chain", certificate.chain);
   write("key", certificate.key);
   Options options;
-  options.tls_certificate = directory + "/chain";
-  options.tls_key = directory + "/key";
+  options.tls_cert_file = directory + "/chain";
+  options.tls_key_file = directory + "/key";
   CertificateManager manager(options, server,
                              [this](const std::string& text) { reports.push_back(text); });
   ASSERT_TRUE(manager.start(nullptr, kEnd - 14 * kDayMs - 1));

@@ -26,7 +26,7 @@ class Console(PageCase):
     @classmethod
     def flags(cls):
         return ["--groups", "2", "--streams-shards", "1",
-                "--backup-to", cls.enterClassContext(tempfile.TemporaryDirectory())]
+                "--backup-url", cls.enterClassContext(tempfile.TemporaryDirectory())]
 
     @classmethod
     def setUpClass(cls):

@@ -161,7 +161,7 @@ class LittleMemory(IsolationCase):
 class FewConnections(IsolationCase):
     @classmethod
     def flags(cls):
-        return ["--limits-connections", "20"]
+        return ["--limits-connections-per-user", "20"]
 
     def test_connections_of_a_user_stop_at_its_share(self):
         eve = self.add_user("eve")

@@ -38,7 +38,7 @@ def native_message(number, body):
 class NativePort(HttpCase):
     @classmethod
     def flags(cls):
-        return ["--limits-memory", "192MiB", "--limits-connections", "20"]
+        return ["--limits-memory", "192MiB", "--limits-connections-per-user", "20"]
 
     @classmethod
     def setUpClass(cls):

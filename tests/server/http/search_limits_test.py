@@ -278,7 +278,7 @@ class ShortQueryTime(SearchCase):
 
     @classmethod
     def flags(cls):
-        return ["--limits-query-time", "300ms"]
+        return ["--limits-query-timeout", "300ms"]
 
     def test_non_streaming_query_times_out_and_names_the_limit(self):
         for path in (path_of("/v1/streams/slow/counts", query=SLOW),
@@ -287,7 +287,7 @@ class ShortQueryTime(SearchCase):
                      path_of("/loki/api/v1/query", query=f"count_over_time({SLOW_STAGES}[1h])")):
             reply = self.call(path)
             self.assertEqual(reply.status, 503, path)
-            self.assertIn(b"limits.query_time (300ms)", reply.body)
+            self.assertIn(b"limits.query_timeout (300ms)", reply.body)
 
     def test_live_tail_has_no_time_limit(self):
         follower = self.begin("/v1/streams/app/records?follow&query=late").makefile("rb")

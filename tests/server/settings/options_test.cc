@@ -130,10 +130,33 @@ TEST(Options, InvalidValuesReportExpectedFormat) {
 }
 
 TEST(Options, ACertificateNeedsItsKey) {
-  EXPECT_THAT(World{}.error({"--tls-certificate", "a.pem"}),
-              HasSubstr("--tls-certificate: tls.certificate: a certificate needs its key"));
-  EXPECT_THAT(World{}.error({"--tls-key", "a.pem"}), HasSubstr("--tls-key: tls.key: "));
-  EXPECT_EQ(World{}.error({"--tls-certificate", "a.pem", "--tls-key", "b.pem"}), "no error");
+  EXPECT_THAT(World{}.error({"--tls-cert-file", "a.pem"}),
+              HasSubstr("--tls-cert-file: tls.cert_file: a certificate needs its key"));
+  EXPECT_THAT(World{}.error({"--tls-key-file", "a.pem"}),
+              HasSubstr("--tls-key-file: tls.key_file: "));
+  EXPECT_EQ(World{}.error({"--tls-cert-file", "a.pem", "--tls-key-file", "b.pem"}), "no error");
+}
+
+TEST(Options, ReactorThreadsAreAutomaticByKeywordOnly) {
+  World world{.file = "reactor_threads = 2\n"};
+  const auto command = world.parse({"--config", "logd.toml", "--reactor-threads", "auto"});
+  ASSERT_TRUE(command) << command.error().message();
+  EXPECT_FALSE(command->settings.options.reactors);
+  EXPECT_EQ(world.error({"--reactor-threads", "0"}),
+            "--reactor-threads: reactor_threads: '0' is not an integer from 1 to 256, or auto");
+}
+
+TEST(Options, OffOverridesSyslogAddresses) {
+  World world{.file = "[syslog]\nudp = \":514\"\ntcp = \":514\"\ntls = \":6514\"\n"};
+  const auto command = world.parse(
+      {"--config", "logd.toml", "--syslog-udp=off", "--syslog-tcp=off", "--syslog-tls=off"});
+  ASSERT_TRUE(command) << command.error().message();
+  EXPECT_EQ(count_changed(command->settings.options), 0U);
+  EXPECT_THAT(print_config(command->settings), HasSubstr("udp = \"off\""));
+}
+
+TEST(Options, ClusterKeyIsNotBlamedForAnotherError) {
+  EXPECT_THAT(World{}.error({"restore", "--cluster-key", "k"}), HasSubstr("URL is required"));
 }
 
 TEST(Options, FlagOverridesBooleanFromConfigFile) {

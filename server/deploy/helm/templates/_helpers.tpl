@@ -23,11 +23,11 @@
 {{- end }}
 
 {{- define "lignum.agentSecret" -}}
-{{ .Values.agent.loginSecret | default (printf "%s-agent" (include "lignum.name" .)) }}
+{{ .Values.agent.existingSecret | default (printf "%s-agent" (include "lignum.name" .)) }}
 {{- end }}
 
 {{- define "lignum.monitoringSecret" -}}
-{{ .Values.serviceMonitor.secret | default (printf "%s-monitoring" (include "lignum.name" .)) }}
+{{ .Values.serviceMonitor.existingSecret | default (printf "%s-monitoring" (include "lignum.name" .)) }}
 {{- end }}
 
 {{- define "lignum.instanceLabels" -}}

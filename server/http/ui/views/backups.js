@@ -22,7 +22,7 @@ function backupState({answers, backup}) {
 
 function backupDetail({answers, backup}, to) {
   if (answers && !backup)
-    return 'No backups run while this node is the metadata leader. Set backup.to on it.';
+    return 'No backups run while this node is the metadata leader. Set backup.url on it.';
   const elsewhere = backup && backup.to !== to && `uses another location, ${backup.to}`;
   return [backup?.progress, backup?.error, elsewhere].filter(Boolean).map(sentence).join('. ');
 }
@@ -39,7 +39,7 @@ export function mount(element, signal) {
         emptyState(
           'No backups are scheduled',
           'Give every node the same directory or S3 bucket. After the first backup, only new records are copied.',
-          copyable('logd --backup-to s3://BUCKET/lignum --backup-every 6h'),
+          copyable('logd --backup-url s3://BUCKET/lignum --backup-interval 6h'),
         ),
       );
     }
