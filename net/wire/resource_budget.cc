@@ -193,8 +193,8 @@ Budgets unlimited_budgets() {
   const auto pool = [](const char* name) { return Budget({.name = name, .units = SIZE_MAX / 2}); };
   return {.memory = pool("memory"),
           .internal_memory = pool("internal memory"),
-          .workers = pool("HTTP worker"),
-          .follows = pool("live tail"),
+          .http_workers = pool("HTTP worker"),
+          .live_tails = pool("live tail"),
           .searches = pool("search"),
           .connections = pool("connection")};
 }

@@ -161,9 +161,9 @@ struct Budgets {
   // were already charged in `memory`.
   Budget internal_memory;
   // Running HTTP handlers.
-  Budget workers;
+  Budget http_workers;
   // HTTP requests that keep waiting for new records, like `tail -f`.
-  Budget follows;
+  Budget live_tails;
   // Running searches (reads that query or count records). Each read of one shard takes one unit.
   Budget searches;
   // Authenticated connections.

@@ -147,6 +147,7 @@ class App::Impl {
   Settings settings_;
   Logging logging_;
   const std::chrono::steady_clock::time_point started_ = std::chrono::steady_clock::now();
+  const WallTime start_time_ = read_clocks().wall;
   std::unique_ptr<Resources> resources_;
   PortFile port_file_;
   Latencies latencies_;
@@ -532,6 +533,7 @@ NodeInfo App::Impl::node_info() {
       .node_id = identity.node.value(),
       .version = kServerVersion,
       .data_directory = settings_.options.data,
+      .start_time = start_time_,
       .uptime_ms =
           [this] {
             return static_cast<std::uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(
@@ -561,6 +563,7 @@ NodeInfo App::Impl::node_info() {
       .alerting = [this] { return alerts_->status(); },
       .backup = [this] { return backups_ ? std::optional(backups_->status()) : std::nullopt; },
       .certificate = [this] { return certificate_->status(); },
+      .certificate_expiration = [this] { return certificate_->expiration(); },
       .disk_limit = &host_->disk_limit()};
 }
 

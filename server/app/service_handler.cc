@@ -382,7 +382,7 @@ void ServiceHandler::serve(Call call, Respond respond) {
                    respond = std::move(respond)](ServiceReply result) mutable {
     if (append_from != MonotonicTime()) {
       latencies_.append.add(to_micros(context_.router.now().monotonic - append_from));
-      if (result.response.has_failure()) ++latencies_.failed_appends;
+      if (result.response.has_failure()) ++latencies_.append_failures;
     }
     const bool refused = is_refusal(result.response);
     // Every holder of the token can act for others, so such changes are logged here, too.

@@ -196,7 +196,7 @@ struct ServerState {
   std::shared_ptr<TaskQueue> tasks{};
   std::atomic<bool> stopping = false;
   std::atomic<std::size_t> connections = 0;
-  WorkerPool workers{budgets.workers.options().units + budgets.follows.options().units};
+  WorkerPool workers{budgets.http_workers.options().units + budgets.live_tails.options().units};
 };
 
 // Serves the requests of one connection, one after the other, on the I/O thread.
@@ -404,7 +404,7 @@ class HttpSession {
     parser_.reset();
     const bool follows = server_.application.follows(exchange_->request());
     if (follows) wait_max = std::min<Clock::duration>(wait_max, kFollowWaitMax);
-    const net::Budget& pool = follows ? server_.budgets.follows : server_.budgets.workers;
+    const net::Budget& pool = follows ? server_.budgets.live_tails : server_.budgets.http_workers;
     const Result<net::Grant> thread = co_await acquire(pool, 1, Clock::now() + wait_max);
     if (!thread) co_return std::unexpected(thread.error());
     co_return co_await run_handler();

@@ -232,11 +232,17 @@ void CertificateManager::check_validity(TimeMs now) {
   status.set_error(warning + (warning.empty() || reported_.empty() ? "" : "; ") + reported_);
   const MutexLock lock(mutex_);
   status_ = std::move(status);
+  expiration_ = WallTime(validity.not_after * kMillisecond);
 }
 
 std::optional<wire::CertificateStatus> CertificateManager::status() const {
   const MutexLock lock(mutex_);
   return status_;
+}
+
+std::optional<WallTime> CertificateManager::expiration() const {
+  const MutexLock lock(mutex_);
+  return expiration_;
 }
 
 Result<void> CertificateManager::read_files() {

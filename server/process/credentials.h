@@ -21,6 +21,7 @@
 #include "net/tls/tls_session.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/settings/options.h"
 #include "storage/io/file.h"
@@ -118,6 +119,8 @@ class CertificateManager {
   // Returns the certificate's validity as of the last start() or on_tick(), or nullopt while there
   // is no certificate. Any thread may call it.
   [[nodiscard]] std::optional<wire::CertificateStatus> status() const EXCLUDES(mutex_);
+  // Like status(), but returns the time at which the first certificate of the chain expires.
+  [[nodiscard]] std::optional<WallTime> expiration() const EXCLUDES(mutex_);
 
  private:
   // Cluster-signed certificates are renewed early, so clients never see one that is about to
@@ -151,6 +154,7 @@ class CertificateManager {
   TimeMs warned_at_ = 0;
   mutable Mutex mutex_;
   std::optional<wire::CertificateStatus> status_ GUARDED_BY(mutex_);
+  std::optional<WallTime> expiration_ GUARDED_BY(mutex_);
 };
 
 }  // namespace lignum::server

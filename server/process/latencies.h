@@ -40,7 +40,7 @@ struct Latencies {
   // From the arrival of an append to its reply.
   Histogram append;
   // Appends that were refused or failed.
-  std::atomic<std::uint64_t> failed_appends = 0;
+  std::atomic<std::uint64_t> append_failures = 0;
   // Writing and syncing the log.
   Histogram flush;
 };

@@ -206,8 +206,8 @@ net::Budgets make_budgets(const MemoryPlan& plan, std::uint64_t files, std::size
                                       .units = plan.internal,
                                       .bytes = true,
                                       .setting = "limits.memory"}),
-      .workers = net::Budget({.name = "HTTP worker", .units = 256}),
-      .follows = net::Budget({.name = "live tail", .units = 256}),
+      .http_workers = net::Budget({.name = "HTTP worker", .units = 256}),
+      .live_tails = net::Budget({.name = "live tail", .units = 256}),
       .searches = net::Budget({.name = "search", .units = std::max<std::size_t>(2 * cores, 8)}),
       .connections = net::Budget(
           {.name = "connection", .units = connections, .setting = "limits.connections_per_user"}),

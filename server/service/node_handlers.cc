@@ -102,8 +102,8 @@ void encode_pools(const ServiceContext& context, const Call& call, wire::StatRep
   };
   add("memory", budgets.memory);
   add("internal_memory", budgets.internal_memory);
-  add("workers", budgets.workers);
-  add("follows", budgets.follows);
+  add("http_workers", budgets.http_workers);
+  add("live_tails", budgets.live_tails);
   add("searches", budgets.searches);
   add("connections", budgets.connections);
   const net::LoginSlots::Usage usage = budgets.logins.usage();

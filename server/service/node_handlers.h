@@ -45,6 +45,8 @@ struct NodeInfo {
   std::uint32_t node_id = 0;
   std::string version;
   std::string data_directory;
+  // The wall-clock time at which the process started. Constant, even if the clock is set.
+  WallTime start_time{};
   std::function<std::uint64_t()> uptime_ms;
   std::function<std::uint64_t()> disk_free_bytes;
   // Used bytes of the data disk, and the sum of used and available bytes, as in `df`. 0: unknown.
@@ -75,8 +77,9 @@ struct NodeInfo {
   std::function<AlertingStatus()> alerting = [] { return AlertingStatus(); };
   // Empty if the node makes no backups.
   std::function<std::optional<wire::BackupStatus>()> backup = [] { return std::nullopt; };
-  // Empty while the node has no certificate.
+  // Both are empty while the node has no certificate.
   std::function<std::optional<wire::CertificateStatus>()> certificate = [] { return std::nullopt; };
+  std::function<std::optional<WallTime>()> certificate_expiration = [] { return std::nullopt; };
   // Outlives the handlers. May be null.
   const DiskLimit* disk_limit = nullptr;
 };

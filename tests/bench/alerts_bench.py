@@ -36,19 +36,19 @@ def make_lines(count):
 
 
 def metric(node, name):
-    return float(re.search(rf"^lignum_{name} (\S+)$", node.request("/metrics"), re.M)[1])
+    return float(re.search(rf"^{name} (\S+)$", node.request("/metrics"), re.M)[1])
 
 
 def cores_under_load(node, writers, options):
     """Returns the cores that the node uses, and the rate that was reached in MB/s."""
     chunk = make_lines(500)
-    cpu, start, sent = metric(node, "cpu_seconds_total"), time.monotonic(), 0
+    cpu, start, sent = metric(node, "process_cpu_seconds_total"), time.monotonic(), 0
     while (elapsed := time.monotonic() - start) < options.seconds:
         time.sleep(max(0, sent * len(chunk) / (options.mbps * 1e6) - elapsed))
         writers[sent % STREAMS].stdin.write(chunk)
         writers[sent % STREAMS].stdin.flush()
         sent += 1
-    return (metric(node, "cpu_seconds_total") - cpu) / elapsed, sent * len(chunk) / elapsed / 1e6
+    return (metric(node, "process_cpu_seconds_total") - cpu) / elapsed, sent * len(chunk) / elapsed / 1e6
 
 
 def run(node, options):
@@ -69,7 +69,7 @@ def run(node, options):
         for writer in writers:
             writer.stdin.close()
             writer.wait()
-    lag, failing = metric(node, "alert_evaluation_lag_seconds"), metric(node, "alert_rules_failing")
+    lag, failing = metric(node, "lignum_alert_evaluation_lag_seconds"), metric(node, "lignum_alert_rules_failing")
     print(f"{options.rules} rules at {rate:.1f} MB/s: {with_rules - without:.2f} cores ({without:.2f} without "
           f"rules, {with_rules:.2f} with them); lag {lag:.0f} s, {failing:.0f} rules failing")
     return with_rules - without < 0.5 and lag < 60 and failing == 0

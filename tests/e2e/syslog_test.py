@@ -227,7 +227,7 @@ class Outages(SyslogCase):
         connection = self.connect()
         for app in "stop", "stop-udp":
             self.logctl("streams", "create", f"syslog-{app}")
-        wait_until(lambda: self.metric("syslog_connections") == 1, "the connection")
+        wait_until(lambda: self.metric('connections{protocol="syslog"}') == 1, "the connection")
         # The messages are still in the sockets when the signal arrives.
         self.node.process.send_signal(signal.SIGSTOP)
         connection.sendall(messages("stop", range(300)))

@@ -5,7 +5,7 @@
 # Some nodes may not be scraped: no alert treats their absence as a fault.
 #
 # severity: "critical" means that appends fail or will soon fail; "warning" can wait until morning.
-# page: the path of the runbook in the repository.
+# runbook: the path of the runbook in the repository.
 
 groups:
   - name: lignum
@@ -20,7 +20,7 @@ groups:
           summary: >-
             {{ $labels.instance }} is down. Restart it; if its disk is gone, start it with an
             empty directory and --peers or --join.
-          page: docs/operating/cluster.md#a-node-is-lost
+          runbook: docs/operating/cluster.md#a-node-is-lost
 
       # While any node is up, LignumGroupWithoutLeader is more precise. Otherwise this fires if the
       # scraped nodes are at least half of the cluster.
@@ -35,39 +35,41 @@ groups:
           summary: >-
             No node is reachable ({{ $value }} are down), so appends fail. Start them, on other machines if
             necessary.
-          page: docs/operating/cluster.md#two-nodes-are-lost
+          runbook: docs/operating/cluster.md#two-nodes-are-lost
 
       - alert: LignumNodeRestarts
-        expr: resets(lignum_uptime_seconds[30m]) >= 3
+        expr: changes(process_start_time_seconds{job=~"lignum.*"}[30m]) >= 3
         labels: {severity: warning}
         annotations:
           summary: >-
             {{ $labels.instance }} has started {{ $value }} times in 30 minutes. Read the last lines of its log
             (journalctl -u logd) and look up its exit code.
-          page: docs/operating/running.md#exit-codes
+          runbook: docs/operating/running.md#exit-codes
 
       - alert: LignumClockWrong
-        expr: abs(lignum_clock_ahead_seconds) >= 1
+        expr: abs(lignum_clock_offset_seconds) >= 1
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: >-
             The clock of {{ $labels.instance }} is off by {{ $value | humanizeDuration }}, compared with the other
             nodes. Check its time service (timedatectl).
-          page: docs/operating/cluster.md#clocks
+          runbook: docs/operating/cluster.md#clocks
 
       # Access
 
       # The node sets the threshold, which depends on the lifetime of the certificate.
       - alert: LignumCertificateNeedsRenewal
-        expr: lignum_certificate_remaining_seconds and lignum_certificate_warning == 1 and lignum_certificate_valid == 1
+        expr: >-
+          lignum_certificate_expiration_timestamp_seconds - time()
+          and lignum_certificate_warning == 1 and lignum_certificate_valid == 1
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: >-
             The TLS certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }} and has not been
             replaced. "logctl cluster status" has the details.
-          page: docs/operating/access.md#certificate-expiry
+          runbook: docs/operating/access.md#certificate-expiry
 
       - alert: LignumCertificateInvalid
         expr: lignum_certificate_valid == 0
@@ -77,7 +79,7 @@ groups:
           summary: >-
             The TLS certificate of {{ $labels.instance }} has expired or is not valid yet, so HTTPS and Kafka clients
             cannot connect. Replace the files of tls.cert_file and tls.key_file.
-          page: docs/operating/access.md#certificate-expiry
+          runbook: docs/operating/access.md#certificate-expiry
 
       - alert: LignumRecordsRejected
         expr: increase(lignum_http_rejected_records_total[15m]) > 0
@@ -86,7 +88,7 @@ groups:
           summary: >-
             {{ $labels.instance }} has rejected records of Loki or OTLP clients as {{ $labels.reason }}, and agents do
             not send them again. The agent's log has the reason.
-          page: docs/http.md#rejected-streams
+          runbook: docs/http.md#rejected-streams
 
       - alert: LignumSyslogDropped
         expr: increase(lignum_syslog_dropped_messages_total{reason!="not_allowed"}[15m]) > 0
@@ -94,47 +96,47 @@ groups:
         annotations:
           summary: >-
             {{ $labels.instance }} has dropped syslog messages ({{ $labels.reason }}). Its log has the cause.
-          page: docs/inputs.md#lost-messages
+          runbook: docs/inputs.md#lost-messages
 
       # Groups
 
       # Each replica knows whether its group has a leader, so one node is enough.
       - alert: LignumGroupWithoutLeader
-        expr: count without (instance, group) (max without (instance) (lignum_group_has_leader) == 0) > 0
+        expr: count without (instance, group) (max without (instance) (lignum_raft_group_has_leader) == 0) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: >-
             {{ $value }} groups have no leader, so appends to some streams fail. "logctl cluster status" shows
             which nodes are missing. Start them.
-          page: docs/operating/cluster.md#two-nodes-are-lost
+          runbook: docs/operating/cluster.md#two-nodes-are-lost
 
       # Leader rebalancing after a start or a failure causes one or two elections.
       - alert: LignumManyElections
-        expr: max without (instance, group) (changes(lignum_group_term[15m])) >= 5
+        expr: max without (instance, group) (changes(lignum_raft_group_term[15m])) >= 5
         labels: {severity: warning}
         annotations:
           summary: >-
             A group has changed its leader {{ $value }} times in 15 minutes. Look for nodes that
             restart, slow disks (dashboard: flushes) and an overloaded network or CPU.
-          page: docs/operating/disk-failure.md#the-disk-does-not-respond
+          runbook: docs/operating/disk-failure.md#the-disk-does-not-respond
 
       - alert: LignumReplicaCorrupt
-        expr: count without (group) (lignum_group_healthy == 0) > 0
+        expr: count without (group) (lignum_raft_group_healthy == 0) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: >-
             {{ $value }} replicas on {{ $labels.instance }} are corrupt, or their logs cannot grow. "logctl stat"
             on this node names the reason.
-          page: docs/operating/disk-failure.md
+          runbook: docs/operating/disk-failure.md
 
       # The offset excludes entries committed between the scrapes of two nodes.
       - alert: LignumReplicaBehind
         expr: >-
           count without (group) (
-            lignum_group_committed_entries_total
-            < ignoring (instance) group_left max without (instance) (lignum_group_committed_entries_total offset 2m)
+            lignum_raft_group_committed_entries_total
+            < ignoring (instance) group_left max without (instance) (lignum_raft_group_committed_entries_total offset 2m)
           ) > 0
         for: 10m
         labels: {severity: warning}
@@ -142,7 +144,7 @@ groups:
           summary: >-
             {{ $value }} replicas on {{ $labels.instance }} have been more than 2 minutes behind the others for
             10 minutes. If the node is not being rebuilt ("logctl cluster status"), check its disk and network.
-          page: docs/operating/disk-failure.md#the-disk-does-not-respond
+          runbook: docs/operating/disk-failure.md#the-disk-does-not-respond
 
       # Disk
 
@@ -155,7 +157,7 @@ groups:
           summary: >-
             One in 100 flushes on {{ $labels.instance }} takes {{ $value | humanizeDuration }} or longer. Find out
             what else uses the disk (iostat -x), and check its health (smartctl -a).
-          page: docs/operating/disk-failure.md#the-disk-does-not-respond
+          runbook: docs/operating/disk-failure.md#the-disk-does-not-respond
 
       - alert: LignumSlowAppends
         expr: >-
@@ -167,10 +169,10 @@ groups:
             One in 100 appends through {{ $labels.instance }} takes {{ $value | humanizeDuration }} or longer.
             Compare the flushes of all nodes: a majority must write each record. If they are fast, check the
             network and the CPUs.
-          page: docs/operating/metrics.md#appends-are-slow
+          runbook: docs/operating/metrics.md#appends-are-slow
 
       # A disk with a working limit is meant to fill up to that limit.
-      - alert: LignumDiskFillsUp
+      - alert: LignumDiskFillingUp
         expr: predict_linear(lignum_disk_free_bytes[6h], 24 * 3600) < 0 unless lignum_disk_limit_blocked == 0
         for: 1h
         labels: {severity: warning}
@@ -178,7 +180,7 @@ groups:
           summary: >-
             The disk of {{ $labels.instance }} will be full within a day at the current rate. Shorten the
             retention of large streams ("logctl streams set"), or extend the disk.
-          page: docs/operating/configuration.md#streams
+          runbook: docs/operating/configuration.md#streams
 
       - alert: LignumDiskLimitBlocked
         expr: lignum_disk_limit_blocked == 1
@@ -188,7 +190,7 @@ groups:
           summary: >-
             The logs of {{ $labels.instance }} exceed limits.disk, and nothing more can be evicted. "logctl stat" says
             why. Allow more eviction ("logctl streams set --evict"), or extend the disk.
-          page: docs/operating/disk-limit.md#nothing-more-can-be-evicted
+          runbook: docs/operating/disk-limit.md#nothing-more-can-be-evicted
 
       - alert: LignumDiskNearlyFull
         expr: lignum_disk_free_bytes < 1024 * 1024 * 1024
@@ -198,7 +200,7 @@ groups:
           summary: >-
             The disk of {{ $labels.instance }} has only {{ $value | humanize1024 }}B left. Trim or delete streams, or
             extend the disk, before appends are refused.
-          page: docs/operating/disk-failure.md#the-disk-is-full
+          runbook: docs/operating/disk-failure.md#the-disk-is-full
 
       - alert: LignumDiskFull
         expr: lignum_disk_full == 1
@@ -207,7 +209,7 @@ groups:
           summary: >-
             The disk of {{ $labels.instance }} is full and appends are refused. Trim or delete streams, or extend
             the disk. Appends resume automatically.
-          page: docs/operating/disk-failure.md#the-disk-is-full
+          runbook: docs/operating/disk-failure.md#the-disk-is-full
 
       # The audit log
 
@@ -220,12 +222,12 @@ groups:
           summary: >-
             {{ $value }} audit events cannot be stored; at 10,000, changes are refused.
             The log of the metadata leader has the reason.
-          page: docs/operating/audit.md#when-events-cannot-be-stored
+          runbook: docs/operating/audit.md#when-events-cannot-be-stored
 
       # Alerts on logs
 
       # Without a metadata leader, no node reports a lag.
-      - alert: LignumRulesAreNotEvaluated
+      - alert: LignumRulesNotEvaluated
         expr: >-
           max without (instance) (lignum_alert_rules) > 0
           unless min without (instance) (lignum_alert_evaluation_lag_seconds) < 300
@@ -233,20 +235,20 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Alerts on logs are not evaluated in time. "logctl alerts ls" shows the reason.
-          page: docs/alerts.md#errors
+          runbook: docs/alerts.md#errors
 
-      - alert: LignumNotificationsAreFailing
-        expr: sum without (instance) (increase(lignum_alert_failed_deliveries_total[5m])) > 0
+      - alert: LignumNotificationsFailing
+        expr: sum without (instance) (increase(lignum_alert_delivery_failures_total[5m])) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: A receiver does not accept notifications. "logctl alerts ls" shows the reason.
-          page: docs/alerts.md#receivers
+          runbook: docs/alerts.md#receivers
 
       # Backups
 
       # One node that has seen a recent backup is enough.
-      - alert: LignumBackupIsOld
+      - alert: LignumBackupOld
         expr: >-
           min without (instance) (lignum_backup_age_seconds)
           > 2 * max without (instance) (lignum_backup_interval_seconds)
@@ -255,16 +257,16 @@ groups:
         annotations:
           summary: >-
             There has been no complete backup for {{ $value | humanizeDuration }}. "logctl cluster status" shows the reason.
-          page: docs/operating/backup.md#monitoring-backups
+          runbook: docs/operating/backup.md#monitoring-backups
 
       # An incomplete backup is repeated after an hour.
-      - alert: LignumBackupIsIncomplete
+      - alert: LignumBackupIncomplete
         expr: min without (instance) (lignum_backup_complete) == 0
         for: 90m
         labels: {severity: warning}
         annotations:
           summary: The newest backup is incomplete. "logctl cluster status" lists the missing records.
-          page: docs/operating/backup.md#monitoring-backups
+          runbook: docs/operating/backup.md#monitoring-backups
 
       - alert: LignumBackupFailing
         expr: lignum_backup_warning == 1
@@ -274,12 +276,12 @@ groups:
           summary: >-
             {{ $labels.instance }} cannot access the backup location, or its last backup had warnings.
             "logctl cluster status" has the message.
-          page: docs/operating/backup.md#monitoring-backups
+          runbook: docs/operating/backup.md#monitoring-backups
 
       # Consumer groups
 
       # The node that reports the lag may change, and a scrape may lack it. Neither restarts the alert.
-      - alert: LignumConsumersAreBehind
+      - alert: LignumConsumersBehind
         expr: max without (instance) (max_over_time(lignum_consumer_lag_seconds[2m])) > 900
         for: 15m
         labels: {severity: warning}
@@ -287,12 +289,12 @@ groups:
           summary: >-
             Consumer group {{ $labels.consumer_group }} is {{ $value | humanizeDuration }} behind in
             {{ $labels.stream }}. "logctl consumers describe" shows its members and shards.
-          page: docs/operating/metrics.md#consumers-are-behind
+          runbook: docs/operating/metrics.md#consumers-are-behind
 
-      - alert: LignumConsumerLagIsUnknown
+      - alert: LignumConsumerLagUnknown
         expr: max without (instance) (lignum_consumer_lag_known) == 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: The lag of a consumer group is unknown or partial. "logctl consumers ls" shows the reason.
-          page: docs/operating/metrics.md#consumers-are-behind
+          runbook: docs/operating/metrics.md#consumers-are-behind

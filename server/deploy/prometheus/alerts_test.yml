@@ -12,20 +12,20 @@ tests:
       - {series: 'up{job="lignum", instance="a"}', values: '1x600'}
       - {series: 'up{job="lignum", instance="b"}', values: '1x600'}
       - {series: 'up{job="lignum", instance="c"}', values: '1x600'}
-      - {series: 'lignum_uptime_seconds{job="lignum", instance="a"}', values: '0+60x600'}
+      - {series: 'process_start_time_seconds{job="lignum", instance="a"}', values: '0x600'}
       # Restarted once.
-      - {series: 'lignum_uptime_seconds{job="lignum", instance="b"}', values: '0+60x580 0+60x20'}
+      - {series: 'process_start_time_seconds{job="lignum", instance="b"}', values: '0x580 34860x20'}
       - {series: 'lignum_cluster_nodes{job="lignum", instance="a"}', values: '3x600'}
-      - {series: 'lignum_clock_ahead_seconds{job="lignum", instance="a"}', values: '-0.2x600'}
+      - {series: 'lignum_clock_offset_seconds{job="lignum", instance="a"}', values: '-0.2x600'}
       # b was briefly down.
-      - {series: 'lignum_group_has_leader{job="lignum", instance="a", group="1"}', values: '1x600'}
-      - {series: 'lignum_group_has_leader{job="lignum", instance="b", group="1"}', values: '1x580 0 1x19'}
-      - {series: 'lignum_group_term{job="lignum", instance="a", group="1"}', values: '1x580 2x20'}
-      - {series: 'lignum_group_term{job="lignum", instance="b", group="1"}', values: '1x580 2x20'}
-      - {series: 'lignum_group_healthy{job="lignum", instance="a", group="1"}', values: '1x600'}
-      - {series: 'lignum_group_committed_entries_total{job="lignum", instance="a", group="1"}', values: '0+9000x600'}
+      - {series: 'lignum_raft_group_has_leader{job="lignum", instance="a", group="1"}', values: '1x600'}
+      - {series: 'lignum_raft_group_has_leader{job="lignum", instance="b", group="1"}', values: '1x580 0 1x19'}
+      - {series: 'lignum_raft_group_term{job="lignum", instance="a", group="1"}', values: '1x580 2x20'}
+      - {series: 'lignum_raft_group_term{job="lignum", instance="b", group="1"}', values: '1x580 2x20'}
+      - {series: 'lignum_raft_group_healthy{job="lignum", instance="a", group="1"}', values: '1x600'}
+      - {series: 'lignum_raft_group_committed_entries_total{job="lignum", instance="a", group="1"}', values: '0+9000x600'}
       # Scraped a little earlier than a.
-      - {series: 'lignum_group_committed_entries_total{job="lignum", instance="b", group="1"}', values: '0 0+9000x599'}
+      - {series: 'lignum_raft_group_committed_entries_total{job="lignum", instance="b", group="1"}', values: '0 0+9000x599'}
       - {series: 'lignum_flush_duration_seconds_bucket{job="lignum", instance="a", le="0.5"}', values: '0+600x600'}
       - {series: 'lignum_flush_duration_seconds_bucket{job="lignum", instance="a", le="1"}', values: '0+601x600'}
       - {series: 'lignum_flush_duration_seconds_bucket{job="lignum", instance="a", le="+Inf"}', values: '0+601x600'}
@@ -45,8 +45,8 @@ tests:
       - {series: 'up{job="lignum", instance="b"}', values: '0x30'}
       - {series: 'up{job="lignum", instance="c"}', values: '0x30'}
       - {series: 'lignum_cluster_nodes{job="lignum", instance="a"}', values: '3x30'}
-      - {series: 'lignum_group_leader{job="lignum", instance="a", group="1"}', values: '0x30'}
-      - {series: 'lignum_group_has_leader{job="lignum", instance="a", group="1"}', values: '1x30'}
+      - {series: 'lignum_raft_group_is_leader{job="lignum", instance="a", group="1"}', values: '0x30'}
+      - {series: 'lignum_raft_group_has_leader{job="lignum", instance="a", group="1"}', values: '1x30'}
     promql_expr_test:
       - {expr: 'ALERTS{severity="critical"}', eval_time: 25m}
 
@@ -75,8 +75,8 @@ tests:
   - name: The clock of one node is an hour behind
     interval: 1m
     input_series:
-      - {series: 'lignum_clock_ahead_seconds{job="lignum", instance="a"}', values: '0.01x10'}
-      - {series: 'lignum_clock_ahead_seconds{job="lignum", instance="b"}', values: '-3600x10'}
+      - {series: 'lignum_clock_offset_seconds{job="lignum", instance="a"}', values: '0.01x10'}
+      - {series: 'lignum_clock_offset_seconds{job="lignum", instance="b"}', values: '-3600x10'}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 6m
@@ -85,10 +85,10 @@ tests:
   - name: One certificate expires after 20 minutes, another is fine
     interval: 1m
     input_series:
-      - {series: 'lignum_certificate_remaining_seconds{job="lignum", instance="a"}', values: '1200-60x30'}
+      - {series: 'lignum_certificate_expiration_timestamp_seconds{job="lignum", instance="a"}', values: '1200x30'}
       - {series: 'lignum_certificate_warning{job="lignum", instance="a"}', values: '1x30'}
       - {series: 'lignum_certificate_valid{job="lignum", instance="a"}', values: '1x20 0x9'}
-      - {series: 'lignum_certificate_remaining_seconds{job="lignum", instance="b"}', values: '9000000-60x30'}
+      - {series: 'lignum_certificate_expiration_timestamp_seconds{job="lignum", instance="b"}', values: '9000000x30'}
       - {series: 'lignum_certificate_warning{job="lignum", instance="b"}', values: '0x30'}
       - {series: 'lignum_certificate_valid{job="lignum", instance="b"}', values: '1x30'}
     promql_expr_test:
@@ -131,7 +131,7 @@ tests:
       - {series: 'up{job="lignum", instance="b"}', values: '1x2 0x20'}
       - {series: 'up{job="lignum", instance="c"}', values: '1x2 0x20'}
       - {series: 'lignum_cluster_nodes{job="lignum", instance="a"}', values: '3x10'}
-      - {series: 'lignum_group_has_leader{job="lignum", instance="a", group="1"}', values: '1x2 0x7'}
+      - {series: 'lignum_raft_group_has_leader{job="lignum", instance="a", group="1"}', values: '1x2 0x7'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 8m
@@ -147,7 +147,9 @@ tests:
   - name: A node restarts repeatedly
     interval: 1m
     input_series:
-      - {series: 'lignum_uptime_seconds{job="lignum", instance="a"}', values: '0+60x5 0+60x5 0+60x5 0+60x5'}
+      - {series: 'process_start_time_seconds{job="lignum", instance="a"}', values: '0x5 360x5 720x5 1080x5'}
+      # A process of another service.
+      - {series: 'process_start_time_seconds{job="web", instance="d"}', values: '0x5 360x5 720x5 1080x5'}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 20m
@@ -156,10 +158,10 @@ tests:
   - name: No node knows a leader of one group, one node knows that of another
     interval: 1m
     input_series:
-      - {series: 'lignum_group_has_leader{job="lignum", instance="a", group="1"}', values: '1x3 0x6'}
-      - {series: 'lignum_group_has_leader{job="lignum", instance="b", group="1"}', values: '0x10'}
-      - {series: 'lignum_group_has_leader{job="lignum", instance="a", group="2"}', values: '1x10'}
-      - {series: 'lignum_group_has_leader{job="lignum", instance="b", group="2"}', values: '0x10'}
+      - {series: 'lignum_raft_group_has_leader{job="lignum", instance="a", group="1"}', values: '1x3 0x6'}
+      - {series: 'lignum_raft_group_has_leader{job="lignum", instance="b", group="1"}', values: '0x10'}
+      - {series: 'lignum_raft_group_has_leader{job="lignum", instance="a", group="2"}', values: '1x10'}
+      - {series: 'lignum_raft_group_has_leader{job="lignum", instance="b", group="2"}', values: '0x10'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 6m
@@ -168,8 +170,8 @@ tests:
   - name: A group elects a leader every other minute
     interval: 1m
     input_series:
-      - {series: 'lignum_group_term{job="lignum", instance="a", group="1"}', values: '1 1 2 2 3 3 4 4 5 5 6 6 7 7 8 8'}
-      - {series: 'lignum_group_term{job="lignum", instance="a", group="2"}', values: '1x15'}
+      - {series: 'lignum_raft_group_term{job="lignum", instance="a", group="1"}', values: '1 1 2 2 3 3 4 4 5 5 6 6 7 7 8 8'}
+      - {series: 'lignum_raft_group_term{job="lignum", instance="a", group="2"}', values: '1x15'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 15m
@@ -178,8 +180,8 @@ tests:
   - name: A replica is corrupt
     interval: 1m
     input_series:
-      - {series: 'lignum_group_healthy{job="lignum", instance="a", group="1"}', values: '0x10'}
-      - {series: 'lignum_group_healthy{job="lignum", instance="b", group="1"}', values: '1x10'}
+      - {series: 'lignum_raft_group_healthy{job="lignum", instance="a", group="1"}', values: '0x10'}
+      - {series: 'lignum_raft_group_healthy{job="lignum", instance="b", group="1"}', values: '1x10'}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 5m
@@ -188,9 +190,9 @@ tests:
   - name: A replica stays behind the others
     interval: 1m
     input_series:
-      - {series: 'lignum_group_committed_entries_total{job="lignum", instance="a", group="1"}', values: '0+100x30'}
-      - {series: 'lignum_group_committed_entries_total{job="lignum", instance="b", group="1"}', values: '0+100x30'}
-      - {series: 'lignum_group_committed_entries_total{job="lignum", instance="c", group="1"}', values: '0+50x30'}
+      - {series: 'lignum_raft_group_committed_entries_total{job="lignum", instance="a", group="1"}', values: '0+100x30'}
+      - {series: 'lignum_raft_group_committed_entries_total{job="lignum", instance="b", group="1"}', values: '0+100x30'}
+      - {series: 'lignum_raft_group_committed_entries_total{job="lignum", instance="c", group="1"}', values: '0+50x30'}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 20m
@@ -225,7 +227,7 @@ tests:
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 180m
-        exp_samples: [{labels: '{alertname="LignumDiskFillsUp", instance="a"}', value: 1}]
+        exp_samples: [{labels: '{alertname="LignumDiskFillingUp", instance="a"}', value: 1}]
 
   - name: A disk fills up to its limit, and then nothing can be evicted
     interval: 1m
@@ -270,8 +272,8 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 180m
         exp_samples:
-          - {labels: '{alertname="LignumBackupIsOld"}', value: 1}
-          - {labels: '{alertname="LignumBackupIsIncomplete"}', value: 1}
+          - {labels: '{alertname="LignumBackupOld"}', value: 1}
+          - {labels: '{alertname="LignumBackupIncomplete"}', value: 1}
 
   - name: One node's copy of the audit outbox is stale; later the outbox is stuck
     interval: 1m
@@ -296,10 +298,10 @@ tests:
     promql_expr_test:
       - expr: count by (alertname, consumer_group) (ALERTS{alertstate="firing"})
         eval_time: 17m
-        exp_samples: [{labels: '{alertname="LignumConsumersAreBehind", consumer_group="stuck"}', value: 1}]
+        exp_samples: [{labels: '{alertname="LignumConsumersBehind", consumer_group="stuck"}', value: 1}]
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
-        exp_samples: [{labels: '{alertname="LignumConsumerLagIsUnknown"}', value: 1}]
+        exp_samples: [{labels: '{alertname="LignumConsumerLagUnknown"}', value: 1}]
 
   - name: Syslog from a forbidden network raises no alert; an overload does, for 15 minutes
     interval: 1m
@@ -328,22 +330,22 @@ tests:
         exp_samples: []
       - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
         eval_time: 40m
-        exp_samples: [{labels: '{alertname="LignumRulesAreNotEvaluated", job="lignum"}', value: 1}]
+        exp_samples: [{labels: '{alertname="LignumRulesNotEvaluated", job="lignum"}', value: 1}]
       - expr: count by (alertname, job) (ALERTS)
         eval_time: 50m
         exp_samples: []
       - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
         eval_time: 70m
-        exp_samples: [{labels: '{alertname="LignumRulesAreNotEvaluated", job="lignum"}', value: 1}]
+        exp_samples: [{labels: '{alertname="LignumRulesNotEvaluated", job="lignum"}', value: 1}]
 
   - name: One notification fails; later a receiver stays down
     interval: 1m
     input_series:
-      - {series: 'lignum_alert_failed_deliveries_total{job="lignum", instance="a"}', values: '0x5 1x25 2+1x30'}
+      - {series: 'lignum_alert_delivery_failures_total{job="lignum", instance="a"}', values: '0x5 1x25 2+1x30'}
     promql_expr_test:
       - expr: max_over_time(ALERTS{alertstate="firing"}[40m])
         eval_time: 40m
         exp_samples: []
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 55m
-        exp_samples: [{labels: '{alertname="LignumNotificationsAreFailing"}', value: 1}]
+        exp_samples: [{labels: '{alertname="LignumNotificationsFailing"}', value: 1}]

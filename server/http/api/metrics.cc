@@ -58,10 +58,10 @@ void add_for_groups(MetricsWriter& out, const wire::StatReply& stat, Value value
 
 void add_groups(MetricsWriter& out, const wire::StatReply& stat) {
   using Group = wire::GroupStatus;
-  out.begin(MetricType::kGauge, "group_leader", "1 if this node leads the group");
+  out.begin(MetricType::kGauge, "raft_group_is_leader", "1 if this node leads the group");
   add_for_groups(out, stat, [](const Group& group) { return group.role() == "leader" ? 1 : 0; });
   // Non-voters never detect the loss of their leader.
-  out.begin(MetricType::kGauge, "group_has_leader",
+  out.begin(MetricType::kGauge, "raft_group_has_leader",
             "1 if this node knows the leader of the group. Reported by voters only");
   for (const Group& group : stat.groups()) {
     const bool votes = std::ranges::count(group.voters(), stat.node_id()) > 0 &&
@@ -70,32 +70,34 @@ void add_groups(MetricsWriter& out, const wire::StatReply& stat) {
     out.add(group.has_leader() ? 1 : 0,
             {{.name = "group", .value = std::to_string(group.group())}});
   }
-  out.begin(MetricType::kGauge, "group_term", "Current Raft term of the group");
+  out.begin(MetricType::kGauge, "raft_group_term", "Current Raft term of the group");
   add_for_groups(out, stat, [](const Group& group) { return group.term(); });
-  out.begin(MetricType::kGauge, "group_healthy",
+  out.begin(MetricType::kGauge, "raft_group_healthy",
             "0 if the replica is corrupt or its log cannot be appended to");
   add_for_groups(out, stat, [](const Group& group) {
     return group.corruption().empty() && group.error().empty() ? 1 : 0;
   });
-  out.begin(MetricType::kCounter, "group_committed_entries_total",
+  out.begin(MetricType::kCounter, "raft_group_committed_entries_total",
             "Entries that this node knows to be committed");
   add_for_groups(out, stat, [](const Group& group) { return group.commit(); });
-  out.begin(MetricType::kGauge, "group_unapplied_entries", "Committed entries not yet applied");
+  out.begin(MetricType::kGauge, "raft_group_unapplied_entries",
+            "Committed entries not yet applied");
   add_for_groups(out, stat, [](const Group& group) {
     return group.commit() - std::min(group.commit(), group.applied());
   });
-  out.begin(MetricType::kGauge, "group_log_bytes", "Size of the log before segment compression");
+  out.begin(MetricType::kGauge, "raft_group_log_bytes",
+            "Size of the log before segment compression");
   add_for_groups(out, stat, [](const Group& group) { return group.log_bytes(); });
-  out.begin(MetricType::kGauge, "group_disk_bytes",
+  out.begin(MetricType::kGauge, "raft_group_disk_bytes",
             "Size of the log and its search indexes on disk");
   add_for_groups(out, stat, [](const Group& group) { return group.disk_bytes(); });
-  out.begin(MetricType::kGauge, "group_waiting_segments",
+  out.begin(MetricType::kGauge, "raft_group_waiting_segments",
             "Segments waiting to be indexed or compressed");
   add_for_groups(out, stat, [](const Group& group) { return group.waiting_segments(); });
-  out.begin(MetricType::kGauge, "group_unpurged_segments",
+  out.begin(MetricType::kGauge, "raft_group_unpurged_segments",
             "Segments from which erased or deleted records are still to be removed");
   add_for_groups(out, stat, [](const Group& group) { return group.unpurged_segments(); });
-  out.begin(MetricType::kCounter, "group_deleted_entries_total",
+  out.begin(MetricType::kCounter, "raft_group_deleted_entries_total",
             "Entries deleted by retention and trims");
   add_for_groups(out, stat, [](const Group& group) {
     return group.log_first() == 0 ? 0 : group.log_first() - 1;
@@ -135,8 +137,6 @@ void add_syslog(MetricsWriter& out, const syslog::Counters* counters) {
   add(&Counters::malformed);
   out.begin(MetricType::kGauge, "syslog_queued_messages", "Syslog messages waiting to be appended");
   add(&Counters::queued);
-  out.begin(MetricType::kGauge, "syslog_connections", "Open TCP and TLS connections for syslog");
-  add(&Counters::connections);
   out.begin(MetricType::kCounter, "syslog_refused_connections_total",
             "Syslog connections from addresses that are not allowed, or above the limit");
   add(&Counters::refused_connections);
@@ -150,6 +150,34 @@ void add_audit(MetricsWriter& out, const AuditLog* audit) {
               static_cast<double>(audit->dropped()));
 }
 
+// `unit` is "bytes" for the pools of memory, or "slots" for the others.
+void add_pool_usage(MetricsWriter& out, const wire::StatReply& stat, std::string_view unit) {
+  using Pool = wire::PoolStatus;
+  std::vector<const Pool*> pools;
+  for (const Pool& pool : stat.pools()) {
+    if (pool.in_bytes() == (unit == "bytes")) pools.push_back(&pool);
+  }
+  out.begin(MetricType::kGauge, fmt::format("pool_capacity_{}", unit), "Capacity of the pool");
+  for (const Pool* const pool : pools) {
+    out.add(static_cast<double>(pool->size()), {{.name = "pool", .value = pool->name()}});
+  }
+  out.begin(MetricType::kGauge, fmt::format("pool_used_{}", unit), "Amount of the pool in use");
+  for (const Pool* const pool : pools) {
+    out.add(static_cast<double>(pool->used()), {{.name = "pool", .value = pool->name()}});
+  }
+  out.begin(MetricType::kGauge, fmt::format("pool_user_used_{}", unit),
+            "Amount of the pool held by its largest users");
+  for (const Pool* const pool : pools) {
+    for (const wire::PoolAccount& account : pool->largest()) {
+      // Addresses would create an unbounded number of series.
+      if (!account.is_user()) continue;
+      out.add(static_cast<double>(account.used()), {{.name = "pool", .value = pool->name()},
+                                                    {.name = "user", .value = account.name()},
+                                                    {.name = "use", .value = account.use()}});
+    }
+  }
+}
+
 void add_pools(MetricsWriter& out, const wire::StatReply& stat) {
   using Pool = wire::PoolStatus;
   const auto add = [&](MetricType type, std::string_view name, std::string_view help, auto value) {
@@ -158,33 +186,24 @@ void add_pools(MetricsWriter& out, const wire::StatReply& stat) {
       out.add(static_cast<double>((pool.*value)()), {{.name = "pool", .value = pool.name()}});
     }
   };
-  add(MetricType::kGauge, "pool_size", "Size of the pool; in bytes for memory", &Pool::size);
-  add(MetricType::kGauge, "pool_used", "Amount of the pool in use", &Pool::used);
+  add_pool_usage(out, stat, "bytes");
+  add_pool_usage(out, stat, "slots");
   add(MetricType::kGauge, "pool_waiting", "Requests currently waiting for the pool",
       &Pool::waiting);
   add(MetricType::kCounter, "pool_waits_total", "Requests that had to wait for the pool",
       &Pool::waits);
   add(MetricType::kCounter, "pool_refusals_total", "Requests refused by the pool", &Pool::refusals);
-  out.begin(MetricType::kGauge, "pool_user_used", "Amount of the pool held by its largest users");
-  for (const Pool& pool : stat.pools()) {
-    for (const wire::PoolAccount& account : pool.largest()) {
-      // Addresses would create an unbounded number of series.
-      if (!account.is_user()) continue;
-      out.add(static_cast<double>(account.used()), {{.name = "pool", .value = pool.name()},
-                                                    {.name = "user", .value = account.name()},
-                                                    {.name = "use", .value = account.use()}});
-    }
-  }
 }
 
-void add_certificate(MetricsWriter& out, const wire::StatReply& stat) {
+void add_certificate(MetricsWriter& out, const wire::StatReply& stat, const NodeInfo& info) {
   const auto gauge = [&](std::string_view name, std::string_view help, double value) {
     out.begin(MetricType::kGauge, name, help);
     if (stat.has_certificate()) out.add(value);
   };
   const wire::CertificateStatus& certificate = stat.certificate();
-  gauge("certificate_remaining_seconds", "Time until the TLS certificate chain expires",
-        static_cast<double>(certificate.remaining_ms()) / 1000);
+  gauge("certificate_expiration_timestamp_seconds",
+        "Unix time at which the TLS certificate chain expires",
+        to_seconds(info.certificate_expiration().value_or(WallTime()).time_since_epoch()));
   gauge("certificate_valid", "0 if the TLS certificate has expired or is not valid yet",
         certificate.valid() ? 1 : 0);
   gauge("certificate_warning",
@@ -257,7 +276,7 @@ void add_alerting(MetricsWriter& out, const AlertingStatus& status) {
   if (status.evaluates) out.add(to_seconds(status.lag));
   out.counter("alert_deliveries_total", "Requests to the receivers of alerts",
               static_cast<double>(status.deliveries));
-  out.counter("alert_failed_deliveries_total", "Requests to the receivers of alerts that failed",
+  out.counter("alert_delivery_failures_total", "Requests to the receivers of alerts that failed",
               static_cast<double>(status.failed_deliveries));
 }
 
@@ -347,7 +366,6 @@ void add_consumers(MetricsWriter& out, const HandlerContext& backend, const Call
 }  // namespace
 
 HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
-  constexpr double kSecondsPerMilli = 1e-3;
   constexpr double kSecondsPerMicro = 1e-6;
   const wire::StatReply stat = backend.stat(exchange.caller());
   wire::Request members;
@@ -358,41 +376,48 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
       .add(1, {{.name = "version", .value = stat.version()},
                {.name = "node", .value = std::to_string(stat.node_id())}});
   out.gauge("cluster_nodes", "Nodes in the cluster, including those that are down", nodes);
-  out.gauge("uptime_seconds", "Time since the process started",
-            static_cast<double>(stat.uptime_ms()) * kSecondsPerMilli);
-  out.counter("appended_records_total", "Records appended to the groups of this node",
+  out.counter("appended_records_total", "Records appended to the groups that this node leads",
               static_cast<double>(stat.appended_records()));
-  out.counter("appended_bytes_total", "Bytes appended to the groups of this node",
+  out.counter("appended_bytes_total", "Bytes appended to the groups that this node leads",
               static_cast<double>(stat.appended_bytes()));
-  out.counter("failed_appends_total", "Appends that were refused or failed",
-              static_cast<double>(backend.latencies.failed_appends.load()));
+  out.counter("append_failures_total", "Appends that were refused or failed",
+              static_cast<double>(backend.latencies.append_failures.load()));
   out.histogram("append_duration_seconds", "Time from the arrival of an append to its reply",
                 backend.latencies.append);
   out.histogram("flush_duration_seconds", "Time to write and sync a log", backend.latencies.flush);
   out.begin(MetricType::kGauge, "connections", "Open connections")
-      .add(stat.connections(), {{.name = "protocol", .value = "lignum"}})
+      .add(stat.connections(), {{.name = "protocol", .value = "native"}})
       .add(static_cast<double>(backend.connections()), {{.name = "protocol", .value = "http"}});
+  if (backend.syslog != nullptr) {
+    out.add(static_cast<double>(backend.syslog->connections.load()),
+            {{.name = "protocol", .value = "syslog"}});
+  }
   out.gauge("disk_free_bytes", "Free space on the file system of the data directory",
             static_cast<double>(stat.disk_free_bytes()));
   out.gauge("disk_full", "1 if appends are refused for lack of space", stat.disk_full() ? 1 : 0);
-  out.gauge("memory_resident_bytes", "Resident memory of the process",
-            static_cast<double>(stat.resident_bytes()));
-  out.gauge("clock_ahead_seconds", "Offset of this node's wall clock from those of the other nodes",
+  out.gauge("clock_offset_seconds",
+            "Offset of this node's wall clock from those of the other nodes",
             static_cast<double>(stat.clock_ahead_us()) * kSecondsPerMicro);
-  out.counter("cpu_seconds_total", "CPU time of the process",
-              static_cast<double>(stat.cpu_us()) * kSecondsPerMicro);
   add_rejections(out, backend.rejections);
   add_syslog(out, backend.syslog);
   add_audit(out, backend.authenticator.node().audit.get());
   add_pools(out, stat);
   add_disk_limit(out, stat);
   add_compaction(out, stat);
-  add_certificate(out, stat);
+  add_certificate(out, stat, backend.node.info);
   add_backups(out, stat);
   add_alerting(out, backend.node.info.alerting());
   add_groups(out, stat);
   add_consumers(out, backend, exchange.caller(), stat);
-  return Reply{.type = "text/plain; version=0.0.4", .body = out.text()};
+  // The standard metrics of the Prometheus client libraries.
+  MetricsWriter process("process_");
+  process.gauge("start_time_seconds", "Unix time at which the process started",
+                to_seconds(backend.node.info.start_time.time_since_epoch()));
+  process.counter("cpu_seconds_total", "CPU time of the process",
+                  static_cast<double>(stat.cpu_us()) * kSecondsPerMicro);
+  process.gauge("resident_memory_bytes", "Resident memory of the process",
+                static_cast<double>(stat.resident_bytes()));
+  return Reply{.type = "text/plain; version=0.0.4", .body = out.text() + process.text()};
 }
 
 }  // namespace lignum::server::http

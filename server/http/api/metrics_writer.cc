@@ -80,7 +80,7 @@ void MetricsWriter::histogram(std::string_view name, std::string_view help,
 
 void MetricsWriter::write_header(std::string_view name, std::string_view help,
                                  std::string_view type) {
-  name_ = fmt::format("lignum_{}", name);
+  name_ = fmt::format("{}{}", prefix_, name);
   text_ += fmt::format("# HELP {0} {1}\n# TYPE {0} {2}\n", name_, help, type);
 }
 

@@ -20,9 +20,12 @@ struct MetricLabel {
   std::string value;
 };
 
-// Prefixes each metric name with "lignum_". Help texts must not contain backslashes or line breaks.
+// Help texts must not contain backslashes or line breaks.
 class MetricsWriter {
  public:
+  // Each metric name gets `prefix`.
+  explicit MetricsWriter(std::string_view prefix = "lignum_") : prefix_(prefix) {}
+
   // Starts a metric; add() then gives it values.
   MetricsWriter& begin(MetricType type, std::string_view name, std::string_view help);
   MetricsWriter& add(double value, const std::vector<MetricLabel>& labels = {});
@@ -37,6 +40,7 @@ class MetricsWriter {
  private:
   void write_header(std::string_view name, std::string_view help, std::string_view type);
 
+  std::string prefix_;
   // The full name of the current metric.
   std::string name_;
   std::string text_;

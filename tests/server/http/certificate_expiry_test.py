@@ -48,7 +48,8 @@ class Certificate(HttpCase):
         return ["--config", cls.directory / "logd.toml"]
 
     def expect(self, days_left, warning, valid):
-        wait_until(lambda: abs(self.metric("certificate_remaining_seconds") - days_left * DAY) < 600,
+        expiration = time.time() + days_left * DAY
+        wait_until(lambda: abs(self.metric("certificate_expiration_timestamp_seconds") - expiration) < 600,
                    f"a certificate with {days_left} days left")
         self.assertEqual(self.metric("certificate_valid"), valid)
         self.assertEqual(self.metric("certificate_warning"), warning is not None)

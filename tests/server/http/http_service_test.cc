@@ -405,9 +405,11 @@ TEST_F(HttpServiceTest, ServesStatusStreamSettingsMetricsAndWebUi) {
               HasSubstr("write 50GiB, or 50B"));
   EXPECT_THAT(call("GET", "/v1/streams?counters=true").body, HasSubstr("\"appended\":0"));
   EXPECT_THAT(call("GET", "/metrics").body,
-              AllOf(HasSubstr("lignum_group_leader{group=\"0\"} 1"),
-                    HasSubstr("lignum_group_has_leader{group=\"0\"} 1"),
+              AllOf(HasSubstr("lignum_raft_group_is_leader{group=\"0\"} 1"),
+                    HasSubstr("lignum_raft_group_has_leader{group=\"0\"} 1"),
                     HasSubstr("lignum_cluster_nodes 1"),
+                    HasSubstr("lignum_pool_capacity_bytes{pool=\"memory\"} "),
+                    HasSubstr("lignum_pool_capacity_slots{pool=\"live_tails\"} 256"),
                     HasSubstr("lignum_append_duration_seconds_bucket")));
   const HttpReply page = call("GET", "/");
   EXPECT_THAT(page.head, HasSubstr("Content-Security-Policy: default-src 'none'"));

@@ -79,7 +79,7 @@ class WithUsers(IsolationCase):
         prober = self.connect(head("GET", "/livez"), tls=True)
         self.assertEqual(status_of(prober), 200)
         self.assert_serves_others()
-        self.assertEqual(self.pool("workers")["used"], 0)
+        self.assertEqual(self.pool("http_workers")["used"], 0)
         wait_until(lambda: self.pool("logins")["used"] == 0, "the login deadline")
         self.assertEqual(prober.recv(1), b"")
         user.sendall(head("GET", "/v1/streams", self.eve))

@@ -9,6 +9,7 @@ import pathlib
 import re
 import sys
 import tempfile
+import time
 
 from node import Node
 
@@ -18,17 +19,20 @@ DEPLOY = ROOT / "server/deploy"
 
 
 def metrics_of(programs):
-    """The name and type of each metric."""
+    """The name and type of each metric, without the prefix lignum_."""
     with tempfile.TemporaryDirectory() as directory:
         node = Node(programs, pathlib.Path(directory))
         try:
-            return dict(re.findall(r"^# TYPE lignum_(\w+) (\w+)$", node.request("/metrics"), re.M))
+            texts = [node.request("/metrics") for _ in range(2)]
+            first, second = (float(re.search(r"^process_start_time_seconds (\S+)$", text, re.M)[1]) for text in texts)
+            assert first == second and abs(first - time.time()) < 600, (first, second)
+            return dict(re.findall(r"^# TYPE (?:lignum_|(?=process_))(\w+) (\w+)$", texts[0], re.M))
         finally:
             node.stop()
 
 
 def names_in(text):
-    names = re.findall(r"\blignum_(\w+)", text)
+    names = re.findall(r"\b(?:lignum_|(?=process_))(\w+)", text)
     return {re.sub("_duration_seconds_(bucket|count|sum)$", "_duration_seconds", name) for name in names}
 
 
@@ -37,9 +41,9 @@ def heading_link(heading):
     return re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-")
 
 
-def wrong_pages(alerts):
+def wrong_runbooks(alerts):
     """Yields a finding for each broken link in the alerts."""
-    for link in re.findall(r"^ +page: (\S+)$", alerts, re.M):
+    for link in re.findall(r"^ +runbook: (\S+)$", alerts, re.M):
         path, _, wanted = link.partition("#")
         page = ROOT / path
         headings = re.findall(r"^#+ (.*)$", page.read_text(), re.M) if page.exists() else []
@@ -59,9 +63,9 @@ def main():
                        for target in panel.get("targets", []))
     alerts = (DEPLOY / "prometheus/alerts.yml").read_text()
     for place, text in [("lignum.json", queries), ("alerts.yml", alerts), ("metrics.md", page)]:
-        findings += [f"{place}: there is no metric lignum_{name}"
+        findings += [f"{place}: there is no metric {name}"
                      for name in sorted(names_in(text) - metrics.keys())]
-    findings += wrong_pages(alerts)
+    findings += wrong_runbooks(alerts)
     print(*findings, f"{len(metrics)} metrics, {len(findings)} findings", sep="\n")
     return 1 if findings or not metrics else 0
 

@@ -129,14 +129,14 @@ class WithUsers(SearchCase):
         wait_until(lambda: self.cpu() > started + 0.5, "the filter to run")
         self.assert_searches(self.admin)
         self.assertEqual(select.select([connection], [], [], 0)[0], [])
-        self.assert_stops_after(connection.close, "workers")
+        self.assert_stops_after(connection.close, "http_workers")
 
     def test_logql_stages_stop_when_their_client_leaves(self):
         connection = self.begin(path_of("/loki/api/v1/query_range", query=SLOW_STAGES, limit=1000), self.ben)
         started = self.cpu()
         wait_until(lambda: self.cpu() > started + 0.5, "the stages to run")
         self.assert_searches(self.admin)
-        self.assert_stops_after(connection.close, "workers")
+        self.assert_stops_after(connection.close, "http_workers")
 
     def test_pipeline_stops_when_its_client_leaves(self):
         for stages in f"| where {SLOW} | stats count()", f"| where {SLOW}", f"| sort msg | where {SLOW}":
@@ -144,7 +144,7 @@ class WithUsers(SearchCase):
             started = self.cpu()
             wait_until(lambda: self.cpu() > started + 0.5, "the stages to run")
             self.assert_searches(self.admin)
-            self.assert_stops_after(connection.close, "workers")
+            self.assert_stops_after(connection.close, "http_workers")
 
     def test_quadratic_template_functions_stop_when_their_client_leaves(self):
         template = '{{trimAll (printf "%sx" (repeat 700000 "y")) (repeat 1000000 "x")}}'
@@ -152,7 +152,7 @@ class WithUsers(SearchCase):
         connection = self.begin(path_of("/loki/api/v1/query_range", query=query), self.ben)
         started = self.cpu()
         wait_until(lambda: self.cpu() > started + 0.5, "the template to run")
-        self.assert_stops_after(connection.close, "workers")
+        self.assert_stops_after(connection.close, "http_workers")
 
     def test_quantiles_stop_when_their_client_leaves(self):
         numbers = random.Random(3)
@@ -163,7 +163,7 @@ class WithUsers(SearchCase):
                                         end=now + 10_000, step=1), self.ben)
         started = self.cpu()
         wait_until(lambda: self.cpu() > started + 1, "the quantiles to be computed")
-        self.assert_stops_after(connection.close, "workers")
+        self.assert_stops_after(connection.close, "http_workers")
 
     def test_search_stops_when_its_connection_closes(self):
         with subprocess.Popen([programs() / "logctl", "--token-file", self.directory / "data/token",
@@ -194,7 +194,7 @@ class WithUsers(SearchCase):
         self.assert_searches(self.admin)
         for connection in greedy:
             connection.close()
-        wait_until(lambda: self.pool("workers")["used"] == 0, "the handlers to stop")
+        wait_until(lambda: self.pool("http_workers")["used"] == 0, "the handlers to stop")
 
     def test_chart_that_takes_more_than_5_s_is_not_complete(self):
         def is_complete(query, by):

@@ -13,8 +13,8 @@ import {
 // The pools of docs/limits.md that a node card shows.
 const kPoolLabels = {
   memory: 'Request memory',
-  workers: 'HTTP workers',
-  follows: 'Live tails',
+  http_workers: 'HTTP workers',
+  live_tails: 'Live tails',
   searches: 'Searches',
   connections: 'Connections',
 };
