@@ -147,8 +147,8 @@ std::string counted_records(std::uint64_t count) {
 
 std::string ack_json(std::string_view stream, const AppendAck& ack,
                      std::optional<std::size_t> line) {
-  return fmt::format("{{\"stream\":\"{}\",\"shard\":{},\"offset\":{},{}\"time\":\"{}\"}}\n", stream,
-                     ack.shard.value(), ack.offset.value(),
+  return fmt::format("{{\"stream\":\"{}\",\"shard\":{},\"offset\":{},{}\"append_time\":\"{}\"}}\n",
+                     stream, ack.shard.value(), ack.offset.value(),
                      line ? fmt::format("\"line\":{},", *line) : "",
                      rfc3339(ack.append_time, Zone::kUtc));
 }

@@ -46,13 +46,13 @@ void AckVerifier::found(std::size_t shard, std::uint64_t offset,
   const auto promise = std::ranges::lower_bound(acks, Ack{.offset = offset, .number = *number});
   if (promise == acks.end() || promise->offset != offset || promise->number != *number) return;
   // A duplicate of this record is not counted again.
-  if (!std::exchange(promise->kept, true)) ++kept_;
+  if (!std::exchange(promise->found, true)) ++found_;
 }
 
 AckVerifier::Result AckVerifier::result() const {
   return {.acknowledged = acknowledged_,
-          .kept = kept_,
-          .broken = acknowledged_ - unchecked_ - kept_,
+          .found = found_,
+          .lost = acknowledged_ - unchecked_ - found_,
           .unchecked = unchecked_};
 }
 

@@ -44,9 +44,9 @@ class AckVerifier {
   struct Result {
     std::uint64_t acknowledged = 0;
     // Records that were read back at their acknowledged offsets.
-    std::uint64_t kept = 0;
+    std::uint64_t found = 0;
     // Records that are missing, or have another record at their offset.
-    std::uint64_t broken = 0;
+    std::uint64_t lost = 0;
     // Acknowledged records that were not remembered.
     std::uint64_t unchecked = 0;
   };
@@ -57,7 +57,7 @@ class AckVerifier {
   struct Ack {
     std::uint64_t offset = 0;
     std::uint64_t number = 0;
-    bool kept = false;
+    bool found = false;
     auto operator<=>(const Ack&) const = default;
   };
 
@@ -66,7 +66,7 @@ class AckVerifier {
   std::vector<std::deque<Ack>> shards_;
   bool sorted_ = false;
   std::uint64_t acknowledged_ = 0;
-  std::uint64_t kept_ = 0;
+  std::uint64_t found_ = 0;
   std::uint64_t unchecked_ = 0;
 };
 

@@ -220,7 +220,7 @@ std::string rules_table(const json::array& rules, bool metric, Zone zone) {
     table.add({cell_in(rule, "name"), rule_state_text(rule),
                metric ? std::to_string(array_in(status, "series").size()) : rule_condition(rule),
                cell_in(rule, "streams"), cell_in(rule, "notify"), cell_in(rule, "owner"),
-               cell_in(status, "late"), time_in(status, "evaluated", zone)});
+               cell_in(status, "late"), time_in(status, "last_evaluation", zone)});
   }
   return table.text();
 }
@@ -237,7 +237,8 @@ std::string rule_details(const json::value& rule, bool metric, Zone zone) {
                            "labels", "annotations", "owner"}) {
     add(name, cell_in(rule, name));
   }
-  for (const char* name : {"evaluated", "muted_until"}) add(name, time_in(status, name, zone));
+  for (const char* name : {"last_evaluation", "muted_until"})
+    add(name, time_in(status, name, zone));
   for (const char* name : {"late", "error", "delivery_error"}) add(name, cell_in(status, name));
   if (array_in(status, "series").empty()) return settings.text();
   Table series(metric ? std::vector<std::string>{"VALUE", "LABELS"}

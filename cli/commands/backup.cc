@@ -164,7 +164,7 @@ json::object to_json(const std::string& name, const schema::BackupRecord& backup
   return {{"cluster", net::cluster_name(backup.cluster_id())},
           {"name", name},
           {"time", rfc3339(wall_time(backup.moment_us()), Zone::kUtc)},
-          {"streams", backup.streams()},
+          {"stream_count", backup.streams()},
           {"records", backup.records()},
           {"bytes", backup.bytes()},
           {"complete", net::is_complete(backup)},
@@ -266,7 +266,7 @@ void list_unverified(const net::BackupRepository& repository, const std::string&
                      repository.cluster(), "UNVERIFIED: " + why});
   json::object line = to_json(name, backup);
   line["authenticated"] = false;
-  line["unverified"] = why;
+  line["unverified"] = json::array(1, json::value(why));
   listing.lines += json::serialize(line) + "\n";
 }
 
@@ -284,7 +284,7 @@ Result<void> list_corrupt(net::BackupRepository& repository, const std::string& 
                      (file.deleted ? "deleted: " : "corrupt: ") + why});
   const json::object line{{"cluster", repository.cluster()},
                           {"name", name},
-                          {"corruption", why},
+                          {"corruption", json::array(1, json::value(why))},
                           {"deleted", file.deleted}};
   listing.lines += json::serialize(line) + "\n";
   return {};
@@ -320,7 +320,7 @@ Result<void> list_cluster(net::BackupRepository& repository, Zone zone, Listing&
          grouped(backup->records()), human_bytes(backup->bytes()), "~" + human_duration(time),
          repository.cluster() + (replaced ? " (replaced)" : ""), backup_state(file, *backup)});
     json::object line = to_json(name, *backup);
-    line["restore_seconds"] = time.count();
+    line["restore_estimate_ms"] = std::chrono::milliseconds(time).count();
     line["authenticated"] = !repository.keys().empty();
     line["replaced"] = replaced;
     line["deleted"] = file.deleted;

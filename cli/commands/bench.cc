@@ -437,9 +437,9 @@ Result<ExitCode> run_bench_append(Client& client, Terminal& terminal, const std:
   for (const Workload& workload : cells_of(options.matrix)) {
     TRY_ASSIGN(cell, measure_on_own_streams(bench, workload, cell_number++));
     report(terminal, options.matrix.format, cell);
-    if (cell.verified && cell.verified->broken > 0) {
+    if (cell.verified && cell.verified->lost > 0) {
       return fail(Errc::kCorrupt, fmt::format("{} acknowledged records are not at their offsets",
-                                              cell.verified->broken));
+                                              cell.verified->lost));
     }
   }
   return ExitCode::kOk;
@@ -540,13 +540,15 @@ std::string ratio_row(const Medians& append, const Medians& baseline) {
                      ratio(append.max, baseline.max), cpu_text(cpu));
 }
 
+std::int64_t bytes_of_megabytes(double megabytes) { return std::llround(megabytes * 1e6); }
+
 json::object json_medians(const Medians& m) {
   json::object out;
   out["runs"] = m.runs;
   out["records_per_second"] = m.records_per_second;
-  out["megabytes_per_second"] = m.megabytes_per_second;
+  out["bytes_per_second"] = bytes_of_megabytes(m.megabytes_per_second);
   out["latency_us"] = json::object{
-      {"p50", m.p50}, {"p90", m.p90}, {"p99", m.p99}, {"p99.9", m.p999}, {"max", m.max}};
+      {"p50", m.p50}, {"p90", m.p90}, {"p99", m.p99}, {"p999", m.p999}, {"max", m.max}};
   if (m.cpu_per_million) out["server_cpu_seconds_per_million"] = *m.cpu_per_million;
   if (!m.note.empty()) out["note"] = json::string(m.note.data(), m.note.size());
   return out;
@@ -564,8 +566,8 @@ std::string bench_table(const BenchCell& cell) {
   if (cell.verified) {
     const AckVerifier::Result& verified = *cell.verified;
     out += fmt::format("  verified: {} acknowledged, {} read back in place, {} not",
-                       grouped(verified.acknowledged), grouped(verified.kept),
-                       grouped(verified.broken));
+                       grouped(verified.acknowledged), grouped(verified.found),
+                       grouped(verified.lost));
     if (verified.unchecked > 0) {
       out += fmt::format(", {} not checked for lack of memory", grouped(verified.unchecked));
     }
@@ -578,7 +580,7 @@ std::string bench_json(const BenchCell& cell) {
   json::object out;
   out["record_bytes"] = cell.workload.record_bytes;
   out["in_flight"] = cell.workload.in_flight;
-  out["groups"] = cell.workload.groups;
+  out["group_count"] = cell.workload.groups;
   out["duration_ms"] = cell.workload.duration.count();
   const std::string_view codec = codec_name(cell.workload.compression);
   out["compression"] = json::string(codec.data(), codec.size());
@@ -593,8 +595,8 @@ std::string bench_json(const BenchCell& cell) {
   }
   if (cell.verified) {
     out["verified"] = json::object{{"acknowledged", cell.verified->acknowledged},
-                                   {"kept", cell.verified->kept},
-                                   {"broken", cell.verified->broken},
+                                   {"found", cell.verified->found},
+                                   {"lost", cell.verified->lost},
                                    {"unchecked", cell.verified->unchecked}};
   }
   return json::serialize(out) + "\n";
@@ -614,7 +616,7 @@ std::string read_json(const ReadReport& report) {
                             {"records", report.records},
                             {"bytes", report.bytes},
                             {"records_per_second", report.records_per_second},
-                            {"megabytes_per_second", report.megabytes_per_second}};
+                            {"bytes_per_second", bytes_of_megabytes(report.megabytes_per_second)}};
   return json::serialize(out) + "\n";
 }
 

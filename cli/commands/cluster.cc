@@ -45,7 +45,7 @@ namespace lignum::cli {
 namespace {
 
 constexpr const char* kClusterHelp = R"(
-Queries the state of every node. BEHIND is the number of committed entries that a node lacks.
+Queries the state of every node. LAG is the number of committed entries that a node lacks.
 Exit code 10 means that a node does not respond, a group has no leader, or a node of another
 cluster responds at the address of a member or at one of the endpoints.
 
@@ -55,7 +55,7 @@ node: 'logd --join HOST:PORT --token-file token'.
 Examples:
   logctl cluster status
   logctl cluster watch                  # a line for each change
-  logctl cluster status -o json | jq .can_lose
+  logctl cluster status -o json | jq .failure_tolerance
   sudo logctl --token-file /var/lib/lignum/token cluster certificate > ca.pem)";
 
 constexpr const char* kCreateTokenHelp = R"(
@@ -140,7 +140,8 @@ std::vector<ClusterChange> ClusterChanges::update(const std::vector<NodeView>& n
   update_leaders(groups_of(nodes));
   update_streams(streams);
   if (std::exchange(first_, false)) {
-    std::erase_if(found_, [](const ClusterChange& each) { return each.kind != "node_silent"; });
+    std::erase_if(found_,
+                  [](const ClusterChange& each) { return each.kind != "node_unreachable"; });
   }
   return std::exchange(found_, {});
 }
@@ -149,20 +150,20 @@ void ClusterChanges::update_nodes(const std::vector<NodeView>& nodes) {
   std::map<NodeId, bool> now;
   for (const NodeView& node : nodes) {
     const NodeId id = node.member.node;
-    const bool answers = node.stat.has_value();
+    const bool reachable = node.stat.has_value();
     const auto before = nodes_.find(id);
     // A joining node becomes a member before it responds to requests.
-    if (before == nodes_.end() && !answers && !first_) continue;
-    now[id] = answers;
-    if (before == nodes_.end() && answers) {
+    if (before == nodes_.end() && !reachable && !first_) continue;
+    now[id] = reachable;
+    if (before == nodes_.end() && reachable) {
       found_.push_back(node_change("node_joined", id, "joined"));
-    } else if (answers && !before->second) {
-      found_.push_back(node_change("node_back", id, "is reachable again"));
-    } else if (!answers && (before == nodes_.end() || before->second)) {
-      found_.push_back(node_change("node_silent", id, "does not respond"));
+    } else if (reachable && !before->second) {
+      found_.push_back(node_change("node_reachable", id, "is reachable again"));
+    } else if (!reachable && (before == nodes_.end() || before->second)) {
+      found_.push_back(node_change("node_unreachable", id, "does not respond"));
     }
   }
-  for (const auto& [id, answered] : nodes_) {
+  for (const auto& [id, reachable] : nodes_) {
     if (!now.contains(id)) found_.push_back(node_change("node_removed", id, "was removed"));
   }
   nodes_ = std::move(now);
@@ -175,7 +176,7 @@ void ClusterChanges::update_leaders(const std::vector<GroupView>& groups) {
     if (!added && known->second == *group.leader) continue;
     known->second = *group.leader;
     found_.push_back(
-        {.kind = "leader_moved",
+        {.kind = "leader_changed",
          .text = fmt::format("node {} leads group {}", group.leader->value(), group.group.value()),
          .node = group.leader,
          .group = group.group});
@@ -255,7 +256,7 @@ std::string state_of_absent(const Error& error) {
 
 std::string table_of(const std::vector<NodeView>& nodes, const std::vector<GroupView>& groups) {
   Table table(
-      {"NODE", "ADDRESS", "STATE", "GROUPS", "LEADS", "BEHIND", "DISK FREE", "UP", "VERSION"});
+      {"NODE", "ADDRESS", "STATE", "GROUPS", "LEADERS", "LAG", "DISK FREE", "UP", "VERSION"});
   for (const NodeView& node : nodes) {
     const std::string id = std::to_string(node.member.node.value());
     if (!node.stat) {

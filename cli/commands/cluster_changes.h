@@ -18,12 +18,12 @@
 namespace lignum::cli {
 
 struct ClusterChange {
-  // For programs: node_joined, node_removed, node_silent, node_back, leader_moved, stream_created
-  // or stream_deleted.
+  // For programs: node_joined, node_removed, node_unreachable, node_reachable, leader_changed,
+  // stream_created or stream_deleted.
   std::string_view kind;
   // A human-readable description.
   std::string text;
-  // The node, Raft group or stream that has changed. For leader_moved, `group` is the group and
+  // The node, Raft group or stream that has changed. For leader_changed, `group` is the group and
   // `node` is its new leader.
   std::optional<NodeId> node = std::nullopt;
   std::optional<GroupId> group = std::nullopt;

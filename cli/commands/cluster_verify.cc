@@ -259,18 +259,18 @@ std::string counted(std::uint64_t count, const char* noun) {
 struct Summary {
   std::size_t nodes = 0;
   // Nodes that were unreachable for all or part of the check.
-  std::size_t silent = 0;
+  std::size_t unreachable = 0;
   std::size_t shards = 0;
   std::size_t agreeing = 0;
   std::size_t differing = 0;
   std::uint64_t records = 0;
 
-  [[nodiscard]] bool complete() const { return silent == 0 && agreeing + differing == shards; }
+  [[nodiscard]] bool complete() const { return unreachable == 0 && agreeing + differing == shards; }
 };
 
 Summary summary_of(const ReplicaCheck& check, std::size_t members) {
   Summary summary{.nodes = members - check.lost.size(),
-                  .silent = check.lost.size(),
+                  .unreachable = check.lost.size(),
                   .shards = check.shards.size()};
   for (const ShardVerdict& shard : check.shards) {
     if (shard.records) {
@@ -331,7 +331,7 @@ json::object json_shard(const ShardVerdict& shard) {
   out["shard"] = shard.shard.value();
   out["compared"] = shard.difference.has_value();
   if (!shard.difference) {
-    out["reports"] = shard.reports;
+    out["error"] = shard.reports;
     return out;
   }
   out["differs_below"] = shard.difference->below.value();
@@ -341,7 +341,7 @@ json::object json_shard(const ShardVerdict& shard) {
     for (const NodeId node : group) nodes.emplace_back(node.value());
     groups.push_back(std::move(nodes));
   }
-  out["nodes"] = std::move(groups);
+  out["node_sets"] = std::move(groups);
   return out;
 }
 
@@ -349,13 +349,13 @@ void print_json(Terminal& terminal, const ReplicaCheck& check, const Summary& su
   for (const ShardVerdict& shard : check.shards) {
     if (!shard.records) terminal.data(json::serialize(json_shard(shard)) + "\n");
   }
-  json::array silent;
-  for (const auto& [node, error] : check.lost) silent.emplace_back(node.value());
+  json::array unreachable;
+  for (const auto& [node, error] : check.lost) unreachable.emplace_back(node.value());
   json::object out;
   out["agree"] = summary.differing == 0 && summary.complete();
-  out["nodes"] = summary.nodes;
-  out["silent"] = std::move(silent);
-  out["shards"] = summary.shards;
+  out["node_count"] = summary.nodes;
+  out["unreachable"] = std::move(unreachable);
+  out["shard_count"] = summary.shards;
   out["agreeing"] = summary.agreeing;
   out["differing"] = summary.differing;
   out["records"] = summary.records;
@@ -370,21 +370,21 @@ Outcome run_cluster_verify(Session& session, const ClusterVerifyOptions& options
   TRY_ASSIGN(streams, session.client.list_streams());
   std::vector<std::unique_ptr<Client>> clients;
   std::map<NodeId, Client*> nodes;
-  std::map<NodeId, Error> silent;
+  std::map<NodeId, Error> unreachable;
   for (const ClusterMember& member : members) {
     auto connected = connect_to(member, own.cluster_id, session.global.access.client());
     if (connected) {
       nodes.emplace(member.node, connected->client.get());
       clients.push_back(std::move(connected->client));
     } else {
-      silent.emplace(member.node, connected.error());
+      unreachable.emplace(member.node, connected.error());
     }
   }
   ReplicaCheck check = check_replicas({.nodes = std::move(nodes),
                                        .streams = std::move(streams),
                                        .timeout = session.global.timeout,
                                        .interrupted = session.interrupted});
-  check.lost.merge(silent);
+  check.lost.merge(unreachable);
   if (session.interrupted) return ExitCode::kInterrupted;
   const Summary summary = summary_of(check, members.size());
   if (options.format == ListFormat::kJson) {

@@ -6,8 +6,8 @@
 #include <CLI/App.hpp>
 #include <algorithm>
 #include <array>
-#include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
+#include <boost/json/value.hpp>
 #include <chrono>
 #include <cstddef>
 #include <expected>
@@ -206,23 +206,20 @@ Result<TailStart> seek_target(const ConsumersSeekOptions& options) {
 void print_moves(Terminal& terminal, const ConsumersSeekOptions& options,
                  const ConsumerGroup& before, const std::vector<ConsumerOffset>& offsets) {
   const std::string& stream = options.seek.stream;
+  if (options.format == ListFormat::kJson) {
+    for (const json::value& row : json_seek_offsets(before, stream, offsets)) {
+      terminal.data(json::serialize(row) + "\n");
+    }
+    return;
+  }
+  const auto previous = committed_offsets_of(before, stream);
   Table table({"STREAM", "SHARD", "OLD", "NEW"});
   for (const ConsumerOffset& moved : offsets) {
-    const auto known = std::ranges::find_if(before.shards, [&](const Shard& shard) {
-      return shard.number == moved.shard && shard.stream == stream;
-    });
-    const auto old = known == before.shards.end() ? std::nullopt : known->committed;
-    if (options.format == ListFormat::kJson) {
-      json::object out = {{"stream", json_text(stream)}, {"shard", moved.shard.value()}};
-      if (old) out["old"] = old->value();
-      out["new"] = moved.offset.value();
-      terminal.data(json::serialize(out) + "\n");
-    } else {
-      table.add({stream, std::to_string(moved.shard.value()), offset_cell(old),
-                 offset_cell(moved.offset)});
-    }
+    const auto old = previous.find(moved.shard);
+    table.add({stream, std::to_string(moved.shard.value()),
+               old == previous.end() ? "-" : offset_cell(old->second), offset_cell(moved.offset)});
   }
-  if (options.format == ListFormat::kTable) terminal.data(table.text());
+  terminal.data(table.text());
 }
 
 Outcome run_consumers_list(Session& session, const ConsumersListOptions& options) {

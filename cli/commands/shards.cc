@@ -45,8 +45,8 @@ Examples:
   logctl shards move web/0 --to 7)";
 
 constexpr const char* kShardsListHelp = R"(
-Rates cover the last ten seconds. NODE is the leader of the group. OLDER lists the groups that
-hold older records of a moved shard.
+Rates cover the last ten seconds. LEADER is the node that leads the group. OLDER lists the groups
+that hold older records of a moved shard.
 
 Examples:
   logctl shards ls
@@ -61,7 +61,7 @@ Example:
 
 constexpr const char* kBalanceHelp = R"(
 The balancer moves shards from busy groups to idle ones, and replicas away from full disks.
-The table shows each group, the NODE that leads it, and its LOAD over the last minutes.
+The table shows each group, its LEADER, and its LOAD over the last minutes.
 
 Examples:
   logctl balance              # completed and planned moves, with reasons
@@ -119,13 +119,14 @@ json::object json_load(const ShardLoad& shard) {
                       {"records_per_second", shard.records},
                       {"batches_per_second", shard.batches},
                       {"older_groups", json::value_from(numbers_of(shard.older_groups))}};
-  if (shard.leader) out["node"] = shard.leader->value();
+  if (shard.leader) out["leader"] = shard.leader->value();
   if (shard.planned_group) out["planned_group"] = shard.planned_group->value();
   return out;
 }
 
 std::string load_table(const std::vector<ShardLoad>& shards) {
-  std::vector<std::string> header = {"SHARD", "GROUP", "NODE", "APPENDS", "RECORDS/S", "BATCHES/S"};
+  std::vector<std::string> header = {"SHARD",   "GROUP",     "LEADER",
+                                     "APPENDS", "RECORDS/S", "BATCHES/S"};
   if (std::ranges::any_of(shards,
                           [](const ShardLoad& each) { return !each.older_groups.empty(); })) {
     header.emplace_back("OLDER");
@@ -167,8 +168,8 @@ json::array json_groups(const std::vector<Balance::Group>& groups) {
   for (const Balance::Group& group : groups) {
     json::object out = {{"group", group.id.value()},
                         {"replicas", json::value_from(numbers_of(group.nodes))},
-                        {"load", group.load}};
-    if (group.leader) out["node"] = group.leader->value();
+                        {"load_bytes_per_second", group.load}};
+    if (group.leader) out["leader"] = group.leader->value();
     all.push_back(std::move(out));
   }
   return all;
@@ -179,7 +180,7 @@ std::string group_table(const std::vector<Balance::Group>& groups) {
   for (const Balance::Group& group : groups) {
     average += static_cast<double>(group.load) / static_cast<double>(groups.size());
   }
-  Table table({"GROUP", "NODE", "REPLICAS", "LOAD", "OF AVERAGE"});
+  Table table({"GROUP", "LEADER", "REPLICAS", "LOAD", "OF AVERAGE"});
   for (const Balance::Group& group : groups) {
     table.add(
         {std::to_string(group.id.value()),
@@ -209,13 +210,14 @@ std::string balance_text(const Balance& balance, bool dry_run, Zone zone) {
   if (!balance.groups.empty()) text += "\n" + group_table(balance.groups);
   if (!balance.done.empty() && !dry_run) {
     const std::size_t shown = std::min(kMovesShown, balance.done.size());
-    text += shown < balance.done.size() ? "\nthe last moves (-o json has more):\n" : "\ndone:\n";
+    text += shown < balance.done.size() ? "\nthe last moves (-o json has more):\n"
+                                        : "\nrecent moves:\n";
     text += move_lines(std::span(balance.done).last(shown), "moved", zone);
   }
   if (balance.next.empty()) return text;
   const std::size_t shown =
       dry_run ? balance.next.size() : std::min(kMovesShown, balance.next.size());
-  text += balance.acts ? "\nnext:\n" : "\nat the present load:\n";
+  text += balance.acts ? "\nplanned moves:\n" : "\nat the present load:\n";
   text +=
       move_lines(std::span(balance.next).first(shown), balance.acts ? "moves" : "would move", zone);
   if (shown < balance.next.size()) {
@@ -282,12 +284,12 @@ Outcome run_balance(Session& session, const BalanceOptions& options) {
     return explain(balance.error(), {.what = "rebalancing", .done = "switched"});
   TRY(balance);
   if (options.format == ListFormat::kJson) {
-    const json::object out = {{"on", balance->on},
-                              {"acts", balance->acts},
+    const json::object out = {{"enabled", balance->on},
+                              {"active", balance->acts},
                               {"warnings", json::value_from(balance->warnings)},
                               {"groups", json_groups(balance->groups)},
-                              {"done", json_moves(balance->done)},
-                              {"next", json_moves(balance->next)}};
+                              {"recent_moves", json_moves(balance->done)},
+                              {"planned_moves", json_moves(balance->next)}};
     session.terminal.data(json::serialize(out) + "\n");
   } else {
     session.terminal.data(balance_text(*balance, options.dry_run, session.global.zone));

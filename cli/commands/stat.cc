@@ -21,6 +21,7 @@
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
+#include "net/client/admin/admin_json.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -53,15 +54,17 @@ json::array json_nodes(const std::vector<NodeId>& nodes) {
 }
 
 json::object json_group(const NodeGroupStat& group) {
+  std::string role = group.role;
+  std::ranges::replace(role, '-', '_');
   json::object out;
   out["group"] = group.group.value();
-  out["role"] = group.role;
+  out["role"] = role;
   out["term"] = group.term.value();
-  out["commit"] = group.commit.value();
-  out["applied"] = group.applied.value();
-  out["durable"] = group.durable.value();
-  out["log_first"] = group.first.value();
-  out["log_last"] = group.last.value();
+  out["commit_index"] = group.commit.value();
+  out["applied_index"] = group.applied.value();
+  out["durable_index"] = group.durable.value();
+  out["first_index"] = group.first.value();
+  out["last_index"] = group.last.value();
   out["log_bytes"] = group.log_bytes;
   out["live_bytes"] = group.live_bytes;
   out["disk_bytes"] = group.disk_bytes;
@@ -69,7 +72,7 @@ json::object json_group(const NodeGroupStat& group) {
   out["segments"] = group.segments;
   out["waiting_segments"] = group.waiting_segments;
   out["unpurged_segments"] = group.unpurged_segments;
-  out["shards"] = group.shards;
+  out["shard_count"] = group.shards;
   out["voters"] = json_nodes(group.voters);
   out["learners"] = json_nodes(group.learners);
   if (!group.corruption.empty()) out["corruption"] = group.corruption;
@@ -124,20 +127,16 @@ std::string disk_limit_lines(const NodeStat& stat) {
   return lines;
 }
 
-json::object json_pool(const NodePoolStat& pool) {
+json::object json_pool_with_accounts(const NodePoolStat& pool) {
   json::array largest;
   for (const NodePoolStat::Account& account : pool.largest) {
     json::object entry{{"account", nullptr}, {"use", account.use}, {"used", account.used}};
     if (!account.name.empty()) entry["account"] = account.name;
     largest.push_back(std::move(entry));
   }
-  return {{"pool", pool.name},
-          {"size", pool.size},
-          {"used", pool.used},
-          {"waiting", pool.waiting},
-          {"waits", pool.waits},
-          {"refusals", pool.refusals},
-          {"largest", std::move(largest)}};
+  json::object out = json_pool(pool);
+  out["largest"] = std::move(largest);
+  return out;
 }
 
 std::string pool_table(const NodeStat& stat) {
@@ -176,12 +175,12 @@ json::object json_stat(const NodeStat& stat) {
   }
   out["evicted_records"] = stat.evicted_records;
   out["resident_bytes"] = stat.resident_bytes;
-  out["cpu_us"] = to_micros(stat.cpu);
+  out["cpu_ms"] = to_millis(stat.cpu);
   out["connections"] = stat.connections;
   out["appended_records"] = stat.appended_records;
   out["appended_bytes"] = stat.appended_bytes;
   json::array pools;
-  for (const NodePoolStat& pool : stat.pools) pools.push_back(json_pool(pool));
+  for (const NodePoolStat& pool : stat.pools) pools.push_back(json_pool_with_accounts(pool));
   out["pools"] = std::move(pools);
   json::array groups;
   for (const NodeGroupStat& group : stat.groups) groups.push_back(json_group(group));

@@ -312,12 +312,12 @@ Outcome run_streams_list(Session& session, const StreamsListOptions& options) {
   }
   session.client.measure_streams(streams);
   for (const StreamDescription& stream : streams) {
-    const std::optional<StreamSize> size = size_of(stream);
     if (options.format == ListFormat::kJson) {
       json::object out = json_stream(stream);
-      if (size) out.insert({{"records", size->records}, {"bytes", size->bytes}});
+      add_stream_counters(stream, out);
       session.terminal.data(json::serialize(out) + "\n");
     } else {
+      const std::optional<StreamSize> size = size_of(stream);
       table.add({stream.name, std::to_string(stream.shards.size()),
                  size ? grouped(size->records) : "?", size ? human_bytes(size->bytes) : "?",
                  retention_text(stream), eviction_text(stream),
@@ -367,7 +367,7 @@ Outcome run_streams_describe(Session& session, const StreamsDescribeOptions& opt
   for (const auto& [name, value] : stream.config) {
     session.terminal.data(fmt::format("  {}={}\n", name, value));
   }
-  Table table({"SHARD", "GROUP", "START", "NEXT", "RECORDS", "SIZE", "PRODUCERS", "LAST APPEND"});
+  Table table({"SHARD", "GROUP", "START", "END", "RECORDS", "SIZE", "PRODUCERS", "LAST APPEND"});
   for (const auto& shard : stream.shards) {
     if (shard.unavailable) {
       table.add({std::to_string(shard.number.value()), std::to_string(shard.group.value()),

@@ -41,7 +41,7 @@ namespace {
 constexpr const char* kVerifyHelp = R"(
 Reads every file in a data directory and checks every byte that logd relies on. Changes nothing.
 Each finding is 'corruption' (exit code 7), 'torn' (a write interrupted by a crash, which logd
-truncates at its next start), 'leftover' (an orphan file, which that start removes, or a foreign
+truncates at its next start), 'orphan' (an unfinished file, which that start removes, or a foreign
 file, which it keeps) or 'unchecked' (could not be verified).
 With --cluster, checks that all replicas in a running cluster have the same records. Exit code 7
 means that replicas differ, 5 that a node does not respond or a shard could not be compared
@@ -75,6 +75,49 @@ double unread_percent(const VerifyTotals& totals) {
   const std::uint64_t rest = totals.bytes - totals.bytes_of(ByteUse::kZeroTail);
   return rest == 0 ? 0.0
                    : 100.0 * static_cast<double>(totals.unread_bytes()) / static_cast<double>(rest);
+}
+
+// Unlike the text of storage::byte_use_name(), these values are stable (docs/cli.md).
+std::string_view json_byte_use(ByteUse use) {
+  switch (use) {
+    case ByteUse::kHeader:
+      return "header";
+    case ByteUse::kEntries:
+      return "entries";
+    case ByteUse::kSyncMarkers:
+      return "sync_marker";
+    case ByteUse::kSkips:
+      return "skip";
+    case ByteUse::kCutOff:
+      return "truncated_entries";
+    case ByteUse::kCompressed:
+      return "compressed_segment";
+    case ByteUse::kSearchIndex:
+      return "search_index";
+    case ByteUse::kFooter:
+      return "footer";
+    case ByteUse::kManifest:
+      return "manifest";
+    case ByteUse::kHardState:
+      return "hard_state";
+    case ByteUse::kIdentity:
+      return "identity";
+    case ByteUse::kSnapshotFile:
+      return "snapshot";
+    case ByteUse::kDatabase:
+      return "database";
+    case ByteUse::kPadding:
+      return "padding";
+    case ByteUse::kZeroTail:
+      return "zero_tail";
+    case ByteUse::kTorn:
+      return "torn";
+    case ByteUse::kCorrupt:
+      return "corrupt";
+    case ByteUse::kUnused:
+      return "unused";
+  }
+  return "unused";
 }
 
 // Prints each finding as soon as it is reported.
@@ -124,10 +167,10 @@ class Printer final : public storage::VerifyVisitor {
       json::object out;
       out["finding"] = storage::finding_kind_name(finding.kind);
       out["path"] = finding.path;
-      out["byte"] = finding.byte;
+      out["position"] = finding.byte;
       out["bytes"] = finding.bytes;
-      out["what"] = finding.what;
-      out["meaning"] = finding.meaning;
+      out["message"] = finding.what;
+      out["advice"] = finding.meaning;
       terminal_.data(json::serialize(out) + "\n");
       return;
     }
@@ -167,9 +210,9 @@ class Printer final : public storage::VerifyVisitor {
   void json_map(const std::string& path, const std::vector<ByteRange>& map) {
     json::array ranges;
     for (const ByteRange& range : map) {
-      ranges.push_back(json::object{{"byte", range.begin},
+      ranges.push_back(json::object{{"position", range.begin},
                                     {"bytes", range.end - range.begin},
-                                    {"use", storage::byte_use_name(range.use)}});
+                                    {"use", json_byte_use(range.use)}});
     }
     json::object out;
     out["path"] = path;
@@ -181,7 +224,7 @@ class Printer final : public storage::VerifyVisitor {
   void json_totals(const VerifyTotals& totals) {
     json::object findings;
     for (const FindingKind kind : {FindingKind::kCorruption, FindingKind::kTorn,
-                                   FindingKind::kLeftover, FindingKind::kUnchecked}) {
+                                   FindingKind::kOrphan, FindingKind::kUnchecked}) {
       findings[storage::finding_kind_name(kind)] = totals.count(kind);
     }
     json::object out;
@@ -190,7 +233,7 @@ class Printer final : public storage::VerifyVisitor {
     out["findings"] = std::move(findings);
     out["files"] = totals.files;
     out["bytes"] = totals.bytes;
-    out["groups"] = totals.groups;
+    out["group_count"] = totals.groups;
     out["segments"] = totals.segments;
     out["entries"] = totals.entries;
     out["records"] = totals.records;

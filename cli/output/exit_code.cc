@@ -46,6 +46,7 @@ ExitCode exit_code(Errc code) {
     case Errc::kCancelled:
       return ExitCode::kInterrupted;
     case Errc::kUnsupported:
+    case Errc::kUnsupportedMedia:
     case Errc::kProtocol:
     case Errc::kInternal:
       return ExitCode::kFailed;

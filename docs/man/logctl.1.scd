@@ -569,7 +569,7 @@ a log. *bench baseline* measures only the baseline. *bench read* measures read t
 that *logd* relies on, without modifying anything. Each finding is printed to standard output with
 its kind, file, byte position and length, the problem, and its consequences. The exit status is 7 if
 any finding is *corruption*, and 5 if *logd* is running. The kinds *torn* (a write interrupted by a
-crash), *leftover* and *unchecked* are not errors.
+crash), *orphan* and *unchecked* are not errors.
 
 *--cluster*
 	Instead of checking a directory, compare the replicas of every shard across the running cluster.

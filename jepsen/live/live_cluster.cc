@@ -173,7 +173,7 @@ bool LiveCluster::wait_until_redundant(milliseconds timeout) {
   const auto deadline = std::chrono::steady_clock::now() + timeout;
   while (std::chrono::steady_clock::now() < deadline) {
     const cluster::RunResult status = node(1).logctl({"cluster", "status", "-o", "json"});
-    if (status.exit_code == 0 && !status.out.contains("\"can_lose\":0,")) return true;
+    if (status.exit_code == 0 && !status.out.contains("\"failure_tolerance\":0,")) return true;
   }
   return false;
 }

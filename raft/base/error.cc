@@ -9,7 +9,7 @@ namespace lignum {
 
 namespace {
 
-constexpr std::array<std::string_view, 31> kNames = {"none",
+constexpr std::array<std::string_view, 32> kNames = {"none",
                                                      "invalid-argument",
                                                      "not-found",
                                                      "already-exists",
@@ -39,7 +39,8 @@ constexpr std::array<std::string_view, 31> kNames = {"none",
                                                      "halted",
                                                      "too-many-files",
                                                      "other-history",
-                                                     "unauthenticated"};
+                                                     "unauthenticated",
+                                                     "unsupported-media-type"};
 
 }  // namespace
 

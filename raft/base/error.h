@@ -47,10 +47,11 @@ enum class Errc : std::uint8_t {
   kTooManyFiles = 28,      // the process reached its open file limit
   kOtherHistory = 29,      // the log was reset to an earlier state since the reader's last read
   kUnauthenticated = 30,   // credentials are missing or invalid
+  kUnsupportedMedia = 31,  // HTTP only: the media type or the encoding of a body is not supported
 };
-inline constexpr Errc kErrcLast = Errc::kUnauthenticated;
+inline constexpr Errc kErrcLast = Errc::kUnsupportedMedia;
 
-// Returns a stable lowercase name, such as "not-found", for logs, JSON output and docs.
+// Returns a stable lowercase name, such as "not-found", for logs, messages and docs.
 [[nodiscard]] std::string_view errc_name(Errc code);
 
 // A code and a short message that says what failed, where, and what to do next.

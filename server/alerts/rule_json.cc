@@ -298,7 +298,7 @@ json::object status_json(const schema::AlertRule& rule, const EvaluatorStatus& s
   if (rule.paused()) name = "paused";
   const auto delivery = status.delivery_errors.find(rule.name());
   return {{"state", name},
-          {"evaluated", time_json(state.evaluated_us())},
+          {"last_evaluation", time_json(state.evaluated_us())},
           {"muted_until",
            time_json(wall_time(rule.muted_until_us()) > now ? rule.muted_until_us() : 0)},
           {"error", text_or_null(rule.paused() ? "" : error)},

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 #include <sys/poll.h>
 
+#include <algorithm>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
 #include <chrono>
@@ -51,6 +52,8 @@ std::string_view reason_of(unsigned status) {
       return "Too Many Requests";
     case 431:
       return "Request Header Fields Too Large";
+    case 501:
+      return "Not Implemented";
     case 503:
       return "Service Unavailable";
     case 504:
@@ -90,11 +93,13 @@ unsigned status_of(const Error& error) {
       return 410;
     case Errc::kTooLarge:
       return 413;
-    case Errc::kUnsupported:
+    case Errc::kUnsupportedMedia:
       return 415;
     case Errc::kOverloaded:
     case Errc::kTooManyFiles:
       return 429;
+    case Errc::kUnsupported:
+      return 501;
     case Errc::kNotLeader:
     case Errc::kUnavailable:
     case Errc::kTimeout:
@@ -116,10 +121,20 @@ unsigned status_of(const Error& error) {
   return 500;
 }
 
+std::string json_error_code(Errc code) {
+  if (code == Errc::kOtherHistory) return "history_diverged";
+  if (code == Errc::kSkew) return "clock_skew";
+  if (code == Errc::kCancelled) return "canceled";
+  std::string name(errc_name(code));
+  std::ranges::replace(name, '-', '_');
+  return name;
+}
+
 Reply reply_to(const Error& error) {
   Reply reply{.status = status_of(error)};
   boost::json::object object;
   object["error"] = is_utf8(error.message()) ? error.message() : visible(error.message());
+  object["code"] = json_error_code(error.code());
   reply.body = boost::json::serialize(object) + "\n";
   if (reply.status == 401) {
     reply.headers.emplace_back("WWW-Authenticate", "Basic realm=\"Lignum\", charset=\"UTF-8\"");

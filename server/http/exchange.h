@@ -30,10 +30,12 @@ struct Reply {
   std::string_view static_body{};
 };
 
-// Returns the reply for an error: a JSON object with the message, and the status listed in
-// docs/http.md.
+// Returns the reply for an error: a JSON object with the message and the code, and the status
+// listed in docs/http.md.
 [[nodiscard]] Reply reply_to(const Error& error);
 [[nodiscard]] unsigned status_of(const Error& error);
+// Returns the stable name of an error in JSON, such as "not_found".
+[[nodiscard]] std::string json_error_code(Errc code);
 
 // One request, and the connection on which to reply.
 //

@@ -14,6 +14,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/client/admin/admin_json.h"
 #include "net/client/admin/cluster_view.h"
 #include "net/client/asio_client.h"
 #include "net/client/client.h"
@@ -32,14 +33,7 @@ namespace {
 // The accounts of a pool are omitted, because all users get the same reply.
 boost::json::array json_pools(const NodeStat& stat) {
   boost::json::array pools;
-  for (const NodePoolStat& pool : stat.pools) {
-    pools.push_back(boost::json::object{{"name", pool.name},
-                                        {"in_bytes", pool.in_bytes},
-                                        {"size", pool.size},
-                                        {"used", pool.used},
-                                        {"waiting", pool.waiting},
-                                        {"refusals", pool.refusals}});
-  }
+  for (const NodePoolStat& pool : stat.pools) pools.push_back(json_pool(pool));
   return pools;
 }
 

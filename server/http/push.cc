@@ -366,7 +366,7 @@ Result<Encoding> otlp_encoding(const Request& request) {
     return Encoding::kProtobuf;
   }
   return fail(
-      Errc::kUnsupported,
+      Errc::kUnsupportedMedia,
       fmt::format(
           "Content-Type '{}' is not supported; use application/x-protobuf or application/json",
           media));

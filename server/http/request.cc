@@ -63,7 +63,7 @@ Result<std::vector<std::byte>> decode_content(const std::string& coding, std::st
   const auto codec = coding == "x-gzip" ? Codec::kGzip : codec_from_name(coding);
   if (codec) return decompress_concatenated(*codec, bytes, bytes_max, check);
   return fail(
-      Errc::kUnsupported,
+      Errc::kUnsupportedMedia,
       fmt::format("Content-Encoding '{}' is unknown; use gzip, zstd, deflate, snappy or lz4",
                   coding));
 }
@@ -162,7 +162,7 @@ Result<void> set_target(Request& request, std::string_view target) {
 
 Result<std::string_view> Content::decode(const Request& request, std::size_t bytes_max) {
   if (const auto transfer = request.codings("transfer-encoding"); !transfer.empty()) {
-    return fail(Errc::kUnsupported,
+    return fail(Errc::kUnsupportedMedia,
                 fmt::format("Transfer-Encoding '{}' is not supported; use Content-Encoding",
                             transfer.front()));
   }
@@ -172,14 +172,15 @@ Result<std::string_view> Content::decode(const Request& request, std::size_t byt
   }
   if (codings.empty()) return request.body;
   if (codings.size() > 1) {
-    return fail(Errc::kUnsupported,
+    return fail(Errc::kUnsupportedMedia,
                 fmt::format("Content-Encoding '{}' is not supported; compress the body only once",
                             fmt::join(codings, ", ")));
   }
   auto bytes = decode_content(codings.front(), request.body, bytes_max,
                               [this](std::size_t size) { return charge_.set(size); });
   TRY(charge_.meter().check());
-  if (!bytes && bytes.error().code() == Errc::kUnsupported) return std::unexpected(bytes.error());
+  if (!bytes && bytes.error().code() == Errc::kUnsupportedMedia)
+    return std::unexpected(bytes.error());
   if (!bytes && bytes.error().code() == Errc::kTooLarge) {
     return fail(Errc::kTooLarge,
                 fmt::format("the body is larger than {} bytes after decompression", bytes_max));

@@ -55,8 +55,8 @@ class Content {
   explicit Content(net::MemoryMeter& memory) : charge_(memory) {}
 
   // Returns the decompressed body, which is valid while both this object and the request exist.
-  // kUnsupported for an unknown Content-Encoding or Transfer-Encoding, kTooLarge above `bytes_max`,
-  // kInvalidArgument for corrupt data. Also fails like MemoryMeter::add().
+  // kUnsupportedMedia for an unknown Content-Encoding or Transfer-Encoding, kTooLarge above
+  // `bytes_max`, kInvalidArgument for corrupt data. Also fails like MemoryMeter::add().
   [[nodiscard]] Result<std::string_view> decode(const Request& request, std::size_t bytes_max);
 
  private:

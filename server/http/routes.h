@@ -54,7 +54,7 @@ using HandlerResult = Result<std::optional<Reply>>;
 // GET /v1/consumers/NAME
 [[nodiscard]] HandlerResult describe_consumer_group(const HandlerContext& backend,
                                                     Exchange& exchange);
-// PUT /v1/consumers/NAME
+// POST /v1/consumers/NAME/commit
 [[nodiscard]] HandlerResult commit_consumer_cursor(const HandlerContext& backend,
                                                    Exchange& exchange);
 // DELETE /v1/consumers/NAME
@@ -106,7 +106,7 @@ using HandlerResult = Result<std::optional<Reply>>;
 [[nodiscard]] HandlerResult serve_alert(const HandlerContext& backend, Exchange& exchange);
 // GET /v1/alerts/NAME/history
 [[nodiscard]] HandlerResult serve_alert_history(const HandlerContext& backend, Exchange& exchange);
-// POST /v1/backtest
+// POST /v1/alerts/-/backtest
 [[nodiscard]] HandlerResult serve_backtest(const HandlerContext& backend, Exchange& exchange);
 // GET /v1/receivers
 [[nodiscard]] HandlerResult list_receivers(const HandlerContext& backend, Exchange& exchange);

@@ -254,7 +254,7 @@ class DirectoryVerifier {
   Result<bool> check_completeness() {
     if (has(kIdentityFileName)) return true;
     if (has(kBootstrapFileName)) {
-      accounting_.find({.kind = FindingKind::kLeftover,
+      accounting_.find({.kind = FindingKind::kOrphan,
                         .path = kBootstrapFileName,
                         .what = "creation of the directory was interrupted",
                         .meaning = "it contains no records; the next start recreates it"});
@@ -390,7 +390,7 @@ class DirectoryVerifier {
     if (std::ranges::find(kWalked, name) != kWalked.end()) return;
     if (name == kBootstrapFileName || name == kIdentityTemporaryName ||
         name == kHardStateTemporaryName) {
-      list_leftover(accounting_, root_, name, name);
+      list_orphan(accounting_, root_, name, name);
     } else {
       constexpr std::array<std::string_view, 8> kNotPartOfLog = {
           kLockFileName,     kReserveFileName,  kStartsFileName, kStartsCopyName,

@@ -190,7 +190,7 @@ class GroupLogVerifier {
     });
     if (listed || name == kManifestName) return;
     if (is_orphan_file(name, manifest)) {
-      list_leftover(accounting_, directory_, name, path_ + "/" + name);
+      list_orphan(accounting_, directory_, name, path_ + "/" + name);
     } else if (name.ends_with(kSearchIndexSuffix)) {
       account_unread_file(accounting_, directory_, name, path_ + "/" + name, ByteUse::kSearchIndex,
                           "");
@@ -276,14 +276,14 @@ Result<Index> newest_snapshot_file(ByteAccounting& accounting, Directory& direct
                              part->info.incarnation == group.incarnation &&
                              part->info.applied.index <= log->last;
       if (!installed) {
-        list_leftover(accounting, directory, name, whole);
+        list_orphan(accounting, directory, name, whole);
         continue;
       }
       newest = std::max(newest, part->info.applied.index);
-      list_leftover(accounting, directory, name, whole,
-                    fmt::format("a received snapshot file up to entry {}, not yet installed",
-                                part->info.applied.index.value()),
-                    "the next start installs it if the log has that entry: do not remove it");
+      list_orphan(accounting, directory, name, whole,
+                  fmt::format("a received snapshot file up to entry {}, not yet installed",
+                              part->info.applied.index.value()),
+                  "the next start installs it if the log has that entry: do not remove it");
     } else {
       account_unread_file(accounting, directory, name, whole, ByteUse::kUnused,
                           "unknown file; logd ignores it");

@@ -75,8 +75,8 @@ std::string_view finding_kind_name(FindingKind kind) {
       return "corruption";
     case FindingKind::kTorn:
       return "torn";
-    case FindingKind::kLeftover:
-      return "leftover";
+    case FindingKind::kOrphan:
+      return "orphan";
     case FindingKind::kUnchecked:
       return "unchecked";
   }
@@ -230,7 +230,7 @@ void account_unread_file(ByteAccounting& accounting, Directory& directory, std::
   const auto opened = open_sized(directory, name);
   const std::uint64_t bytes = opened ? opened->bytes : 0;
   if (!meaning.empty()) {
-    accounting.find({.kind = FindingKind::kLeftover,
+    accounting.find({.kind = FindingKind::kOrphan,
                      .path = path,
                      .byte = 0,
                      .bytes = bytes,
@@ -241,13 +241,13 @@ void account_unread_file(ByteAccounting& accounting, Directory& directory, std::
   accounting.end_file();
 }
 
-void list_leftover(ByteAccounting& accounting, Directory& directory, std::string_view name,
-                   const std::string& path, std::string_view what, std::string_view meaning) {
+void list_orphan(ByteAccounting& accounting, Directory& directory, std::string_view name,
+                 const std::string& path, std::string_view what, std::string_view meaning) {
   const auto bytes = begin_file(accounting, directory, name, path);
   if (!bytes) return;
   const bool zeros = content_end(*bytes, 0) == 0;
   if (!zeros) {
-    accounting.find({.kind = FindingKind::kLeftover,
+    accounting.find({.kind = FindingKind::kOrphan,
                      .path = path,
                      .byte = 0,
                      .bytes = bytes->size(),

@@ -66,10 +66,10 @@ struct ByteRange {
 enum class FindingKind : std::uint8_t {
   kCorruption,  // a crash cannot explain these bytes
   kTorn,        // a write that a crash interrupted: never acknowledged, removed by the next start
-  kLeftover,    // a file of unfinished work; the next start removes it
+  kOrphan,      // a file of unfinished work; the next start removes it
   kUnchecked,   // could not be checked
 };
-// Returns "corruption", "torn", "leftover" or "unchecked".
+// Returns "corruption", "torn", "orphan" or "unchecked".
 [[nodiscard]] std::string_view finding_kind_name(FindingKind kind);
 
 // One problem in one file.
@@ -182,7 +182,7 @@ void account_unread_file(ByteAccounting& accounting, Directory& directory, std::
 // Records a file that the next start removes. If it contains only zeros, it was preallocated for
 // later use. Otherwise it is left from unfinished work, and a finding is added with the texts
 // `what` and `meaning`.
-void list_leftover(
+void list_orphan(
     ByteAccounting& accounting, Directory& directory, std::string_view name,
     const std::string& path,
     std::string_view what = "left over from an interrupted operation; not part of the log",

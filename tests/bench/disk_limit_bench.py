@@ -83,7 +83,7 @@ class Cluster:
         return json.loads(self.logctl("streams", "describe", stream, "-o", "json"))["shards"]
 
     def evicted(self):
-        return sum(shard["start"] for stream in LOG_STREAMS for shard in self.shards(stream))
+        return sum(shard["start_offset"] for stream in LOG_STREAMS for shard in self.shards(stream))
 
     def within_limits(self):
         stats = [subprocess.run([*self.client, "--endpoints", peer, "stat", "-o", "json"],

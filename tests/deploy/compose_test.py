@@ -67,7 +67,7 @@ class Compose(PodmanCase):
         self.assertEqual(run("podman", "wait", "lignum-welcome-1").strip(), "0")
         report(f"{what}: {time.monotonic() - started:.0f} s")
         self.assertIn(WELCOME, run("podman", "logs", "lignum-welcome-1"))
-        self.assertEqual(json.loads(self.logctl("cluster", "status", "-o", "json"))["can_lose"], 1)
+        self.assertEqual(json.loads(self.logctl("cluster", "status", "-o", "json"))["failure_tolerance"], 1)
 
     def check_security(self, login):
         key = re.search("lgn_[^@]+", login)[0]

@@ -291,7 +291,7 @@ class Pods(PodmanCase):
         self.check_load(load)
         self.check_agent()
         status = json.loads(self.logctl("cluster", "status", "-o", "json"))
-        self.assertEqual((status["can_lose"], len(status["nodes"])), (1, len(NODES)), status)
+        self.assertEqual((status["failure_tolerance"], len(status["nodes"])), (1, len(NODES)), status)
         self.logctl("verify", "--cluster")
 
 

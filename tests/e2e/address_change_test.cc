@@ -58,7 +58,7 @@ class Addresses : public testing::Test {
     const auto end = std::chrono::steady_clock::now() + kPatience;
     const auto up = static_cast<std::size_t>(
         std::ranges::count_if(nodes_, [](const auto& node) { return node != nullptr; }));
-    const std::string wanted = "\"can_lose\":" + std::to_string(up - 2) + ",";
+    const std::string wanted = "\"failure_tolerance\":" + std::to_string(up - 2) + ",";
     while (std::chrono::steady_clock::now() < end) {
       std::size_t complete = 0;
       for (const auto& node : nodes_) {

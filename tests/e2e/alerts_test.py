@@ -143,7 +143,7 @@ class Rules(AlertsCase):
         whole = self.http("GET", "/v1/alerts/quiet")[1]
         self.assertEqual(self.http("PATCH", "/v1/alerts/quiet", whole)[1] | {"status": 0}, whole | {"status": 0})
         self.assertTrue(self.http("PATCH", "/v1/alerts/quiet", {"mute": "2h"})[1]["status"]["muted_until"])
-        tested = self.http("POST", "/v1/backtest?since=1h", rule)[1]
+        tested = self.http("POST", "/v1/alerts/-/backtest?since=1h", rule)[1]
         self.assertEqual((tested["threshold"], tested["series"][0]["points"][0][1], tested["firing"][0]["to"]),
                          (1, 0, None))
         self.assertEqual(self.http("PATCH", "/v1/alerts/quiet", {"paused": True})[1]["status"]["state"], "paused")
@@ -215,7 +215,7 @@ class Permissions(AlertsCase):
         self.refused(4, "administrator", "alerts", "add", "spy", "*", "--owner", "ada", login=eve)
         for words in (["add", "r", "--webhook", "http://example.com"], ["rm", "hook"], ["test", "hook"]):
             self.refused(4, "not an administrator", "receivers", *words, login=eve)
-        self.assertEqual(self.http("POST", "/v1/backtest", {"streams": ["secret"]}, eve_key)[0], 404)
+        self.assertEqual(self.http("POST", "/v1/alerts/-/backtest", {"streams": ["secret"]}, eve_key)[0], 404)
         self.assertNotIn("lines", self.http("GET", "/metrics/logs", key=eve_key)[1])
         self.assertIn("lignum_log_lines_total", self.http("GET", "/metrics/logs", key=bob_key)[1])
 
@@ -240,7 +240,7 @@ class Permissions(AlertsCase):
         self.append("shop", {"msg": "x"})
         self.logctl("alerts", "add", "leak", "shop", "hunter2", "--above", "30")
         self.logctl("alerts", "set", "leak", "--above", "40", "--query", "hunter3")
-        self.assertEqual(self.http("POST", "/v1/backtest", {"streams": ["shop"]}, key)[0], 200)
+        self.assertEqual(self.http("POST", "/v1/alerts/-/backtest", {"streams": ["shop"]}, key)[0], 200)
         self.wait_until(lambda: "shop" in self.logctl("audit", "kind=query", "user=tester"), "it is recorded")
         self.assertEqual([each["fields"]["detail"] for each in self.logctl_json("audit", 'action="change alert"')],
                          ["new query, above=40 (was 30)"])

@@ -38,12 +38,12 @@ WITHOUT_CASE = {
         *(f"POST /loki/api/v1/{path}" for path in (
             "query", "query_range", "labels", "label/*/values", "series", "index/stats", "index/volume",
             "index/volume_range", "detected_labels", "detected_fields", "detected_field/*/values")),
-        "POST /v1/backtest", "POST /v1/sso/*/start", "POST /v1/sso/*/device",
+        "POST /v1/alerts/-/backtest", "POST /v1/sso/*/start", "POST /v1/sso/*/device",
         1, 2, 9, 10, 15, 16, 17, 18, 32, 35, 36, 69],
     "belongs to producing or consuming, which is not audited": [
         "append", "init_producer", "POST /v1/producers", 0, 22, 11, 12, 13, 14, 68],
     "is recorded best effort, and group_reader_test.py counts its events": [
-        "consumers.commit", "PUT /v1/consumers/*"],
+        "consumers.commit", "POST /v1/consumers/*/commit"],
     "is sent by nodes, for the audit log itself or as a step of 'move shard'": ["audit", "section.command"],
     "needs a provider, so sso_test.py counts its events": ["POST /v1/sso/*/code", "POST /v1/sso/*/token"],
 }
@@ -197,7 +197,7 @@ class Coverage(audit_test.Case):
         self.assertEqual(self.node.get("/v1/streams", eve).status, 401)
 
     def change_over_http(self):
-        address = self.route("PUT /v1/streams/*", ["web"], {"shards": 2}, "create stream", "web")
+        address = self.route("PUT /v1/streams/*", ["web"], {"shard_count": 2}, "create stream", "web")
         web, = self.events(self.node, "name=web")
         self.assertEqual((web["from"], web["key_number"], web["detail"]), (address, "1", "shards=2"))
         for case in [("PATCH /v1/streams/*", ["web"], {"retention": "1d"}, "change stream", "web"),

@@ -59,7 +59,7 @@ class CompactionCase(NodeCase):
     def compact(self):
         self.set("min.compaction.lag.ms", "0")
         self.set("segment.ms", "1")
-        self.wait_until(lambda: all(shard.get("compaction", {}).get("compacted_below", 0) == shard["next"]
+        self.wait_until(lambda: all(shard.get("compaction", {}).get("compacted_below", 0) == shard["end_offset"]
                                     for shard in self.shards()), "everything is compacted")
         self.set("min.compaction.lag.ms", "3600000")
 
@@ -92,9 +92,9 @@ class Readers(CompactionCase):
         for count in (1, 12, 60, 10_000):
             self.assertEqual(self.logctl_json("tail", self.stream, "-n", str(count)), records[-count:])
         for record in random.sample(records, 5):
-            time = record["time"]
+            time = record["append_time"]
             self.assertEqual(self.read("--by", "append", "--since", time),
-                             [each for each in records if each["time"] >= time])
+                             [each for each in records if each["append_time"] >= time])
 
         red = [record for record in records if record["msg"].startswith("red")]
         errors = [record for record in records if record["level"] == "error"]
@@ -151,8 +151,8 @@ class Readers(CompactionCase):
         removed = self.metric("compaction_removed_records_total")
         self.compact()
         state = self.shards()[0]["compaction"]
-        self.assertEqual(state | {"finished": ""},
-                         {"compacted_below": 4, "removed_records": 2, "dirty_bytes": 0, "finished": ""})
+        self.assertEqual(state | {"last_finished": ""},
+                         {"compacted_below": 4, "removed_records": 2, "dirty_bytes": 0, "last_finished": ""})
         described = json.loads(self.node.request(f"/v1/streams/{self.stream}"))
         self.assertEqual(described["shards"][0]["compaction"], state)
         self.assertRegex(self.logctl("streams", "describe", self.stream),

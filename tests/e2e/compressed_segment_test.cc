@@ -96,7 +96,8 @@ TEST(CompressingNode, RepairsCorruptSegmentFromUncompressedReplicas) {
   Node third(others);
   ASSERT_TRUE(second.start() && third.start());
   const auto is_well = [&] {
-    return packer.logctl({"cluster", "status", "-o", "json"}).out.contains("\"can_lose\":1,") &&
+    return packer.logctl({"cluster", "status", "-o", "json"})
+               .out.contains("\"failure_tolerance\":1,") &&
            packer.logctl({"verify", "--cluster"}).exit_code == 0 && has_compressed_all(packer);
   };
   fill(packer);

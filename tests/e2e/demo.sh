@@ -119,7 +119,7 @@ free_port() {
 
 now_ms() { date +%s%3N; }
 seconds_since() { awk -v from="$1" -v to="$(now_ms)" 'BEGIN { printf "%.1f", (to - from) / 1000 }'; }
-redundant() { logctl cluster status -o json 2>/dev/null | grep -q '"can_lose":1,'; }
+redundant() { logctl cluster status -o json 2>/dev/null | grep -q '"failure_tolerance":1,'; }
 joined() { logctl cluster status | grep -q "$1 *ok"; } # endpoint
 # True if each stream has a record from after this time.
 all_continue() { # Unix time in milliseconds

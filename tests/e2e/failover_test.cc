@@ -36,7 +36,7 @@ constexpr std::uint32_t kWriters = 4;
 
 // Returns the largest lag of any node, in entries.
 unsigned long most_behind(const std::string& status) {
-  constexpr std::string_view kNeedle = "\"behind\":";
+  constexpr std::string_view kNeedle = "\"lag_entries\":";
   unsigned long most = 0;
   for (std::size_t at = status.find(kNeedle); at != std::string::npos;
        at = status.find(kNeedle, at + 1)) {
@@ -74,7 +74,8 @@ class Cluster {
     while (steady_clock::now() < end) {
       for (const auto& node : nodes_) {
         const RunResult status = node->logctl({"cluster", "status", "-o", "json"});
-        if (status.out.contains("\"can_lose\":1,") && most_behind(status.out) < 1000) return true;
+        if (status.out.contains("\"failure_tolerance\":1,") && most_behind(status.out) < 1000)
+          return true;
       }
     }
     return false;

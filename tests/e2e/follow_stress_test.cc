@@ -159,7 +159,9 @@ class Cluster {
       ASSERT_TRUE(nodes_.at(i).start()) << nodes_.at(i).errors();
     }
     const auto until = Clock::now() + kPatience;
-    while (!nodes_[0].logctl({"cluster", "status", "-o", "json"}).out.contains("\"can_lose\":1,")) {
+    while (!nodes_[0]
+                .logctl({"cluster", "status", "-o", "json"})
+                .out.contains("\"failure_tolerance\":1,")) {
       ASSERT_LT(Clock::now(), until);
     }
     ASSERT_EQ(nodes_[0].logctl({"streams", "create", "app"}).exit_code, 0);

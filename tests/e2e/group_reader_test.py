@@ -178,7 +178,7 @@ class Resuming(GroupCase):
     def test_position_from_another_history_is_refused(self):
         self.create("forked", "a", "b")
         _, last = self.read_page("forked", "h", "&limit=1")
-        self.http("PUT", "/v1/consumers/h", {"cursor": re.sub(r"@\d+", "@5", last["cursor"])})
+        self.http("POST", "/v1/consumers/h/commit", {"cursor": re.sub(r"@\d+", "@5", last["cursor"])})
         self.refused(EXIT_CONFLICT, "logctl consumers seek", "read", "forked", "--group", "h")
 
     def test_flags_that_would_skip_records_are_refused(self):
@@ -197,11 +197,11 @@ class Resuming(GroupCase):
             messages, last = self.read_page(streams, "w", "&limit=1&last=0")
             self.assertEqual(messages, ["b"])
         self.assertEqual(self.read_page("web", "w", f"&after={last['cursor']}")[0], ["c", "d"])
-        self.assertEqual(self.http("PUT", "/v1/consumers/w", last), (200, [{"shards": 1}]))
+        self.assertEqual(self.http("POST", "/v1/consumers/w/commit", last), (200, [{"shard_count": 1}]))
         for status, body in [(400, {"cursor": "x"}), (400, {"cursor": "t1:5"}), (400, last | {"more": 1}),
                              (400, {"cursor": f"v2:1:0={2**63}"}), (404, {"cursor": "v2:999:0=1"}),
                              (413, {"cursor": "v2:1:" + "0=0," * 500_000})]:
-            self.assertEqual(self.http("PUT", "/v1/consumers/w", body)[0], status, str(body)[:50])
+            self.assertEqual(self.http("POST", "/v1/consumers/w/commit", body)[0], status, str(body)[:50])
         self.assertEqual(self.read("w", "web"), ["c", "d"])
         self.assertEqual(self.read_page("web", "unused", "&last=1")[0], ["d"])
         self.assertEqual(self.http("GET", "/v1/consumers/unused")[0], 404)
@@ -233,7 +233,7 @@ class ManyStreams(GroupCase):
             list(pool.map(fill, names))
         seen = self.read("wide", "s-*", "-n", "300")
         messages, last = self.read_page("s-*", "wide", "&limit=300")
-        self.assertEqual(self.http("PUT", "/v1/consumers/wide", last), (200, [{"shards": 4000}]))
+        self.assertEqual(self.http("POST", "/v1/consumers/wide/commit", last), (200, [{"shard_count": 4000}]))
         self.assertEqual(self.describe("wide")["lag_records"], 400)
         tail = self.follow("wide", "s-*")
         seen += messages + [self.next_line(tail.stdout) for _ in range(400)]
@@ -262,9 +262,9 @@ class Permissions(GroupCase):
         for user, missing in ("reader", "--group"), ("grouper", "--read"):
             self.refused(EXIT_PERMISSION, missing, "read", "app", "--group", "g1", login=self.directory / user)
             self.assertEqual(self.http("GET", "/v1/streams/app/records?group=g1", key=self.keys[user])[0], 403)
-            self.assertEqual(self.http("PUT", "/v1/consumers/g1", last, key=self.keys[user])[0], 403)
+            self.assertEqual(self.http("POST", "/v1/consumers/g1/commit", last, key=self.keys[user])[0], 403)
         self.assertEqual(self.read("g1", "app", login=self.directory / "both"), ["a", "b"])
-        self.assertEqual(self.http("PUT", "/v1/consumers/g1", last, key=self.keys["both"])[0], 200)
+        self.assertEqual(self.http("POST", "/v1/consumers/g1/commit", last, key=self.keys["both"])[0], 200)
 
     def test_only_the_first_commit_of_a_reader_is_audited(self):
         self.create("busy", "0")
@@ -273,7 +273,7 @@ class Permissions(GroupCase):
         for number in range(3):
             self.append("busy", number)
             self.wait_for_commit("quiet")
-        self.http("PUT", "/v1/consumers/last", self.read_page("busy", "last")[1])
+        self.http("POST", "/v1/consumers/last/commit", self.read_page("busy", "last")[1])
 
         def events(name):
             return [(event["fields"]["action"], event["fields"]["user"], event["fields"]["protocol"])
@@ -310,7 +310,7 @@ class KafkaClients(GroupCase):
         self.append("shared", "b")
         self.assertEqual(tail.wait(60), EXIT_USAGE)
         self.refused(EXIT_USAGE, "has members", "read", "shared", "--group", "busy")
-        self.assertEqual(self.http("PUT", "/v1/consumers/busy", self.read_page("shared", "busy")[1])[0], 400)
+        self.assertEqual(self.http("POST", "/v1/consumers/busy/commit", self.read_page("shared", "busy")[1])[0], 400)
 
     def test_metadata_that_a_client_copied_to_another_offset_is_ignored(self):
         self.create("copied", "a")
@@ -365,7 +365,7 @@ class Kills(GroupCase):
         """Returns the offsets by shard, or None while their coordinator is being replaced."""
         output, _ = self.start_logctl("consumers", "describe", "alerts", "-o", "json",
                                       endpoint=self.endpoints).communicate(timeout=120)
-        return {shard["shard"]: shard["committed"] for shard in json.loads(output)["shards"]} if output else None
+        return {shard["shard"]: shard["committed_offset"] for shard in json.loads(output)["shards"]} if output else None
 
     def collect(self, output):
         """Checks that each shard continues without a hole. A line that the kill has cut does not count."""
@@ -437,7 +437,7 @@ class Kills(GroupCase):
         stop.set()
         self.assertEqual([writer.wait(120) for writer in writers], [0] * len(writers))
         self.collect(self.logctl("read", "app", "--group", "alerts", "--format", "%p %o %s%n").encode())
-        ends = {shard["shard"]: shard["next"] for shard in self.describe("alerts")["shards"]}
+        ends = {shard["shard"]: shard["end_offset"] for shard in self.describe("alerts")["shards"]}
         self.assertEqual({shard: self.written[shard] for shard in ends}, ends)
         self.assertEqual(self.committed(), ends)
         print(f"{kills} kills of the reader, {(kills + 1) // 3} of a node, {len(positions)} distinct positions: "

@@ -100,7 +100,7 @@ class Growth(GrowthCase):
         wait_for_shards_from(2)
         # Shard 0 takes the announcement along. The tails of one stream become wide.
         self.logctl("shards", "move", "app/0", "--to", str(self.shards("app")[0]["group"] % 3 + 1))
-        self.assertEqual(self.api("PATCH", "/v1/streams/app", {"shards": 70})["shards"], 70)
+        self.assertEqual(self.api("PATCH", "/v1/streams/app", {"shard_count": 70})["shard_count"], 70)
         wait_for_shards_from(5)
         sent = writer.stop()
         for name, records in tails.items():
@@ -192,7 +192,7 @@ class Growth(GrowthCase):
             self.assertEqual(done.returncode, 2, done.stderr)
             self.assertIn(message, done.stderr)
         stream = self.logctl_json("streams", "set", "fixed", "--shards", "3")[0]
-        self.assertEqual((stream["shards"], stream["retention_ms"]), (3, 86400000))
+        self.assertEqual((stream["shard_count"], stream["retention_ms"]), (3, 86400000))
 
     def test_only_a_size_limit_for_each_shard_grows(self):
         self.logctl("streams", "create", "whole", "--shards", "2", "--retention-bytes", "8MiB")
@@ -211,7 +211,7 @@ class Backups(GrowthCase):
         shards = 3
         while backup.poll() is None and shards < 60:
             shards += 1
-            self.api("PATCH", "/v1/streams/app", {"shards": shards})
+            self.api("PATCH", "/v1/streams/app", {"shard_count": shards})
         self.assertEqual(backup.wait(60), 0)
         writer.stop()
         original = self.logctl_json("read", "app")

@@ -82,7 +82,9 @@ TEST(Restore, RestoredClusterReplicatesAllRecords) {
     nodes.at(i) = start(home.path() / std::to_string(i + 1), {"--join=" + nodes[0]->endpoint()});
   }
   const auto end = std::chrono::steady_clock::now() + kPatience;
-  while (!nodes[2]->logctl({"cluster", "status", "-o", "json"}).out.contains("\"can_lose\":1,")) {
+  while (!nodes[2]
+              ->logctl({"cluster", "status", "-o", "json"})
+              .out.contains("\"failure_tolerance\":1,")) {
     ASSERT_LT(std::chrono::steady_clock::now(), end) << nodes[0]->errors();
   }
   // The other nodes must have replicated everything from the restored one.
@@ -146,7 +148,8 @@ class Disaster : public testing::Test {
   }
   static bool can_lose_one(const Node& node) {
     return wait_for([&] {
-      return node.logctl({"cluster", "status", "-o", "json"}).out.contains("\"can_lose\":1,");
+      return node.logctl({"cluster", "status", "-o", "json"})
+          .out.contains("\"failure_tolerance\":1,");
     });
   }
   // Waits for a complete backup that began after this call.

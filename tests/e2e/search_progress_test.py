@@ -62,7 +62,7 @@ class SearchProgress(NodeCase):
             cls.logctl("append", stream, "--batch", "4KiB", stdin="\n".join(lines))
 
     def searches(self):
-        return next(pool["used"] for pool in self.logctl_json("stat")[0]["pools"] if pool["pool"] == "searches")
+        return next(pool["used"] for pool in self.logctl_json("stat")[0]["pools"] if pool["name"] == "searches")
 
     def wait_for(self, run, pattern):
         self.wait_until(lambda: re.search(pattern, run.output()), f"logctl prints {pattern}")

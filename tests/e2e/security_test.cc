@@ -94,7 +94,7 @@ class SecurityTest : public testing::Test {
     const auto end = steady_clock::now() + kPatience;
     while (steady_clock::now() < end) {
       const std::string status = with_token({"cluster", "status", "-o", "json"}).out;
-      if (status.contains("\"can_lose\":1,") && status.contains(text)) return true;
+      if (status.contains("\"failure_tolerance\":1,") && status.contains(text)) return true;
     }
     return false;
   }
@@ -206,7 +206,7 @@ TEST_F(SecurityTest, EnablingUsersAndRotatingTokenLosesNoRecord) {
       {.endpoint = nodes_[0]->endpoint(), .insecure = true, .stream = "old", .writers = 1},
       old_history);
   ASSERT_TRUE(old_program.start());
-  ASSERT_TRUE(wait_for_status("\"insecure\":true,\"connections_without_login\":1")) << errors();
+  ASSERT_TRUE(wait_for_status("\"insecure\":true,\"unauthenticated_connections\":1")) << errors();
 
   const RunResult added = with_token({"users", "add", "ada", "--admin"});
   ASSERT_EQ(added.exit_code, 0) << added.err;

@@ -38,11 +38,11 @@ class RetentionCase(NodeCase):
         name = {"retention": "retention.ms", "retention_bytes": "retention.bytes"}[setting]
         streams = [f"{prefix}-{way}" for way in ("create", "set", "http", "topic", "alter")]
         self.logctl("streams", "create", streams[0], "--shards", "2", flag, text)
-        self.put(streams[1], shards=2)
+        self.put(streams[1], shard_count=2)
         self.logctl("streams", "set", streams[1], flag, text)
-        self.put(streams[2], shards=2, **{setting: text})
+        self.put(streams[2], shard_count=2, **{setting: text})
         self.assertEqual(self.kafka.create(streams[3], {name: str(kafka_value)}, 2)[0], 0)
-        self.put(streams[4], shards=2)
+        self.put(streams[4], shard_count=2)
         self.assertEqual(self.kafka.change(streams[4], (name, SET, str(kafka_value)))[0], 0)
         return streams
 
@@ -54,11 +54,11 @@ class Size(RetentionCase):
     flags = ("--streams-retention-bytes", "10kB")
 
     def test_a_stream_keeps_exactly_its_limit(self):
-        self.put("probe", shards=1)
+        self.put("probe", shard_count=1)
         self.kafka.produce("probe", batch_of(b"x" * 500))
         overhead = self.logctl_json("streams", "describe", "probe")[0]["shards"][0]["bytes"] - 500
         # Each stream gets 10 records of 1 KiB. The value is the number that must be deleted.
-        self.put("default", shards=2)
+        self.put("default", shard_count=2)
         expected = {"default": 1}
         for text, per_partition, deleted in [("10KiB", 5120, 0), ("10239B", 5119, 1),
                                              ("9KiB", 4608, 1), ("9kB", 4500, 2)]:
@@ -101,8 +101,8 @@ class Time(RetentionCase):
                 self.assertEqual(refused.exception.code, 400)
 
     def test_a_record_is_deleted_after_its_retention_and_before_a_longer_one(self):
-        self.put("default", shards=2)
-        self.put("longer", shards=2, retention="6s")
+        self.put("default", shard_count=2)
+        self.put("longer", shard_count=2, retention="6s")
         streams = ["default", *self.create_everywhere("aged", "retention", "3s", 3000)]
         sent = {}
         for stream in [*streams, "longer"]:
@@ -121,11 +121,11 @@ class Time(RetentionCase):
         self.assertGreaterEqual(time.monotonic() - sent["longer"], 6)
 
     def test_a_trim_deletes_the_records_that_are_older_than_its_duration(self):
-        self.put("trimmed", shards=1, retention="forever")
+        self.put("trimmed", shard_count=1, retention="forever")
         begun = time.time()
         self.wait_until(lambda: self.kafka.produce("trimmed", batch_of()) or time.time() > begun + 2,
                         "there are records of two seconds")
-        times = [seconds_of(row["time"]) for row in self.logctl_json("read", "trimmed")]
+        times = [seconds_of(row["append_time"]) for row in self.logctl_json("read", "trimmed")]
         before = time.time()
         age_ms = int((before - times[len(times) // 2]) * 1000)
         self.logctl("streams", "trim", "trimmed", "--before", f"{age_ms}ms", "--yes")

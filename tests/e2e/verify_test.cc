@@ -122,7 +122,8 @@ TEST_F(Verify, MapShowsPurposeOfByteRanges) {
   EXPECT_THAT(text.out, HasSubstr("           0 - 4095         header\n        4096 - "));
   EXPECT_THAT(text.out, HasSubstr(" % of all but the zero tails"));
   const auto json = verify({"--map", "-o", "json"});
-  EXPECT_THAT(json.out, HasSubstr(R"("map":[{"byte":0,"bytes":4096,"use":"header"})"));
+  EXPECT_THAT(json.out, HasSubstr(R"("map":[{"position":0,"bytes":4096,"use":"header"})"));
+  EXPECT_THAT(json.out, HasSubstr(R"("use":"hard_state")"));
   EXPECT_THAT(json.out, HasSubstr(R"("intact":true)"));
   EXPECT_THAT(json.out, HasSubstr(R"("records":20000)"));
   EXPECT_THAT(json.out, testing::ContainsRegex(R"("unused_percent":[0-9]+[.][0-9]+[}])"));

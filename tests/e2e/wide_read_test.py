@@ -40,7 +40,7 @@ def test_sizes(cluster):
     expect("streams ls", [(stream["records"], stream["bytes"] > 0) for stream in listed],
            [(1, True)] * STREAMS)
     listed = json.loads(cluster.request("GET", "/v1/streams?counters=true"))["streams"]
-    expect("counters", [stream.get("appended") for stream in listed], [1] * STREAMS)
+    expect("counters", [stream.get("appended_records") for stream in listed], [1] * STREAMS)
 
 
 def test_paging(cluster):
@@ -73,7 +73,7 @@ def test_tail(cluster):
         cluster.append(stream, stream)
         expect("line", next_line(tail), stream)
     line("service-1030")
-    cluster.request("PUT", "/v1/streams/late", '{"shards":1}')
+    cluster.request("PUT", "/v1/streams/late", '{"shard_count":1}')
     line("late")
     group = json.loads(cluster.request("GET", "/v1/streams/late"))["shards"][0]["group"]
     cluster.logctl("shards", "move", "late/0", "--to", str(group % 8 + 1))

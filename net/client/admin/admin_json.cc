@@ -5,6 +5,7 @@
 #include <boost/json/object.hpp>
 #include <boost/json/string.hpp>
 #include <chrono>
+#include <map>
 #include <set>
 #include <span>
 #include <string>
@@ -12,6 +13,7 @@
 
 #include "net/client/admin/admin_types.h"
 #include "raft/base/time.h"
+#include "raft/base/types.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
 
@@ -52,16 +54,25 @@ std::set<std::string> streams_of(const ConsumerGroup& group) {
   return streams;
 }
 
+std::map<ShardNumber, Offset> committed_offsets_of(const ConsumerGroup& group,
+                                                   const std::string& stream) {
+  std::map<ShardNumber, Offset> offsets;
+  for (const ConsumerGroup::Shard& shard : group.shards) {
+    if (shard.committed && shard.stream == stream) offsets.emplace(shard.number, *shard.committed);
+  }
+  return offsets;
+}
+
 json::object json_consumer_summary(const ConsumerGroup& group) {
   json::array streams;
   for (const std::string& stream : streams_of(group)) streams.emplace_back(json_text(stream));
   json::object out;
   out["name"] = json_text(group.name);
   out["state"] = json_text(group.state);
-  out["members"] = group.members.size();
+  out["member_count"] = group.members.size();
   out["streams"] = std::move(streams);
   if (!group.protocol.empty()) out["protocol"] = json_text(group.protocol);
-  if (group.active != WallTime()) out["active"] = rfc3339(group.active, Zone::kUtc);
+  if (group.active != WallTime()) out["last_active"] = rfc3339(group.active, Zone::kUtc);
   add_consumer_lag(lag_of(group.shards), out);
   return out;
 }
@@ -78,11 +89,11 @@ json::object json_consumer_details(const ConsumerGroup& group) {
   json::array shards;
   for (const ConsumerGroup::Shard& shard : group.shards) {
     json::object out = {{"stream", json_text(shard.stream)}, {"shard", shard.number.value()}};
-    if (shard.committed) out["committed"] = shard.committed->value();
+    if (shard.committed) out["committed_offset"] = shard.committed->value();
     if (shard.unavailable) {
       out["unavailable"] = json_text(shard.unavailable->describe());
     } else {
-      out.insert({{"start", shard.start.value()}, {"next", shard.next.value()}});
+      out.insert({{"start_offset", shard.start.value()}, {"end_offset", shard.next.value()}});
     }
     add_consumer_lag(lag_of({&shard, 1}), out);
     if (!shard.member.empty()) out["member"] = json_text(shard.member);
@@ -91,6 +102,33 @@ json::object json_consumer_details(const ConsumerGroup& group) {
   json::object out = json_consumer_summary(group);
   out["members"] = std::move(members);
   out["shards"] = std::move(shards);
+  return out;
+}
+
+json::array json_seek_offsets(const ConsumerGroup& before, const std::string& stream,
+                              std::span<const ConsumerOffset> offsets) {
+  const std::map<ShardNumber, Offset> previous = committed_offsets_of(before, stream);
+  json::array rows;
+  for (const ConsumerOffset& moved : offsets) {
+    json::object out = {{"stream", json_text(stream)}, {"shard", moved.shard.value()}};
+    if (const auto found = previous.find(moved.shard); found != previous.end()) {
+      out["previous_offset"] = found->second.value();
+    }
+    out["offset"] = moved.offset.value();
+    rows.push_back(std::move(out));
+  }
+  return rows;
+}
+
+json::object json_pool(const NodePoolStat& pool) {
+  json::object out;
+  out["name"] = pool.name;
+  out["unit"] = pool.in_bytes ? "bytes" : "count";
+  out["size"] = pool.size;
+  out["used"] = pool.used;
+  out["waiting"] = pool.waiting;
+  out["waits"] = pool.waits;
+  out["refusals"] = pool.refusals;
   return out;
 }
 
@@ -104,14 +142,14 @@ json::object json_user(const User& user) {
   json::array keys;
   for (const User::Key& key : user.keys) {
     json::object out = {{"number", key.number}, {"created", rfc3339(key.created, Zone::kUtc)}};
-    if (key.used != WallTime()) out["used"] = rfc3339(key.used, Zone::kUtc);
+    if (key.used != WallTime()) out["last_used"] = rfc3339(key.used, Zone::kUtc);
     if (key.expires) out["expires"] = rfc3339(*key.expires, Zone::kUtc);
     keys.push_back(std::move(out));
   }
   json::object out = {{"name", json::string(user.name)}, {"permissions", std::move(rules)}};
-  if (user.write_rate > 0) out["write_rate"] = user.write_rate;
-  if (user.read_rate > 0) out["read_rate"] = user.read_rate;
-  if (user.search_cpu > 0) out["search_cpu"] = user.search_cpu;
+  if (user.write_rate > 0) out["write_bytes_per_second"] = user.write_rate;
+  if (user.read_rate > 0) out["read_bytes_per_second"] = user.read_rate;
+  if (user.search_cpu > 0) out["search_cpu_percent"] = user.search_cpu;
   if (user.max_shards) out["max_shards"] = *user.max_shards;
   out["keys"] = std::move(keys);
   if (!user.external) return out;

@@ -1,17 +1,20 @@
 #pragma once
 
-// Users and consumer groups as JSON, for `logctl` and the HTTP API. docs/cli.md describes the
-// members.
+// Users, consumer groups and resource pools as JSON, for `logctl` and the HTTP API. docs/cli.md
+// describes the members.
 
+#include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/string.hpp>
 #include <chrono>
 #include <cstdint>
+#include <map>
 #include <set>
 #include <span>
 #include <string>
 
 #include "net/client/admin/admin_types.h"
+#include "raft/base/types.h"
 
 namespace lignum {
 
@@ -32,6 +35,9 @@ struct ConsumerLag {
 [[nodiscard]] ConsumerLag lag_of(std::span<const ConsumerGroup::Shard> shards);
 // Returns the names of the streams that the consumer group reads.
 [[nodiscard]] std::set<std::string> streams_of(const ConsumerGroup& group);
+// Returns the consumer group's offsets in one stream. Shards without a commit are omitted.
+[[nodiscard]] std::map<ShardNumber, Offset> committed_offsets_of(const ConsumerGroup& group,
+                                                                 const std::string& stream);
 
 // Returns the text as a JSON string. Text that is not UTF-8 is escaped.
 [[nodiscard]] boost::json::string json_text(const std::string& text);
@@ -39,6 +45,14 @@ struct ConsumerLag {
 [[nodiscard]] boost::json::object json_consumer_summary(const ConsumerGroup& group);
 // Describes a consumer group with its members and shards.
 [[nodiscard]] boost::json::object json_consumer_details(const ConsumerGroup& group);
+// Describes the result of a seek in `stream`, with one object for each of the new `offsets`.
+// `before` is the consumer group before the seek, and is empty if it did not exist.
+[[nodiscard]] boost::json::array json_seek_offsets(const ConsumerGroup& before,
+                                                   const std::string& stream,
+                                                   std::span<const ConsumerOffset> offsets);
+
+// Describes a resource pool without its accounts, which not every user may see.
+[[nodiscard]] boost::json::object json_pool(const NodePoolStat& pool);
 
 [[nodiscard]] boost::json::object json_user(const User& user);
 

@@ -501,19 +501,21 @@ namespace json = boost::json;
 namespace {
 
 json::object json_certificate(const NodeCertificateStat& certificate) {
-  return {{"remaining_ms", certificate.remaining.count()},
-          {"valid", certificate.valid},
-          {"error", certificate.error}};
+  json::object out = {{"remaining_ms", certificate.remaining.count()},
+                      {"valid", certificate.valid}};
+  if (!certificate.error.empty()) out["error"] = certificate.error;
+  return out;
 }
 
 json::object json_backup(const NodeBackupStat& backup) {
-  return {{"to", backup.to},
-          {"every_ms", backup.every.count()},
-          {"exists", backup.exists},
-          {"age_ms", backup.age.count()},
-          {"missing", backup.missing},
-          {"error", backup.error},
-          {"progress", backup.progress}};
+  json::object out = {{"url", backup.to},
+                      {"interval_ms", backup.every.count()},
+                      {"exists", backup.exists},
+                      {"age_ms", backup.age.count()}};
+  if (!backup.missing.empty()) out["missing"] = backup.missing;
+  if (!backup.error.empty()) out["error"] = backup.error;
+  if (!backup.progress.empty()) out["progress"] = backup.progress;
+  return out;
 }
 
 json::object json_node(const NodeView& node, const std::vector<NodeView>& nodes,
@@ -523,17 +525,17 @@ json::object json_node(const NodeView& node, const std::vector<NodeView>& nodes,
   row["address"] = node.member.address;
   row["zone"] = node.member.zone;
   row["draining"] = node.member.draining;
-  row["answers"] = node.stat.has_value();
+  row["reachable"] = node.stat.has_value();
   if (node.stat) {
-    row["groups"] = groups_held(node);
-    row["leads"] = groups_led(node, groups);
-    row["behind"] = entries_behind(node, nodes);
+    row["group_count"] = groups_held(node);
+    row["leader_count"] = groups_led(node, groups);
+    row["lag_entries"] = entries_behind(node, nodes);
     if (const auto percent = percent_rebuilt(node, nodes)) row["percent_rebuilt"] = *percent;
     row["disk_free_bytes"] = node.stat->disk_free_bytes;
     row["disk_full"] = node.stat->disk_full;
     if (const auto ahead = node.stat->clock_ahead) row["clock_ahead_ms"] = to_millis(*ahead);
     row["insecure"] = node.stat->insecure;
-    row["connections_without_login"] = node.stat->connections_without_login;
+    row["unauthenticated_connections"] = node.stat->connections_without_login;
     row["uptime_ms"] = node.stat->uptime.count();
     row["version"] = node.stat->version;
     if (const NodeBackupStat* const backup = backup_of(node)) row["backup"] = json_backup(*backup);
@@ -559,16 +561,16 @@ json::object json_cluster(const std::vector<NodeView>& nodes,
     row["group"] = group.group.value();
     if (group.leader) row["leader"] = group.leader->value();
     if (group.starting) row["starting"] = true;
-    row["voters"] = group.voters;
-    row["answering"] = group.responding;
+    row["voter_count"] = group.voters;
+    row["reachable_voters"] = group.responding;
     group_rows.push_back(std::move(row));
   }
   json::object out;
-  out["can_lose"] = spare_nodes(groups);
+  out["failure_tolerance"] = spare_nodes(groups);
   if (const NodeBackupStat* const backup = newest_backup(nodes))
     out["backup"] = json_backup(*backup);
-  json::array& waits = out["waits"].emplace_array();
-  for (const std::string& line : wait_reasons(nodes, groups)) waits.emplace_back(line);
+  json::array& warnings = out["warnings"].emplace_array();
+  for (const std::string& line : wait_reasons(nodes, groups)) warnings.emplace_back(line);
   out["nodes"] = std::move(rows);
   out["groups"] = std::move(group_rows);
   return out;

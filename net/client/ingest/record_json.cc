@@ -132,7 +132,7 @@ json::object json_record(const ReadRecord& record) {
   out["stream"] = json::string(record.stream.data(), record.stream.size());
   out["shard"] = record.shard.value();
   out["offset"] = record.offset.value();
-  out["time"] = rfc3339(record.append_time, Zone::kUtc);
+  out["append_time"] = rfc3339(record.append_time, Zone::kUtc);
   out["event_time"] = record.event_time;
   if (has_rfc3339(record.event_time)) {
     out["event_time"] = rfc3339(WallTime(record.event_time * kMillisecond), Zone::kUtc);
@@ -166,8 +166,8 @@ json::object json_record(const ReadRecord& record) {
 
 Result<void> take_json_record(const json::object& object, Record& record) {
   constexpr std::array<std::string_view, 10> kMembers = {
-      "stream",      "shard", "offset", "time", "event_time",
-      "event_nanos", "level", "msg",    "key",  "fields"};
+      "stream",      "shard", "offset", "append_time", "event_time",
+      "event_nanos", "level", "msg",    "key",         "fields"};
   constexpr std::string_view kHint =
       "--records accepts only the output of 'read -o json'; use --json for other objects";
   for (const auto& [key, value] : object) {

@@ -72,6 +72,7 @@ Verdict verdict_of(const Error& error) {
     case Errc::kTrimmed:
     case Errc::kOffsetMismatch:
     case Errc::kUnsupported:
+    case Errc::kUnsupportedMedia:
     case Errc::kLocked:
     case Errc::kPermissionDenied:
     case Errc::kUnauthenticated:

@@ -150,7 +150,7 @@ json::object json_stream(const StreamDescription& stream) {
   json::object out;
   out["name"] = stream.name;
   out["id"] = stream.id.value();
-  out["shards"] = stream.shards.size();
+  out["shard_count"] = stream.shards.size();
   if (stream.retention) out["retention_ms"] = stream.retention->count();
   if (stream.retention_bytes) out["retention_bytes"] = *stream.retention_bytes;
   if (stream.evict_after) out["evict_after_ms"] = stream.evict_after->count();
@@ -162,6 +162,24 @@ json::object json_stream(const StreamDescription& stream) {
   return out;
 }
 
+void add_stream_counters(const StreamDescription& stream, json::object& out) {
+  std::uint64_t records = 0;
+  std::uint64_t bytes = 0;
+  std::uint64_t appended = 0;
+  WallTime last;
+  for (const auto& shard : stream.shards) {
+    if (shard.unavailable) return;
+    records += shard.records();
+    bytes += shard.bytes;
+    appended += shard.next.value();
+    last = std::max(last, shard.last_append);
+  }
+  out["records"] = records;
+  out["bytes"] = bytes;
+  out["appended_records"] = appended;
+  if (last != WallTime()) out["last_append"] = rfc3339(last, Zone::kUtc);
+}
+
 json::object json_shard(const StreamDescription::Shard& shard) {
   json::object out;
   out["shard"] = shard.number.value();
@@ -170,8 +188,8 @@ json::object json_shard(const StreamDescription::Shard& shard) {
     out["unavailable"] = shard.unavailable->describe();
     return out;
   }
-  out["start"] = shard.start.value();
-  out["next"] = shard.next.value();
+  out["start_offset"] = shard.start.value();
+  out["end_offset"] = shard.next.value();
   out["bytes"] = shard.bytes;
   if (shard.last_append != WallTime()) out["last_append"] = rfc3339(shard.last_append, Zone::kUtc);
   out["producers"] = shard.producers;
@@ -181,7 +199,8 @@ json::object json_shard(const StreamDescription::Shard& shard) {
   compaction["compacted_below"] = state.below.value();
   compaction["removed_records"] = state.removed_records;
   compaction["dirty_bytes"] = state.dirty_bytes;
-  if (state.finished != WallTime()) compaction["finished"] = rfc3339(state.finished, Zone::kUtc);
+  if (state.finished != WallTime())
+    compaction["last_finished"] = rfc3339(state.finished, Zone::kUtc);
   if (state.running_below) {
     compaction["running_below"] = state.running_below->value();
     compaction["running_offset"] = state.running_offset.value();

@@ -61,6 +61,9 @@ using SelectedStreams = std::map<std::string, StreamId>;
 
 // Streams and their shards as JSON objects. docs/cli.md describes the members.
 [[nodiscard]] boost::json::object json_stream(const StreamDescription& stream);
+// Adds the totals over the shards of a stream that Client::measure_streams() has measured. Adds
+// nothing if a shard is unavailable.
+void add_stream_counters(const StreamDescription& stream, boost::json::object& out);
 // A shard as describe_stream() returns it.
 [[nodiscard]] boost::json::object json_shard(const StreamDescription::Shard& shard);
 

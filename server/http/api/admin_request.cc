@@ -4,6 +4,7 @@
 
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
+#include <boost/json/value.hpp>
 #include <charconv>
 #include <cstddef>
 #include <cstdint>
@@ -22,7 +23,8 @@ Result<JsonBody> admin_body(const HandlerContext& backend, Exchange& exchange,
                             std::size_t bytes_max) {
   const Request& request = exchange.request();
   if (request.media_type() != "application/json") {
-    return fail(Errc::kUnsupported, "this request needs the header Content-Type: application/json");
+    return fail(Errc::kUnsupportedMedia,
+                "this request needs the header Content-Type: application/json");
   }
   Content content(backend.memory);
   TRY_ASSIGN(text, content.decode(request, bytes_max));
@@ -32,6 +34,12 @@ Result<JsonBody> admin_body(const HandlerContext& backend, Exchange& exchange,
 Reply admin_reply(const boost::json::object& object) {
   return {.body = boost::json::serialize(object) + "\n",
           .headers = {{"Cache-Control", "no-store"}}};
+}
+
+Result<std::int64_t> admin_amount(std::string_view what, const boost::json::value& value) {
+  if (value.is_int64() && value.get_int64() >= 0) return value.get_int64();
+  return fail(Errc::kInvalidArgument,
+              fmt::format("{}: {} is not a whole number", what, boost::json::serialize(value)));
 }
 
 Result<std::uint32_t> admin_number(std::string_view what, std::string_view text) {

@@ -6,6 +6,7 @@
 // the services decide, and log the change, exactly as they do for `logctl`.
 
 #include <boost/json/object.hpp>
+#include <boost/json/value.hpp>
 #include <cstddef>
 #include <cstdint>
 #include <string_view>
@@ -18,13 +19,18 @@
 namespace lignum::server::http {
 
 // Returns the body, a JSON object of at most `bytes_max`; an empty body is an empty object.
-// kUnsupported unless the Content-Type is JSON, which neither a form nor another site's script can
-// send.
+// kUnsupportedMedia unless the Content-Type is JSON, which neither a form nor another site's script
+// can send.
 [[nodiscard]] Result<JsonBody> admin_body(const HandlerContext& backend, Exchange& exchange,
                                           std::size_t bytes_max = std::size_t{256} << 10);
 
 // Returns a reply that no cache may store.
 [[nodiscard]] Reply admin_reply(const boost::json::object& object);
+
+// Reads a JSON integer that is not negative, such as a number of bytes or milliseconds.
+// kInvalidArgument names `what`.
+[[nodiscard]] Result<std::int64_t> admin_amount(std::string_view what,
+                                                const boost::json::value& value);
 
 // Parses a decimal number. kInvalidArgument names `what`.
 [[nodiscard]] Result<std::uint32_t> admin_number(std::string_view what, std::string_view text);

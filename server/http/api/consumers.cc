@@ -55,6 +55,16 @@ Result<ConsumerList> charged_consumer_groups(const HandlerContext& backend, std:
   return list;
 }
 
+// Returns an empty consumer group if there is none of this name.
+Result<ConsumerGroup> consumer_group_or_empty(const HandlerContext& backend,
+                                              std::string_view name) {
+  auto listed = backend.client.list_consumers(name);
+  if (!listed && listed.error().code() == Errc::kNotFound) return ConsumerGroup();
+  TRY_ASSIGN(list, std::move(listed));
+  TRY(backend.memory.add(list.groups.at(0).shards.size() * sizeof(ConsumerGroup::Shard)));
+  return std::move(list.groups.at(0));
+}
+
 struct SeekBody {
   ConsumerSeek seek;
   TailStart to;
@@ -118,7 +128,8 @@ HandlerResult list_consumer_groups(const HandlerContext& backend, Exchange& exch
   boost::json::object out;
   boost::json::array& rows = out["consumers"].emplace_array();
   for (const ConsumerGroup& group : list.groups) rows.push_back(json_consumer_summary(group));
-  if (list.missing) out["warning"] = json_text(list.missing->message());
+  boost::json::array& warnings = out["warnings"].emplace_array();
+  if (list.missing) warnings.emplace_back(json_text(list.missing->message()));
   return admin_reply(out);
 }
 
@@ -154,7 +165,7 @@ HandlerResult commit_consumer_cursor(const HandlerContext& backend, Exchange& ex
     return fail(Errc::kNotFound, "no shard of the cursor exists; its streams were deleted");
   }
   backend.log.note(exchange.caller(), {.action = "commit offsets", .name = name, .frequent = true});
-  return admin_reply({{"shards", group.committed_shards()}});
+  return admin_reply({{"shard_count", group.committed_shards()}});
 }
 
 HandlerResult delete_consumer_group(const HandlerContext& backend, Exchange& exchange) {
@@ -179,12 +190,11 @@ HandlerResult seek_consumer_group(const HandlerContext& backend, Exchange& excha
   if (body.to.kind == TailStart::Kind::kOffset && !body.seek.shard) {
     return fail(Errc::kInvalidArgument, "an offset applies to one shard; add the member shard");
   }
+  TRY_ASSIGN(before, consumer_group_or_empty(backend, name));
   TRY_ASSIGN(offsets, backend.client.seek_consumers(body.seek, body.to));
-  boost::json::array rows;
-  for (const ConsumerOffset& moved : offsets) {
-    rows.push_back(
-        boost::json::object{{"shard", moved.shard.value()}, {"offset", moved.offset.value()}});
-  }
+  constexpr std::size_t kRowBytes = 512;
+  TRY(backend.memory.add(offsets.size() * (kRowBytes + body.seek.stream.size())));
+  boost::json::array rows = json_seek_offsets(before, body.seek.stream, offsets);
   return admin_reply({{"offsets", std::move(rows)}});
 }
 

@@ -202,7 +202,7 @@ Result<BodyForm> form_of(std::string_view media) {
   if (media.empty() || media.starts_with("text/") || media == "application/x-www-form-urlencoded") {
     return BodyForm::kText;
   }
-  return fail(Errc::kUnsupported,
+  return fail(Errc::kUnsupportedMedia,
               fmt::format("Content-Type '{}' is not supported; send application/json, "
                           "application/x-ndjson, text/plain or application/octet-stream",
                           media));

@@ -7,7 +7,6 @@
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
-#include <boost/json/string.hpp>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -251,8 +250,7 @@ std::string gap_json(const Gap& gap) {
   out["shard"] = gap.shard.value();
   out["from"] = gap.from.value();
   out["to"] = gap.to.value();
-  const std::string_view reason = errc_name(gap.reason);
-  out["reason"] = json::string(reason.data(), reason.size());
+  out["reason"] = json_error_code(gap.reason);
   return json::serialize(out);
 }
 

@@ -22,33 +22,16 @@
 #include "net/client/tail/stream_selector.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/http/exchange.h"
 #include "server/http/handler_context.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
 #include "server/service/authorization.h"
-#include "storage/text/units.h"
 
 namespace lignum::server::http {
 
 namespace {
-
-void add_stream_counters(const StreamDescription& stream, boost::json::object& out) {
-  std::uint64_t appended = 0;
-  std::uint64_t bytes = 0;
-  WallTime last;
-  for (const auto& shard : stream.shards) {
-    if (shard.unavailable) return;
-    appended += shard.next.value();
-    bytes += shard.bytes;
-    last = std::max(last, shard.last_append);
-  }
-  out["appended"] = appended;
-  out["bytes"] = bytes;
-  if (last != WallTime()) out["last_append"] = rfc3339(last, Zone::kUtc);
-}
 
 std::uint64_t measured_bytes(const StreamDescription& stream) {
   std::uint64_t bytes = 0;

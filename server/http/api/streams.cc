@@ -46,18 +46,35 @@ json::object described(const StreamDescription& stream) {
   return out;
 }
 
-// One member of the body of PUT.
-Result<void> take_setting(std::string_view name, const std::string& text, StreamOptions& options) {
-  if (name == "shards") {
+// Reads a member that has the form in which GET returns it. null removes the limit.
+Result<void> take_milliseconds(std::string_view name, const json::value& value,
+                               StreamOptions& options) {
+  TRY_ASSIGN(count, value.is_null() ? Result<std::int64_t>(-1) : admin_amount(name, value));
+  if (name == "retention_ms" && count == 0) {
+    return fail(Errc::kInvalidArgument,
+                "a retention of 0 would keep nothing; write null for no limit");
+  }
+  (name == "retention_ms" ? options.retention : options.evict_after) =
+      std::chrono::milliseconds(count);
+  return {};
+}
+
+// Reads one member of the body of PUT or PATCH. null removes a limit.
+Result<void> take_setting(std::string_view name, const json::value& value, StreamOptions& options) {
+  if (name == "retention_ms" || name == "evict_after_ms") {
+    return take_milliseconds(name, value, options);
+  }
+  const std::string text = text_of(value);
+  if (name == "shard_count") {
     const auto shards = parse_size(text);
     if (!shards || *shards == 0 || *shards > UINT32_MAX) {
       return fail(Errc::kInvalidArgument,
-                  fmt::format("shards: '{}' is not a valid shard count", text));
+                  fmt::format("shard_count: '{}' is not a valid shard count", text));
     }
     options.shards = static_cast<std::uint32_t>(*shards);
   } else if (name == "retention") {
     options.retention = std::chrono::milliseconds(-1);
-    if (text == "forever") return {};
+    if (value.is_null() || text == "forever") return {};
     TRY_ASSIGN(duration, parse_duration(text));
     if (duration == Duration::zero()) {
       return fail(Errc::kInvalidArgument,
@@ -66,7 +83,7 @@ Result<void> take_setting(std::string_view name, const std::string& text, Stream
     options.retention = std::chrono::ceil<std::chrono::milliseconds>(duration);
   } else if (name == "retention_bytes") {
     options.retention_bytes = -1;
-    if (text == "unlimited") return {};
+    if (value.is_null() || text == "unlimited") return {};
     TRY_ASSIGN(bytes, parse_size_limit(text));
     if (bytes == 0) {
       return fail(Errc::kInvalidArgument,
@@ -74,6 +91,8 @@ Result<void> take_setting(std::string_view name, const std::string& text, Stream
     }
     options.retention_bytes = static_cast<std::int64_t>(bytes);
   } else if (name == "evict") {
+    options.evict_after = kNeverEvict;
+    if (value.is_null()) return {};
     TRY_ASSIGN(policy, parse_eviction_policy(text));
     options.evict_after = policy;
   } else if (name == "compact") {
@@ -85,7 +104,8 @@ Result<void> take_setting(std::string_view name, const std::string& text, Stream
     return fail(
         Errc::kInvalidArgument,
         fmt::format(
-            "unknown setting '{}'; use shards, retention, retention_bytes, evict or compact",
+            "unknown setting '{}'; use shard_count, retention, retention_ms, retention_bytes, "
+            "evict, evict_after_ms or compact",
             name));
   }
   return {};
@@ -97,10 +117,11 @@ Result<StreamOptions> read_settings(std::string_view body) {
   boost::system::error_code error;
   const json::value parsed = json::parse({body.data(), body.size()}, error);
   if (error || !parsed.is_object()) {
-    return fail(Errc::kInvalidArgument, "the body must be a JSON object such as {\"shards\":8}");
+    return fail(Errc::kInvalidArgument,
+                "the body must be a JSON object such as {\"shard_count\":8}");
   }
   for (const auto& [key, value] : parsed.get_object()) {
-    TRY(take_setting({key.data(), key.size()}, text_of(value), options));
+    TRY(take_setting({key.data(), key.size()}, value, options));
   }
   if (!options.config.empty() && (options.retention || options.retention_bytes)) {
     return fail(Errc::kInvalidArgument, "a compacted stream cannot have a retention");
@@ -136,7 +157,7 @@ HandlerResult change_stream(const HandlerContext& backend, Exchange& exchange) {
   TRY_ASSIGN(body, admin_body(backend, exchange));
   StreamOptions options;
   for (const auto& [key, value] : body.root().get_object()) {
-    TRY(take_setting({key.data(), key.size()}, text_of(value), options));
+    TRY(take_setting({key.data(), key.size()}, value, options));
   }
   if (body.root().get_object().contains("compact")) {
     return fail(Errc::kInvalidArgument, "compact can be set only when a stream is created");

@@ -71,13 +71,17 @@ Result<void> take_user_member(std::string_view name, const boost::json::value& v
   if (name == "permissions") {
     TRY_ASSIGN(rules, access_rules_in(value));
     user.rules = std::move(rules);
+  } else if (name == "write_bytes_per_second" || name == "read_bytes_per_second") {
+    TRY_ASSIGN(bytes, value.is_null() ? Result<std::int64_t>(0) : admin_amount(name, value));
+    (name == "write_bytes_per_second" ? user.write_rate : user.read_rate) =
+        static_cast<std::uint64_t>(bytes);
   } else if (name == "write_rate" || name == "read_rate") {
     const Result<std::uint64_t> rate = text == "0" ? Result<std::uint64_t>(0) : parse_rate(text);
     if (!rate) {
       return fail(Errc::kInvalidArgument, fmt::format("{}: {}", name, rate.error().message()));
     }
     (name == "write_rate" ? user.write_rate : user.read_rate) = *rate;
-  } else if (name == "search_cpu") {
+  } else if (name == "search_cpu_percent") {
     TRY_ASSIGN(percent, admin_number(name, text));
     user.search_cpu = percent;
   } else if (name == "max_shards") {
@@ -85,8 +89,9 @@ Result<void> take_user_member(std::string_view name, const boost::json::value& v
     user.max_shards = value.is_null() ? std::nullopt : std::optional(shards);
   } else {
     return fail(Errc::kInvalidArgument,
-                fmt::format("unknown member '{}'; use permissions, write_rate, read_rate, "
-                            "search_cpu or max_shards",
+                fmt::format("unknown member '{}'; use permissions, write_bytes_per_second, "
+                            "read_bytes_per_second, write_rate, read_rate, search_cpu_percent or "
+                            "max_shards",
                             name));
   }
   return {};
@@ -110,12 +115,12 @@ boost::json::object role_json(const lignum::User& role) {
   return out;
 }
 
-// Returns the lifetime of a new key, from the member `expires`.
+// Returns the lifetime of a new key, from the member `ttl`.
 Result<std::optional<std::chrono::milliseconds>> key_lifetime_in(const JsonBody& body) {
-  const boost::json::value* const given = find_member(body.root(), {"expires"});
+  const boost::json::value* const given = find_member(body.root(), {"ttl"});
   if (given == nullptr || given->is_null()) return std::nullopt;
   const auto lifetime = parse_wait(text_of(*given));
-  if (!lifetime) return fail(Errc::kInvalidArgument, "expires: " + lifetime.error().message());
+  if (!lifetime) return fail(Errc::kInvalidArgument, "ttl: " + lifetime.error().message());
   return *lifetime;
 }
 
@@ -158,7 +163,7 @@ HandlerResult add_user(const HandlerContext& backend, Exchange& exchange) {
   for (const auto& [key, value] : body.root().get_object()) {
     if (key == "name") {
       user.name = text_of(value);
-    } else if (key != "expires") {
+    } else if (key != "ttl") {
       TRY(take_user_member({key.data(), key.size()}, value, user));
     }
   }
@@ -196,8 +201,8 @@ HandlerResult remove_user(const HandlerContext& backend, Exchange& exchange) {
 HandlerResult add_user_key(const HandlerContext& backend, Exchange& exchange) {
   TRY(exchange.request().check_parameters({}));
   TRY_ASSIGN(body, admin_body(backend, exchange));
-  if (!has_only(body.root(), {"expires"})) {
-    return fail(Errc::kInvalidArgument, "the only setting of a key is expires");
+  if (!has_only(body.root(), {"ttl"})) {
+    return fail(Errc::kInvalidArgument, "the only setting of a key is ttl");
   }
   TRY_ASSIGN(lifetime, key_lifetime_in(body));
   const std::string& name = exchange.request().path.at(2);

@@ -82,9 +82,10 @@ Result<void> take_form(Request& request, net::MemoryMeter& memory) {
   if (request.method != "POST" || request.body.empty()) return {};
   const std::string type = request.media_type();
   if (!type.empty() && type != "application/x-www-form-urlencoded") {
-    return fail(Errc::kUnsupported, fmt::format("Content-Type '{}' is not supported here; send "
-                                                "application/x-www-form-urlencoded",
-                                                type));
+    return fail(Errc::kUnsupportedMedia,
+                fmt::format("Content-Type '{}' is not supported here; send "
+                            "application/x-www-form-urlencoded",
+                            type));
   }
   Content content(memory);
   TRY_ASSIGN(body, content.decode(request, HttpServer::kHeaderBytesMax));
@@ -102,7 +103,7 @@ Result<void> take_form(Request& request, net::MemoryMeter& memory) {
 Result<void> take_loki_parameters(Request& request, net::MemoryMeter& memory,
                                   std::initializer_list<std::string_view> known) {
   if (request.header("accept").contains("parquet")) {
-    return fail(Errc::kUnsupported, "Accept: Parquet is not supported; use application/json");
+    return fail(Errc::kUnsupportedMedia, "Accept: Parquet is not supported; use application/json");
   }
   TRY(take_form(request, memory));
   std::erase_if(request.parameters, [](const auto& parameter) { return parameter.second.empty(); });

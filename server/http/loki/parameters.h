@@ -29,7 +29,7 @@ struct TimestampRange {
 
 // Prepares a request for the functions below and for Request::parameter: adds the parameters of a
 // form in the body, and drops empty ones. Of a repeated parameter the first value counts. Refuses
-// parameters that are not `known`; kUnsupported for a body or a reply in another format.
+// parameters that are not `known`; kUnsupportedMedia for a body or a reply in another format.
 [[nodiscard]] Result<void> take_loki_parameters(Request& request, net::MemoryMeter& memory,
                                                 std::initializer_list<std::string_view> known);
 

@@ -154,8 +154,8 @@ TEST(AckVerifier, DetectsAcknowledgedRecordsThatAreMissing) {
   verifier.found(0, 0, 10);  // Seen twice.
   const auto result = verifier.result();
   EXPECT_EQ(result.acknowledged, 3U);
-  EXPECT_EQ(result.kept, 1U);
-  EXPECT_EQ(result.broken, 2U);
+  EXPECT_EQ(result.found, 1U);
+  EXPECT_EQ(result.lost, 2U);
 }
 
 TEST(AppendLoad, ClosedLoopKeepsTheWindowFullAndReadsBack) {
@@ -175,8 +175,8 @@ TEST(AppendLoad, ClosedLoopKeepsTheWindowFullAndReadsBack) {
   EXPECT_GT(client.streams.at("a").records.size(), 0U);
   EXPECT_GT(client.streams.at("b").records.size(), 0U);
   ASSERT_TRUE(read_back(client, {"a", "b"}, verifier, interrupted));
-  EXPECT_EQ(verifier.result().broken, 0U);
-  EXPECT_GE(verifier.result().kept, result->records);
+  EXPECT_EQ(verifier.result().lost, 0U);
+  EXPECT_GE(verifier.result().found, result->records);
 }
 
 TEST(AppendLoad, OpenLoopDoesNotExceedRate) {
@@ -331,7 +331,7 @@ TEST(BenchReport, PrintsRatioBelowAppendAndBaselineRows) {
   const BenchCell cell{.workload = kShort,
                        .append = append,
                        .baseline = baseline,
-                       .verified = AckVerifier::Result{.acknowledged = 1000, .kept = 1000}};
+                       .verified = AckVerifier::Result{.acknowledged = 1000, .found = 1000}};
   EXPECT_EQ(
       bench_table(cell),
       "100 B records, 64 in flight, 1 group\n"
@@ -342,6 +342,7 @@ TEST(BenchReport, PrintsRatioBelowAppendAndBaselineRows) {
       "  ratio            0.75     1.00     1.50     1.00     1.00      1.00     1.00      2.00\n"
       "  verified: 1,000 acknowledged, 1,000 read back in place, 0 not\n");
   EXPECT_THAT(bench_json(cell), HasSubstr("\"ratio\":{\"records_per_second\":7.5E-1"));
+  EXPECT_THAT(bench_json(cell), HasSubstr("\"bytes_per_second\":6000000,"));
 }
 
 TEST(BaselineDirectory, IsNextToDataDirectoryOnlyForLocalNode) {

@@ -47,8 +47,8 @@ TEST_F(CommandTest, AppendPrintsAcksOrEchoesInput) {
   AppendOptions options;
   options.json_acks = true;
   EXPECT_EQ(append("x\n", options).out,
-            "{\"stream\":\"app\",\"shard\":0,\"offset\":0,\"line\":1,\"time\":\"2023-11-14T22:13:"
-            "20.000001Z\"}\n");
+            "{\"stream\":\"app\",\"shard\":0,\"offset\":0,\"line\":1,"
+            "\"append_time\":\"2023-11-14T22:13:20.000001Z\"}\n");
   options.json_acks = false;
   options.tee = true;
   EXPECT_EQ(append("a\nb", options).out, "a\nb\n");

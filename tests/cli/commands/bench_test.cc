@@ -38,8 +38,8 @@ TEST_F(CommandTest, BenchAppendMeasuresVerifiesAndCleansUp) {
   const auto outcome = run_bench_append(client_, terminal, "127.0.0.1:7400", options, interrupted_);
   const std::string out = testing::internal::GetCapturedStdout();
   ASSERT_TRUE(outcome) << outcome.error().message();
-  EXPECT_THAT(out, HasSubstr("\"groups\":2"));
-  EXPECT_THAT(out, HasSubstr("\"broken\":0"));
+  EXPECT_THAT(out, HasSubstr("\"group_count\":2"));
+  EXPECT_THAT(out, HasSubstr("\"lost\":0"));
   EXPECT_TRUE(client_.streams.empty());
 }
 

@@ -4,6 +4,7 @@
 
 #include <gtest/gtest.h>
 
+#include <boost/json/object.hpp>
 #include <chrono>
 #include <cstdint>
 #include <initializer_list>
@@ -156,6 +157,17 @@ TEST(ClusterView, IdentityCheckComparesClusterAndNode) {
   ASSERT_FALSE(other);
   EXPECT_EQ(other.error().code(), Errc::kNotFound);
   EXPECT_EQ(other.error().message(), "n1:7400 is answered by node 2 instead");
+}
+
+TEST(ClusterView, JsonOmitsEmptyBackupMessages) {
+  std::vector<NodeView> nodes = {node(1, {})};
+  NodeBackupStat backup;
+  backup.error = "the bucket is full";
+  nodes[0].stat->backup = backup;
+  const boost::json::object out = json_cluster(nodes, {}).at("backup").as_object();
+  EXPECT_TRUE(out.contains("error"));
+  EXPECT_FALSE(out.contains("missing"));
+  EXPECT_FALSE(out.contains("progress"));
 }
 
 TEST(ClusterView, WarnsAboutClockSkew) {

@@ -66,7 +66,7 @@ TEST_F(Consumers, ListShowsTotalLagAndMaximumLagTime) {
             "CONSUMER GROUP  STATE  MEMBERS  LAG  LAG TIME  STREAMS\n"
             "billing         empty  0        97   1m30s     app\n");
   EXPECT_EQ(run({"ls", "-o", "json"}).out,
-            R"({"name":"billing","state":"empty","members":0,"streams":["app"],)"
+            R"({"name":"billing","state":"empty","member_count":0,"streams":["app"],)"
             R"("lag_records":97,"lag_ms":90000})"
             "\n");
 }
@@ -144,9 +144,11 @@ TEST_F(Consumers, SeekShowsOldAndNewOffsets) {
   EXPECT_EQ(run({"seek", "billing", "app/1", "--from", "42", "--dry-run"}).out,
             "STREAM  SHARD  OLD  NEW\n"
             "app     1      10   42\n");
+  EXPECT_EQ(run({"seek", "billing", "app/1", "--from", "42", "--dry-run", "-o", "json"}).out,
+            "{\"stream\":\"app\",\"shard\":1,\"previous_offset\":10,\"offset\":42}\n");
   EXPECT_THAT(client_.calls, Not(testing::Contains("seek billing app")));
   const Run made = run({"seek", "audit", "app", "--shard", "1", "--from", "42", "-o", "json"});
-  EXPECT_EQ(made.out, "{\"stream\":\"app\",\"shard\":1,\"new\":42}\n");
+  EXPECT_EQ(made.out, "{\"stream\":\"app\",\"shard\":1,\"offset\":42}\n");
   EXPECT_THAT(made.err, HasSubstr("is created"));
   EXPECT_THAT(client_.calls, testing::Contains("seek audit app"));
 }

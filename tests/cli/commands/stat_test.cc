@@ -25,6 +25,16 @@ TEST_F(CommandTest, StatIsUnhealthyOnFullDiskOrCorruption) {
   EXPECT_EQ(logctl({"stat", "-o", "json"}).outcome, ExitCode::kUnhealthy);
 }
 
+TEST_F(CommandTest, StatJsonHasSnakeCaseRolesAndPoolUnits) {
+  client_.node.groups.push_back({.group = GroupId(1), .role = "pre-candidate"});
+  client_.node.pools.resize(1);
+  client_.node.pools[0].name = "memory";
+  client_.node.pools[0].in_bytes = true;
+  const Run run = logctl({"stat", "-o", "json"});
+  EXPECT_THAT(run.out, HasSubstr(R"("role":"pre_candidate")"));
+  EXPECT_THAT(run.out, HasSubstr(R"("pools":[{"name":"memory","unit":"bytes",)"));
+}
+
 }  // namespace
 
 }  // namespace lignum::cli

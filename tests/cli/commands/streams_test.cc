@@ -28,11 +28,13 @@ TEST_F(CommandTest, StreamsAreCreatedAndListed) {
   EXPECT_EQ(logctl(create).err, "stream app: 2 shards, kept 7d\n");
   EXPECT_EQ(exit_code(logctl(create).outcome.error().code()), ExitCode::kConflict);
   EXPECT_THAT(logctl({"streams", "ls", "-o", "json"}).out,
-              HasSubstr("\"name\":\"app\",\"id\":1,\"shards\":2,\"retention_ms\":604800000"));
+              HasSubstr("\"name\":\"app\",\"id\":1,\"shard_count\":2,\"retention_ms\":604800000"));
+  EXPECT_THAT(logctl({"streams", "ls", "-o", "json"}).out,
+              HasSubstr(R"("records":0,"bytes":0,"appended_records":0)"));
   EXPECT_THAT(logctl({"streams", "ls"}).out, HasSubstr("app     2       0        0 B   7d"));
   EXPECT_THAT(logctl({"streams", "describe", "app"}).out, HasSubstr("SHARD  GROUP"));
   EXPECT_THAT(logctl({"streams", "describe", "app", "-o", "json"}).out,
-              HasSubstr("\"start\":0,\"next\":0"));
+              HasSubstr("\"start_offset\":0,\"end_offset\":0"));
   EXPECT_THAT(logctl({"streams", "describe", "app/0"}).outcome.error().message(),
               HasSubstr("name the stream without its shard: app"));
 }

@@ -146,7 +146,7 @@ TEST_F(Users, ListShowsOneRowPerKey) {
             "      2    never\n");
   EXPECT_THAT(run({"ls", "-o", "json"}).out,
               HasSubstr(R"({"name":"shop","permissions":[{"permission":"write","names":"app-*"}],)"
-                        R"("write_rate":10485760,"keys":[{"number":1,"created":")"));
+                        R"("write_bytes_per_second":10485760,"keys":[{"number":1,"created":")"));
 }
 
 TEST_F(Users, RemoveRequiresConfirmation) {

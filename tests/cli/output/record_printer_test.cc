@@ -67,7 +67,7 @@ TEST_F(Printer, FormatsMatchGoldenOutput) {
             "time=2023-11-14T22:13:20.000000Z level=warn stream=app shard=2 offset=41 key=k1 "
             "msg=\"disk is hot\" host=web1 msg2=\"two words\"\n");
   EXPECT_EQ(print_record(disk, as(OutputFormat::kJson)),
-            R"({"stream":"app","shard":2,"offset":41,"time":"2023-11-14T22:13:20.123456Z",)"
+            R"({"stream":"app","shard":2,"offset":41,"append_time":"2023-11-14T22:13:20.123456Z",)"
             R"("event_time":"2023-11-14T22:13:20.000000Z","level":"warn","msg":"disk is hot",)"
             R"("key":"k1","fields":{"host":"web1","msg2":"two words"}})"
             "\n");

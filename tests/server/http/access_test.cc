@@ -167,7 +167,7 @@ TEST_F(HttpAccessTest, ReadAndWritePermissionsAreIndependent) {
   const std::string once = fmt::format("{}?producer=77&sequence=0", kRecords);
   EXPECT_EQ(call("POST", once, "b\n", reader).status, 403);
   EXPECT_EQ(call("GET", kRecords, "", writer).status, 403);
-  EXPECT_EQ(call("PUT", "/v1/streams/app", R"({"shards":2})", writer).status, 403);
+  EXPECT_EQ(call("PUT", "/v1/streams/app", R"({"shard_count":2})", writer).status, 403);
   // A user that may read one stream and write another reads only the first through "*", but can
   // list both.
   const std::string both = add(

@@ -82,10 +82,12 @@ class Administration(HttpCase):
         for name, lines in ("p-a", 1), ("p-b", 90), ("p-c", 30):
             self.append(name, lines)
         page = self.ok("GET", "/v1/streams?match=p-*&sort=bytes&offset=1&limit=1&counters")
-        self.assertEqual((page["total"], [(one["name"], one["appended"]) for one in page["streams"]]), (3, [("p-c", 30)]))
+        self.assertEqual((page["total"], [(one["name"], one["appended_records"]) for one in page["streams"]]), (3, [("p-c", 30)]))
+        listed = map(json.loads, self.logctl("streams", "ls", "-o", "json").stdout.splitlines())
+        self.assertIn(page["streams"][0], list(listed))
         self.assertEqual(self.ok("GET", "/v1/streams?match=p-*&offset=7")["streams"], [])
         named = self.ok("GET", "/v1/streams?only=p-b,p-none&counters")
-        self.assertEqual([(one["name"], one["appended"]) for one in named["streams"]], [("p-b", 90)])
+        self.assertEqual([(one["name"], one["appended_records"]) for one in named["streams"]], [("p-b", 90)])
         self.ok("DELETE", "/v1/streams/p-b")
         names = self.ok("GET", "/v1/streams?names&match=p-*")
         self.assertEqual(names["streams"], ["p-a", "p-c"])
@@ -99,10 +101,24 @@ class Administration(HttpCase):
         self.assertEqual((stream.get("retention_ms"), stream["retention_bytes"]), (None, 1 << 30))
         rules = [{"permission": "read", "names": "a*"}]
         self.ok("POST", "/v1/users", {"name": "kept", "permissions": rules, "write_rate": "1MiB/s", "max_shards": 5})
-        self.ok("PATCH", "/v1/users/kept", {"write_rate": None, "read_rate": 2 << 20})
+        self.ok("PATCH", "/v1/users/kept", {"write_rate": None, "read_rate": "2MiB/s"})
         user = self.ok("GET", "/v1/users")["users"]
         user, = (one for one in user if one["name"] == "kept")
-        self.assertEqual([user.get(name) for name in ("permissions", "write_rate", "read_rate", "max_shards")], [rules, None, 2 << 20, 5])
+        self.assertEqual([user.get(name) for name in ("permissions", "write_bytes_per_second", "read_bytes_per_second", "max_shards")],
+                         [rules, None, 2 << 20, 5])
+
+    def test_patch_accepts_what_get_returns_and_null_removes_a_limit(self):
+        limits = {"retention_ms": 1500, "retention_bytes": 1 << 30, "evict_after_ms": 0}
+        quotas = {"write_bytes_per_second": 1000, "read_bytes_per_second": 1 << 40, "search_cpu_percent": 50}
+        self.ok("PUT", "/v1/streams/limited", {})
+        self.ok("POST", "/v1/users", {"name": "limited"})
+        for path, members, removed in [
+                ("/v1/streams/limited", limits, limits),
+                ("/v1/streams/limited", limits, ("retention", "retention_bytes", "evict")),
+                ("/v1/users/limited", quotas, quotas)]:
+            changed = self.ok("PATCH", path, members)
+            self.assertEqual({name: changed[name] for name in members}, members)
+            self.assertEqual(self.ok("PATCH", path, dict.fromkeys(removed)).keys() & members.keys(), set())
 
     def test_new_key_works_and_is_not_cached(self):
         reply = self.call("/v1/users", '{"name":"fresh"}', JSON, self.admin)
@@ -114,20 +130,25 @@ class Administration(HttpCase):
         self.assertEqual(self.call("/v1/streams", key=made["key"]).status, 401)
 
     def test_seek_takes_each_kind_of_position(self):
-        self.ok("PUT", "/v1/streams/sought", {"shards": 1})
+        self.ok("PUT", "/v1/streams/sought", {"shard_count": 1})
         self.append("sought", 10)
         path = "/v1/consumers/-{}?name=..%2Fa"
+        previous = {}
         for position, offset in [({"from": "end"}, 10), ({"from": "start"}, 0), ({"last": 3}, 7), ({"since": "1h"}, 0),
                                  ({"shard": 0, "from": 4}, 4), ({"from": "end", "dry_run": True}, 10)]:
             reply = self.ok("POST", path.format("/seek"), {"stream": "sought"} | position)
-            self.assertEqual(reply, {"offsets": [{"shard": 0, "offset": offset}]})
+            self.assertEqual(reply, {"offsets": [{"stream": "sought", "shard": 0, "offset": offset} | previous]})
+            previous = {"previous_offset": offset}
         group = self.ok("GET", path.format(""))
         self.assertEqual((group["name"], group["lag_records"]), ("../a", 6))
 
     def test_mistakes_are_explained(self):
         seek = "/v1/consumers/g/seek"
         for method, path, body, message in [
-                ("PATCH", "/v1/streams/a", {"shards": 0}, "not a valid shard count"),
+                ("PATCH", "/v1/streams/a", {"shard_count": 0}, "not a valid shard count"),
+                ("PATCH", "/v1/streams/a", {"retention_ms": 0}, "would keep nothing"),
+                ("PATCH", "/v1/streams/a", {"retention_ms": -1}, "not a whole number"),
+                ("PATCH", "/v1/streams/a", {"evict_after_ms": "6h"}, "not a whole number"),
                 ("PATCH", "/v1/streams/a", {"retension": "1d"}, "unknown setting 'retension'"),
                 ("POST", "/v1/users", {"name": "a", "admin": True}, "unknown member 'admin'"),
                 ("POST", "/v1/users", {"name": "a", "permissions": ["admin"]}, "must be a list such as"),
@@ -141,7 +162,7 @@ class Administration(HttpCase):
                 ("DELETE", "/v1/streams/a?dry_run=true", None, "dry_run"),
                 ("GET", "/v1/streams?only=" + "a," * 300, None, "at most 256")]:
             status, reply = self.send(method, path, body)
-            self.assertEqual(status, 400, (path, body, reply))
+            self.assertEqual((status, reply.get("code")), (400, "invalid_argument"), (path, body, reply))
             self.assertIn(message, reply["error"])
 
     def test_files_of_the_web_ui_are_public_and_revalidated(self):

@@ -83,7 +83,7 @@ class Alerts(PageCase):
 
         def has_chart():
             """A chart needs two evaluations, and one of them must have seen a record."""
-            result = self.api("/v1/backtest", {"streams": ["web"], "every": "1s"})
+            result = self.api("/v1/alerts/-/backtest", {"streams": ["web"], "every": "1s"})
             return result["firing"] and result["from"] < result["to"]
 
         wait_until(has_chart, "the stream has a history")
@@ -234,10 +234,10 @@ class SingleSignOn(PageCase):
         page = self.page
         self.show("#/users")
         page.act("add-user")
-        page.submit(name="ci", expires="30d")
+        page.submit(name="ci", ttl="30d")
         page.act("done", ".secret")
         page.act("add-key")
-        page.submit(expires="90d")
+        page.submit(ttl="90d")
         page.act("done", ".secret")
         page.expect("texts('tbody td:nth-child(4)').map(text => Math.round(parseInt(text.slice(3)) / 30))", [1, 3])
 

@@ -63,7 +63,7 @@ class Console(PageCase):
         page = self.page
         self.show("#/streams", self.add_user("manager", "--manage", "new-*", "--read", "new-*"))
         page.act("create-stream")
-        page.submit(name="other", shards="1")
+        page.submit(name="other", shard_count="1")
         page.expect_text("may not manage")
         page.submit(name="new-1", retention="36h")
         page.expect_text("Keeps records for 36h")
@@ -78,7 +78,7 @@ class Console(PageCase):
         page.expect_texts("#detail-message", ["line 7"])
         page.run("history.back()")
         page.act("edit")
-        page.submit(shards="3")
+        page.submit(shard_count="3")
         page.expect("document.querySelectorAll('dialog[open]').length", 0)
         self.assertEqual(len(self.api("/v1/streams/new-1")["shards"]), 3)
         page.act("delete")

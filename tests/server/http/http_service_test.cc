@@ -21,7 +21,9 @@
 #include <vector>
 
 #include <fmt/format.h>
+#include "raft/base/error.h"
 #include "server/app/app.h"
+#include "server/http/exchange.h"
 #include "storage/format/compression.h"
 #include "tests/server/http/http_client.h"
 #include "tests/server/http/http_service_fixture.h"
@@ -386,24 +388,34 @@ TEST_F(HttpServiceTest, StopsPromptlyWithActiveTails) {
   EXPECT_TRUE(reader.receive_until("data: {", 2).empty());
 }
 
+TEST(HttpErrorReply, HasStableCodeAndStatus) {
+  EXPECT_EQ(reply_to(Error(Errc::kNotFound, "gone")).body,
+            "{\"error\":\"gone\",\"code\":\"not_found\"}\n");
+  EXPECT_EQ(json_error_code(Errc::kOtherHistory), "history_diverged");
+  EXPECT_EQ(json_error_code(Errc::kSkew), "clock_skew");
+  EXPECT_EQ(json_error_code(Errc::kUnsupportedMedia), "unsupported_media_type");
+  EXPECT_EQ(reply_to(Error(Errc::kUnsupported, "")).status, 501U);
+  EXPECT_EQ(reply_to(Error(Errc::kUnsupportedMedia, "")).status, 415U);
+}
+
 TEST_F(HttpServiceTest, ServesStatusStreamSettingsMetricsAndWebUi) {
   EXPECT_EQ(call("GET", "/readyz").status, 200);
   // The node's address reaches the cluster metadata shortly after startup.
   std::string cluster;
-  for (int tries = 0; tries < 20'000 && !cluster.contains("\"can_lose\":0"); ++tries) {
+  for (int tries = 0; tries < 20'000 && !cluster.contains("\"failure_tolerance\":0"); ++tries) {
     cluster = call("GET", "/v1/cluster").body;
   }
-  EXPECT_THAT(cluster, HasSubstr("\"can_lose\":0"));
-  const HttpReply created = call("PUT", "/v1/streams/two", R"({"shards":2,"retention":"3d"})");
-  EXPECT_THAT(created.body, AllOf(HasSubstr("\"shards\":2"), HasSubstr("259200000")));
-  const HttpReply other =
-      call("PUT", "/v1/streams/two", R"({"shards":3,"retention":"12h","retention_bytes":"1kB"})");
+  EXPECT_THAT(cluster, HasSubstr("\"failure_tolerance\":0"));
+  const HttpReply created = call("PUT", "/v1/streams/two", R"({"shard_count":2,"retention":"3d"})");
+  EXPECT_THAT(created.body, AllOf(HasSubstr("\"shard_count\":2"), HasSubstr("259200000")));
+  const HttpReply other = call("PUT", "/v1/streams/two",
+                               R"({"shard_count":3,"retention":"12h","retention_bytes":"1kB"})");
   EXPECT_EQ(other.status, 409);
   EXPECT_THAT(other.body, HasSubstr("'two' exists with shards = 2, not 3, retention = 3d, not 12h, "
                                     "retention_bytes = unlimited, not 1000B"));
   EXPECT_THAT(call("PUT", "/v1/streams/three", R"({"retention_bytes":50})").body,
               HasSubstr("write 50GiB, or 50B"));
-  EXPECT_THAT(call("GET", "/v1/streams?counters=true").body, HasSubstr("\"appended\":0"));
+  EXPECT_THAT(call("GET", "/v1/streams?counters=true").body, HasSubstr("\"appended_records\":0"));
   EXPECT_THAT(call("GET", "/metrics").body,
               AllOf(HasSubstr("lignum_raft_group_is_leader{group=\"0\"} 1"),
                     HasSubstr("lignum_raft_group_has_leader{group=\"0\"} 1"),

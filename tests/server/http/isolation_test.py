@@ -49,7 +49,7 @@ class IsolationCase(HttpCase):
 
     def pool(self, name):
         pools = json.loads(self.logctl("stat", "-o", "json").stdout)["pools"]
-        return next(pool for pool in pools if pool["pool"] == name)
+        return next(pool for pool in pools if pool["name"] == name)
 
     def assert_serves_others(self):
         for path in "/livez", "/", "/metrics", "/v1/streams":

@@ -141,7 +141,7 @@ class SlowSearch(PipelineCase):
 
     def is_searching(self):
         pools = json.loads(self.logctl("stat", "-o", "json").stdout)["pools"]
-        return any(pool["used"] for pool in pools if pool["pool"] == "searches")
+        return any(pool["used"] for pool in pools if pool["name"] == "searches")
 
     def test_result_warns_if_stream_is_deleted_meanwhile(self):
         digits = random.Random(1)

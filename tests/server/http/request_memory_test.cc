@@ -221,7 +221,7 @@ std::vector<Attack> native_reads() {
       {"the alerts", "/v1/alerts"},
       {"a large rule", "/v1/alerts/a", 413, "[" + repeated("0,", kMiB) + "0]", "", "PATCH"},
       {"a history", "/v1/alerts/a/history", 404},
-      {"a back-test", "/v1/backtest", 200, R"({"streams":["small"],"query":"| top msg"})"},
+      {"a back-test", "/v1/alerts/-/backtest", 200, R"({"streams":["small"],"query":"| top msg"})"},
       {"the receivers", "/v1/receivers"},
       {"the metrics from logs", "/metrics/logs"},
       {"the cluster", "/v1/cluster?resources"},
@@ -235,9 +235,8 @@ std::vector<Attack> native_reads() {
       {"a key", "/v1/users/x/keys/x", 400, "", "", "DELETE"},
       {"the consumer groups", "/v1/consumers"},
       {"a consumer group", "/v1/consumers/x", 404},
-      {"a cursor with many positions", "/v1/consumers/x", 413,
-       R"({"cursor":"v2:1:)" + repeated("0=0,", 500'000) + R"(0=0"})", std::string(kJsonType),
-       "PUT"},
+      {"a cursor with many positions", "/v1/consumers/x/commit", 413,
+       R"({"cursor":"v2:1:)" + repeated("0=0,", 500'000) + R"(0=0"})", std::string(kJsonType)},
       {"a seek", "/v1/consumers/x/seek", 200, R"({"stream":"wide","last":1,"dry_run":true})",
        std::string(kJsonType)},
       {"a drain", "/v1/nodes/x/drain", 400, "", "", "PUT"},
@@ -355,7 +354,8 @@ class RequestMemory : public ::testing::Test {
       append(fmt::format("large/records?field=blob={}{}", i, std::string(50'000, 'b')),
              "m=" + std::string(400'000, 'x'));
     }
-    ASSERT_EQ(call({"", "/v1/streams/wide", 200, R"({"shards":1024})", "", "PUT"}).status, 200);
+    ASSERT_EQ(call({"", "/v1/streams/wide", 200, R"({"shard_count":1024})", "", "PUT"}).status,
+              200);
   }
 
   // A request returns its grant after its reply, and the next one may need that memory.

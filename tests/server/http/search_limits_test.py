@@ -82,7 +82,7 @@ class SearchCase(HttpCase):
 
     def pool(self, name="searches"):
         pools = json.loads(self.logctl("stat", "-o", "json").stdout)["pools"]
-        return next(pool for pool in pools if pool["pool"] == name)
+        return next(pool for pool in pools if pool["name"] == name)
 
     def cpu(self):
         words = pathlib.Path(f"/proc/{self.node.process.pid}/stat").read_text().rpartition(")")[2].split()

@@ -34,7 +34,7 @@ def check_shard_without_commit(node):
     assert [(each["name"], each.get("lag_partial")) for each in groups] == [
         (name, True) for name in NAMES], groups
     shards = objects(logctl(node, "consumers", "describe", NAMES[0], "-o", "json"))[0]["shards"]
-    assert [(each.get("committed"), each["next"]) for each in shards] == [(None, 3), (0, 0)], shards
+    assert [(each.get("committed_offset"), each["end_offset"]) for each in shards] == [(None, 3), (0, 0)], shards
 
 
 def check_metrics_of_shard_without_commit(node):

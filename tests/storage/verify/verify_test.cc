@@ -401,7 +401,7 @@ TEST(VerifyTest, OrphanAndUnknownFilesAreNotCorruption) {
   Seen seen;
   const VerifyTotals totals = world.scrub(seen);
   EXPECT_EQ(totals.count(FindingKind::kCorruption), 0U);
-  EXPECT_EQ(totals.count(FindingKind::kLeftover), left.size());
+  EXPECT_EQ(totals.count(FindingKind::kOrphan), left.size());
   for (const std::string& path : left) EXPECT_NE(seen.naming(path), nullptr) << path;
   EXPECT_EQ(totals.unread_bytes(), some.size() * left.size());
   expect_covered(world.disk(), seen);
@@ -419,7 +419,7 @@ TEST(VerifyTest, WarnsAgainstRemovingStagedSnapshotFile) {
   ASSERT_NE(snapshot_file, files.end());
   world.disk().put("images/3/image.part", world.disk().contents(snapshot_file->path));
   Seen seen;
-  EXPECT_EQ(world.scrub(seen).count(FindingKind::kLeftover), 1U);
+  EXPECT_EQ(world.scrub(seen).count(FindingKind::kOrphan), 1U);
   const Finding* const finding = seen.naming("images/3/image.part");
   ASSERT_NE(finding, nullptr);
   EXPECT_THAT(finding->what, HasSubstr("not yet installed"));

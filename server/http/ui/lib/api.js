@@ -16,17 +16,20 @@ export function setAuthorization(header) {
   tabSetting('authorization', header);
 }
 
+// `code` is set if the error comes from a node.
 export class HttpError extends Error {
-  constructor(status, message) {
+  constructor(status, message, code) {
     super(message);
     this.status = status;
+    this.code = code;
   }
 }
 
 async function httpErrorOf(response) {
   const text = await response.text();
   try {
-    return new HttpError(response.status, JSON.parse(text).error);
+    const {error, code} = JSON.parse(text);
+    return new HttpError(response.status, error, code);
   } catch {
     // The error page of a proxy.
     const detail = text.startsWith('<') ? response.statusText : text.slice(0, 300);
@@ -70,9 +73,9 @@ export const call = async (method, path, body, signal) =>
 
 export const errorMessageOf = error =>
   error.status ? error.message : 'cannot connect to this node';
-// True if the node does not have the route, or has the feature turned off.
-export const isUnknownRoute = error =>
-  error.status === 404 && error.message.startsWith('no such endpoint');
+// True if the node has rejected the parameter `tz`. All invalid parameters have the same code.
+export const isZoneError = error =>
+  error.code === 'invalid_argument' && error.message.startsWith('tz:');
 
 export function queryOf(parameters) {
   const text = String(new URLSearchParams(Object.entries(parameters).filter(([, value]) => value)));

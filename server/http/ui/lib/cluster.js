@@ -12,16 +12,16 @@ export let refreshCluster = () => {};
 
 // The tone and the text of a node's state.
 export function stateOf(node) {
-  if (!node.answers) return ['bad', 'not responding'];
+  if (!node.reachable) return ['bad', 'not responding'];
   if (node.disk_full) return ['bad', 'disk full'];
   if (node.percent_rebuilt !== undefined) return ['warn', `rebuilding ${node.percent_rebuilt} %`];
   if (node.draining) return ['warn', 'draining'];
-  return ['good', `${formatCount(node.behind)} behind`];
+  return ['good', `${formatCount(node.lag_entries)} behind`];
 }
 
-export function clusterHealth({nodes, groups, can_lose: spare}) {
+export function clusterHealth({nodes, groups, failure_tolerance: spare}) {
   const all = plural(nodes.length, 'node');
-  const unreachable = nodes.filter(node => !node.answers).length;
+  const unreachable = nodes.filter(node => !node.reachable).length;
   const leaderless = groups.filter(group => !group.leader && !group.starting).length;
   const wrongClock = nodes.find(node => Math.abs(node.clock_ahead_ms) >= 1000);
   const full = nodes.find(node => node.disk_full);

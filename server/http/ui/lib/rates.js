@@ -5,7 +5,8 @@ import {formatCompact, minute, second, sum} from './format.js';
 import {ago, now} from './time.js';
 
 const kHistory = 30; // points of a sparkline
-// Maps the names of recently polled streams to {appended, bytes, last_append, at, rate, history}.
+// Maps the names of recently polled streams to {appended_records, bytes, last_append, at, rate,
+// history}.
 export const rates = new Map();
 
 // `streams` are as in GET /v1/streams?counters=true.
@@ -14,13 +15,13 @@ export function updateRates(streams) {
   for (const [name, known] of rates) if (at - known.at > minute) rates.delete(name);
   for (const stream of streams) {
     const last = rates.get(stream.name);
-    const isComparable = last?.id === stream.id && last.appended <= stream.appended;
+    const isComparable = last?.id === stream.id && last.appended_records <= stream.appended_records;
     // A short interval would give a random rate.
-    if (isComparable && at - last.at < second && last.appended) continue;
+    if (isComparable && at - last.at < second && last.appended_records) continue;
     const history = isComparable
       ? [
           ...last.history.slice(1 - kHistory),
-          ((stream.appended - last.appended) / (at - last.at)) * second,
+          ((stream.appended_records - last.appended_records) / (at - last.at)) * second,
         ]
       : [];
     const recent = history.slice(-4);
@@ -29,7 +30,7 @@ export function updateRates(streams) {
 }
 
 export function rateText(name) {
-  const {appended, last_append: last, rate, history = []} = rates.get(name) || {};
+  const {appended_records: appended, last_append: last, rate, history = []} = rates.get(name) || {};
   if (appended === 0) return 'empty';
   if (now() - Date.parse(last) > minute) return ago(Date.parse(last));
   return history.length ? formatCompact(rate) + '/s' : '';

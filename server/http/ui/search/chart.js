@@ -1,6 +1,6 @@
 // The bar chart of the matching records.
 
-import {errorMessageOf, get, pathOf} from '../lib/api.js';
+import {errorMessageOf, get, isZoneError, pathOf} from '../lib/api.js';
 import {colorsOf, kSeriesMax, scaleLines} from '../lib/charts.js';
 import {$, make, makeSvg, updateChildren} from '../lib/dom.js';
 import {duration, formatCount, minute, plural, roundedUp, second, sum} from '../lib/format.js';
@@ -143,7 +143,7 @@ export async function readCounts() {
     if (!counts.complete) text = 'There are too many records to count them all';
     if (counts.error_max) text = approximationText(counts.error_max);
   } catch (error) {
-    if (error.status === 400 && error.message.startsWith('tz:') && !isZoneUnknown) {
+    if (isZoneError(error) && !isZoneUnknown) {
       markZoneUnknown();
       if (!request.signal.aborted) readCounts();
     } else if (error.status === 400) showError(error.message);

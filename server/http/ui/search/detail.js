@@ -35,7 +35,7 @@ const fieldLine = ([name, value]) =>
 export function showDetail(record) {
   const {stream, shard, offset, level} = record;
   const time = timeOf(record);
-  const late = Date.parse(record.time) - time;
+  const late = Date.parse(record.append_time) - time;
   const message = stripAnsi(textOf(record.msg));
   const json = jsonOf(message);
   const lines = [

@@ -73,7 +73,7 @@ export function showGettingStarted() {
     !denied &&
     !rows.some(row => row.record) &&
     !waiting.length &&
-    chosen.every(name => rates.get(name)?.appended === 0);
+    chosen.every(name => rates.get(name)?.appended_records === 0);
   $('first').hidden = !isEmpty;
   if (!isEmpty) return;
   const isName = /^[\w.-]+$/.test(state.streams);

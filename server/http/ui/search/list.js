@@ -260,7 +260,7 @@ function fill(element, row) {
   const lines = listedMessage(record, kCountedMax, shownParts()).trimEnd().split('\n');
   const shown = lines.splice(0, wraps ? kLinesMax : 1).join('\n');
   element.msg.textContent = shown.length > kShownMax ? shown.slice(0, kShownMax) + '…' : shown;
-  const late = Date.parse(record.time) - time;
+  const late = Date.parse(record.append_time) - time;
   if (lines.length) element.more.textContent = '+' + plural(lines.length, 'line');
   else element.more.textContent = late > minute ? duration(late) + ' late' : '';
   element.fields.textContent = fieldsText(record);

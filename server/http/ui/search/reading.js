@@ -211,12 +211,14 @@ export async function readOlder() {
   const oldest = present()[0]?.record;
   const parameters = {query: recordQuery(), reverse: 'true', limit: kPage};
   if (oldest) {
-    Object.assign(parameters, {until: oldest.time, by: 'append'});
+    Object.assign(parameters, {until: oldest.append_time, by: 'append'});
     // Records in one batch share an append time. The last page may have ended inside a batch, so
     // read again from the first record with this time.
-    if (oldest.time !== reach.since) {
-      parameters.until = justAfter(oldest.time);
-      parameters.limit += present().filter(({record}) => record.time === oldest.time).length;
+    if (oldest.append_time !== reach.since) {
+      parameters.until = justAfter(oldest.append_time);
+      parameters.limit += present().filter(
+        ({record}) => record.append_time === oldest.append_time,
+      ).length;
     }
   }
   await reading('top', async signal => {
@@ -297,7 +299,7 @@ async function showAround() {
   if (signal.aborted) return;
   if (reach.bottom) return showToast('This record no longer exists');
   if (!record) return;
-  reach.since = record.time;
+  reach.since = record.append_time;
   chart.center = timeOf(record);
   readCounts();
   let row;

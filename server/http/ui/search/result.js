@@ -1,6 +1,6 @@
 // The tabs Result and Patterns, which run the stages of a query (docs/pipelines.md).
 
-import {errorMessageOf, get, HttpError, pathOf} from '../lib/api.js';
+import {errorMessageOf, get, HttpError, isZoneError, pathOf} from '../lib/api.js';
 import {$, canHover, icon, iconButton, make, updateChildren} from '../lib/dom.js';
 import {formatNumber, plural, second, stripAnsi} from '../lib/format.js';
 import {clock, isoTime, now, zoneName} from '../lib/time.js';
@@ -108,7 +108,7 @@ async function readResult(tab) {
   } catch (error) {
     if (request.signal.aborted) return;
     // readCounts() falls back to an offset, and refreshResult() then tries again.
-    if (error.message.startsWith('tz:')) return void results.delete(tab);
+    if (isZoneError(error)) return void results.delete(tab);
     if (error.status === 400) showError(error.message);
     outcome = {table: null, error: errorMessageOf(error)};
   }

@@ -157,7 +157,7 @@ function listStreams() {
 function streamRow({name, prefix, parent, depth, count, isOpen}, isChosen) {
   const value = name ?? prefix + '*';
   const choose = event => chooseStreams(value, event.ctrlKey || event.metaKey || event.shiftKey);
-  const {appended, bytes: size} = rates.get(name) || {};
+  const {appended_records: appended, bytes: size} = rates.get(name) || {};
   const title = [
     value,
     appended !== undefined && `${plural(appended, 'record')} since it was created, ${bytes(size)}`,

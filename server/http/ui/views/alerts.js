@@ -188,7 +188,7 @@ function ruleSummary(rule, refresh) {
           ['Notifies', rule.notify.join(', ') || 'no receiver'],
           ['Owner', rule.owner],
           ['Labels', Object.keys(rule.labels).length > 0 && labelChips(rule.labels)],
-          ['Evaluated', status.evaluated ? timeAgo(status.evaluated) : 'not yet'],
+          ['Evaluated', status.last_evaluation ? timeAgo(status.last_evaluation) : 'not yet'],
         ),
       ),
       search && action('Open in search', search),

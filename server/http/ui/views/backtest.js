@@ -109,7 +109,7 @@ export function makeBacktest(signal) {
     try {
       const result = await call(
         'POST',
-        `v1/backtest?since=${since}`,
+        `v1/alerts/-/backtest?since=${since}`,
         rule,
         AbortSignal.any([signal, own.signal]),
       );

@@ -8,22 +8,22 @@ import {
   badge, card, copyable, emptyState, heading, notice, sentence, table, tiles, watch,
 } from './parts.js';
 
-const isOverdue = backup => backup.age_ms > 2 * backup.every_ms;
+const isOverdue = backup => backup.age_ms > 2 * backup.interval_ms;
 const newestText = backup => (backup.exists ? `${duration(backup.age_ms)} ago` : 'None yet');
 
 // Returns [text, tone].
-function backupState({answers, backup}) {
-  if (!answers) return ['not responding', 'bad'];
+function backupState({reachable, backup}) {
+  if (!reachable) return ['not responding', 'bad'];
   if (!backup) return ['not configured', 'warn'];
   if (backup.progress) return ['running', 'good'];
   if (backup.error) return ['failed', 'bad'];
   return isOverdue(backup) ? ['overdue', 'bad'] : ['idle', ''];
 }
 
-function backupDetail({answers, backup}, to) {
-  if (answers && !backup)
+function backupDetail({reachable, backup}, url) {
+  if (reachable && !backup)
     return 'No backups run while this node is the metadata leader. Set backup.url on it.';
-  const elsewhere = backup && backup.to !== to && `uses another location, ${backup.to}`;
+  const elsewhere = backup && backup.url !== url && `uses another location, ${backup.url}`;
   return [backup?.progress, backup?.error, elsewhere].filter(Boolean).map(sentence).join('. ');
 }
 
@@ -46,7 +46,7 @@ export function mount(element, signal) {
     const running = nodes.find(node => node.backup?.progress);
     const hasProblem =
       isOverdue(backup) || backup.missing || nodes.some(node => node.backup?.error);
-    const due = backup.exists ? backup.every_ms - backup.age_ms : 0;
+    const due = backup.exists ? backup.interval_ms - backup.age_ms : 0;
     return [
       tiles(
         [
@@ -60,9 +60,9 @@ export function mount(element, signal) {
         [
           'Next backup',
           running ? 'Running' : due > 0 ? `in ${duration(due)}` : 'Due',
-          running ? running.backup.progress : `every ${exactDuration(backup.every_ms)}`,
+          running ? running.backup.progress : `every ${exactDuration(backup.interval_ms)}`,
         ],
-        ['Location', /^s3:/.test(backup.to) ? 'S3' : 'Directory', backup.to],
+        ['Location', /^s3:/.test(backup.url) ? 'S3' : 'Directory', backup.url],
       ),
       backup.missing && notice(`The newest backup is incomplete: ${backup.missing}`, 'bad'),
       card(
@@ -72,7 +72,7 @@ export function mount(element, signal) {
             ['Node', node => `Node ${node.node}`],
             ['State', node => badge(...backupState(node))],
             ['Newest backup', node => node.backup && newestText(node.backup)],
-            ['Details', node => backupDetail(node, backup.to), 'wide'],
+            ['Details', node => backupDetail(node, backup.url), 'wide'],
           ],
           nodes,
           {keyOf: ({node}) => node},
@@ -88,7 +88,7 @@ export function mount(element, signal) {
             {},
             'A restore creates a new cluster, so it runs on the command line: see docs/operating/backup.md. To list the backups:',
           ),
-          copyable(`logctl backup ls ${backup.to}`),
+          copyable(`logctl backup ls ${backup.url}`),
         ),
       ),
     ];

@@ -44,8 +44,8 @@ function diskUsage({disk_bytes: used, disk_free_bytes: free, disk_limit: limit})
   return usage('Disk', `${bytes(used)} used, ${bytes(free)} free`, used / (used + free));
 }
 
-function poolUsage({name, in_bytes: inBytes, size, used, waiting, refusals}) {
-  const format = inBytes ? bytes : formatCount;
+function poolUsage({name, unit, size, used, waiting, refusals}) {
+  const format = unit === 'bytes' ? bytes : formatCount;
   const notes = [
     `${format(used)} of ${format(size)}`,
     waiting && `${formatCount(waiting)} waiting`,
@@ -104,17 +104,17 @@ function nodeCard(node, {load, refresh, isAlone}) {
       'div',
       {class: 'card-body'},
       make('p', {class: 'address'}, code(node.address), node.zone && ` in zone ${node.zone}`),
-      problems.filter(Boolean).map(text => notice(sentence(text), node.answers ? 'warn' : 'bad')),
-      node.answers &&
+      problems.filter(Boolean).map(text => notice(sentence(text), node.reachable ? 'warn' : 'bad')),
+      node.reachable &&
         facts(
           ['Version', node.version],
           ['Up for', duration(node.uptime_ms)],
-          ['Leads', `${node.leads} of ${plural(node.groups, 'group')}`],
-          ['Entries behind', formatCount(node.behind)],
+          ['Leads', `${node.leader_count} of ${plural(node.group_count, 'group')}`],
+          ['Entries behind', formatCount(node.lag_entries)],
           ['Memory', bytes(node.resident_bytes)],
           ['CPU', load ? `${Math.round(load.cpu)}%` : '…'],
         ),
-      node.answers && [
+      node.reachable && [
         diskUsage(node),
         node.pools.filter(pool => kPoolLabels[pool.name] || pool.waiting).map(poolUsage),
       ],
@@ -125,20 +125,20 @@ function nodeCard(node, {load, refresh, isAlone}) {
   return element;
 }
 
-function groupTile({group, leader, starting, voters, answering}) {
+function groupTile({group, leader, starting, voter_count: voters, reachable_voters: reachable}) {
   const tone = starting
     ? ''
-    : !leader || answering <= voters / 2
+    : !leader || reachable <= voters / 2
       ? 'bad'
-      : answering < voters
+      : reachable < voters
         ? 'warn'
         : 'good';
   return make(
     'li',
-    {title: `${answering} of ${plural(voters, 'voter')} responding`},
+    {title: `${reachable} of ${plural(voters, 'voter')} responding`},
     make('b', {}, dot(tone), group ? `Group ${group}` : 'Metadata'),
     soft(starting ? 'starting' : leader ? `node ${leader} leads` : 'no leader'),
-    soft(`${answering} of ${voters} up`),
+    soft(`${reachable} of ${voters} up`),
   );
 }
 
@@ -168,9 +168,9 @@ export function mount(element, signal) {
     signal,
     async request => {
       const status = await getJson('v1/cluster?resources=true', request);
-      const {nodes, groups, waits, can_lose: spare} = status;
+      const {nodes, groups, warnings, failure_tolerance: spare} = status;
       nodes.forEach(updateLoad);
-      const up = nodes.filter(node => node.answers);
+      const up = nodes.filter(node => node.reachable);
       const loads = up.map(({node}) => reports.get(node).load).filter(Boolean);
       const [tone, health] = clusterHealth(status);
       const total = name => sum(up.map(node => node[name]));
@@ -192,7 +192,7 @@ export function mount(element, signal) {
           ['On disk', bytes(total('disk_bytes')), `${bytes(total('disk_free_bytes'))} free`],
         ),
         // The card of a node that does not respond has the reason.
-        waits
+        warnings
           .filter(text => !/^node \d+ is not responding/.test(text))
           .map(text => notice(sentence(text))),
         make(

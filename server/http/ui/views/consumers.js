@@ -89,12 +89,7 @@ function askToSeek(group, refresh) {
         {...bodyOf(values), dry_run: true},
         signal,
       );
-      const moves = offsets.map(
-        ({shard, offset}) =>
-          offset -
-          (group.shards.find(old => old.stream === values.stream && old.shard === shard)
-            ?.committed ?? offset),
-      );
+      const moves = offsets.map(({offset, previous_offset: old}) => offset - (old ?? offset));
       const [back, ahead] = [-1, 1].map(sign =>
         plural(sum(moves.map(move => Math.max(0, sign * move))), 'record'),
       );
@@ -140,10 +135,10 @@ function showConsumerList(element, signal) {
         : 'You see only the consumer groups on which you have the permission “group”.',
     ),
     async load(request, place) {
-      const {consumers, warning} = await getJson('v1/consumers', request);
+      const {consumers, warnings} = await getJson('v1/consumers', request);
       return {
         ...pageOf(consumers, place, group => [group.name, ...group.streams].join(' ')),
-        above: warning && notice(sentence(warning)),
+        above: warnings.map(text => notice(sentence(text))),
       };
     },
     render: rows =>
@@ -151,7 +146,7 @@ function showConsumerList(element, signal) {
         [
           ['Consumer group', group => group.name],
           ['State', consumerBadge],
-          ['Members', group => group.members, 'number minor'],
+          ['Members', group => group.member_count, 'number minor'],
           ...lagColumns(rows),
           ['Streams', group => chips(firstOf(group.streams.map(code), 3)), 'wide'],
         ],
@@ -163,23 +158,29 @@ function showConsumerList(element, signal) {
 
 function offsetTable({members}, shards) {
   const committed = shard => {
-    if (shard.committed === undefined) return soft('none');
+    if (shard.committed_offset === undefined) return soft('none');
     const isWaiting =
-      shard.committed >= shard.start && shard.committed < shard.next && may('read', shard.stream);
+      shard.committed_offset >= shard.start_offset &&
+      shard.committed_offset < shard.end_offset &&
+      may('read', shard.stream);
     const href = searchAddress({
       streams: shard.stream,
-      at: `${shard.stream}/${shard.shard}/${shard.committed}`,
+      at: `${shard.stream}/${shard.shard}/${shard.committed_offset}`,
     });
     return isWaiting
-      ? make('a', {href, title: 'Show the next record'}, formatCount(shard.committed))
-      : formatCount(shard.committed);
+      ? make('a', {href, title: 'Show the next record'}, formatCount(shard.committed_offset))
+      : formatCount(shard.committed_offset);
   };
   const keyOf = ({stream, shard}) => `${stream}/${shard}`;
   return table(
     [
       ['Shard', keyOf],
       ['Committed', committed, 'number'],
-      ['End', shard => (shard.unavailable ? soft('unknown') : formatCount(shard.next)), 'number'],
+      [
+        'End',
+        shard => (shard.unavailable ? soft('unknown') : formatCount(shard.end_offset)),
+        'number',
+      ],
       ...lagColumns(shards),
       ['Member', shard => members.find(({id}) => id === shard.member)?.client ?? soft('–')],
     ],
@@ -198,7 +199,9 @@ function showConsumerGroup(element, signal, name) {
       const {members, shards} = group;
       const refused = members.length > 0 && 'Stop the members of this consumer group first';
       const missing = shards.find(shard => shard.unavailable);
-      const expired = sum(shards.map(shard => Math.max(0, shard.start - shard.committed) || 0));
+      const expired = sum(
+        shards.map(shard => Math.max(0, shard.start_offset - shard.committed_offset) || 0),
+      );
       const paged = (rows, {offset}) => rows.slice(offset, offset + kPageRows);
       return [
         heading({
@@ -225,7 +228,11 @@ function showConsumerGroup(element, signal, name) {
             members.length,
             members.length > 0 && group.protocol && `assigned by ${group.protocol}`,
           ],
-          ['Last active', group.active ? timeAgo(group.active) : 'never', 'commit or rebalance'],
+          [
+            'Last active',
+            group.last_active ? timeAgo(group.last_active) : 'never',
+            'commit or rebalance',
+          ],
         ),
         members.length > 0 &&
           card('Members', [

@@ -1,6 +1,6 @@
 // The parts from which the views of the console are built.
 
-import {errorMessageOf, isUnknownRoute, poll, queryOf} from '../lib/api.js';
+import {errorMessageOf, poll, queryOf} from '../lib/api.js';
 import {copy, icon, iconButton, make, showToast, updateChildren} from '../lib/dom.js';
 import {formatCount, plural, second} from '../lib/format.js';
 import {ago, clock, fullTime, now} from '../lib/time.js';
@@ -175,7 +175,8 @@ export function table(columns, rows, {addressOf, keyOf = row => row.name} = {}) 
 }
 
 export function failure(error) {
-  if (isUnknownRoute(error)) return emptyState('Not available', 'This node lacks the feature.');
+  if (error.code === 'unsupported')
+    return emptyState('Not available', sentence(error.message));
   const titles = {400: 'Not valid', 403: 'No permission', 404: 'Not found'};
   return emptyState(
     titles[error.status] || 'Cannot load this view',

@@ -29,10 +29,12 @@ export function permissionChips({permissions}) {
   );
 }
 
+const quotaText = rate => (rate ? `${bytes(rate)}/s per node` : 'unlimited');
+
 export const quotaFacts = user => [
-  ['Write quota', user.write_rate ? `${bytes(user.write_rate)}/s per node` : 'unlimited'],
-  ['Read quota', user.read_rate ? `${bytes(user.read_rate)}/s per node` : 'unlimited'],
-  ['Search CPU', user.search_cpu ? `${user.search_cpu}% of a core` : 'unlimited'],
+  ['Write quota', quotaText(user.write_bytes_per_second)],
+  ['Read quota', quotaText(user.read_bytes_per_second)],
+  ['Search CPU', user.search_cpu_percent ? `${user.search_cpu_percent}% of a core` : 'unlimited'],
   ['Shard limit', user.max_shards !== undefined && formatCount(user.max_shards)],
 ];
 
@@ -41,9 +43,9 @@ export const quotaFacts = user => [
 export function askForPermissions(user, {fields, run, ...dialog}) {
   const namesOf = permission =>
     user.permissions.filter(rule => rule.permission === permission).map(rule => rule.names);
-  const rate = (name, label) =>
+  const rate = (name, label, value) =>
     textField(name, label, {
-      value: user[name] ? `${exactBytes(user[name])}/s` : '',
+      value: value ? `${exactBytes(value)}/s` : '',
       placeholder: 'unlimited',
     });
   const number = (name, label, placeholder) =>
@@ -71,7 +73,7 @@ export function askForPermissions(user, {fields, run, ...dialog}) {
       ),
     ],
     ...Object.fromEntries(
-      ['write_rate', 'read_rate', 'search_cpu', 'max_shards'].map(name => [
+      ['write_rate', 'read_rate', 'search_cpu_percent', 'max_shards'].map(name => [
         name,
         values[name] || null,
       ]),
@@ -93,11 +95,11 @@ export function askForPermissions(user, {fields, run, ...dialog}) {
         {},
         make('summary', {}, 'Quotas'),
         fieldRow(
-          rate('write_rate', 'Writes per node, such as 10MiB/s'),
-          rate('read_rate', 'Reads per node'),
+          rate('write_rate', 'Writes per node, such as 10MiB/s', user.write_bytes_per_second),
+          rate('read_rate', 'Reads per node', user.read_bytes_per_second),
         ),
         fieldRow(
-          number('search_cpu', 'Search CPU, in % of a core', 'unlimited'),
+          number('search_cpu_percent', 'Search CPU, in % of a core', 'unlimited'),
           number('max_shards', 'Shards', '10000'),
         ),
       ),

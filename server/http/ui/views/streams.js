@@ -49,7 +49,7 @@ function askToCreateStream() {
     fields: [
       fieldRow(
         textField('name', 'Name', {required: '', placeholder: 'shop-orders'}),
-        textField('shards', 'Shards', {
+        textField('shard_count', 'Shards', {
           inputmode: 'numeric',
           placeholder: 'default',
           hint: 'More can be added later',
@@ -69,16 +69,16 @@ function askToCreateStream() {
 }
 
 function askToChangeStream(stream, refresh) {
-  const before = {...settingsOf(stream), shards: String(stream.shards.length)};
+  const before = {...settingsOf(stream), shard_count: String(stream.shard_count)};
   ask({
     title: `Settings of ${stream.name}`,
     submit: 'Save',
     fields: [
       settingFields(before),
-      textField('shards', 'Shards', {
+      textField('shard_count', 'Shards', {
         inputmode: 'numeric',
         required: '',
-        value: before.shards,
+        value: before.shard_count,
         hint: 'Shards can be added, but never removed. Keys then map to other shards.',
       }),
     ],
@@ -171,11 +171,11 @@ function showStreamList(element, signal) {
           ['Size', size, 'number metered'],
           [
             'Appended',
-            stream => stream.appended !== undefined && formatCount(stream.appended),
+            stream => stream.appended_records !== undefined && formatCount(stream.appended_records),
             'number',
           ],
           ['Activity', ({name}) => [sparkline(name), rateText(name) || soft('…')], 'number'],
-          ['Shards', stream => stream.shards, 'number minor'],
+          ['Shards', stream => stream.shard_count, 'number minor'],
           [
             'Retention',
             stream => [
@@ -198,7 +198,7 @@ function showStreamList(element, signal) {
 
 function shardTable({name}, shards) {
   const link = (shard, offset) =>
-    shard.next > shard.start &&
+    shard.end_offset > shard.start_offset &&
     (may('read', name)
       ? make('a', {href: recordAddress(name, shard.shard, offset)}, formatCount(offset))
       : formatCount(offset));
@@ -206,15 +206,15 @@ function shardTable({name}, shards) {
     [
       ['Shard', shard => `Shard ${shard.shard}`],
       ['Group', shard => shard.group, 'number'],
-      ['First offset', shard => link(shard, shard.start) || soft('–'), 'number'],
-      ['Last offset', shard => link(shard, shard.next - 1) || soft('–'), 'number'],
+      ['First offset', shard => link(shard, shard.start_offset) || soft('–'), 'number'],
+      ['Last offset', shard => link(shard, shard.end_offset - 1) || soft('–'), 'number'],
       ['Size', shard => !shard.unavailable && bytes(shard.bytes), 'number'],
       [
         'Last append',
         shard =>
           shard.unavailable
             ? badge('unavailable', 'bad')
-            : shard.last_append && shard.next
+            : shard.last_append && shard.end_offset
               ? timeAgo(shard.last_append)
               : soft('never'),
       ],
@@ -235,7 +235,9 @@ function showStream(element, signal, name) {
       const missing = shards.find(shard => shard.unavailable);
       const total = valueOf => sum(shards.filter(shard => !shard.unavailable).map(valueOf));
       const [records, size] = [
-        total(shard => shard.next - shard.start - (shard.compaction?.removed_records ?? 0)),
+        total(
+          shard => shard.end_offset - shard.start_offset - (shard.compaction?.removed_records ?? 0),
+        ),
         total(shard => shard.bytes),
       ];
       const last = shards
@@ -245,7 +247,12 @@ function showStream(element, signal, name) {
         .at(-1);
       if (!missing)
         updateRates([
-          {...stream, appended: total(shard => shard.next), bytes: size, last_append: last},
+          {
+            ...stream,
+            appended_records: total(shard => shard.end_offset),
+            bytes: size,
+            last_append: last,
+          },
         ]);
       const atLeast = missing ? '≥ ' : '';
       const [manage, read] = [{refused: refusal('manage', name)}, {refused: refusal('read', name)}];
@@ -272,7 +279,7 @@ function showStream(element, signal, name) {
           [
             'Records',
             atLeast + formatCount(records),
-            `${formatCount(total(shard => shard.start))} expired or trimmed`,
+            `${formatCount(total(shard => shard.start_offset))} expired or trimmed`,
           ],
           ['Size', atLeast + bytes(size), 'before segments are compressed'],
           ['Activity', [rateText(name) || '…', sparkline(name)], 'records appended'],

@@ -26,14 +26,14 @@ const kKeyLifetimes = {
 
 const lastUse = ({keys}) =>
   keys
-    .map(key => key.used)
+    .map(key => key.last_used)
     .filter(Boolean)
     .sort()
     .at(-1);
 // Nodes record the use of a key once an hour.
 const useText = time =>
   !time ? soft('never') : now() - Date.parse(time) < hour ? 'in the last hour' : timeAgo(time);
-const lifetimeField = () => selectField('expires', 'The key expires', kKeyLifetimes);
+const lifetimeField = () => selectField('ttl', 'The key expires', kKeyLifetimes);
 
 function showNewKey({name, key, connection_string: line}) {
   const dialog = openDialog(
@@ -61,8 +61,8 @@ function askToAddUser({isFirst}) {
     submit: 'Add user',
     text: isFirst && 'From then on, all clients must log in. This page logs in as the new user.',
     fields: fieldRow(textField('name', 'Name', {required: ''}), !isFirst && lifetimeField()),
-    async run(settings, {name, expires}) {
-      const made = await call('POST', 'v1/users', {name, ...settings, ...(expires && {expires})});
+    async run(settings, {name, ttl}) {
+      const made = await call('POST', 'v1/users', {name, ...settings, ...(ttl && {ttl})});
       showNewKey(made);
       if (isFirst) await logIn(basicAuthorization(name, made.key));
       location.hash = viewAddress('users', name);
@@ -128,9 +128,9 @@ function keyCard(user, refresh) {
       submit: 'Add key',
       fields: lifetimeField(),
       text: 'To rotate a key, add a new one, deploy it, and revoke the old one.',
-      async run({expires}) {
+      async run({ttl}) {
         showNewKey(
-          await call('POST', pathTo('users', user.name, 'keys'), {...(expires && {expires})}),
+          await call('POST', pathTo('users', user.name, 'keys'), {...(ttl && {ttl})}),
         );
         refresh();
       },
@@ -164,7 +164,7 @@ function keyCard(user, refresh) {
           [
             ['Key', key => `Key ${key.number}`],
             ['Created', key => fullTime(Date.parse(key.created))],
-            ['Last used', key => useText(key.used)],
+            ['Last used', key => useText(key.last_used)],
             ['Expires', expiry],
             ['', key => action('Revoke', () => revoke(key), {kind: 'danger', refused}), 'actions'],
           ],

@@ -110,7 +110,7 @@ def five_nodes(rig):
 
     def node_with_few_groups():
         nodes = cluster.status()["nodes"]
-        return next((each for each in nodes if 1 < each["groups"] <= 3), None)
+        return next((each for each in nodes if 1 < each["group_count"] <= 3), None)
 
     node = wait_for("moved replicas", node_with_few_groups, 120)
     print(f"the first node for clients has {node['groups']} of 5 groups")

@@ -64,7 +64,7 @@ def compacted(rig):
     newest = {words[0]: at for at, words in sorted(written.items())}
     remaining = {at: written[at] for at in newest.values()}
     wait_for("compaction", lambda: all(
-        shard.get("compaction", {}).get("compacted_below") == shard["next"]
+        shard.get("compaction", {}).get("compacted_below") == shard["end_offset"]
         for shard in cluster.json("streams", "describe", TOPIC)[0]["shards"]))
     print(f"{len(remaining)} of {len(written)} records remain")
     read_with_each_client(cluster, remaining, {}, "start")

@@ -123,7 +123,7 @@ class Cluster:
     def wait_until_healthy(self):
         replicas = min(len(self.ports), 3)
         wait_for("healthy cluster", lambda: all(
-            group["leader"] and group["answering"] >= replicas and group["voters"] >= replicas
+            group["leader"] and group["reachable_voters"] >= replicas and group["voter_count"] >= replicas
             for group in self.status()["groups"]))
 
     def leader_port(self, topic, shard):
