@@ -117,7 +117,7 @@ Result<std::unique_ptr<Client>> ChangeWait::next(const std::vector<ClusterMember
     interruptible_sleep(kChangeBurst);
     return client;
   }
-  // Nodes that are down, overloaded or of an older version do not wait.
+  // Nodes that are down or overloaded do not wait.
   const auto rest = std::chrono::duration_cast<milliseconds>(end - steady_clock::now());
   if (rest.count() > 0) interruptible_sleep(rest);
   return client;

@@ -52,7 +52,6 @@ bool is_mutation(const wire::Request& request) {
     case wire::Request::kInitProducer:
     case wire::Request::kJoin:
     case wire::Request::kCluster:
-    case wire::Request::kToken:
     case wire::Request::kHello:
     case wire::Request::kRouting:
     case wire::Request::kResolve:

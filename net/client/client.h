@@ -302,8 +302,7 @@ struct TailOptions {
   // Return only records for which this is true. Called by one thread at a time; must not block.
   std::function<bool(const ReadRecord&)> filter = {};
   // The same filter as a query (docs/query.md), pushed down to the nodes. They skip batches without
-  // a match but return matching batches in full, and older nodes skip nothing, so `filter` is still
-  // required.
+  // a match but return matching batches in full, so `filter` is still required.
   std::string query = {};
   // If set, the nodes count the records in groups, like SQL's GROUP BY, and next() returns Counts,
   // in any order. Records that a node cannot count are still returned as records, so the caller

@@ -288,7 +288,7 @@ Error TlsEngine::explain() const {
   }
   if (plain_peer_) {
     return {Errc::kUnsupported,
-            "the server does not support TLS; is it an older version of Lignum?"};
+            "the server does not support TLS; check that the address is that of a Lignum node"};
   }
   const char* const reason = ERR_reason_error_string(ERR_peek_error());
   return {Errc::kUnavailable, std::string("TLS connection failed: ") +

@@ -15,7 +15,7 @@ namespace lignum::net {
 
 // True if the node is asked to send counts, or the state of a pipeline, instead of records.
 [[nodiscard]] inline bool is_count(const wire::ReadRequest& read) {
-  return read.has_count() || read.has_count_more() || read.has_aggregate();
+  return read.has_count() || read.has_aggregate();
 }
 
 // True for a read or bulk read with a query or a count.

@@ -261,7 +261,6 @@ AuditedAction audited_action_of(const wire::Request& request, const net::Routing
     case Body::kCluster:
     case Body::kStat:
     case Body::kInitProducer:
-    case Body::kToken:
     case Body::kHello:
     case Body::kPing:
     case Body::kCancel:

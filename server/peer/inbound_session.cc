@@ -161,7 +161,6 @@ Result<void> InboundSession::handshake(Bytes header) {
   wire::Response response;
   response.set_id(request.id());
   *response.mutable_hello() = shared_.hello;
-  response.mutable_hello()->set_accepts_gossip(true);
   reply_ = net::encode_message(response, {});
   return {};
 }

@@ -68,7 +68,7 @@ void PeerLink::send(const net::PeerMessage& message) {
 }
 
 void PeerLink::greet() {
-  if (supports_gossip_) return send(deps_.gossip(to_));
+  if (established_) return send(deps_.gossip(to_));
   greetings_ = kGreetingsMax;
   wake_up();
 }
@@ -221,13 +221,13 @@ asio::awaitable<PeerLink::End> PeerLink::run_connection(std::shared_ptr<PeerLink
         self->deps_.hello(self->to_), self->queue_,
         OutboundSession::Callbacks{
             .welcome =
-                [self, address](const wire::HelloReply& reply) {
+                [self, address](const wire::HelloReply& /*reply*/) {
                   self->welcome_ = true;
                   self->report_contact(address);
                   self->deps_.answered(address);
                   self->greetings_ = 0;
-                  self->supports_gossip_ = reply.accepts_gossip();
-                  if (self->supports_gossip_) self->send(self->deps_.gossip(self->to_));
+                  self->established_ = true;
+                  self->send(self->deps_.gossip(self->to_));
                 },
             .refused = [self, address](const Error& why) { self->on_refusal(address, why); }});
   };
@@ -255,7 +255,7 @@ asio::awaitable<PeerLink::End> PeerLink::run_connection(std::shared_ptr<PeerLink
     co_await self->timer_.async_wait(kAwait);
   }
   self->wake_ = nullptr;
-  self->supports_gossip_ = false;
+  self->established_ = false;
   self->connection_.reset();
   if (self->refused_) co_return End::kRefused;
   if (self->welcome_) co_return End::kEstablished;

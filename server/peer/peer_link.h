@@ -138,8 +138,8 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   boost::asio::steady_timer timer_;
   // Attempts that are left to greet the node.
   int greetings_ = 0;
-  // The other node understands NodeGossip, over the current connection.
-  bool supports_gossip_ = false;
+  // The other node has accepted the hello, and the connection is still open.
+  bool established_ = false;
   // Selects the address to dial next.
   std::size_t failures_ = 0;
   // A connection to this address has ended, and it is not known yet whether the other process has

@@ -14,7 +14,6 @@
 #include <ranges>
 #include <span>
 #include <string>
-#include <string_view>
 #include <system_error>
 #include <utility>
 #include <vector>
@@ -41,22 +40,12 @@ namespace lignum::server {
 namespace {
 
 constexpr const char* kTokenTemporaryName = "token.tmp";
-// Older versions shipped this token in compose.yaml.
-constexpr std::string_view kExample =
-    "7b1d1f0c5a0e4f0f9a3c2e6d8b4a1975c3e0f2d4b6a8978675645342312010ff";
 
 }  // namespace
 
 Result<std::string> read_token(const std::string& file) {
   TRY_ASSIGN(text, read_small_file(file, "token file"));
   text.erase(text.find_last_not_of(" \t\r\n") + 1);
-  if (text == kExample) {
-    return fail(
-        Errc::kInvalidArgument,
-        fmt::format("the token in '{}' is the publicly known example of an older compose.yaml: "
-                    "replace it on every node with one new token from 'openssl rand -hex 32'",
-                    file));
-  }
   if (is_cluster_token(text)) return text;
   return fail(Errc::kInvalidArgument,
               fmt::format("the token file '{}' must contain 64 lowercase hexadecimal digits: copy "

@@ -28,8 +28,7 @@
 
 namespace lignum::server {
 
-// Reads the token from a file. Fails with kInvalidArgument if the content is malformed or is the
-// publicly known example token.
+// Reads the token from a file. Fails with kInvalidArgument if the content is malformed.
 [[nodiscard]] Result<std::string> read_token(const std::string& file);
 
 // This node's token, stored in the file `token` of its data directory with owner-only access.

@@ -287,7 +287,6 @@ Result<Requirement> requirement_of(const wire::Request& request, const net::Rout
                           : Requirement{.permission = Permission::kGroup, .name = name};
     }
     case Body::kJoin:
-    case Body::kToken:
       return Requirement{.permission = Permission::kToken};
   }
   return Requirement{.permission = Permission::kToken};

@@ -228,7 +228,6 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
     read.clear_stop_offset();
     if (shard.has_after_us()) read.set_after_us(shard.after_us());
     if (read.has_count()) read.mutable_count()->set_below_offset(shard.below_offset());
-    if (read.has_count_more()) read.mutable_count_more()->set_below_offset(shard.below_offset());
     if (read.has_aggregate()) read.mutable_aggregate()->set_below_offset(shard.below_offset());
     return prepare_read(read, job, call_.memory,
                         [self = shared_from_this(), &group, slot](ServiceReply response) {

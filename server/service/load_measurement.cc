@@ -19,7 +19,6 @@
 #include "net/proto/client.pb.h"
 #include "net/proto/moves.pb.h"
 #include "net/routing/routing_table.h"
-#include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/data/data_group.h"
@@ -104,9 +103,7 @@ NodePart part_of(NodeId node, const net::CallResult& result) {
   const wire::NodeLoad& load = result.response.section().load();
   // Another node may have its address.
   if (load.node() == node.value()) return {.load = load};
-  const bool older = result.error && result.error->code() == Errc::kUnsupported;
-  return {.missing = fmt::format("node {} {}", node.value(),
-                                 older ? "runs an older version" : "does not respond")};
+  return {.missing = fmt::format("node {} does not respond", node.value())};
 }
 
 ClusterLoad joined(std::vector<NodePart> parts) {

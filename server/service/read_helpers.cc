@@ -42,9 +42,8 @@ namespace {
 // Returns nothing if the read does not ask for counts.
 std::optional<RecordCounter::Scope> count_in(const wire::ReadRequest& request) {
   if (!net::is_count(request)) return std::nullopt;
-  const wire::CountSpec& requested = request.has_aggregate()    ? request.aggregate()
-                                     : request.has_count_more() ? request.count_more()
-                                                                : request.count();
+  const wire::CountSpec& requested =
+      request.has_aggregate() ? request.aggregate() : request.count();
   const bool knows_stages =
       requested.stages_version() == kPipelineStateVersion && !requested.stages().empty();
   if (request.has_aggregate() && !knows_stages) return std::nullopt;

@@ -397,7 +397,7 @@ ServiceReply for_shard(const Router& router, ShardKey shard, const net::Section&
   const net::Section newest = router.newest_section(*stream, shard.shard);
   wire::Failure& refusal = *response.mutable_failure();
   refusal.set_group(newest.group.value());
-  // With kNotLeader, older clients would mistake the leader for that of the group that they know.
+  // With kNotLeader, a client that ignores `group` would take the node for the old group's leader.
   if (newest.number > 0) refusal.set_code(static_cast<std::uint32_t>(Errc::kNotFound));
   if (newest.number == section.number && !opens) return outcome;
   refusal.set_message(fmt::format("the shard continues in group {}{}", newest.group.value(),

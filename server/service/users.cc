@@ -280,7 +280,6 @@ ServiceReply list_of(const ServiceContext& context, const Caller& caller,
   const std::string& after = request.after();
   ServiceReply result;
   wire::UsersReply& reply = *result.response.mutable_users();
-  reply.set_supports_sso(true);
   const auto table = context.router.users();
   const AccessTable& users = *table;
   const auto all = check_access(users, context.access, caller, Permission::kChangeUsers, {});
@@ -340,7 +339,6 @@ void propose_user_change(const ServiceContext& context, const Call& call, Respon
                         if (!users) return respond(failure(users.error()));
                         ServiceReply result;
                         wire::UsersReply& reply = *result.response.mutable_users();
-                        reply.set_supports_sso(true);
                         const User* const external =
                             change.identity ? (*users)->find_external(*change.identity) : nullptr;
                         const auto user =

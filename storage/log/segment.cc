@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
@@ -45,31 +44,19 @@ std::unexpected<Error> corruption(const Segment& segment, std::uint64_t position
               fmt::format("{}: byte {}: the entry fails its checksum", segment.path(), position));
 }
 
-// Builds before the column format compressed segments to files that begin with these bytes.
-bool has_obsolete_format(const File& file) {
-  std::array<char, 4> magic{};
-  return file.read_at(0, std::as_writable_bytes(std::span(magic))) &&
-         std::string_view(magic) == "PACK";
-}
-
 }  // namespace
 
 Result<std::unique_ptr<File>> open_segment(Directory& directory, std::string_view name,
                                            std::shared_ptr<columns::ColumnCache> cache) {
-  const auto unsupported = [&](std::string_view reason) {
-    return fail(Errc::kUnsupported, fmt::format("{}/{}: {}", directory.path(), name, reason));
-  };
   TRY_ASSIGN(file, directory.open(name, OpenMode::kRead));
   TRY_ASSIGN(compressed, columns::is_column_file(*file));
-  if (!compressed) {
-    if (!has_obsolete_format(*file)) return std::move(file);
-    return unsupported(
-        "an earlier build has compressed this segment; make a backup with that build and restore "
-        "it");
-  }
+  if (!compressed) return std::move(file);
   const auto reader = columns::ColumnReader::open(std::move(file), std::move(cache));
   if (reader) return std::make_unique<columns::ColumnFile>(*reader);
-  if (reader.error().code() == Errc::kUnsupported) return unsupported(reader.error().message());
+  if (reader.error().code() == Errc::kUnsupported) {
+    return fail(Errc::kUnsupported,
+                fmt::format("{}/{}: {}", directory.path(), name, reader.error().message()));
+  }
   if (reader.error().code() != Errc::kCorrupt) return std::unexpected(reader.error());
   // Without its head, the file is treated like any other that has no valid frames.
   return directory.open(name, OpenMode::kRead);

@@ -32,7 +32,7 @@ ISSUER = "https://127.0.0.1:1"
 WITHOUT_CASE = {
     "changes nothing": [
         "hello", "ping", "cancel", "routing", "resolve", "read", "offsets", "list_streams", "describe_stream",
-        "stat", "cluster", "read_group", "token", "bulk", "watch", "consumers.find", "consumers.list",
+        "stat", "cluster", "read_group", "bulk", "watch", "consumers.find", "consumers.list",
         "shards.load", "section.load", "section.offer_us", "alerts.LIST", "alerts.GET", "alerts.CHECK_ONLY",
         "alerts.HISTORY", "alerts.BACKTEST", "alerts.LIST_RECEIVERS", "alerts.TEST_RECEIVER",
         *(f"POST /loki/api/v1/{path}" for path in (

@@ -91,7 +91,6 @@ std::uint64_t digest_sessions(const server::ShardState& state) {
     for (const auto& [producer, session] : shard.producers.sessions()) {
       digest.add(producer.value());
       digest.add(std::int64_t{session.epoch});
-      digest.add(session.last_index.value());
       for (const server::ProducedBatch& batch : session.batches) {
         digest.add(std::int64_t{batch.first_sequence});
         digest.add(std::int64_t{batch.last_sequence});

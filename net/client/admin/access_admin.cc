@@ -30,9 +30,7 @@ Result<CallResult> call_sso(Client& client, wire::UsersRequest body) {
   const Retry retry = changes ? Retry::kUnlessStarted : Retry::kIdempotent;
   CallResult result = admin->send_request_async(std::move(request), std::nullopt, retry, {}).get();
   if (result.error) return std::unexpected(*result.error);
-  if (result.response.users().supports_sso()) return result;
-  return fail(Errc::kUnsupported,
-              "this node supports neither single sign-on nor keys that expire; upgrade all nodes");
+  return result;
 }
 
 Result<wire::UsersReply> send_sso_request(Client& client, wire::UsersRequest body) {

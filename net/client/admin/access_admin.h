@@ -3,8 +3,7 @@
 // Manages keys that expire, roles and identity providers (docs/operating/sso.md).
 //
 // The functions block, and need an administrator. `client` must come from Client::connect(), or be
-// another AdminClient. They fail with kUnsupported if the cluster is too old, and changes may fail
-// with kUnknownOutcome.
+// another AdminClient. Changes may fail with kUnknownOutcome.
 
 #include <chrono>
 #include <optional>

@@ -128,15 +128,6 @@ std::int64_t evict_after_ms(std::chrono::milliseconds policy) {
   return policy.count() < 0 ? -1 : policy.count();
 }
 
-// An older node ignores the field.
-Result<void> check_eviction_applied(std::optional<std::chrono::milliseconds> policy,
-                                    const wire::StreamInfo& stream) {
-  if (!policy || policy->count() < 0 || stream.has_evict_after_ms()) return {};
-  return fail(Errc::kUnsupported,
-              "stream '" + stream.name() +
-                  "' exists, but the node is too old to give it an eviction policy; upgrade it");
-}
-
 }  // namespace
 
 Result<StreamDescription> AdminClient::create_stream(std::string_view name, StreamOptions options) {
@@ -170,7 +161,6 @@ Result<StreamDescription> AdminClient::create_stream(std::string_view name, Stre
   if (!response.has_create_stream()) {
     return std::unexpected(unexpected_reply());
   }
-  TRY(check_eviction_applied(options.evict_after, response.create_stream().stream()));
   return description_of(response.create_stream().stream());
 }
 
@@ -195,10 +185,6 @@ Result<StreamDescription> AdminClient::change_stream(std::string_view name, Stre
   if (!response.has_change_stream()) {
     return std::unexpected(unexpected_reply());
   }
-  if (std::cmp_less(response.change_stream().stream().shards_size(), changes.shards.value_or(0))) {
-    return fail(Errc::kUnsupported, "the server is too old to add shards; upgrade all nodes");
-  }
-  TRY(check_eviction_applied(changes.evict_after, response.change_stream().stream()));
   return description_of(response.change_stream().stream());
 }
 

@@ -69,10 +69,6 @@ Result<ClusterReader::Cluster> ClusterReader::cluster() {
 
 Result<ClusterReader::Page> ClusterReader::read_group(wire::Request request) {
   CallResult result = send_request_(std::move(request));
-  if (result.error && result.error->code() == Errc::kUnsupported) {
-    return fail(Errc::kUnsupported,
-                "a node is too old for backups: upgrade all nodes ('logctl cluster status')");
-  }
   if (result.error) return std::unexpected(*std::move(result.error));
   if (!result.response.has_read_group()) return unexpected_backup_reply();
   return Page{.reply = std::move(*result.response.mutable_read_group()),

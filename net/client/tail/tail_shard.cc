@@ -166,10 +166,8 @@ void TailShard::describe_read(wire::ReadRequest& request) const {
 }
 
 void TailShard::set_count_options(const CountBy& by, wire::ReadRequest& request) const {
-  const bool more = !by.second_field.empty() || !by.of.empty() || by.origin != WallTime();
-  wire::CountSpec& spec = !by.stages.empty() ? *request.mutable_aggregate()
-                          : more             ? *request.mutable_count_more()
-                                             : *request.mutable_count();
+  wire::CountSpec& spec =
+      by.stages.empty() ? *request.mutable_count() : *request.mutable_aggregate();
   spec.set_stages(by.stages);
   if (!by.stages.empty()) spec.set_stages_version(kPipelineStateVersion);
   spec.set_second_field(by.second_field);

@@ -476,7 +476,7 @@ void MetaGroup::create_stream(const CreateStreamRequest& request,
       .creator = request.creator,
       .evict_after_ms = eviction_of_new_stream(request, defaults_, state_->map().nodes())};
   const bool exists = state_->table()->find(command.name) != nullptr;
-  // Names that older versions allowed stay valid.
+  // A stream from a restored backup may have a name that is no longer allowed.
   if (const auto valid = check_new_stream_name(command.name);
       !valid && !exists && !request.internal) {
     return reply(refuse(valid.error()));

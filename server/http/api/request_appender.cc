@@ -172,10 +172,9 @@ Result<IdempotentAck> append_idempotent(net::AdminClient& client, const std::str
                                   Codec::kNone));
   TRY_ASSIGN(info, resolve(client, stream, idempotency_key.producer));
   // A producer keeps its shard when the stream grows, because only that shard knows its sequence.
-  // An older node, with which no stream can grow, sends no such number.
-  const std::uint32_t shards = info.producer_shards() > 0
-                                   ? info.producer_shards()
-                                   : static_cast<std::uint32_t>(info.shards_size());
+  const std::uint32_t shards = info.producer_shards();
+  if (shards == 0)
+    return fail(Errc::kProtocol, "a node reported no shards for stream '" + stream + "'");
   const ShardKey shard{.stream = StreamId(info.id()), .shard = shard_for(idempotency_key, shards)};
   wire::Request request;
   request.mutable_append()->set_stream(shard.stream.value());

@@ -84,8 +84,7 @@ class MoveTable {
   // The oldest first.
   [[nodiscard]] const std::deque<Move>& moves() const { return moves_; }
 
-  // Returns the value to store under kKey. Empty while there is nothing to store, because older
-  // versions do not know the key.
+  // Returns the value to store under kKey. Empty while there is nothing to store.
   [[nodiscard]] std::optional<std::string> record() const;
   [[nodiscard]] Result<void> restore(std::string_view value);
   // True if the pair has changed since the last call.

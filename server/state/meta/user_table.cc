@@ -274,7 +274,7 @@ std::unexpected<Error> no_users_error() {
 }
 
 std::unexpected<Error> no_such_entry(std::string_view what, std::string_view name) {
-  // A command of an older leader may contain anything.
+  // The name may contain anything, so only a valid one is repeated.
   return fail(Errc::kNotFound, check_name(what, name)
                                    ? fmt::format("there is no {} '{}'", what, name)
                                    : fmt::format("there is no such {}", what));

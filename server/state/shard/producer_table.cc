@@ -91,7 +91,7 @@ const ProducerState* ProducerTable::find(ProducerId id) const {
 }
 
 std::optional<ProducerId> ProducerTable::record(const ProducerInfo& producer_info,
-                                                const ProducedBatch& batch, Index index) {
+                                                const ProducedBatch& batch) {
   const auto [at, fresh] = sessions_.try_emplace(producer_info.id);
   ProducerState& session = at->second;
   LruList& others = lru_of(producer_info.id);
@@ -99,7 +99,6 @@ std::optional<ProducerId> ProducerTable::record(const ProducerInfo& producer_inf
   if (fresh || producer_info.epoch != session.epoch || is_content_id(producer_info.id))
     session.batches.clear();
   session.epoch = producer_info.epoch;
-  session.last_index = index;
   if (session.batches.size() == ProducerState::kBatchesMax) {
     session.batches.erase(session.batches.begin());
   }

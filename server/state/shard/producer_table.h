@@ -47,9 +47,6 @@ struct ProducerState {
 
   // Kafka's producer epoch. Batches with a lower epoch are fenced.
   std::int16_t epoch = 0;
-  // The Raft index of the producer's last entry. Kept only so that older versions can read the
-  // snapshot files.
-  Index last_index;
   // The producer's latest batches, oldest first. Never empty.
   std::vector<ProducedBatch> batches;
   friend bool operator==(const ProducerState&, const ProducerState&) = default;
@@ -118,10 +115,8 @@ class ProducerTable {
   // The highest id of a producer that was ever evicted, or nullopt if none was.
   [[nodiscard]] std::optional<ProducerId> evicted() const { return evicted_; }
 
-  // Records a batch that was applied at the Raft index `index`. Returns the producer that was
-  // evicted for it, if any.
-  std::optional<ProducerId> record(const ProducerInfo& producer_info, const ProducedBatch& batch,
-                                   Index index);
+  // Records an applied batch. Returns the producer that was evicted for it, if any.
+  std::optional<ProducerId> record(const ProducerInfo& producer_info, const ProducedBatch& batch);
   // Adds a producer while the table is loaded from a saved copy of the state. Fails with kCorrupt
   // if its id or its last batch is already present, or the table is full.
   Result<void> restore(ProducerId id, ProducerState session);

@@ -128,13 +128,11 @@ Result<void> ShardState::apply_batch(const Entry& entry) {
   const auto producer = parsed->producer();
   if (!producer) return {};
   const auto evicted = shard.producers.record(
-      *producer,
-      {.first_sequence = producer->base_sequence,
-       .last_sequence = sequence_after(producer->base_sequence, header.record_count - 1),
-       .base_offset = header.base_offset,
-       .append_time = header.append_time,
-       .chain = shard.chain},
-      header.index);
+      *producer, {.first_sequence = producer->base_sequence,
+                  .last_sequence = sequence_after(producer->base_sequence, header.record_count - 1),
+                  .base_offset = header.base_offset,
+                  .append_time = header.append_time,
+                  .chain = shard.chain});
   changed_producers_.emplace(header.shard, producer->id);
   if (evicted) changed_producers_.emplace(header.shard, *evicted);
   return {};

@@ -332,7 +332,6 @@ AnnouncedShards decode_announced(const schema::AnnouncedShards& record) {
 std::string encode_producer_record(const ProducerState& session) {
   schema::ProducerRecord record;
   record.set_epoch(session.epoch);
-  record.set_last_index(session.last_index.value());
   for (const ProducedBatch& batch : session.batches) {
     schema::ProducerBatch& out = *record.add_batches();
     out.set_first_sequence(static_cast<std::uint32_t>(batch.first_sequence));
@@ -357,7 +356,6 @@ Result<ProducerState> decode_producer_record(std::string_view bytes) {
   }
   ProducerState session;
   session.epoch = static_cast<std::int16_t>(record.epoch());
-  session.last_index = Index(record.last_index());
   for (const schema::ProducerBatch& batch : record.batches()) {
     if (batch.first_sequence() > kSequenceMax || batch.last_sequence() > kSequenceMax) {
       return fail(Errc::kCorrupt, "a producer's sequence number is out of bounds");

@@ -396,7 +396,7 @@ TEST(ClientCoreTest, SlowNodeThatRepliesToPingsStaysConnected) {
     const auto ping = wire.take();
     ASSERT_TRUE(ping.request.has_ping());
     wire.pass(kPingTimeout - Duration(1));
-    // An older node does not support pings, but its error still proves that it is alive.
+    // An error also proves that the node is alive.
     i % 2 == 0 ? wire.reply_with_failure(ping, Errc::kUnsupported) : wire.answer(ping, {});
   }
   EXPECT_EQ(wire.closed, 0);

@@ -225,15 +225,6 @@ TEST_F(AppTest, KeepsTokenReplacedByOperator) {
   EXPECT_NE(renewed, before);
 }
 
-TEST_F(AppTest, RejectsPubliclyKnownToken) {
-  settings.options.token_file = directory + "/given";
-  std::ofstream(settings.options.token_file)
-      << "7b1d1f0c5a0e4f0f9a3c2e6d8b4a1975c3e0f2d4b6a8978675645342312010ff";
-  const auto refused = App(settings).start();
-  ASSERT_FALSE(refused);
-  EXPECT_THAT(refused.error().message(), HasSubstr("openssl rand -hex 32"));
-}
-
 TEST_F(AppTest, RefusesASecondProcessAndATakenPort) {
   auto app = serve();
   App second(settings);

@@ -158,7 +158,6 @@ const std::map<Body, Kind>& kinds() {
                            })},
       {Body::kSection, kind(kToken, [](auto& r, auto&, auto) { r.mutable_section(); })},
       {Body::kJoin, kind(kToken, [](auto& r, auto&, auto) { r.mutable_join(); })},
-      {Body::kToken, kind(kToken, [](auto& r, auto&, auto) { r.mutable_token(); })},
       {Body::kReadGroup, kind(kAdmin, [](auto& r, auto&, auto) { r.mutable_read_group(); })},
   };
   return kKinds;

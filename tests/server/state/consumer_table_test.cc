@@ -258,7 +258,7 @@ TEST(KafkaProducer, EvictedProducerReturnsWithNewEpoch) {
 }
 
 TEST(KafkaProducer, KnownProducerIsCheckedAgainstItsState) {
-  const ProducerState session{.epoch = 2, .last_index = Index(1), .batches = {ProducedBatch()}};
+  const ProducerState session{.epoch = 2, .batches = {ProducedBatch()}};
   const auto judge = [&session](std::int16_t epoch) {
     return check_producer_batch(&session, ProducerId(10), {.id = ProducerId(7), .epoch = epoch}, 1,
                                 EvictionRecovery::kNewEpoch);

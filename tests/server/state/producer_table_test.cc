@@ -30,7 +30,7 @@ ProducerInfo producer_info(std::int32_t sequence, std::int16_t epoch = 0) {
 // Returns a producer state whose last batches had these sequence ranges.
 template <class... Batches>
 ProducerState session_of(std::int16_t epoch, Batches... batches) {
-  return {.epoch = epoch, .last_index = Index(1), .batches = {batches...}};
+  return {.epoch = epoch, .batches = {batches...}};
 }
 
 ProducedBatch batch(std::int32_t first, std::int32_t last, std::uint64_t base = 0) {
@@ -123,22 +123,19 @@ TEST(Producer, SequencesWrapToZero) {
 TEST(ProducerTable, RemembersTheLastFive) {
   ProducerTable table;
   for (std::int32_t i = 0; i < 7; ++i) {
-    EXPECT_EQ(
-        table.record(producer_info(i), batch(i, i), Index(10 + static_cast<std::uint64_t>(i))),
-        std::nullopt);
+    EXPECT_EQ(table.record(producer_info(i), batch(i, i)), std::nullopt);
   }
   const ProducerState* session = table.find(kProducer);
   ASSERT_NE(session, nullptr);
   ASSERT_EQ(session->batches.size(), 5U);
   EXPECT_EQ(session->batches.front().first_sequence, 2);
   EXPECT_EQ(session->batches.back().first_sequence, 6);
-  EXPECT_EQ(session->last_index, Index(16));
 }
 
 TEST(ProducerTable, ANewEpochForgetsTheBatchesOfTheOld) {
   ProducerTable table;
-  table.record(producer_info(0, 1), batch(0, 4), Index(1));
-  table.record(producer_info(0, 2), batch(0, 2), Index(2));
+  table.record(producer_info(0, 1), batch(0, 4));
+  table.record(producer_info(0, 2), batch(0, 2));
   ASSERT_EQ(table.find(kProducer)->batches.size(), 1U);
   EXPECT_EQ(table.find(kProducer)->epoch, 2);
 }
@@ -148,7 +145,7 @@ TEST(ProducerTable, EvictsLeastRecentlyUsedProducer) {
   std::uint64_t index = 0;
   const auto touch = [&](std::int64_t id) {
     ++index;
-    return table.record({.id = ProducerId(id)}, batch(0, 0, index), Index(index));
+    return table.record({.id = ProducerId(id)}, batch(0, 0, index));
   };
   for (std::size_t id = 0; id < ProducerTable::kSessionsMax; ++id) {
     EXPECT_EQ(touch(static_cast<std::int64_t>(id)), std::nullopt);
@@ -166,7 +163,7 @@ TEST(ProducerTable, TracksHighestEvictedId) {
   std::uint64_t index = 0;
   const auto touch = [&](std::int64_t id) {
     ++index;
-    return table.record({.id = ProducerId(id)}, batch(0, 0, index), Index(index));
+    return table.record({.id = ProducerId(id)}, batch(0, 0, index));
   };
   touch(20);
   touch(9);
@@ -186,7 +183,7 @@ TEST(ProducerTable, ContentIdsEvictNoProducer) {
   std::uint64_t index = 0;
   const auto touch = [&](ProducerId id) {
     ++index;
-    return table.record({.id = id}, batch(0, 0, index), Index(index));
+    return table.record({.id = id}, batch(0, 0, index));
   };
   const auto content = [](std::int64_t number) { return ProducerId(kContentIds.value() + number); };
   const auto judge = [&](ProducerId id, std::uint32_t records) {

@@ -414,13 +414,6 @@ TEST(StaleSegmentTest, OldSegmentInUseIsFollowedByOneOfItsUsedSize) {
   EXPECT_LT(bytes, 4U << 20U);
 }
 
-TEST(CompressedSegmentTest, RefusesTheFormatOfEarlierBuilds) {
-  Sealed log;
-  std::ranges::copy(std::as_bytes(std::span(std::string_view("PACK"))), log.plain.begin());
-  log.disk.put(kFirst, log.plain);
-  EXPECT_THAT(log.difference_on(log.disk), testing::HasSubstr("an earlier build"));
-}
-
 TEST(CompressedSegmentTest, OpenRemovesOrphanSearchIndexes) {
   Sealed log;
   log.disable_compression();
