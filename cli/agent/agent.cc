@@ -230,7 +230,7 @@ class Agent {
   // The periodic check; it uses client_.
   std::future<bool> probe_;
   Clock::time_point probe_at_;
-  std::vector<ShardOffset> unsure_;
+  std::vector<ShardOffset> unconfirmed_;
   // True until lost positions have been recovered from the log.
   bool positions_lost_;
   const std::string position_key_;
@@ -339,7 +339,7 @@ Agent::Agent(Session& session, const FollowOptions& options, const StateFile& fi
       state_file_(file),
       share_(share),
       client_(&session.client),
-      unsure_(state.unsure),
+      unconfirmed_(state.unconfirmed),
       positions_lost_(!state.corruption.empty()),
       position_key_(state.position_key),
       files_({.patterns = options.patterns,
@@ -497,7 +497,7 @@ Result<void> Agent::open_log() {
                   .global = session_.global,
                   .interrupted = session_.interrupted};
   TRY(open_stream(session, append, {.stream = options_.stream}));
-  if (share_ != nullptr && (refused_since_ || !unsure_.empty())) {
+  if (share_ != nullptr && (refused_since_ || !unconfirmed_.empty())) {
     // Without this permission, the lookup below would be skipped and records repeated later.
     TRY_ASSIGN(client, connect_reader());
     TRY(check_writable(*client, options_.stream));
@@ -505,17 +505,17 @@ Result<void> Agent::open_log() {
   TRY_ASSIGN(stat, client_->stat());
   cluster_ = std::move(stat.cluster_id);
   if (!anchors_.empty()) TRY(check_anchors());
-  if (!unsure_.empty()) TRY(skip_sent_records());
+  if (!unconfirmed_.empty()) TRY(skip_sent_records());
   if (positions_lost_) TRY(find_lost_positions());
   TRY_ASSIGN(stream, client_->describe_stream(options_.stream));
   probe_at_ = Clock::now() + kProbeEvery;
-  unsure_.clear();
+  unconfirmed_.clear();
   for (const StreamDescription::Shard& shard : stream.shards) {
     if (shard.unavailable) return std::unexpected(*shard.unavailable);
-    unsure_.push_back({.shard = shard.number.value(), .offset = shard.next.value()});
+    unconfirmed_.push_back({.shard = shard.number.value(), .offset = shard.next.value()});
   }
   // The stream may grow before the client has chosen its shard.
-  unsure_.push_back({.shard = static_cast<std::uint32_t>(stream.shards.size()), .offset = 0});
+  unconfirmed_.push_back({.shard = static_cast<std::uint32_t>(stream.shards.size()), .offset = 0});
   files_.tell_lost();
   refused_since_.reset();
   tell_resumed();
@@ -558,7 +558,7 @@ Result<void> Agent::reconnect() {
   // Any log accepts the first batch of a new producer, so the older anchor may be lost even if the
   // newer one is present.
   if (state.anchor) anchors_.push_back(*state.anchor);
-  unsure_ = state.unsure;
+  unconfirmed_ = state.unconfirmed;
   delivery_.restart();
   rewind(state);
   log_is_open_ = false;
@@ -628,7 +628,7 @@ Result<void> Agent::resend_lost(Client& client, const StreamDescription& stream,
   }
   rewind(state);
   files_.skip_sent(kept.sent);
-  unsure_.clear();
+  unconfirmed_.clear();
   anchors_.clear();
   if (kept.newest) anchors_.emplace_back(*kept.newest).cluster = cluster_;
   session_.terminal.status(fmt::format(
@@ -644,7 +644,7 @@ Result<void> Agent::resend_lost(Client& client, const StreamDescription& stream,
 
 Result<void> Agent::skip_sent_records() {
   TRY_ASSIGN(client, connect_reader());
-  auto found = find_sent_records(*client, options_.stream, unsure_);
+  auto found = find_sent_records(*client, options_.stream, unconfirmed_);
   if (!found && found.error().code() == Errc::kPermissionDenied) {
     tell(fmt::format("the last records before the interruption may be repeated: {}",
                      found.error().message()));
@@ -721,7 +721,7 @@ Outcome Agent::finish() {
   }
   const Delivery::State state = delivery_.state();
   if (log_is_open_ && records_.empty() && state.in_flight_count == 0 && !state.failure) {
-    unsure_.clear();
+    unconfirmed_.clear();
   }
   store();
   if (state.failure) {
@@ -738,10 +738,10 @@ FollowState Agent::snapshot() {
   const Delivery::State state = delivery_.state();
   const Delivery::Positions positions = delivery_.positions();
   FollowState now{.files = files_.tracked_files(position_in(positions)),
-                  .unsure = unsure_,
-                  .looked_ns = wall_ns()};
+                  .unconfirmed = unconfirmed_,
+                  .last_scan_ns = wall_ns()};
   if (journal_) now.journals = journal_->tracked_files(position_in(positions));
-  if (state.next && !unsure_.empty()) now.unsure = {*state.next};
+  if (state.next && !unconfirmed_.empty()) now.unconfirmed = {*state.next};
   // Read after the positions, so that it covers every record that they count.
   if (const std::optional<AppendAck> last = delivery_.state().last) {
     now.anchor = {.cluster = cluster_,
@@ -856,7 +856,7 @@ Outcome run_supervised_agent(const GlobalOptions& global, const FollowOptions& o
   TRY_ASSIGN(state, load_agent_state(file, options));
   // The agent learns of a file after the supervisor, so its own scans say nothing about which files
   // are new.
-  state.looked_ns = share.first_run_ns;
+  state.last_scan_ns = share.first_run_ns;
   TRY_ASSIGN(client, connect_appender(global, options));
   // A Terminal is not thread-safe.
   Terminal terminal(ColorChoice::kNever);

@@ -5,7 +5,6 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/parse.hpp>
@@ -38,7 +37,6 @@ namespace json = boost::json;
 
 constexpr std::uint64_t kStateVersion = 1;
 constexpr std::size_t kStateBytesMax = std::size_t{64} << 20;
-constexpr std::uint64_t kHeadBytes = FileTrace::kPartBytes;
 
 // Reads the members of an object, and remembers whether one was missing or of another type.
 class Members {
@@ -77,14 +75,13 @@ class Members {
   bool whole_ = true;
 };
 
-// Versions that predate "seen_bytes", "tail_hash", "read_bytes" and "read_hash" can also read this.
 json::object file_object(const TrackedFile& file) {
   json::object object = {{"path", file.path},
                          {"position", file.position},
                          {"name", file.name},
                          {"device", file.id.device},
                          {"inode", file.id.inode},
-                         {"born_ns", file.id.born_ns},
+                         {"birth_ns", file.id.birth_ns},
                          {"seen_bytes", file.trace.end},
                          {"tail_hash", file.trace.tail},
                          {"read_bytes", file.prefix.end},
@@ -93,45 +90,29 @@ json::object file_object(const TrackedFile& file) {
                          {"seen_ns", file.seen_ns},
                          {"written_ns", file.written_ns},
                          {"start", file.start}};
-  const bool has_head = file.trace.head.has_value();
-  object["head_bytes"] = has_head ? std::min(file.trace.end, kHeadBytes) : 0;
-  object["head_hash"] = file.trace.head.value_or(0);
+  if (file.trace.head && file.trace.end > 0) object["head_hash"] = *file.trace.head;
   return object;
 }
 
 FileTrace trace_of(Members& file) {
-  const auto head_bytes = file.number("head_bytes");
-  const auto head = file.number("head_hash");
-  // Older versions stored only the head of a file.
-  if (!file.has("seen_bytes")) {
-    return {.end = head_bytes, .head = head, .tail = static_cast<std::uint32_t>(head)};
-  }
   return {.end = file.number("seen_bytes"),
-          .head = head_bytes > 0 ? std::optional(head) : std::nullopt,
+          .head = file.has("head_hash") ? std::optional(file.number("head_hash")) : std::nullopt,
           .tail = file.number<std::uint32_t>("tail_hash")};
 }
 
-FilePrefix prefix_of(Members& file) {
-  if (!file.has("read_bytes")) return {};
-  return {.end = file.number("read_bytes"), .hash = file.number("read_hash")};
-}
-
 TrackedFile tracked_of(Members& file) {
-  const auto number_if_there = [&](std::string_view name) {
-    return file.has(name) ? file.number<std::int64_t>(name) : 0;
-  };
   return {.name = file.text("name"),
           .path = file.text("path"),
           .id = {.device = file.number("device"),
                  .inode = file.number("inode"),
-                 .born_ns = number_if_there("born_ns")},
+                 .birth_ns = file.number<std::int64_t>("birth_ns")},
           .trace = trace_of(file),
-          .prefix = prefix_of(file),
+          .prefix = {.end = file.number("read_bytes"), .hash = file.number("read_hash")},
           .position = file.number("position"),
-          .found_ns = number_if_there("found_ns"),
+          .found_ns = file.number<std::int64_t>("found_ns"),
           .seen_ns = file.number<std::int64_t>("seen_ns"),
           .written_ns = file.number<std::int64_t>("written_ns"),
-          .start = static_cast<std::uint64_t>(number_if_there("start"))};
+          .start = file.number("start")};
 }
 
 json::object journal_object(const TrackedJournal& journal) {
@@ -166,20 +147,20 @@ std::string position_key_path(const std::string& path) { return path + ".key"; }
 std::string state_text(const FollowState& state) {
   json::array files;
   for (const TrackedFile& file : state.files) files.push_back(file_object(file));
-  json::array unsure;
-  for (const ShardOffset& location : state.unsure) {
-    unsure.push_back(json::object{{"shard", location.shard}, {"offset", location.offset}});
+  json::array unconfirmed;
+  for (const ShardOffset& location : state.unconfirmed) {
+    unconfirmed.push_back(json::object{{"shard", location.shard}, {"offset", location.offset}});
   }
   json::object whole = {{"version", kStateVersion},
-                        {"looked_ns", state.looked_ns},
-                        {"unsure", std::move(unsure)},
+                        {"last_scan_ns", state.last_scan_ns},
+                        {"unconfirmed", std::move(unconfirmed)},
                         {"files", std::move(files)}};
   if (!state.journals.empty()) {
     json::array& journals = whole["journals"].emplace_array();
     for (const TrackedJournal& journal : state.journals)
       journals.push_back(journal_object(journal));
   }
-  if (state.anchor) whole["anchor"] = anchor_object(*state.anchor);
+  if (state.anchor) whole["last_append"] = anchor_object(*state.anchor);
   return json::serialize(whole) + "\n";
 }
 
@@ -193,11 +174,11 @@ Result<FollowState> parse_state(std::string_view text) {
     return fail(Errc::kCorrupt, fmt::format("it has the unknown version {}", version));
   }
   FollowState state;
-  state.looked_ns = whole.number<std::int64_t>("looked_ns");
+  state.last_scan_ns = whole.number<std::int64_t>("last_scan_ns");
   bool complete = true;
-  for (const json::value& value : whole.list("unsure")) {
+  for (const json::value& value : whole.list("unconfirmed")) {
     Members location(value);
-    state.unsure.push_back(
+    state.unconfirmed.push_back(
         {.shard = location.number<std::uint32_t>("shard"), .offset = location.number("offset")});
     complete = complete && location.whole();
   }
@@ -217,8 +198,8 @@ Result<FollowState> parse_state(std::string_view text) {
       complete = complete && journal.whole();
     }
   }
-  if (whole.has("anchor")) {
-    Members anchor(parsed.at("anchor"));
+  if (whole.has("last_append")) {
+    Members anchor(parsed.at("last_append"));
     state.anchor = anchor_of(anchor);
     complete = complete && anchor.whole();
   }

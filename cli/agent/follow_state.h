@@ -78,9 +78,9 @@ struct FollowState {
   std::vector<TrackedJournal> journals;
   // From these offsets on, the log may hold records that the positions do not cover yet. Empty
   // after a clean shutdown.
-  std::vector<ShardOffset> unsure;
+  std::vector<ShardOffset> unconfirmed;
   // The time of the last scan, or 0 if there was none.
-  std::int64_t looked_ns = 0;
+  std::int64_t last_scan_ns = 0;
   // Why the state file could not be parsed. If set, the positions must be recovered from the log.
   std::string corruption;
   // The newest anchor. Empty before the first record.

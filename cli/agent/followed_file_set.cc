@@ -64,7 +64,7 @@ std::string random_name() {
 
 // Returns the time at which a copy was complete.
 std::int64_t finished_ns(const FileStat& file_stat) {
-  return std::max(file_stat.born_ns, file_stat.written_ns);
+  return std::max(file_stat.birth_ns, file_stat.written_ns);
 }
 
 // Returns the trace of the first KiB only.
@@ -110,7 +110,7 @@ FileSet::FileSet(Options options, const FollowState& state, std::int64_t now_ns,
     : options_(std::move(options)),
       notify_(std::move(tell)),
       position_key_(state.position_key),
-      first_look_ns_(state.looked_ns == 0 ? now_ns : state.looked_ns),
+      first_look_ns_(state.last_scan_ns == 0 ? now_ns : state.last_scan_ns),
       now_ns_(now_ns) {
   load(state.files);
 }
@@ -119,8 +119,8 @@ void FileSet::load(std::vector<TrackedFile> tracked_files) {
   // Registers all files before searching for any, so that none is mistaken for a copy.
   std::unordered_map<std::string, std::int64_t> last_seen;
   for (TrackedFile& tracked : tracked_files) {
-    if (tracked.id.born_ns == 0) {
-      // An older version did not store the time.
+    if (tracked.id.birth_ns == 0) {
+      // The birth time was not available to the previous run, but may be now.
       if (const auto found = directories_.numbered(tracked.path, tracked.id))
         tracked.id = found->file_stat.id;
     }
@@ -436,7 +436,7 @@ std::optional<LogFile> FileSet::find_original(const TrackedFile& tracked) {
   auto found = directories_.numbered(tracked.path, tracked.id);
   // An empty file without a birth time cannot be distinguished from another file that reuses its
   // inode.
-  const bool is_certain = tracked.trace.end > 0 || tracked.id.born_ns != 0;
+  const bool is_certain = tracked.trace.end > 0 || tracked.id.birth_ns != 0;
   if (!found || (!is_certain && !is_rotated_name(tracked.path, found->path))) return std::nullopt;
   return std::move(found->file);
 }
@@ -521,7 +521,8 @@ void FileSet::arrive(const std::string& path, LogFile file) {
   if (continues_last(at, file)) return;
   const auto seen = last_seen(at);
   const FileStat file_stat = file.file_stat();
-  const bool skips = options_.from_end && !seen && file_stat.born_ns + kClockLagNs < first_look_ns_;
+  const bool skips =
+      options_.from_end && !seen && file_stat.birth_ns + kClockLagNs < first_look_ns_;
   at.last = file_stat.id;
   TrackedFile tracked = track(path, file, skips ? file_stat.bytes : 0);
   const CurrentFile current{.file = file, .trace = tracked.trace, .is_new = true};
@@ -537,7 +538,7 @@ bool FileSet::continues_last(PathFiles& at, LogFile& file) {
     const FileStat old = before.file().file_stat();
     // rsync and editors write the copy first and then rename it over the file. A restarting service
     // removes its old log first.
-    const bool was_replaced = old.names == 0 && file_stat.id.born_ns < old.changed_ns;
+    const bool was_replaced = old.names == 0 && file_stat.id.birth_ns < old.changed_ns;
     if (!was_replaced || old.bytes == 0 || !file.begins_with(before.file())) return false;
     open_.erase(open);
     before.continue_in(std::move(file));
@@ -597,7 +598,7 @@ std::size_t FileSet::add_missed(const std::string& path, std::size_t index, std:
   });
   const auto copies_current = [&](const DirectoryWatcher::Found& other) {
     if (current == nullptr) return false;
-    if (current->is_new && other.file_stat.born_ns <= now.born_ns) return false;
+    if (current->is_new && other.file_stat.birth_ns <= now.birth_ns) return false;
     // The file is about to be truncated.
     if (now.written_ns <= finished_ns(other.file_stat) && current->file.begins_with(other.file)) {
       return true;
@@ -609,14 +610,14 @@ std::size_t FileSet::add_missed(const std::string& path, std::size_t index, std:
   const PathFiles& at = paths_[path];
   std::erase_if(missed, [&](const DirectoryWatcher::Found& other) {
     // A copy may have overwritten an older one.
-    const bool is_new = other.file_stat.born_ns + kClockLagNs >= since_ns;
+    const bool is_new = other.file_stat.birth_ns + kClockLagNs >= since_ns;
     if (!is_new && !other.is_certain && !truncated_.contains(other.file_stat.id)) return true;
     // restart() finds the copy of a file that was truncated.
     const auto is_saved = [&](const auto& file) { return file->is_copied_to(other.file); };
     return knows(other.file) || copies_current(other) || std::ranges::any_of(at.files, is_saved);
   });
   std::ranges::sort(missed, {}, [](const DirectoryWatcher::Found& other) {
-    return std::pair(finished_ns(other.file_stat), other.file_stat.born_ns);
+    return std::pair(finished_ns(other.file_stat), other.file_stat.birth_ns);
   });
   for (DirectoryWatcher::Found& other : missed) {
     TrackedFile tracked = track(path, other.file, 0);
@@ -634,7 +635,7 @@ std::size_t FileSet::add_missed_before(PathFiles& at, std::size_t index, std::in
 
 bool FileSet::is_copy(const std::string& path, const LogFile& other) {
   const FileStat file_stat = other.file_stat();
-  const bool is_young = std::abs(now_ns_ - file_stat.born_ns) < kTruncatedWithinNs;
+  const bool is_young = std::abs(now_ns_ - file_stat.birth_ns) < kTruncatedWithinNs;
   for (const std::string& original : paths_before_rotation(path)) {
     const auto at = paths_.find(original);
     if (at == paths_.end()) continue;
@@ -644,7 +645,7 @@ bool FileSet::is_copy(const std::string& path, const LogFile& other) {
       if (file->is_copied_to(other)) return true;
       // A file found by the same scan as the original already existed.
       const std::int64_t found_ns = file->tracked().found_ns;
-      const bool is_younger = found_ns < now_ns_ && file_stat.born_ns + kClockLagNs > found_ns;
+      const bool is_younger = found_ns < now_ns_ && file_stat.birth_ns + kClockLagNs > found_ns;
       if (!is_younger || !file->file().begins_with(other)) continue;
       if (!is_certain && !is_young) continue;
       undecided_ = undecided_ || (!is_certain && file_stat.bytes > 0);

@@ -39,15 +39,15 @@ std::optional<FileStat> stat_file(int directory, const char* path, int flags) {
   }
   if (!S_ISREG(found.stx_mode)) return std::nullopt;
   const bool knows_birth = (found.stx_mask & STATX_BTIME) != 0;
-  const std::int64_t born_ns = knows_birth ? nanoseconds(found.stx_btime) : 0;
+  const std::int64_t birth_ns = knows_birth ? nanoseconds(found.stx_btime) : 0;
   const std::int64_t written_ns = nanoseconds(found.stx_mtime);
   return FileStat{.id = {.device = makedev(found.stx_dev_major, found.stx_dev_minor),
                          .inode = found.stx_ino,
-                         .born_ns = born_ns},
+                         .birth_ns = birth_ns},
                   .bytes = found.stx_size,
                   .names = found.stx_nlink,
                   .written_ns = written_ns,
-                  .born_ns = knows_birth ? born_ns : written_ns,
+                  .birth_ns = knows_birth ? birth_ns : written_ns,
                   .changed_ns = nanoseconds(found.stx_ctime)};
 }
 // NOLINTEND(misc-include-cleaner)
@@ -60,7 +60,7 @@ std::optional<FileStat> stat_path(const std::string& path) {
 
 bool may_be_same(const FileId& one, const FileId& other) {
   return one.device == other.device && one.inode == other.inode &&
-         (one.born_ns == other.born_ns || one.born_ns == 0 || other.born_ns == 0);
+         (one.birth_ns == other.birth_ns || one.birth_ns == 0 || other.birth_ns == 0);
 }
 
 std::uint32_t tail_hash(std::span<const char> bytes) {

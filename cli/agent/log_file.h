@@ -23,7 +23,7 @@ struct FileId {
   std::uint64_t inode = 0;
   // The birth time in nanoseconds since 1970, or 0 if the file system does not record it. It
   // distinguishes files that reuse an inode.
-  std::int64_t born_ns = 0;
+  std::int64_t birth_ns = 0;
   friend bool operator==(const FileId&, const FileId&) = default;
 };
 // Returns true if both may be the same file. An unknown birth time matches any other.
@@ -40,7 +40,7 @@ struct FileStat {
   // The modification time. All three times are in nanoseconds since 1970.
   std::int64_t written_ns = 0;
   // The birth time, or the modification time if the birth time is unknown.
-  std::int64_t born_ns = 0;
+  std::int64_t birth_ns = 0;
   // The time of the last write, rename or deletion (ctime).
   std::int64_t changed_ns = 0;
 };

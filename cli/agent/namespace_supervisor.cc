@@ -292,14 +292,14 @@ Outcome run_follow_by_namespace(Session& session, const FollowOptions& options) 
   // This file only excludes other processes and stores the time of the first run.
   TRY_ASSIGN(file, StateFile::open(path));
   TRY_ASSIGN(state, file.load());
-  if (state.looked_ns == 0) {
-    state.looked_ns = std::chrono::duration_cast<std::chrono::nanoseconds>(
-                          std::chrono::system_clock::now().time_since_epoch())
-                          .count();
+  if (state.last_scan_ns == 0) {
+    state.last_scan_ns = std::chrono::duration_cast<std::chrono::nanoseconds>(
+                             std::chrono::system_clock::now().time_since_epoch())
+                             .count();
     TRY(file.store(state));
   }
   return NamespaceSupervisor(session, options,
-                             {.state_directory = path + ".d", .first_run_ns = state.looked_ns})
+                             {.state_directory = path + ".d", .first_run_ns = state.last_scan_ns})
       .run();
 }
 

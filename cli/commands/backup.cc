@@ -163,7 +163,7 @@ Result<net::BackupKeys> keys_for_reading(const GlobalOptions& global, const Back
 json::object to_json(const std::string& name, const schema::BackupRecord& backup) {
   return {{"cluster", net::cluster_name(backup.cluster_id())},
           {"name", name},
-          {"time", rfc3339(wall_time(backup.moment_us()), Zone::kUtc)},
+          {"time", rfc3339(wall_time(backup.cutoff_us()), Zone::kUtc)},
           {"stream_count", backup.streams()},
           {"records", backup.records()},
           {"bytes", backup.bytes()},
@@ -194,7 +194,7 @@ void print_outcome(Terminal& terminal, const GlobalOptions& global, ListFormat f
   }
   for (const std::string& remark : outcome.warnings) terminal.status("warning: " + remark);
   terminal.data(fmt::format("backup of {}: {} records, {} (copied now: {})\n",
-                            rfc3339(wall_time(backup.moment_us()), global.zone),
+                            rfc3339(wall_time(backup.cutoff_us()), global.zone),
                             grouped(backup.records()), human_bytes(backup.bytes()),
                             human_bytes(outcome.copied.bytes_done)));
 }
@@ -261,7 +261,7 @@ std::string backup_state(const storage::StoredObject& file, const schema::Backup
 void list_unverified(const net::BackupRepository& repository, const std::string& name,
                      const schema::BackupRecord& backup, Zone zone, Listing& listing) {
   const std::string why = repository.keys().check(backup).error().message();
-  listing.table.add({rfc3339(wall_time(backup.moment_us()), zone), grouped(backup.streams()),
+  listing.table.add({rfc3339(wall_time(backup.cutoff_us()), zone), grouped(backup.streams()),
                      grouped(backup.records()), human_bytes(backup.bytes()), "-",
                      repository.cluster(), "UNVERIFIED: " + why});
   json::object line = to_json(name, backup);
@@ -316,7 +316,7 @@ Result<void> list_cluster(net::BackupRepository& repository, Zone zone, Listing&
       return net::replaces(id, backup->cluster_id());
     });
     listing.table.add(
-        {rfc3339(wall_time(backup->moment_us()), zone), grouped(backup->streams()),
+        {rfc3339(wall_time(backup->cutoff_us()), zone), grouped(backup->streams()),
          grouped(backup->records()), human_bytes(backup->bytes()), "~" + human_duration(time),
          repository.cluster() + (replaced ? " (replaced)" : ""), backup_state(file, *backup)});
     json::object line = to_json(name, *backup);

@@ -54,7 +54,7 @@ bool write_all(int fd, std::string_view text) {
   return true;
 }
 
-std::string fresh_name(const std::string& path) { return path + ".new"; }
+std::string fresh_name(const std::string& path) { return path + ".tmp"; }
 
 // Writes the text to a temporary file next to `path` and syncs it.
 Result<void> write_fresh(const std::string& path, std::string_view text, FileReaders readers) {

@@ -45,7 +45,7 @@ void RoutingCache::observe(const wire::Response& response) {
   } else if (response.has_describe_stream()) {
     observe_stream(response.describe_stream().stream());
   } else if (response.has_consumers()) {
-    observe_stream(response.consumers().home());
+    observe_stream(response.consumers().offsets_stream());
   }
 }
 

@@ -114,8 +114,8 @@ class SnapshotEncoder {
       out.set_shard(shard.key.shard.value());
       out.set_cut_us(to_micros(shard.cut));
       out.set_bytes(shard.size.bytes);
-      for (const OldChunk& chunk : shard.size.oldest) {
-        peer::OldChunk& old = *out.add_oldest();
+      for (const SizeBucket& chunk : shard.size.oldest) {
+        peer::SizeBucket& old = *out.add_oldest();
         old.set_last_us(to_micros(chunk.last));
         old.set_bytes(chunk.bytes);
         old.set_one_batch(chunk.one_batch);
@@ -123,9 +123,9 @@ class SnapshotEncoder {
     }
     out_.mutable_size_report();
   }
-  void operator()(const SizeCuts& body) {
+  void operator()(const TrimPoints& body) {
     for (const StreamExcess& stream : body.streams) {
-      peer::StreamExcess& out = *out_.mutable_size_cuts()->add_streams();
+      peer::StreamExcess& out = *out_.mutable_trim_points()->add_streams();
       out.set_stream(stream.stream.value());
       out.set_limit(stream.limit);
       out.set_bytes(stream.bytes);
@@ -134,7 +134,7 @@ class SnapshotEncoder {
         out.mutable_cuts()->rbegin()->set_up_to_us(to_micros(cut.up_to));
       }
     }
-    out_.mutable_size_cuts();
+    out_.mutable_trim_points();
   }
   void operator()(const KeyUse& body) {
     out_.mutable_key_use()->set_user(body.user);
@@ -311,7 +311,7 @@ Result<SizeReport> size_report_of(const peer::SizeReport& in, const ReplicaId& f
     shard.cut = wall_time(each.cut_us());
     shard.size.bytes = each.bytes();
     std::uint64_t left = each.bytes();
-    for (const peer::OldChunk& chunk : each.oldest()) {
+    for (const peer::SizeBucket& chunk : each.oldest()) {
       if (chunk.bytes() > left) return broken("chunks are larger than their shard");
       if (!is_time_in_range(chunk.last_us())) return broken("a time out of bounds");
       left -= chunk.bytes();
@@ -323,9 +323,9 @@ Result<SizeReport> size_report_of(const peer::SizeReport& in, const ReplicaId& f
   return out;
 }
 
-Result<SizeCuts> size_cuts_of(const peer::SizeCuts& in, const ReplicaId& from,
-                              const ReplicaId& to) {
-  SizeCuts out{.from = from, .to = to, .streams = {}};
+Result<TrimPoints> trim_points_of(const peer::TrimPoints& in, const ReplicaId& from,
+                                  const ReplicaId& to) {
+  TrimPoints out{.from = from, .to = to, .streams = {}};
   std::size_t parts = 0;
   for (const peer::StreamExcess& each : in.streams()) {
     parts += 1 + static_cast<std::size_t>(each.cuts_size());
@@ -363,8 +363,8 @@ Result<bool> decode_gossip(const peer::PeerHeader& header, PeerMessage& message)
   } else if (header.has_size_report()) {
     TRY_ASSIGN(out, size_report_of(header.size_report(), from, to));
     message.body = std::move(out);
-  } else if (header.has_size_cuts()) {
-    TRY_ASSIGN(out, size_cuts_of(header.size_cuts(), from, to));
+  } else if (header.has_trim_points()) {
+    TRY_ASSIGN(out, trim_points_of(header.trim_points(), from, to));
     message.body = std::move(out);
   } else if (header.has_key_use()) {
     message.body = KeyUse{.from = from,
@@ -385,7 +385,7 @@ bool is_non_raft_message(const peer::PeerHeader& header) {
          header.has_repair_request() || header.has_repair_reply() ||
          header.has_repair_snapshot_file_request() || header.has_repair_snapshot_file() ||
          header.has_leave_request() || header.has_leave_reply() || header.has_size_report() ||
-         header.has_size_cuts() || header.has_key_use() || header.has_stalled_learner() ||
+         header.has_trim_points() || header.has_key_use() || header.has_stalled_learner() ||
          header.has_eviction_request();
 }
 

@@ -245,7 +245,7 @@ Result<RaftBody> decode_body(const peer::PeerHeader& header, const Payload& payl
     case Body::kLeaveRequest:
     case Body::kLeaveReply:
     case Body::kSizeReport:
-    case Body::kSizeCuts:
+    case Body::kTrimPoints:
     case Body::kKeyUse:
     case Body::kStalledLearner:
     case Body::kEvictionRequest:

@@ -111,18 +111,18 @@ struct NodeGossip {
 // Messages for size-based retention of a stream whose shards are in groups with different leaders.
 //
 //     data group leader ── SizeReport: the sizes of its shards ──► metadata leader
-//                       ◄── SizeCuts: what to delete from each ──
+//                       ◄── TrimPoints: what to delete from each ─
 //
 // Both messages are resent until they take effect, so losing one is harmless.
 
 // A run of consecutive whole batches among a shard's oldest records: a unit that retention can
 // delete.
-struct OldChunk {
+struct SizeBucket {
   WallTime last{};  // append time of the last batch
   std::uint64_t bytes = 0;
-  // True if the chunk is a single batch, and so cannot be divided further.
+  // True if the bucket is a single batch, and so cannot be divided further.
   bool one_batch = false;
-  friend bool operator==(const OldChunk&, const OldChunk&) = default;
+  friend bool operator==(const SizeBucket&, const SizeBucket&) = default;
 };
 // Maximum number of chunks for one shard.
 inline constexpr std::size_t kOldChunksMax = 64;
@@ -131,7 +131,7 @@ inline constexpr std::size_t kOldChunksMax = 64;
 struct ShardSize {
   std::uint64_t bytes = 0;
   // The oldest records, oldest first.
-  std::vector<OldChunk> oldest;
+  std::vector<SizeBucket> oldest;
   friend bool operator==(const ShardSize&, const ShardSize&) = default;
 };
 
@@ -170,7 +170,7 @@ struct StreamExcess {
 };
 
 // The deletions that the metadata leader asks a data group's leader to make.
-struct SizeCuts {
+struct TrimPoints {
   ReplicaId from;
   ReplicaId to;
   std::vector<StreamExcess> streams;
@@ -195,7 +195,7 @@ struct PeerMessage {
   std::optional<Duration> wall_ahead{};
   std::variant<raft::Message, SnapshotOffer, SnapshotPull, SnapshotLogChunk, SnapshotFileChunk,
                RepairRequest, RepairReply, RepairSnapshotFileRequest, RepairSnapshotFile,
-               LeaveRequest, LeaveReply, SizeReport, SizeCuts, KeyUse, StalledLearner,
+               LeaveRequest, LeaveReply, SizeReport, TrimPoints, KeyUse, StalledLearner,
                EvictionRequest, NodeGossip>
       body;
 

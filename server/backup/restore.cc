@@ -62,8 +62,8 @@ namespace {
 class GroupWriter {
  public:
   struct Deps {
-    // The directories groups/ and images/, which must not contain this group yet. They must outlive
-    // the writer.
+    // The directories groups/ and snapshots/, which must not contain this group yet. They must
+    // outlive the writer.
     storage::Directory& logs;
     storage::Directory& snapshot_files;
     GroupId group;
@@ -306,13 +306,13 @@ class Restore {
                                   .segments = options_.segments});
     };
     TRY_ASSIGN(meta, begin_group(kMetaGroup));
-    TRY(meta->finish(wall_time(backup_.moment_us()), metadata_));
+    TRY(meta->finish(wall_time(backup_.cutoff_us()), metadata_));
     for (const GroupId group : metadata_.data_groups()) {
       TRY_ASSIGN(writer, begin_group(group));
       TRY(copy_batches(group, *writer));
       TRY_ASSIGN(shards, make_shards(group));
       TRY(add_consumers(group, *shards));
-      TRY(writer->finish(wall_time(backup_.moment_us()), *shards));
+      TRY(writer->finish(wall_time(backup_.cutoff_us()), *shards));
     }
     TRY(logs->sync());
     return snapshot_files->sync();
@@ -445,7 +445,7 @@ class Restore {
           .group = part.group,
           .first = Offset(number == 0 ? 0 : part.end.start()),
           .after = before == nullptr ? WallTime() : wall_time(before->end.last_append_us()),
-          .listed = number == 0 ? WallTime() : wall_time(backup_.moment_us())};
+          .listed = number == 0 ? WallTime() : wall_time(backup_.cutoff_us())};
       if (before != nullptr) before->successor = part.section;
       sections.push_back(part.section);
       before = &part;

@@ -7,7 +7,7 @@
 //   2. groups/<n>, the log of each Raft group: a hole (missing entries, so that the group cannot
 //      start without its snapshot file), the record batches, and an entry that makes all future
 //      append times later than those in the backup
-//   3. images/<n> (the group's snapshot file), `token` (the cluster's shared secret) and
+//   3. snapshots/<n> (the group's snapshot file), `token` (the cluster's shared secret) and
 //      `identity` (the ids of the cluster and the node)
 //   4. `restoring` is removed
 //

@@ -162,7 +162,7 @@ Result<std::optional<WallTime>> latest_time(const RestoreRequest& request, WallT
 bool is_later(const Result<schema::BackupRecord>& backup, const std::string& name,
               std::optional<WallTime> until) {
   if (!until) return false;
-  if (backup) return wall_time(backup->moment_us()) > *until;
+  if (backup) return wall_time(backup->cutoff_us()) > *until;
   return name.substr(0, name.find('-')) > net::backup_time(*until);
 }
 
@@ -193,7 +193,7 @@ Result<Chosen> choose(const RestoreRequest& request, const RestoreDeps& deps,
     ++incomplete;
     deps.warn(fmt::format(
         "skipping the backup of {} because it lacks records; use --allow-incomplete to restore it",
-        rfc3339(wall_time(backup.moment_us()), Zone::kLocal)));
+        rfc3339(wall_time(backup.cutoff_us()), Zone::kLocal)));
   }
   return fail(Errc::kNotFound, fmt::format("{} has no {}backup{}; see 'logctl backup ls'",
                                            request.url, incomplete > 0 ? "complete " : "",
@@ -283,7 +283,7 @@ void print_outcome(const RestoreRequest& request, const RestoreDeps& deps,
   deps.print(fmt::format("restored {} records ({}) of {}, as they were at {}\n",
                          grouped(outcome.records), human_bytes(outcome.bytes),
                          counted_streams(outcome.streams),
-                         rfc3339(wall_time(backup.moment_us()), Zone::kLocal)));
+                         rfc3339(wall_time(backup.cutoff_us()), Zone::kLocal)));
   if (!outcome.users.empty()) {
     deps.print(fmt::format("restored users (including any deleted since the backup): {}\n",
                            fmt::join(outcome.users, ", ")));
@@ -315,7 +315,7 @@ Result<void> run_restore(const RestoreRequest& request, const RestoreDeps& deps)
   TRY_ASSIGN(token, choose_token(request, deps, backup));
   if (!net::is_complete(backup)) deps.print("INCOMPLETE: " + net::missing_in(backup) + "\n");
   deps.print(fmt::format("backup of {}: {} records, {}, cluster {}\n",
-                         rfc3339(wall_time(backup.moment_us()), Zone::kLocal),
+                         rfc3339(wall_time(backup.cutoff_us()), Zone::kLocal),
                          grouped(backup.records()), human_bytes(backup.bytes()), chosen.cluster));
   if (keys.empty()) {
     deps.warn(fmt::format(

@@ -359,18 +359,18 @@ void serve(Job<FindCoordinator>& job) {
   net::Call call;
   call.request.set_acts_for(Caller::kNode);
   call.request.mutable_consumers()->mutable_find()->set_create(true);
-  job.call_cluster(std::move(call), Exchange::kCallTimeout,
-                   [&job](const Result<wire::Response>& reply) {
-                     if (!reply) {
-                       const std::string message =
-                           "consumer groups cannot be used yet: " + reply.error().message();
-                       job.link().warn(message);
-                       return refuse_coordinator(
-                           job, {.code = Code::kCoordinatorNotAvailable, .message = message});
-                     }
-                     await_shards(job, reply->consumers().home(), [&job] { job.confirm(); });
-                     job.then([&job] { name_coordinator(job); });
-                   });
+  job.call_cluster(
+      std::move(call), Exchange::kCallTimeout, [&job](const Result<wire::Response>& reply) {
+        if (!reply) {
+          const std::string message =
+              "consumer groups cannot be used yet: " + reply.error().message();
+          job.link().warn(message);
+          return refuse_coordinator(job,
+                                    {.code = Code::kCoordinatorNotAvailable, .message = message});
+        }
+        await_shards(job, reply->consumers().offsets_stream(), [&job] { job.confirm(); });
+        job.then([&job] { name_coordinator(job); });
+      });
 }
 
 }  // namespace lignum::server::kafka

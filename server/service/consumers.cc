@@ -88,7 +88,7 @@ ServiceReply reply_to_decision(CoordinatorResult<void> decision, DataGroup& grou
 ServiceReply home_reply(const net::RoutingTable& table) {
   ServiceReply reply = consumers_reply();
   if (const net::StreamRoute* const home = table.find(kConsumersStream)) {
-    encode_stream(*home, *reply.response.mutable_consumers()->mutable_home());
+    encode_stream(*home, *reply.response.mutable_consumers()->mutable_offsets_stream());
   }
   return reply;
 }

@@ -29,6 +29,6 @@ inline constexpr const char* kStateDirectoryName = "state";
 // Has a subdirectory with the log of each group.
 inline constexpr const char* kGroupsDirectoryName = "groups";
 // Has a subdirectory with the snapshot files of each group.
-inline constexpr const char* kSnapshotFilesDirectoryName = "images";
+inline constexpr const char* kSnapshotFilesDirectoryName = "snapshots";
 
 }  // namespace lignum::storage

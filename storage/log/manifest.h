@@ -72,9 +72,9 @@ struct Manifest {
 
 inline constexpr std::string_view kSegmentSuffix = ".seg";
 // Suffix of a segment's search index, the file that speeds up queries on its records.
-inline constexpr std::string_view kSearchIndexSuffix = ".find";
+inline constexpr std::string_view kSearchIndexSuffix = ".index";
 // Suffix of a search index or compressed segment that is being written.
-inline constexpr std::string_view kUnfinishedSuffix = ".part";
+inline constexpr std::string_view kUnfinishedSuffix = ".tmp";
 // Return the name of the file of segment `id` with each of the three suffixes above.
 [[nodiscard]] std::string segment_file_name(SegmentId id);
 [[nodiscard]] std::string search_index_file_name(SegmentId id);
@@ -139,6 +139,6 @@ class ManifestFile {
 };
 
 // The name under which the next manifest is written before the rename.
-inline constexpr const char* kManifestSpareName = "manifest.new";
+inline constexpr const char* kManifestSpareName = "manifest.tmp";
 
 }  // namespace lignum::storage

@@ -13,8 +13,8 @@
 //
 //     manifest               the live segments, in order (manifest.h)
 //     <segment id>.seg       a segment (frame_codec.h)
-//     <segment id>.find      its search index, if any (idle_jobs.h)
-//     manifest.new, other    orphan files left by a crash; removed at startup
+//     <segment id>.index     its search index, if any (idle_jobs.h)
+//     manifest.tmp, other    orphan files left by a crash; removed at startup
 //
 // Segment lifecycle. A segment is preallocated in the background (segment_preallocator.h), so that
 // later writes only overwrite blocks, which makes flushing two to three times cheaper. The log

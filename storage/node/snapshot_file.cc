@@ -29,10 +29,10 @@ namespace lignum::storage {
 
 namespace {
 
-constexpr std::string_view kNamePrefix = "image-";
+constexpr std::string_view kNamePrefix = "snapshot-";
 constexpr std::size_t kIndexDigits = 20;
-// "LGIM" in the file.
-constexpr std::uint32_t kMagic = 0x4D49474C;
+// "LGSN" in the file.
+constexpr std::uint32_t kMagic = 0x4E53474C;
 constexpr std::uint32_t kVersion = 1;
 
 constexpr std::size_t kHeaderBytes = 64;

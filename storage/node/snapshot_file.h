@@ -4,9 +4,9 @@
 // applied entry, as key/value pairs. The records themselves stay in the log. A replica uses the
 // file to rebuild its state and to bring other replicas up to date.
 //
-//   image-<index>   header | chunk | chunk | ... | end
-//   chunk           length, CRC-32C, then key/value pairs (a pair is never split)
-//   end             a chunk of length 0 with the number of pairs
+//   snapshot-<index>   header | chunk | chunk | ... | end
+//   chunk              length, CRC-32C, then key/value pairs (a pair is never split)
+//   end                a chunk of length 0 with the number of pairs
 //
 // A snapshot file is written under a temporary name, synced and renamed, and the directory is
 // synced, so it is either complete or missing. The newest kSnapshotFilesRetained files are
@@ -29,7 +29,7 @@ namespace lignum::storage {
 
 inline constexpr std::size_t kSnapshotFilesRetained = 2;
 // Name of the file while it is being written.
-inline constexpr const char* kSnapshotFileTemporaryName = "image.tmp";
+inline constexpr const char* kSnapshotFileTemporaryName = "snapshot.tmp";
 // A chunk ends when it reaches kSnapshotFileChunkBytes. A single pair may be larger, up to
 // kSnapshotFileChunkMax.
 inline constexpr std::size_t kSnapshotFileChunkBytes = std::size_t{64} << 10;

@@ -5,9 +5,9 @@
 // SnapshotFileSource and the receiver writes a StagedSnapshotFile. The receiver also gets the
 // matching log entries, and *switches* its log to them in one atomic step.
 //
-//   image.part      the file while it is being received. It is not used until the log has been
-//                   switched to the snapshot that it belongs to (Log::take_restore)
-//   image-<index>   its name afterwards
+//   snapshot.part      the file while it is being received. It is not used until the log has been
+//                      switched to the snapshot that it belongs to (Log::take_restore)
+//   snapshot-<index>   its name afterwards
 //
 // If the node crashes between the switch and the rename, the file is renamed at the next startup.
 // The functions block. They may run on any thread, but only one at a time for each directory.
@@ -29,7 +29,7 @@
 
 namespace lignum::storage {
 
-inline constexpr const char* kSnapshotFilePartName = "image.part";
+inline constexpr const char* kSnapshotFilePartName = "snapshot.part";
 
 using SnapshotPairVisitor =
     std::function<Result<void>(std::string_view key, std::string_view value)>;
@@ -66,7 +66,7 @@ class SnapshotFileSource {
 // A snapshot file that is being received.
 class StagedSnapshotFile {
  public:
-  // Creates image.part, replacing the file of an earlier transfer.
+  // Creates snapshot.part, replacing the file of an earlier transfer.
   [[nodiscard]] static Result<std::unique_ptr<StagedSnapshotFile>> create(Directory& directory);
   [[nodiscard]] Result<void> append(Bytes bytes);
   // Makes the file durable, then reads it back and verifies every checksum.

@@ -382,7 +382,7 @@ class Outages(Case):
         self.verified_head(node)
         node.stop()
         shutil.rmtree(node.data / "state")
-        for name in ("groups/1", "images/1"):
+        for name in ("groups/1", "snapshots/1"):
             shutil.rmtree(node.data / name)
             shutil.copytree(self.directory / "early" / name, node.data / name)
         self.assertTrue(node.start(), node.log())

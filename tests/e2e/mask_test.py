@@ -78,7 +78,7 @@ class Masking(NodeCase):
         with log.open("a") as file:
             file.write("b password=hunter2\n")
         self.follow(*arguments)
-        saved["unsure"] = [{"shard": shard, "offset": 0} for shard in {r["shard"] for r in self.records()}]
+        saved["unconfirmed"] = [{"shard": shard, "offset": 0} for shard in {r["shard"] for r in self.records()}]
         self.state.write_text(json.dumps(saved))
         self.follow(*arguments)
         self.assertCountEqual(self.messages(), ["a password=***", "b password=***"])

@@ -260,7 +260,7 @@ void add_node_files(const std::filesystem::path& root) {
   auto writer = storage::SnapshotFileWriter::create(*directory, {.applied = {.index = Index(7)}});
   CHECK(writer.has_value());
   CHECK((*writer)->add("key", "value").has_value() && (*writer)->finish().has_value());
-  files.add("image", {byte(2), disk.contents("image-00000000000000000007")});
+  files.add("snapshot", {byte(2), disk.contents("snapshot-00000000000000000007")});
   std::array<std::byte, storage::kBlockBytes> block{};
   storage::encode_hard_state({.group = GroupId(1), .sequence = 3}, block);
   files.add("hard_state", {byte(3), block});

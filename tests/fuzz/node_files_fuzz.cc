@@ -24,7 +24,7 @@ namespace lignum::fuzz {
 
 namespace {
 
-constexpr std::string_view kSnapshotFileName = "image-00000000000000000007";
+constexpr std::string_view kSnapshotFileName = "snapshot-00000000000000000007";
 
 void write_file(storage::Directory& directory, std::string_view name, Bytes bytes) {
   auto file = directory.open(name, storage::OpenMode::kCreate);

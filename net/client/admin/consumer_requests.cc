@@ -31,8 +31,8 @@ Result<std::optional<wire::StreamInfo>> find_home(AdminClient& client, std::stri
   *request.mutable_consumers()->mutable_find() = how;
   TRY_ASSIGN(response, client.send_request(std::move(request), std::nullopt, Retry::kIdempotent));
   if (!response.has_consumers()) return std::unexpected(unexpected_reply());
-  if (response.consumers().home().shards().empty()) return std::nullopt;
-  return response.consumers().home();
+  if (response.consumers().offsets_stream().shards().empty()) return std::nullopt;
+  return response.consumers().offsets_stream();
 }
 
 ShardKey shard_in(const wire::StreamInfo& home, std::string_view name) {

@@ -506,7 +506,7 @@ Result<void> BackupJob::copy_metadata() {
   backup.set_cluster_id(info_.id);
   backup.set_cluster_key(info_.key);
   backup.set_key_id(repository_.keys().writing_id());
-  backup.set_moment_us(to_micros(moment_));
+  backup.set_cutoff_us(to_micros(moment_));
   if (moment_ <= last_order_) backup.set_order_us(to_micros(last_order_ + Duration(1)));
   // Keys of streams begin with 't' (server/state/meta/meta_state.h).
   backup.set_streams(static_cast<std::uint64_t>(std::ranges::count_if(

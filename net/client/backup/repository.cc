@@ -188,11 +188,11 @@ std::string missing_in(const schema::BackupRecord& backup) {
 bool is_complete(const schema::BackupRecord& backup) { return missing_in(backup).empty(); }
 
 WallTime backup_name_time(const schema::BackupRecord& backup) {
-  return wall_time(std::max(backup.moment_us(), backup.order_us()));
+  return wall_time(std::max(backup.cutoff_us(), backup.order_us()));
 }
 
 WallTime backup_start_time(const schema::BackupRecord& backup) {
-  return wall_time(backup.started_us() != 0 ? backup.started_us() : backup.moment_us());
+  return wall_time(backup.started_us() != 0 ? backup.started_us() : backup.cutoff_us());
 }
 
 bool is_corruption(const Error& error) {

@@ -8,7 +8,8 @@
 //   hard-state   term and vote of every group
 //   state/       LevelDB with the checkpoints of all groups; may be dropped at any time
 //   groups/<n>/  the log of group n: segments and manifest; n = 0 is the metadata group
-//   images/<n>/  snapshot files of its state; created when first needed
+//   snapshots/<n>/
+//                snapshot files of its state; created when first needed
 //   bootstrap    exists only while the directory is being created
 //   starts       the number of starts, with a copy in starts.copy
 //   token        the secret by which the nodes of the cluster authenticate each other

@@ -595,7 +595,7 @@ void MetaGroup::receive(net::PeerMessage message) {
   const bool ours = message.incarnation == replica_.incarnation();
   if (const auto* const report = std::get_if<net::SizeReport>(&message.body)) {
     if (ours) sizes_.receive(*report);
-  } else if (const auto* const cuts = std::get_if<net::SizeCuts>(&message.body)) {
+  } else if (const auto* const cuts = std::get_if<net::TrimPoints>(&message.body)) {
     if (ours) sizes_.receive(*cuts);
   } else if (const auto* const use = std::get_if<net::KeyUse>(&message.body)) {
     if (ours) note_key_use(use->user, use->number);

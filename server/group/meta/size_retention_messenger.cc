@@ -42,7 +42,7 @@ void SizeRetentionMessenger::decide(const Now& now, const StreamLimits::LimitOf&
       sizes_.apply_decisions(streams, now.monotonic);
       continue;
     }
-    net::SizeCuts cuts{.from = self, .to = node, .streams = {}};
+    net::TrimPoints cuts{.from = self, .to = node, .streams = {}};
     std::size_t parts = 0;
     for (net::StreamExcess& stream : streams) {
       parts += 1 + stream.cuts.size();
@@ -75,7 +75,7 @@ void SizeRetentionMessenger::receive(const net::SizeReport& report) {
   }
 }
 
-void SizeRetentionMessenger::receive(const net::SizeCuts& cuts) {
+void SizeRetentionMessenger::receive(const net::TrimPoints& cuts) {
   if (leader_ == cuts.from) sizes_.apply_decisions(cuts.streams, env_.now().monotonic);
 }
 

@@ -36,7 +36,7 @@ class SizeRetentionMessenger {
   // Handles the shard sizes that another node reports to the metadata leader.
   void receive(const net::SizeReport& report);
   // Handles the metadata leader's trim points.
-  void receive(const net::SizeCuts& cuts);
+  void receive(const net::TrimPoints& cuts);
 
  private:
   void report_to(const ReplicaId& leader, const Now& now);

@@ -166,7 +166,7 @@ void read_entry(std::string_view message, LokiLines& lines) {
     while (pair.next()) (pair.field() == 1 ? name : value) = pair.bytes();
     lines.add_label(name, std::string(value), metadata);
   }
-  if (in.corrupt()) lines.add_label("damaged", encode_base64(message), metadata);
+  if (in.corrupt()) lines.add_label("undecodable", encode_base64(message), metadata);
   if (!time.unknown.empty()) lines.add_label("ts", std::move(time.unknown), metadata);
   lines.add(time.ns, line, metadata);
 }

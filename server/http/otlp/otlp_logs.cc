@@ -112,7 +112,7 @@ class ProtobufDecoder {
       }
       read_record_field(in, log);
     }
-    if (in.corrupt()) records_.add_attribute("damaged", encode_base64(message), log.attributes);
+    if (in.corrupt()) records_.add_attribute("undecodable", encode_base64(message), log.attributes);
     records_.add(std::move(log));
   }
 
@@ -157,7 +157,7 @@ class ProtobufDecoder {
     while (in.next() && !records_.full()) {
       if (in.field() == number) add_attribute(in.bytes(), fields);
     }
-    if (in.corrupt()) records_.add_attribute("damaged", encode_base64(message), fields);
+    if (in.corrupt()) records_.add_attribute("undecodable", encode_base64(message), fields);
     return fields;
   }
 

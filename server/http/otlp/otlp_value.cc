@@ -117,7 +117,7 @@ class WireValueWriter {
       append_value(value, depth);
     }
     if (in.corrupt()) {
-      out_ += out_.ends_with('{') ? "\"damaged\":" : ",\"damaged\":";
+      out_ += out_.ends_with('{') ? "\"undecodable\":" : ",\"undecodable\":";
       append_base64(map);
     }
     out_ += '}';

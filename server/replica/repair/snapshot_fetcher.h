@@ -31,8 +31,8 @@ namespace lignum::server {
 //               │   └──────────────────────┘     no member has a file ─► done(nothing)
 //               └── no file, or no reply: try the next member
 //
-// The data is staged in the temporary file image.part. It becomes a real snapshot file when the log
-// has reached its entry (storage/node/snapshot_file_transfer.h), and has no effect until then.
+// The data is staged in the temporary file snapshot.part. It becomes a real snapshot file when the
+// log has reached its entry (storage/node/snapshot_file_transfer.h), and has no effect until then.
 // Owned by a LogRepairer; runs on the group's reactor (event-loop thread).
 class SnapshotFetcher {
  public:

@@ -112,8 +112,9 @@ std::string stream_record(const net::StreamRoute& stream) {
 bool names_audit_stream(const schema::MetaCommand& command) {
   const schema::UserSettings& user =
       command.has_add_user() ? command.add_user().user() : command.set_user().user();
-  return std::ranges::any_of(
-      user.rules(), [](const schema::RuleRecord& rule) { return rule.names() == kAuditStream; });
+  return std::ranges::any_of(user.rules(), [](const schema::AccessRuleRecord& rule) {
+    return rule.names() == kAuditStream;
+  });
 }
 
 }  // namespace

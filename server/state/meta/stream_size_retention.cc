@@ -87,10 +87,10 @@ std::vector<net::ShardCut> StreamLimits::cuts_of_older_sections(const Stream& st
 std::vector<net::ShardCut> StreamLimits::choose(const Stream& stream, std::uint64_t excess) {
   // Up to this time the oldest records of every shard are known.
   WallTime known = WallTime::max();
-  std::vector<std::pair<ShardNumber, net::OldChunk>> chunks;
+  std::vector<std::pair<ShardNumber, net::SizeBucket>> chunks;
   for (const auto& [number, shard_report] : stream.shards) {
     std::uint64_t covered_bytes = 0;
-    for (const net::OldChunk& chunk : shard_report.size.oldest) {
+    for (const net::SizeBucket& chunk : shard_report.size.oldest) {
       chunks.emplace_back(number, chunk);
       covered_bytes += chunk.bytes;
     }

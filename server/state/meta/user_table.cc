@@ -65,7 +65,7 @@ std::int64_t expiry_micros(std::optional<WallTime> expires) {
 void put_settings(const User& user, schema::UserSettings& out) {
   out.set_name(user.name);
   for (const Rule& rule : user.rules) {
-    schema::RuleRecord& record = *out.add_rules();
+    schema::AccessRuleRecord& record = *out.add_rules();
     record.set_permission(static_cast<std::uint32_t>(rule.permission));
     record.set_names(rule.names);
   }
@@ -85,7 +85,7 @@ User read_settings(const schema::UserSettings& settings) {
             .search_cpu = settings.search_cpu(),
             .max_shards =
                 settings.has_max_shards() ? std::optional(settings.max_shards()) : std::nullopt};
-  for (const schema::RuleRecord& rule : settings.rules()) {
+  for (const schema::AccessRuleRecord& rule : settings.rules()) {
     // An out-of-range number becomes an invalid permission.
     const auto permission = static_cast<Permission>(std::min(rule.permission(), 255U));
     user.rules.push_back({.permission = permission, .names = rule.names()});

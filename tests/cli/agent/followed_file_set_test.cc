@@ -110,15 +110,15 @@ TEST(LineCutter, ReturnsLongLinesInChunks) {
 TEST(FollowState, RoundTripsAndRejectsMalformedText) {
   const FollowState state{.files = {{.name = "ab",
                                      .path = "/var/log/a \"b\".log",
-                                     .id = {.device = 1, .inode = ~std::uint64_t{0}, .born_ns = 4},
+                                     .id = {.device = 1, .inode = ~std::uint64_t{0}, .birth_ns = 4},
                                      .trace = {.end = 2000, .head = ~std::uint64_t{0}, .tail = 8},
                                      .prefix = {.end = 1000, .hash = ~std::uint64_t{0}},
                                      .position = 17,
                                      .found_ns = 3,
                                      .seen_ns = 5,
                                      .written_ns = 6}},
-                          .unsure = {{.shard = 2, .offset = 9}},
-                          .looked_ns = 7};
+                          .unconfirmed = {{.shard = 2, .offset = 9}},
+                          .last_scan_ns = 7};
   const auto parsed = parse_state(state_text(state));
   ASSERT_TRUE(parsed);
   EXPECT_EQ(state_text(*parsed), state_text(state));
@@ -129,17 +129,6 @@ TEST(FollowState, RoundTripsAndRejectsMalformedText) {
     ASSERT_FALSE(parse_state(text)) << text;
     EXPECT_EQ(parse_state(text).error().code(), Errc::kCorrupt);
   }
-}
-
-// Older agents fingerprinted only the first KiB of a file.
-TEST(FollowState, ParsesOlderFormat) {
-  const auto parsed = parse_state(
-      R"({"version":1,"looked_ns":7,"unsure":[],"files":[{"path":"/a.log","position":17,)"
-      R"("name":"ab","device":1,"inode":2,"head_bytes":20,"head_hash":4294967299,)"
-      R"("seen_ns":5,"written_ns":6}]})");
-  ASSERT_TRUE(parsed);
-  const FileTrace trace{.end = 20, .head = 4294967299, .tail = 3};
-  EXPECT_EQ(parsed->files.front().trace, trace);
 }
 
 TEST(Rotation, RecognizesRotatedFileNames) {
@@ -176,7 +165,8 @@ class FollowTest : public testing::Test {
   }
   // Ends the run, treating everything that was read as appended.
   void stop() {
-    state_ = {.files = files_->tracked_files(positions()), .unsure = {}, .looked_ns = now()};
+    state_ = {
+        .files = files_->tracked_files(positions()), .unconfirmed = {}, .last_scan_ns = now()};
     positions_.clear();
     files_.reset();
   }

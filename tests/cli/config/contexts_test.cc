@@ -137,7 +137,7 @@ TEST_F(Files, AreReplacedAtomically) {
   ASSERT_TRUE(replace_text_file(path, "one\n"));
   ASSERT_TRUE(replace_text_file(path, "two\n"));
   EXPECT_EQ(*read_text_file(path), "two\n");
-  EXPECT_FALSE(std::filesystem::exists(path + ".new"));
+  EXPECT_FALSE(std::filesystem::exists(path + ".tmp"));
   const auto nowhere = replace_text_file(directory_ + "/no/f", "x");
   ASSERT_FALSE(nowhere);
   EXPECT_EQ(nowhere.error().code(), Errc::kIo);
@@ -185,7 +185,7 @@ TEST_F(Files, CursorWritabilityCheckLeavesNoFiles) {
   ASSERT_TRUE(store_cursor(path, "v2:7:0=12"));
   ASSERT_TRUE(check_cursor_writable(path));
   EXPECT_EQ(*load_cursor(path), "v2:7:0=12");
-  EXPECT_FALSE(std::filesystem::exists(path + ".new"));
+  EXPECT_FALSE(std::filesystem::exists(path + ".tmp"));
   for (const std::string& wrong :
        {directory_ + "/no/cursor", directory_, std::string("/dev/null")}) {
     const auto checked = check_cursor_writable(wrong);
@@ -200,8 +200,8 @@ TEST_F(Files, CursorWritabilityCheckLeavesNoFiles) {
 // A crash has left a temporary file that other users can read.
 TEST_F(Files, ConfigWithKeysIsReadableOnlyByOwner) {
   const std::string path = directory_ + "/config.toml";
-  ASSERT_TRUE(replace_text_file(path + ".new", "half"));
-  ASSERT_TRUE(is_readable_by_others(path + ".new"));
+  ASSERT_TRUE(replace_text_file(path + ".tmp", "half"));
+  ASSERT_TRUE(is_readable_by_others(path + ".tmp"));
   Contexts contexts;
   contexts.by_name["a"] = {
       .endpoints = {"a:1"},

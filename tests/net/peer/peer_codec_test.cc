@@ -407,10 +407,10 @@ TEST(RaftCodecTest, SizeMessagesRoundTripAndAreValidated) {
   EXPECT_EQ(snapshot_back(report).error().code(), Errc::kProtocol);
   EXPECT_TRUE(snapshot_back(SizeReport{})->shards.empty());
 
-  SizeCuts cuts{.streams = {{.stream = StreamId(4),
-                             .limit = 600,
-                             .bytes = 700,
-                             .cuts = {{.shard = ShardNumber(2), .up_to = wall_time(60)}}}}};
+  TrimPoints cuts{.streams = {{.stream = StreamId(4),
+                               .limit = 600,
+                               .bytes = 700,
+                               .cuts = {{.shard = ShardNumber(2), .up_to = wall_time(60)}}}}};
   EXPECT_EQ(snapshot_back(cuts)->streams, cuts.streams);
   cuts.streams[0].cuts[0].up_to = WallTime::max();
   EXPECT_EQ(snapshot_back(cuts).error().code(), Errc::kProtocol);

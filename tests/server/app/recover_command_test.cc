@@ -145,9 +145,9 @@ TEST_F(RecoverCommand, FailsIfGroupIsTemporarilyUnreadable) {
   make_node();
   ASSERT_EQ(run({}), std::nullopt);
   const std::string facts = write("node1.facts", out);
-  const std::string snapshot_files = data + "/images/1";
+  const std::string snapshot_files = data + "/snapshots/1";
   std::filesystem::remove_all(snapshot_files);
-  write("data/images/1", "no directory");
+  write("data/snapshots/1", "no directory");
   const auto refused = run({});
   ASSERT_TRUE(refused);
   EXPECT_EQ(refused->code(), Errc::kIo);

@@ -486,7 +486,7 @@ TEST_F(BackupTest, BackupTimeAdvancesOnIdleCluster) {
   cluster.advance(kMinute);
   const auto second = back_up();
   ASSERT_TRUE(first && second);
-  EXPECT_GE(second->backup.moment_us(), first->backup.moment_us() + 60'000'000);
+  EXPECT_GE(second->backup.cutoff_us(), first->backup.cutoff_us() + 60'000'000);
   EXPECT_EQ(second->copied.records_done, 0U);
 }
 
@@ -614,7 +614,7 @@ TEST_F(BackupTest, ConcurrentStreamDeletionAdvancesBackupTime) {
   ASSERT_TRUE(outcome) << outcome.error().message();
   EXPECT_TRUE(outcome->complete());
   EXPECT_EQ(outcome->backup.streams(), 0U);
-  EXPECT_GT(wall_time(outcome->backup.moment_us()), deleted);
+  EXPECT_GT(wall_time(outcome->backup.cutoff_us()), deleted);
 }
 
 TEST_F(BackupTest, LatestBackupSortsFirstDespiteClockSkew) {
@@ -622,7 +622,7 @@ TEST_F(BackupTest, LatestBackupSortsFirstDespiteClockSkew) {
   ASSERT_TRUE(first);
   net::BackupRepository repository(store, directory_name());
   schema::BackupRecord future = first->backup;
-  future.set_moment_us(future.moment_us() + to_micros(365 * kDay));
+  future.set_cutoff_us(future.cutoff_us() + to_micros(365 * kDay));
   ASSERT_TRUE(repository.put_backup(future, signer_with(keys_of_sim_cluster())));
   for (int i = 0; i < 3; ++i) {
     const auto outcome = back_up();
@@ -660,7 +660,7 @@ class ForgedBackup : public BackupTest {
     net::BackupRepository repository(store, directory_name(), {.encryption = keys});
     backup.set_cluster_key(forger->public_key());
     backup.set_key_id(repository.keys().writing_id());
-    backup.set_moment_us(backup.moment_us() + to_micros(kHour));
+    backup.set_cutoff_us(backup.cutoff_us() + to_micros(kHour));
     backup.set_started_us(backup.started_us() + to_micros(kHour));
     return repository.put_backup(backup, signer_with(*forger)).value();
   }

@@ -157,7 +157,7 @@ class RestoreTest : public ClusterTest {
   std::vector<Entry> batches_of(SimCluster& from, GroupId group) {
     std::vector<Entry> all;
     net::ClusterReader reader = reader_of(from);
-    const WallTime moment = wall_time(backup.moment_us());
+    const WallTime moment = wall_time(backup.cutoff_us());
     for (WallTime after; after < moment;) {
       auto page = reader.batches(group, after, moment);
       EXPECT_TRUE(page) << page.error().message();
@@ -405,7 +405,7 @@ class RestoreCommand : public RestoreTest {
       net::ClusterReader reader = reader_of(cluster);
       const auto outcome = net::make_backup(reader, backups, {});
       ASSERT_TRUE(outcome);
-      moments.push_back(wall_time(outcome->backup.moment_us()));
+      moments.push_back(wall_time(outcome->backup.cutoff_us()));
       records.push_back(outcome->backup.records());
       cluster.advance(5 * kSecond);
       ASSERT_EQ(append(cluster, 0, 1), std::nullopt);

@@ -189,7 +189,7 @@ TEST(StreamSize, DeletesNoMoreThanNecessary) {
 
 constexpr ReplicaId kOne{.node = NodeId(1), .incarnation = NodeIncarnation(1)};
 
-net::SizeReport::Shard shard_of(std::uint32_t number, std::uint64_t bytes, net::OldChunk oldest) {
+net::SizeReport::Shard shard_of(std::uint32_t number, std::uint64_t bytes, net::SizeBucket oldest) {
   return {.key = {.stream = kStream, .shard = ShardNumber(number)},
           .size = {.bytes = bytes, .oldest = {oldest}}};
 }
@@ -198,7 +198,7 @@ net::SizeReport::Shard shard_of(std::uint32_t number, std::uint64_t bytes, net::
 TEST(StreamSize, UnreportedShardDoesNotCountTowardLimit) {
   StreamLimits limits;
   const auto limit = [](StreamId) { return std::optional<std::uint64_t>(100); };
-  const net::OldChunk all{.last = wall_time(5), .bytes = 90, .one_batch = true};
+  const net::SizeBucket all{.last = wall_time(5), .bytes = 90, .one_batch = true};
   limits.observe(kOne, std::vector{shard_of(0, 90, all), shard_of(1, 90, all)}, MonotonicTime());
   EXPECT_EQ(limits.decide(limit, MonotonicTime()).size(), 1U);
   limits.observe(kOne, std::vector{shard_of(1, 90, all)}, MonotonicTime(StreamLimits::kSilent));

@@ -109,7 +109,7 @@ TEST_F(TruncatedLogTest, NameOfUnreadableSnapshotFileHaltsGroup) {
   *cell.store = storage::MemoryStateStore();
   tear_the_last_entry();
   for (const auto& file : cell.disk->files()) {
-    if (file.path.starts_with("images/1/")) {
+    if (file.path.starts_with("snapshots/1/")) {
       cell.disk->fail({.op = jepsen::DiskOp::kRead, .path_part = file.path});
     }
   }
@@ -120,7 +120,7 @@ TEST_F(TruncatedLogTest, NameOfUnreadableSnapshotFileHaltsGroup) {
 TEST_F(TruncatedLogTest, TornTailIsTruncatedAndReported) {
   *cell.store = storage::MemoryStateStore();
   for (const auto& file : cell.disk->files()) {
-    if (file.path.starts_with("images/1/")) cell.disk->put(file.path, {});
+    if (file.path.starts_with("snapshots/1/")) cell.disk->put(file.path, {});
   }
   tear_the_last_entry();
   SimNode node(cell);

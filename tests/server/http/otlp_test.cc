@@ -175,7 +175,7 @@ TEST(OtlpLogs, MarksCorruptionInsideAttribute) {
   const std::string map = field(6, field(1, pair("a", text_value("b"))) + "\x0A\x7F");
   const Record record = only_record(field(6, pair("list", list)) + field(6, pair("map", map)));
   EXPECT_EQ(fields_of(record),
-            R"(list=["a","CgMKAWEKfw=="] map={"a":"b","damaged":"CggKAWESAwoBYgp/"})");
+            R"(list=["a","CgMKAWEKfw=="] map={"a":"b","undecodable":"CggKAWESAwoBYgp/"})");
 }
 
 TEST(OtlpLogs, LimitsAttributeNestingDepth) {

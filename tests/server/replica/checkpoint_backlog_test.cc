@@ -54,7 +54,7 @@ class BacklogTest : public ::testing::Test {
   }
   void break_checkpoints(Errc error) {
     cell.disk->fail(
-        {.error = error, .span = jepsen::FaultSpan::kUntilCleared, .path_part = "images/1/"});
+        {.error = error, .span = jepsen::FaultSpan::kUntilCleared, .path_part = "snapshots/1/"});
   }
   std::optional<ServiceReply> append() {
     const auto pending = node->send(append_request(stream, 0),

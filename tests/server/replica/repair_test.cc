@@ -541,7 +541,7 @@ TEST_F(RepairTest, AStateThatIsLostIsFetchedFromAnotherMember) {
     // Flip a different byte each time, or the second flip would undo the first.
     const std::uint64_t byte = lost++ == 0 ? 40 : 41;
     for (const auto& file : cluster.cell(victim).disk->files()) {
-      const bool snapshot_file = file.path.starts_with("images/1/");
+      const bool snapshot_file = file.path.starts_with("snapshots/1/");
       if (snapshot_file) cluster.cell(victim).disk->flip(file.path, byte, 8);
     }
   };
@@ -582,12 +582,12 @@ TEST_F(RepairTest, KeepsUnrenamedSnapshotFileDuringRepair) {
   jepsen::SimDisk& disk = *cluster.cell(victim).disk;
   std::vector<std::byte> newest;
   for (const auto& file : disk.files()) {
-    if (!file.path.starts_with("images/1/")) continue;
+    if (!file.path.starts_with("snapshots/1/")) continue;
     newest = disk.contents(file.path);
     disk.erase(file.path);
   }
   ASSERT_FALSE(newest.empty());
-  disk.put("images/1/image.part", newest);
+  disk.put("snapshots/1/snapshot.part", newest);
   corrupt_record(victim, 110);
   ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
   EXPECT_EQ(cluster.node(victim).report.repairing, 1U);

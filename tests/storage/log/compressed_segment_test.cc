@@ -84,6 +84,13 @@ std::vector<std::string> files_ending(const SimDisk& disk, std::string_view suff
   return names;
 }
 
+std::vector<std::string> unfinished_files(const SimDisk& disk) {
+  std::vector<std::string> names = files_ending(disk, kUnfinishedSuffix);
+  // The log preallocates its next manifest.
+  std::erase(names, kManifestSpareName);
+  return names;
+}
+
 // A log with one sealed segment that is worth compressing.
 struct Sealed {
   explicit Sealed(std::uint64_t byte_values = 4, std::size_t segment_bytes = 128 << 10,
@@ -163,7 +170,7 @@ TEST(CompressedSegmentTest, WaitsForFormatVersionUpgrade) {
   ASSERT_TRUE(log.world.open());
   EXPECT_FALSE(run_idle_jobs(log.world.log()));
   EXPECT_EQ(log.disk.contents(kFirst), log.plain);
-  EXPECT_THAT(files_ending(log.disk, kUnfinishedSuffix), IsEmpty());
+  EXPECT_THAT(unfinished_files(log.disk), IsEmpty());
 }
 
 TEST(CompressedSegmentTest, RetriesAfterLowDiskSpace) {
@@ -197,7 +204,7 @@ TEST(CompressedSegmentTest, APowerFailureAtAnyCallLosesNothing) {
       ++compressed[segment_is_compressed];
       EXPECT_EQ(bytes, log.plain) << "call " << call;
       EXPECT_EQ(log.difference_on(*after), "") << "call " << call;
-      EXPECT_THAT(files_ending(*after, kUnfinishedSuffix), IsEmpty());
+      EXPECT_THAT(unfinished_files(*after), IsEmpty());
     });
     if (done || HasFailure()) break;
   }
@@ -213,7 +220,7 @@ TEST(CompressedSegmentTest, ErrorAtAnyCallKeepsSegmentAndNoTempFile) {
       static_cast<void>(run_idle_jobs(log.world.log()));
       if (log.disk.faults_injected() == 0) break;
       ASSERT_EQ(segment_on(log.disk, kFirst).first, log.plain) << nth;
-      ASSERT_THAT(files_ending(log.disk, kUnfinishedSuffix), IsEmpty()) << nth;
+      ASSERT_THAT(unfinished_files(log.disk), IsEmpty()) << nth;
     }
   }
 }

@@ -73,8 +73,8 @@ TEST(SnapshotFile, KeepsNewestTwoFiles) {
     ASSERT_TRUE(write(*root, index, pairs_of(index)));
   }
   const auto names = *list_snapshot_files(*root);
-  EXPECT_THAT(names,
-              testing::ElementsAre("image-00000000000000000100", "image-00000000000000000010"));
+  EXPECT_THAT(names, testing::ElementsAre("snapshot-00000000000000000100",
+                                          "snapshot-00000000000000000010"));
   EXPECT_EQ(read(*root, names[0]), pairs_of(100));
   EXPECT_EQ(read(*root, names[1]), pairs_of(10));
   EXPECT_EQ(disk.files().size(), 2U);
@@ -176,7 +176,7 @@ TEST(SnapshotFile, PropagatesVisitorError) {
       *root, list_snapshot_files(*root)->front(),
       [](std::string_view, std::string_view) { return Result<void>(fail(Errc::kSkew, "no")); });
   EXPECT_EQ(errc_of(result), Errc::kSkew);
-  EXPECT_EQ(errc_of(read_snapshot_file(*root, "image-1", {})), Errc::kNotFound);
+  EXPECT_EQ(errc_of(read_snapshot_file(*root, "snapshot-1", {})), Errc::kNotFound);
 }
 
 }  // namespace

@@ -104,7 +104,7 @@ class VerifyFixture {
     EXPECT_TRUE(log_->flush().has_value());
   }
   void write_snapshot_file(Index applied) {
-    const auto directory = sub("images", "3");
+    const auto directory = sub("snapshots", "3");
     auto writer =
         SnapshotFileWriter::create(*directory, {.group = GroupId(kWorldGroup),
                                                 .incarnation = kLogIncarnation,

@@ -414,13 +414,13 @@ TEST(VerifyTest, WarnsAgainstRemovingStagedSnapshotFile) {
   world.write_snapshot_file(Index(5));
   const auto files = world.disk().files();
   const auto snapshot_file = std::ranges::find_if(files, [](const SimDisk::FileInfo& file) {
-    return file.path.starts_with("images/3/image-");
+    return file.path.starts_with("snapshots/3/snapshot-");
   });
   ASSERT_NE(snapshot_file, files.end());
-  world.disk().put("images/3/image.part", world.disk().contents(snapshot_file->path));
+  world.disk().put("snapshots/3/snapshot.part", world.disk().contents(snapshot_file->path));
   Seen seen;
   EXPECT_EQ(world.scrub(seen).count(FindingKind::kOrphan), 1U);
-  const Finding* const finding = seen.naming("images/3/image.part");
+  const Finding* const finding = seen.naming("snapshots/3/snapshot.part");
   ASSERT_NE(finding, nullptr);
   EXPECT_THAT(finding->what, HasSubstr("not yet installed"));
   EXPECT_THAT(finding->meaning, HasSubstr("do not remove"));
@@ -432,8 +432,8 @@ TEST(VerifyTest, ReportsLogThatEndsBeforeSnapshot) {
   world.write_snapshot_file(Index(1000));
   Seen seen;
   world.scrub(seen);
-  ASSERT_NE(seen.naming("images/3"), nullptr);
-  EXPECT_THAT(seen.naming("images/3")->what, HasSubstr("entries are missing"));
+  ASSERT_NE(seen.naming("snapshots/3"), nullptr);
+  EXPECT_THAT(seen.naming("snapshots/3")->what, HasSubstr("entries are missing"));
 }
 
 // The first segment of the log still starts after entry 0, with a skip frame.
@@ -452,14 +452,14 @@ TEST(VerifyTest, ReportsCleanedLogWithoutSnapshotFile) {
     Seen intact;
     EXPECT_EQ(world.scrub(intact).count(FindingKind::kCorruption), 0U);
     for (const auto& file : world.disk().files()) {
-      if (file.path.starts_with("images/")) world.disk().erase(file.path);
+      if (file.path.starts_with("snapshots/")) world.disk().erase(file.path);
     }
     if (!directory) {
-      ASSERT_TRUE((*world.disk().root()->open_directory("images"))->remove("3").has_value());
+      ASSERT_TRUE((*world.disk().root()->open_directory("snapshots"))->remove("3").has_value());
     }
     Seen seen;
     EXPECT_EQ(world.scrub(seen).count(FindingKind::kCorruption), 1U);
-    const Finding* const finding = seen.naming("images/3");
+    const Finding* const finding = seen.naming("snapshots/3");
     ASSERT_NE(finding, nullptr);
     EXPECT_THAT(finding->what, HasSubstr("the log begins after entry " +
                                          std::to_string(log.first_index().value() - 1)));
