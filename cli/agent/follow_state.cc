@@ -171,6 +171,9 @@ Result<FollowState> parse_state(std::string_view text) {
   if (error) return fail(Errc::kCorrupt, "it is not JSON: " + error.message());
   Members whole(parsed);
   if (const auto version = whole.number("version"); whole.whole() && version != kStateVersion) {
+    if (version > kStateVersion) {
+      return fail(Errc::kUnsupported, "it was written by a newer version of logctl");
+    }
     return fail(Errc::kCorrupt, fmt::format("it has the unknown version {}", version));
   }
   FollowState state;
@@ -244,6 +247,12 @@ Result<FollowState> StateFile::load() const {
   TRY_ASSIGN(text, read_text_file(path_, kStateBytesMax));
   TRY_ASSIGN(key, read_text_file(position_key_path(path_)));
   Result<FollowState> state = text ? parse_state(*text) : FollowState();
+  if (!state && state.error().code() == Errc::kUnsupported) {
+    return fail(Errc::kUnsupported,
+                fmt::format("cannot use the positions in '{}': {}; upgrade, or choose another file "
+                            "with --state",
+                            path_, state.error().message()));
+  }
   if (!state) {
     state = FollowState{.corruption =
                             fmt::format("'{}' is corrupt: {}", path_, state.error().message())};

@@ -92,7 +92,8 @@ struct FollowState {
 
 // Serializes the state in the format of the state file.
 [[nodiscard]] std::string state_text(const FollowState& state);
-// Parses the output of state_text(). Returns kCorrupt, with the reason, if the text is invalid.
+// Parses the output of state_text(). Returns kCorrupt, with the reason, if the text is invalid,
+// and kUnsupported if it has a newer version. Unknown members are ignored.
 [[nodiscard]] Result<FollowState> parse_state(std::string_view text);
 
 // The state file, which one process at a time holds locked.
@@ -108,6 +109,7 @@ class StateFile {
   ~StateFile();
 
   // Returns an empty state if the file is missing or corrupt; the latter sets `corruption`.
+  // Fails with kUnsupported if a newer version wrote the file, which must then be left unchanged.
   [[nodiscard]] Result<FollowState> load() const;
   // Stores and returns a random FollowState::position_key.
   [[nodiscard]] Result<std::string> create_position_key() const;

@@ -270,6 +270,15 @@ void list_unverified(const net::BackupRepository& repository, const std::string&
   listing.lines += json::serialize(line) + "\n";
 }
 
+// Lists a backup that a newer version has written.
+void list_unsupported(const net::BackupRepository& repository, const std::string& name,
+                      const std::string& why, Listing& listing) {
+  listing.table.add({name.substr(0, name.find('-')), "-", "-", "-", "-", repository.cluster(),
+                     "UNSUPPORTED: " + why});
+  const json::object line{{"cluster", repository.cluster()}, {"name", name}, {"unsupported", why}};
+  listing.lines += json::serialize(line) + "\n";
+}
+
 Result<void> list_corrupt(net::BackupRepository& repository, const std::string& name,
                           const storage::StoredObject& file, const std::string& why,
                           Listing& listing) {
@@ -296,6 +305,10 @@ Result<void> list_cluster(net::BackupRepository& repository, Zone zone, Listing&
   net::PresenceCheck presence(repository);
   for (const auto& [name, file] : files | std::views::reverse) {
     const auto backup = repository.backup(name);
+    if (!backup && net::is_from_newer_version(backup.error())) {
+      list_unsupported(repository, name, backup.error().message(), listing);
+      continue;
+    }
     if (backup && !repository.keys().check(*backup)) {
       list_unverified(repository, name, *backup, zone, listing);
       continue;
@@ -336,19 +349,22 @@ void print_check(Terminal& terminal, ListFormat format, const net::BackupVerific
         {"backups", found.backups},
         {"objects", found.objects},
         {"bytes", found.bytes},
-        {"authenticated", !keys.empty() && found.unverified.empty()},
+        {"authenticated", !keys.empty() && found.unverified.empty() && found.unsupported.empty()},
         {"corruption", json::array(found.corruption.begin(), found.corruption.end())},
         {"unverified", json::array(found.unverified.begin(), found.unverified.end())},
+        {"unsupported", json::array(found.unsupported.begin(), found.unsupported.end())},
         {"incomplete", json::array(found.incomplete.begin(), found.incomplete.end())}};
     return terminal.data(json::serialize(line) + "\n");
   }
   for (const std::string& corruption : found.corruption)
     terminal.data("CORRUPT: " + corruption + "\n");
   for (const std::string& why : found.unverified) terminal.data("UNVERIFIED: " + why + "\n");
+  for (const std::string& why : found.unsupported) terminal.data("UNSUPPORTED: " + why + "\n");
   for (const std::string& lack : found.incomplete) terminal.data("INCOMPLETE: " + lack + "\n");
-  terminal.data(fmt::format("{} of {} backups can be restored ({} read)\n",
-                            found.backups - found.corruption.size() - found.unverified.size(),
-                            found.backups, human_bytes(found.bytes)));
+  terminal.data(fmt::format(
+      "{} of {} backups can be restored ({} read)\n",
+      found.backups - found.corruption.size() - found.unverified.size() - found.unsupported.size(),
+      found.backups, human_bytes(found.bytes)));
 }
 
 // Returns kUnhealthy if the backup is missing records. Opens its own connection with
@@ -389,8 +405,8 @@ Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& glob
 }
 
 // `ls` and `verify` need no cluster. They return kNotFound if there is no backup, and kLocal if one
-// is corrupt; `verify` also returns kLocal if one cannot be authenticated or decrypted. They trust
-// the cluster keys of the login or token in `global.access`.
+// is corrupt; `verify` also returns kLocal if one cannot be authenticated or decrypted, or is from
+// a newer version. They trust the cluster keys of the login or token in `global.access`.
 Result<ExitCode> run_backup_list(Terminal& terminal, const GlobalOptions& global,
                                  const BackupListOptions& options,
                                  const std::atomic<bool>& interrupted) {
@@ -442,7 +458,9 @@ Result<ExitCode> run_backup_verify(Terminal& terminal, const GlobalOptions& glob
         "delete the corrupt files, except archived ones, and create a new backup; it copies the "
         "records again if the cluster still has them");
   }
-  if (!found->corruption.empty() || !found->unverified.empty()) return ExitCode::kLocal;
+  if (!found->corruption.empty() || !found->unverified.empty() || !found->unsupported.empty()) {
+    return ExitCode::kLocal;
+  }
   return found->incomplete.empty() ? ExitCode::kOk : ExitCode::kUnhealthy;
 }
 

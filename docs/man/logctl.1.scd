@@ -602,7 +602,8 @@ the backup keys: *create* encrypts with the first, and *ls* and *verify* decrypt
 	well.
 *backup verify* _URL_
 	Read every backup and check that it can be restored. The exit status is 7 if a backup is corrupt,
-	has an untrusted signature or cannot be decrypted, and otherwise 10 if one is incomplete.
+	has an untrusted signature, cannot be decrypted or was written by a newer version, and otherwise
+	10 if one is incomplete.
 *backup key*
 	Generate a key for encrypting backups. Encrypted backups cannot be restored without it.
 *backup rm* _URL_ _CLUSTER_ [*--yes*]

@@ -79,6 +79,9 @@ Result<std::string> choose_cluster(const RestoreRequest& request, storage::Objec
 std::unexpected<Error> explain_corruption(const Error& error) {
   // A forged backup has the same exit code as a corrupt one.
   if (error.code() == Errc::kUnauthenticated) return fail(Errc::kCorrupt, error.message());
+  if (net::is_from_newer_version(error)) {
+    return fail(error.code(), error.message() + ", or choose an earlier backup with --at");
+  }
   if (error.code() != Errc::kCorrupt && error.code() != Errc::kNotFound)
     return std::unexpected(error);
   return fail(error.code(), error.message() +
@@ -130,7 +133,7 @@ Result<schema::BackupRecord> read_accepted(net::BackupRepository& repository,
 // later backup `name` cannot be authenticated with that token; a forged one only rules out the
 // flag.
 Result<void> check_not_rotated(net::BackupRepository& repository, const std::string& name) {
-  const auto later = repository.backup(name);
+  const auto later = repository.unchecked_backup(name);
   if (!later || later->groups().empty() || repository.keys().accepts_signer(*later)) return {};
   const auto state = repository.state(later->groups(0));
   MetaState metadata;

@@ -68,6 +68,12 @@ bool is_internal_stream(std::string_view name) {
 }
 
 Result<void> check_new_stream_name(std::string_view name) {
+  if (name.starts_with(kReservedStreamPrefix)) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("stream names that begin with '{}' are reserved for Lignum itself; "
+                            "choose another",
+                            kReservedStreamPrefix));
+  }
   if (!is_internal_stream(name)) return check_new_name("stream", name);
   return fail(
       Errc::kInvalidArgument,

@@ -25,6 +25,8 @@ inline constexpr std::string_view kConsumersStream = "__consumer_offsets";
 // The internal streams with the history of alerts and with the audit log. Each has one shard.
 inline constexpr std::string_view kAlertsStream = "__alerts";
 inline constexpr std::string_view kAuditStream = "__audit";
+// Reserved for future internal streams. Kafka tools create other topics that begin with "__".
+inline constexpr std::string_view kReservedStreamPrefix = "__lignum";
 
 // These apply the rules for stream names to the name of a user or a consumer group;
 // check_new_name() also rejects a leading '-'. `what` names the kind of object in the error
@@ -40,7 +42,8 @@ inline constexpr std::string_view kAuditStream = "__audit";
 [[nodiscard]] bool is_internal_stream(std::string_view name);
 
 // Validates the name of a new user stream. In addition to check_stream_name(), the name must not
-// begin with '-', which command lines parse as a flag, and must not be that of an internal stream.
+// begin with '-', which command lines parse as a flag, or with kReservedStreamPrefix, and must not
+// be that of an internal stream.
 [[nodiscard]] Result<void> check_new_stream_name(std::string_view name);
 
 // Valid: 1 .. kShardsPerStreamMax.

@@ -105,6 +105,28 @@ class Backups(BackupCase):
             for flags in [], self.in_place:
                 self.expect_no_restore(store, flags, 7, why)
 
+    def test_backup_of_a_newer_format_is_not_called_corrupt_and_is_kept(self):
+        store = self.back_up()
+        older, = store.glob("*/backups/*")
+        # The file begins with the field `format`.
+        self.assertEqual(older.read_bytes()[:2], b"\x08\x01")
+        newer = older.with_name("2999" + older.name[4:])
+        newer.touch()
+        replace_file(newer, b"\x08\x02" + older.read_bytes()[2:])
+        files = sorted(store.glob("*/*/*"))
+        why = "was written by a newer version of Lignum; upgrade"
+        for command, code in ("ls", 0), ("verify", 7):
+            done = self.run_logctl("backup", command, store)
+            self.expect(done, code, "UNSUPPORTED")
+            self.assertIn(why, done.stdout)
+            self.assertNotIn("corrupt", done.stdout.lower())
+        self.expect(self.run_logctl("backup", "create", store), 1, why)
+        self.assertEqual(sorted(store.glob("*/*/*")), files)
+        done = self.restore(store)
+        self.assertNotEqual(done.returncode, 0)
+        self.assertIn(why, done.stdout + done.stderr)
+        self.expect(self.restore(store, "--at", "now"), 0, "restored ")
+
     def test_backup_of_another_signer_is_refused_by_token_login_and_cluster_key(self):
         other = self.start_node(self.new_directory())
         store = self.new_directory()

@@ -135,6 +135,7 @@ Result<void> BackupJob::find_last() {
   for (const std::string& name : names) {
     const auto backup = repository_.backup(name);
     if (!backup) {
+      // A backup from a newer version must not be skipped: it may be encrypted.
       if (!is_corruption(backup.error())) return std::unexpected(backup.error());
       outcome_.warnings.push_back(backup.error().message());
       continue;
@@ -185,6 +186,7 @@ void BackupJob::adopt(const std::string& name, const schema::BackupRecord& last)
 }
 
 Result<void> BackupJob::put_open(const std::string& name, schema::OpenBackup open) {
+  open.set_format(kBackupFormat);
   open.set_cluster_key(info_.key);
   open.set_key_id(repository_.keys().writing_id());
   return repository_.put_open(name, open, sign_);
@@ -192,6 +194,7 @@ Result<void> BackupJob::put_open(const std::string& name, schema::OpenBackup ope
 
 Result<void> BackupJob::find_unfinished() {
   TRY_ASSIGN(open, repository_.objects(Part::kOpen));
+  TRY(repository_.check_open_versions(open));
   for (const auto& [name, object] : open) {
     if (object.written + storage::kUnfinishedExpiry < wall_time(outcome_.backup.started_us()))
       superseded_.insert(name);

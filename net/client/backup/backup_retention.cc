@@ -6,6 +6,7 @@
 #include <set>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "net/client/backup/backup_job.h"
 #include "net/client/backup/repository.h"
@@ -28,6 +29,8 @@ class Expiry {
       : repository_(repository), newest_(std::move(newest)), now_(now) {}
 
   Result<Expired> run(Duration keep) {
+    TRY_ASSIGN(open, repository_.objects(Part::kOpen));
+    TRY(repository_.check_open_versions(open));
     TRY(remove_backups_before(now_ - keep));
     TRY_ASSIGN(data, repository_.objects(Part::kData));
     for (const auto& [name, object] : data) {
@@ -65,11 +68,15 @@ class Expiry {
 
   Result<void> remove_backups_before(WallTime limit) {
     TRY_ASSIGN(backups, repository_.objects(Part::kBackups));
+    // Nothing is deleted until it is known that no backup is from a newer version.
+    std::vector<std::string> old;
     for (const auto& [name, object] : backups) {
       if (name == newest_) continue;
       const auto backup = repository_.backup(name);
       if (!backup && !is_corruption(backup.error())) return std::unexpected(backup.error());
-      if ((backup ? backup_start_time(*backup) : object.written) >= limit) continue;
+      if ((backup ? backup_start_time(*backup) : object.written) < limit) old.push_back(name);
+    }
+    for (const std::string& name : old) {
       TRY_ASSIGN(removed, remove(Part::kBackups, name));
       if (removed) ++expired_.backups;
     }
@@ -186,6 +193,13 @@ Result<Expired> remove_backups(
     BackupRepository& repository,
     const std::function<Result<void>(const Expired&, double)>& progress) {
   using Part = BackupRepository::Part;
+  TRY_ASSIGN(names, repository.backups());
+  for (const std::string& name : names) {
+    const auto backup = repository.backup(name);
+    if (!backup && !is_corruption(backup.error())) return std::unexpected(backup.error());
+  }
+  TRY_ASSIGN(open, repository.objects(Part::kOpen));
+  TRY(repository.check_open_versions(open));
   Expired removed;
   for (const Part part : {Part::kBackups, Part::kOpen, Part::kData}) {
     TRY_ASSIGN(objects, repository.objects(part));

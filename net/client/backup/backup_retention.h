@@ -4,6 +4,9 @@
 // backup`. A backup is complete if no records are missing from it. All times come from the object
 // store's clock, which is the node's own clock only if the store is a local disk. The functions are
 // deterministic, and block on the store.
+//
+// If a finished or unfinished backup of the cluster is from a newer version of Lignum,
+// expire_backups() and remove_backups() fail with kUnsupported and delete nothing.
 
 #include <cstdint>
 #include <functional>

@@ -18,6 +18,7 @@
 #include <fmt/format.h>
 #include "net/client/backup/backup_crypto.h"
 #include "net/client/backup/bundle.h"
+#include "net/client/backup/verify.h"
 #include "net/proto/backup.pb.h"
 #include "net/tls/cluster_keys.h"
 #include "raft/base/check.h"
@@ -41,6 +42,12 @@ constexpr std::size_t kDateDigits = 8;
 constexpr std::string_view kSealStart = "\x7a\x60";
 constexpr std::size_t kSignatureBytes = 64;
 constexpr std::size_t kSealBytes = kSealStart.size() + kSignatureBytes + kHashBytes;
+// Distinguishes these errors from others with the code kUnsupported. read_bundle() uses it too.
+constexpr std::string_view kFromNewerVersion = "was written by a newer version of Lignum";
+
+std::unexpected<Error> from_newer_version(std::string_view path) {
+  return fail(Errc::kUnsupported, fmt::format("{} {}; upgrade to use it", path, kFromNewerVersion));
+}
 
 std::string hash_of(Bytes bytes) {
   std::string hash(kHashBytes, '\0');
@@ -197,7 +204,11 @@ WallTime backup_start_time(const schema::BackupRecord& backup) {
 
 bool is_corruption(const Error& error) {
   return error.code() == Errc::kCorrupt || error.code() == Errc::kNotFound ||
-         error.code() == Errc::kUnsupported;
+         (error.code() == Errc::kUnsupported && !is_from_newer_version(error));
+}
+
+bool is_from_newer_version(const Error& error) {
+  return error.code() == Errc::kUnsupported && error.message().contains(kFromNewerVersion);
 }
 
 Result<std::vector<std::string>> BackupRepository::clusters(storage::ObjectStore& store) {
@@ -245,6 +256,13 @@ Result<std::vector<std::string>> BackupRepository::backups() {
 }
 
 Result<schema::BackupRecord> BackupRepository::backup(const std::string& name) {
+  TRY_ASSIGN(record, unchecked_backup(name));
+  const auto checked = check_record(record);
+  if (checked || checked.error().code() != Errc::kUnsupported) return record;
+  return from_newer_version(path_of(Part::kBackups) + "/" + name);
+}
+
+Result<schema::BackupRecord> BackupRepository::unchecked_backup(const std::string& name) {
   const std::string path = path_of(Part::kBackups) + "/" + name;
   std::string hash;
   TRY_ASSIGN(bytes, get_checked(store_, path, [&](Bytes found) -> Result<void> {
@@ -253,13 +271,11 @@ Result<schema::BackupRecord> BackupRepository::backup(const std::string& name) {
                return fail(Errc::kCorrupt,
                            fmt::format("{} is corrupt: its hash is {}", path, hash));
              }));
+  // The hash rules out corruption, so a newer format is recognized even if its seal is not.
+  const auto unsealed = decode<schema::BackupRecord>(bytes, path);
+  if (unsealed && unsealed->format() > kBackupFormat) return from_newer_version(path);
   TRY_ASSIGN(backup,
              decode_sealed<schema::BackupRecord>(bytes, path, path_of(Part::kBackups), keys_));
-  if (backup.format() > kBackupFormat) {
-    return fail(
-        Errc::kUnsupported,
-        fmt::format("{} was written by a newer version of Lignum; upgrade to read it", path));
-  }
   if (name != backup_time(backup_name_time(backup)) + "-" + hash) {
     return fail(Errc::kCorrupt, fmt::format("{} was renamed: its backup time is {}", path,
                                             backup_time(backup_name_time(backup))));
@@ -373,7 +389,17 @@ Result<std::vector<Entry>> BackupRepository::bundle(GroupId group,
 Result<schema::OpenBackup> BackupRepository::open_backup(const std::string& name) {
   const std::string path = path_of(Part::kOpen) + "/" + name;
   TRY_ASSIGN(bytes, store_.get(path));
-  return decode_sealed<schema::OpenBackup>(bytes, path, path, keys_);
+  TRY_ASSIGN(open, decode_sealed<schema::OpenBackup>(bytes, path, path, keys_));
+  if (open.format() > kBackupFormat) return from_newer_version(path);
+  return open;
+}
+
+Result<void> BackupRepository::check_open_versions(const storage::StoredObjects& files) {
+  for (const auto& [name, file] : files) {
+    const auto open = open_backup(name);
+    if (!open && !is_corruption(open.error())) return std::unexpected(open.error());
+  }
+  return {};
 }
 
 Result<void> BackupRepository::put_open(const std::string& name, const schema::OpenBackup& open,

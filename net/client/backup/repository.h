@@ -24,6 +24,9 @@
 // `cluster_key` (the cluster's public key) and `key_id` (the ID of the backup key) are fields of
 // the same message. The signature and the HMAC both cover the SHA-256 of "CLUSTER/backups" or
 // "CLUSTER/open/NAME", a line feed and the message.
+//
+// The names, the seal and the field `format` must stay as they are in all later formats, so that
+// every version can tell a newer backup from a corrupt one.
 
 #include <cstddef>
 #include <cstdint>
@@ -63,9 +66,11 @@ inline constexpr std::uint32_t kBackupFormat = 1;
 [[nodiscard]] WallTime backup_start_time(const schema::BackupRecord& backup);
 
 // True if a BackupRepository error concerns the object itself: it is corrupt, missing, archived (in
-// a storage class that cannot be read directly), from a newer version, or encrypted with an unknown
-// key. Other errors are store failures and say nothing about the object.
+// a storage class that cannot be read directly), or encrypted with an unknown key.
 [[nodiscard]] bool is_corruption(const Error& error);
+// True if the object is from a newer version of Lignum. It is not corrupt, and may reference any
+// object in data/. Errors of neither kind are store failures and say nothing about the object.
+[[nodiscard]] bool is_from_newer_version(const Error& error);
 
 // Has the cluster sign `digest` with its private key, and returns the signature.
 // ClusterReader::sign() is such a function.
@@ -90,8 +95,11 @@ class BackupRepository {
 
   // Returns the backup names, newest first.
   [[nodiscard]] Result<std::vector<std::string>> backups();
-  // Reads the manifest with this name, which comes from backups().
+  // Reads the manifest with this name, which comes from backups(). It is from a newer version if
+  // its format is above kBackupFormat, or if check_record() (verify.h) says so.
   [[nodiscard]] Result<schema::BackupRecord> backup(const std::string& name);
+  // As backup(), but without check_record(). The caller may understand only part of the backup.
+  [[nodiscard]] Result<schema::BackupRecord> unchecked_backup(const std::string& name);
   // Signs and writes the manifest, and returns its name. Fails with kUnavailable if the signature
   // from `sign` does not match `backup.cluster_key`.
   [[nodiscard]] Result<std::string> put_backup(const schema::BackupRecord& backup,
@@ -131,6 +139,9 @@ class BackupRepository {
   [[nodiscard]] Result<schema::OpenBackup> open_backup(const std::string& name);
   [[nodiscard]] Result<void> put_open(const std::string& name, const schema::OpenBackup& open,
                                       const BackupSigner& sign);
+  // Fails if one of `files`, which come from objects(Part::kOpen), is from a newer version, or if
+  // the store fails.
+  [[nodiscard]] Result<void> check_open_versions(const storage::StoredObjects& files);
 
  private:
   [[nodiscard]] std::string path_of(Part part) const;

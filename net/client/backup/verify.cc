@@ -59,6 +59,11 @@ class Checker {
     }
     Result<void> checked =
         backup ? check_backup(repository, *backup) : std::unexpected(backup.error());
+    if (!checked && is_from_newer_version(checked.error())) {
+      ++found_.backups;
+      found_.unsupported.push_back(fmt::format("{}: {}", which, checked.error().message()));
+      return {};
+    }
     if (!checked && !is_corruption(checked.error())) return checked;
     if (!checked) {
       // It may have expired meanwhile.

@@ -87,6 +87,8 @@ struct BackupVerification {
   std::vector<std::string> incomplete;
   // One message for each backup that was skipped because BackupKeys::check() rejected it.
   std::vector<std::string> unverified;
+  // One message for each backup that a newer version of Lignum wrote.
+  std::vector<std::string> unsupported;
 };
 
 // Reads every object of every backup in a store, and checks that each backup can be restored:

@@ -50,10 +50,10 @@ std::unexpected<Error> malformed(std::string_view text, std::string_view part,
                   std::string(part.substr(0, kShownMax)) + "' is not " + std::string(wanted));
 }
 
-// True if `text` begins with a version prefix such as "v2:".
+// True if `text` begins with a version prefix: a letter, a number and a colon, such as "v2:".
 bool names_a_version(std::string_view text) {
-  const std::string_view name = cut(text, ':');
-  return name.starts_with('v') && number<std::uint32_t>(name.substr(1)).has_value();
+  if (!text.contains(':') || text.front() < 'a' || text.front() > 'z') return false;
+  return number<std::uint32_t>(cut(text, ':').substr(1)).has_value();
 }
 
 }  // namespace
@@ -82,9 +82,9 @@ Result<TailPositions> parse_cursor(const std::string_view text) {
                   "for more than 256 shards; pass it to the HTTP API");
     }
     if (names_a_version(text)) {
-      return fail(Errc::kUnsupported, "the cursor begins with '" +
-                                          std::string(text.substr(0, text.find(':'))) +
-                                          ":'; this build supports v2");
+      return fail(Errc::kUnsupported,
+                  "the cursor begins with '" + std::string(text.substr(0, text.find(':'))) +
+                      ":', which is not supported; it may come from a newer version of Lignum");
     }
     return malformed(text, text, "the beginning of a cursor, 'v2:'");
   }

@@ -116,7 +116,8 @@ Result<void> MetaState::apply(const Entry& entry) {
   schema::MetaCommand command;
   const Bytes bytes = entry.payload.bytes();
   if (!command.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) ||
-      command.body_case() == schema::MetaCommand::BODY_NOT_SET) {
+      command.body_case() == schema::MetaCommand::BODY_NOT_SET ||
+      (command.has_rules() && command.rules().body_case() == schema::RuleCommand::BODY_NOT_SET)) {
     return fail(Errc::kCorrupt,
                 fmt::format("entry {} of the metadata group is not a command this build knows",
                             entry.header.index.value()));

@@ -181,6 +181,7 @@ Result<void> ShardState::apply_command(const Entry& entry) {
     case schema::ShardCommand::kConsumers:
       return apply_consumers(command.consumers(), entry.header);
     case schema::ShardCommand::kSeal:
+      if (command.seal().successor_case() == schema::SealShard::SUCCESSOR_NOT_SET) break;
       seal(command.seal(), entry.header.append_time);
       return {};
     case schema::ShardCommand::kGrow:

@@ -125,10 +125,26 @@ TEST(FollowState, RoundTripsAndRejectsMalformedText) {
   EXPECT_EQ(parsed->files.front().id.inode, ~std::uint64_t{0});
   EXPECT_EQ(parsed->files.front().trace, state.files.front().trace);
   EXPECT_EQ(parsed->files.front().prefix, state.files.front().prefix);
-  for (const std::string_view text : {"", "{}", "[]", "{\"version\":2}", "{\"version\":1}"}) {
+  for (const std::string_view text : {"", "{}", "[]", "{\"version\":0}", "{\"version\":1}"}) {
     ASSERT_FALSE(parse_state(text)) << text;
     EXPECT_EQ(parse_state(text).error().code(), Errc::kCorrupt);
   }
+}
+
+TEST(FollowState, FileOfNewerVersionIsRefusedAndUnchanged) {
+  std::string directory = testing::TempDir() + "lignum-state-XXXXXX";
+  ASSERT_NE(::mkdtemp(directory.data()), nullptr);
+  const std::string path = directory + "/state.json";
+  const std::string text = R"({"version":2})";
+  std::ofstream(path) << text;
+  const auto file = StateFile::open(path);
+  ASSERT_TRUE(file);
+  const auto state = file->load();
+  ASSERT_FALSE(state);
+  EXPECT_EQ(state.error().code(), Errc::kUnsupported);
+  EXPECT_THAT(state.error().message(), HasSubstr("newer version"));
+  EXPECT_EQ(fs::file_size(path), text.size());
+  fs::remove_all(directory);
 }
 
 TEST(Rotation, RecognizesRotatedFileNames) {

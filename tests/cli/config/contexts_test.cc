@@ -159,7 +159,7 @@ TEST_F(Files, CorruptCursorErrorNamesFileAndPosition) {
            {"v2:7:0=12", "ends at byte 9"},
            {"v2:7:0=12\nv2:7:0=13\n", "more than one line"},
            {"nonsense\n", "byte 0: 'nonsense'"},
-           {"v1:7:0=12\n", "'v1:'; this build supports v2"},
+           {"v3:7:0=12\n", "'v3:', which is not supported; it may come from a newer version"},
            {"v2:7:0=12,1=x\n", "byte 10: '1=x'"},
            {"v2:7:0=12,\n", "byte 9: ','"},
            {"v2:7:0=12;9\n", "byte 10: '9'"},

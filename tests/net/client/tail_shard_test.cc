@@ -151,6 +151,15 @@ TEST(TailCursorTest, OffsetCursorRoundTripsAndRejectsMalformedText) {
   }
 }
 
+TEST(TailCursorTest, UnknownPrefixMayComeFromNewerVersion) {
+  for (const char* const newer : {"v3:7:0=1", "t2:17", "x1:"}) {
+    const auto parsed = parse_cursor(newer);
+    ASSERT_FALSE(parsed) << newer;
+    EXPECT_EQ(parsed.error().code(), Errc::kUnsupported) << newer;
+    EXPECT_THAT(parsed.error().message(), HasSubstr("may come from a newer version")) << newer;
+  }
+}
+
 CallResult reply_up_to(std::uint64_t next, std::size_t bytes) {
   CallResult result;
   result.response.mutable_read()->set_next_offset(next);

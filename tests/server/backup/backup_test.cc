@@ -876,6 +876,57 @@ TEST_F(BackupTest, ExpiryKeepsBundlesReusedByRunningBackup) {
   expect_intact();
 }
 
+class NewerBackup : public BackupTest {
+ protected:
+  // Makes two backups. The first has expired, and only it references a bundle.
+  void SetUp() override {
+    BackupTest::SetUp();
+    ASSERT_TRUE(back_up());
+    trim(0, 1);
+    store.clock += 10 * kDay;
+    last = back_up().value();
+  }
+  void expect_refusal_without_change() {
+    const auto before = store.objects;
+    net::BackupRepository repository(store, directory_name(), genuine_keys());
+    const auto expect_refused = [&](const auto& result) {
+      ASSERT_FALSE(result);
+      EXPECT_EQ(result.error().code(), Errc::kUnsupported);
+      EXPECT_THAT(result.error().message(), ::testing::HasSubstr("written by a newer version"));
+      EXPECT_TRUE(store.objects == before);
+    };
+    expect_refused(back_up());
+    expect_refused(net::expire_backups(repository, last.name, kDay));
+    expect_refused(net::remove_backups(repository,
+                                       [](const net::Expired&, double) { return Result<void>(); }));
+  }
+
+  BackupResult last;
+};
+
+TEST_F(NewerBackup, PreventsCreationExpiryAndRemovalAndIsNotCorrupt) {
+  schema::BackupRecord newer = last.backup;
+  newer.set_format(net::kBackupFormat + 1);
+  newer.set_cutoff_us(newer.cutoff_us() + to_micros(kHour));
+  net::BackupRepository repository(store, directory_name());
+  ASSERT_TRUE(repository.put_backup(newer, signer_with(keys_of_sim_cluster())));
+  expect_refusal_without_change();
+  const net::BackupVerification found = check();
+  EXPECT_EQ(found.backups, 3U);
+  EXPECT_THAT(found.corruption, ::testing::IsEmpty());
+  EXPECT_THAT(found.unsupported, ::testing::ElementsAre(::testing::HasSubstr("newer version")));
+}
+
+TEST_F(NewerBackup, PreventsCreationExpiryAndRemovalWhileUnfinished) {
+  schema::OpenBackup open;
+  open.set_format(net::kBackupFormat + 1);
+  open.set_cluster_key(keys_of_sim_cluster().public_key());
+  net::BackupRepository repository(store, directory_name());
+  ASSERT_TRUE(
+      repository.put_open(net::backup_time(store.clock), open, signer_with(keys_of_sim_cluster())));
+  expect_refusal_without_change();
+}
+
 TEST(BackupAges, ComputesNextDueTime) {
   static constexpr WallTime kNow{100 * kDay};
   const auto due = [](std::optional<WallTime> newest, std::optional<WallTime> complete) {

@@ -446,7 +446,7 @@ TEST(StreamNameFrom, SanitizesArbitraryText) {
   EXPECT_EQ(stream_name_from("unknown_service:java"), "unknown_service-java");
   EXPECT_EQ(stream_name_from("/var/log/syslog"), "var-log-syslog");
   EXPECT_EQ(stream_name_from("caf\xC3\xA9"), "caf-");
-  // Users cannot create streams whose names begin with two underscores.
+  EXPECT_EQ(stream_name_from("__lignum_usage"), std::nullopt);
   EXPECT_EQ(stream_name_from("__main__"), "__main__");
   EXPECT_EQ(stream_name_from("-___x"), "___x");
   EXPECT_EQ(stream_name_from(std::string(1000, 'a')), std::string(249, 'a'));

@@ -261,6 +261,17 @@ TEST_F(MetaStateTest, InvalidCommandIsCorruption) {
   EXPECT_EQ(corrupt(no_op), Errc{});
 }
 
+// If this were an ordinary failed command, a replica that knows the body would diverge.
+TEST_F(MetaStateTest, UnknownRuleCommandHaltsTheReplica) {
+  init();
+  // Field 65, the RuleCommand, contains only the unknown field 15.
+  const std::vector<std::byte> bytes = {std::byte{0x8A}, std::byte{0x04}, std::byte{2},
+                                        std::byte{0x78}, std::byte{1}};
+  const auto applied = state.apply(command_entry(at(9), Payload::copy_of(bytes)));
+  ASSERT_FALSE(applied);
+  EXPECT_EQ(applied.error().code(), Errc::kCorrupt);
+}
+
 std::vector<net::StreamRoute> routes_of(const net::RoutingTable& table) {
   std::vector<net::StreamRoute> routes;
   for (const net::StreamRoute* stream : table.streams()) routes.push_back(*stream);
@@ -353,11 +364,12 @@ TEST_F(MetaStateTest, CorruptPairsAreRejectedOrHarmless) {
   EXPECT_GT(refusals, kRounds / 10);
 }
 
-// Command lines would parse a leading dash as a flag, and one name is internal. Existing log
+// Command lines would parse a leading dash as a flag, and some names are reserved. Existing log
 // entries with such names stay valid, because an entry must mean the same on every replica and
 // version.
 TEST(StreamName, NewNameRejectsLeadingDashAndInternalName) {
-  for (const std::string_view name : {"-", "-x", "--yes", "__consumer_offsets"}) {
+  for (const std::string_view name :
+       {"-", "-x", "--yes", "__consumer_offsets", "__lignum", "__lignum_usage"}) {
     EXPECT_TRUE(check_stream_name(name)) << name;
     const auto checked = check_new_stream_name(name);
     ASSERT_FALSE(checked) << name;

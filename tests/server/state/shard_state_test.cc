@@ -8,10 +8,12 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "net/proto/commands.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
@@ -143,6 +145,18 @@ TEST_F(ShardStateTest, UndecodableCommandIsCorruption) {
   Entry unknown = command_entry(at(2), Payload());
   unknown.header.kind = std::bit_cast<EntryKind>(std::uint8_t{200});
   expect_corruption(unknown);
+}
+
+// A member of a oneof that this version does not know leaves the oneof unset.
+TEST_F(ShardStateTest, UnknownNestedCommandHaltsTheReplica) {
+  schema::ShardCommand consumers;
+  consumers.mutable_consumers()->set_name("group");
+  schema::ShardCommand seal;
+  seal.mutable_seal()->set_stream(kShard.stream.value());
+  seal.mutable_seal()->set_shard(kShard.shard.value());
+  for (const std::string& bytes : {consumers.SerializeAsString(), seal.SerializeAsString()}) {
+    expect_corruption(command_entry(at(2), Payload::copy_of(std::as_bytes(std::span(bytes)))));
+  }
 }
 
 TEST_F(ShardStateTest, ATrimRaisesTheStartAndNothingElse) {
