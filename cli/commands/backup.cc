@@ -275,7 +275,9 @@ void list_unsupported(const net::BackupRepository& repository, const std::string
                       const std::string& why, Listing& listing) {
   listing.table.add({name.substr(0, name.find('-')), "-", "-", "-", "-", repository.cluster(),
                      "UNSUPPORTED: " + why});
-  const json::object line{{"cluster", repository.cluster()}, {"name", name}, {"unsupported", why}};
+  const json::object line{{"cluster", repository.cluster()},
+                          {"name", name},
+                          {"unsupported", json::array(1, json::value(why))}};
   listing.lines += json::serialize(line) + "\n";
 }
 

@@ -302,7 +302,7 @@ Result<SizeReport> size_report_of(const peer::SizeReport& in, const ReplicaId& f
     return broken("too many shards");
   }
   for (const peer::SizedShard& each : in.shards()) {
-    if (static_cast<std::size_t>(each.oldest_size()) > kOldChunksMax) {
+    if (static_cast<std::size_t>(each.oldest_size()) > kSizeBucketsMax) {
       return broken("too many chunks for one shard");
     }
     if (!is_time_in_range(each.cut_us())) return broken("a time out of bounds");

@@ -125,7 +125,7 @@ struct SizeBucket {
   friend bool operator==(const SizeBucket&, const SizeBucket&) = default;
 };
 // Maximum number of chunks for one shard.
-inline constexpr std::size_t kOldChunksMax = 64;
+inline constexpr std::size_t kSizeBucketsMax = 64;
 
 // The retained bytes of a shard, with enough detail to choose where to cut it.
 struct ShardSize {

@@ -64,7 +64,7 @@ net::ShardSize measure_shard(std::uint64_t retained, const SizeView& view) {
   if (!bytes) return size;
   size.bytes = *bytes;
   std::uint64_t done = 0;
-  while (size.bytes - done > retained && size.oldest.size() < net::kOldChunksMax) {
+  while (size.bytes - done > retained && size.oldest.size() < net::kSizeBucketsMax) {
     const std::uint64_t part = (size.bytes - done - retained) / 8;
     auto end = end_above(done, view);
     const auto first = end ? view.bytes_below(*end) : std::nullopt;

@@ -49,7 +49,7 @@ struct SizeView {
 // Measures a range of a shard for the metadata leader, which enforces the size limit of the whole
 // stream. ShardSize::oldest lists the candidates for deletion as chunks (runs of consecutive
 // batches). It covers all but the newest `retained` bytes, and at most one batch more, in at most
-// net::kOldChunksMax chunks. Each chunk is at most an eighth of the bytes that follow it, down to
+// net::kSizeBucketsMax chunks. Each chunk is at most an eighth of the bytes that follow it, down to
 // single batches, so chunks can be chosen that add up to any amount that must be deleted. An
 // unknown size counts as 0, so that nothing is deleted because of a guess.
 [[nodiscard]] net::ShardSize measure_shard(std::uint64_t retained, const SizeView& view);
