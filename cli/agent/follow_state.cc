@@ -216,14 +216,15 @@ Result<StateFile> StateFile::open(std::string path) {
   if (!directory.empty()) std::filesystem::create_directories(directory, ignored);
   const int lock = ::open(state_lock_path(path).c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
   if (lock < 0) {
-    return fail(Errc::kIo,
-                fmt::format("cannot write the positions to '{}': {}; choose a file with --state",
-                            path, std::generic_category().message(errno)));
+    return fail(
+        Errc::kIo,
+        fmt::format("cannot write the positions to '{}': {}; choose a file with --state-file", path,
+                    std::generic_category().message(errno)));
   }
   StateFile file(std::move(path), lock);
   if (::flock(lock, LOCK_EX | LOCK_NB) != 0) {
     return fail(Errc::kLocked, fmt::format("another 'logctl follow' uses the positions in '{}'; "
-                                           "choose a file for each with --state",
+                                           "choose a file for each with --state-file",
                                            file.path_));
   }
   return file;
@@ -288,7 +289,7 @@ Result<std::string> default_state_path(std::string_view stream) {
   }
   if (directory.empty()) {
     return fail(Errc::kInvalidArgument,
-                "HOME is not set; specify a file for the positions with --state");
+                "HOME is not set; specify a file for the positions with --state-file");
   }
   return fmt::format("{}/follow-{}.json", directory, stream);
 }

@@ -290,7 +290,7 @@ BaselineBenchmark::~BaselineBenchmark() {
 }
 
 Result<BaselineMode> BaselineBenchmark::mode_for(const Workload& workload) {
-  if (options_.kind == Files::kFresh) return BaselineMode::kGrowing;
+  if (options_.kind == Files::kGrowing) return BaselineMode::kGrowing;
   // About half of the bytes in flight are being flushed while the other half accumulates.
   const std::size_t flush_bytes =
       std::clamp(workload.record_bytes * workload.in_flight / workload.groups / 2,

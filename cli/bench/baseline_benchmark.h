@@ -24,8 +24,8 @@ namespace lignum::cli {
 
 class BaselineBenchmark {
  public:
-  // kRecycled overwrites pre-written files cyclically; kFresh appends to growing files.
-  enum class Files : std::uint8_t { kRecycled, kFresh };
+  // kRecycled overwrites pre-written files cyclically; kGrowing appends to growing files.
+  enum class Files : std::uint8_t { kRecycled, kGrowing };
   struct Options {
     // The files are created in a subdirectory of this directory.
     std::string directory;

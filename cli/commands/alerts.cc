@@ -63,6 +63,7 @@ Examples:
       --window 5m --above 10 --for 2m --notify oncall
   logctl alerts test errors -S 7d     # when would it have fired?
   logctl alerts ls
+  logctl alerts describe errors
   logctl alerts mute errors 2h)";
 
 constexpr const char* kAlertsAddHelp = R"(
@@ -286,7 +287,7 @@ Outcome run_rules_list(Session& session, const AlertsOptions& options) {
   return ExitCode::kOk;
 }
 
-Outcome run_rule_show(Session& session, const AlertsOptions& options) {
+Outcome run_rule_describe(Session& session, const AlertsOptions& options) {
   TRY_ASSIGN(rule, call_alerts(session, options.request));
   session.terminal.data(options.format == ListFormat::kJson
                             ? json::serialize(rule) + "\n"
@@ -581,9 +582,8 @@ CLI::App& declare_rules(CLI::App& app, const std::string& kind, const std::strin
   add_rule_flags(add_named(family, "add", "Add " + (kind == "alert" ? "an alert" : "a " + kind)));
   add_rule_flags(*add_named(family, "set", "Change the settings of the " + kind)
                       .footer(kind == "alert" ? kAlertsSetHelp : ""));
-  add_text_flag(
-      add_list_format(*family.add_subcommand("ls", "List the " + kind + "s with their states")),
-      "NAME", "Show only this " + kind + ", with its series");
+  add_list_format(*family.add_subcommand("ls", "List the " + kind + "s with their states"));
+  add_list_format(add_named(family, "describe", "Show the " + kind + " with its series"));
   add_named(family, "rm", "Delete the " + kind);
   return family;
 }
@@ -717,8 +717,12 @@ class AlertsCommand final : public Command {
       return with_client(run_receivers_list, options);
     }
     if (name == "ls") {
-      request.set_action(request.name().empty() ? Alerts::LIST : Alerts::GET);
-      return with_client(request.name().empty() ? run_rules_list : run_rule_show, options);
+      request.set_action(Alerts::LIST);
+      return with_client(run_rules_list, options);
+    }
+    if (name == "describe") {
+      request.set_action(Alerts::GET);
+      return with_client(run_rule_describe, options);
     }
     if (name == "history") {
       TRY_ASSIGN(limit,

@@ -66,7 +66,7 @@ Examples:
 
 The level and timestamp formats of common loggers and servers are recognized in JSON and at the
 start of text lines, which are stored unchanged. A numeric level is used only if the record
-identifies its logger, or with --levels. A timestamp without a time zone is local time.
+identifies its logger, or with --level-scale. A timestamp without a time zone is local time.
 Invalid lines: a line that cannot be parsed is stored as text, with the reason in the field
 parse_error. A record over 1 MiB is split into parts with the fields partial_id, partial_ordinal
 and partial_last. With --strict, append stops at such a line and shows how to resume.
@@ -121,14 +121,14 @@ Result<JoinRule> resolve(const JoinArguments& arguments, JoinRule::Kind usual,
 namespace {
 
 Result<void> append_tuning(const AppendArguments& arguments, AppendOptions& options) {
-  if (arguments.batch) {
-    TRY_ASSIGN(bytes, flag_value("--batch", parse_size(*arguments.batch)));
+  if (arguments.batch_size) {
+    TRY_ASSIGN(bytes, flag_value("--batch-size", parse_size(*arguments.batch_size)));
     // Leaves space for one more record of maximum size.
     constexpr std::size_t kMost = kBatchBytesMax - kRecordBytesMax;
     if (bytes < 1 || bytes > kMost) {
       return fail(Errc::kInvalidArgument,
-                  fmt::format("--batch: '{}' is out of range (1 byte to {})", *arguments.batch,
-                              human_bytes(kMost)));
+                  fmt::format("--batch-size: '{}' is out of range (1 byte to {})",
+                              *arguments.batch_size, human_bytes(kMost)));
     }
     options.batch_bytes = bytes;
   }
@@ -194,20 +194,20 @@ Result<void> name_members(const AppendArguments& arguments, ingest::InputOptions
   return {};
 }
 
-// Validates --raw and --levels, and sets the scale of numeric levels.
+// Validates --raw and --level-scale, and sets the scale of numeric levels.
 Result<void> name_levels(const AppendArguments& arguments, ingest::InputOptions& input) {
-  if (input.raw && (arguments.json || arguments.records || input.syslog || arguments.levels)) {
+  if (input.raw && (arguments.json || arguments.records || input.syslog || arguments.level_scale)) {
     return fail(Errc::kInvalidArgument,
-                "--raw cannot be used together with --json, --records, --syslog or --levels");
+                "--raw cannot be used together with --json, --records, --syslog or --level-scale");
   }
-  if (!arguments.levels) return {};
+  if (!arguments.level_scale) return {};
   if (arguments.records) {
-    return fail(Errc::kInvalidArgument, "--levels and --records cannot be used together");
+    return fail(Errc::kInvalidArgument, "--level-scale and --records cannot be used together");
   }
-  input.scale = storage::scale_from_name(*arguments.levels);
+  input.scale = storage::scale_from_name(*arguments.level_scale);
   if (input.scale) return {};
-  return fail(Errc::kInvalidArgument, fmt::format("--levels: '{}' is unknown; use {}",
-                                                  *arguments.levels, storage::kScaleNames));
+  return fail(Errc::kInvalidArgument, fmt::format("--level-scale: '{}' is unknown; use {}",
+                                                  *arguments.level_scale, storage::kScaleNames));
 }
 
 Result<void> check_keep_shards(const AppendArguments& arguments) {
@@ -279,7 +279,7 @@ void AppendArguments::declare_flags(CLI::App* command) {
   command->add_flag(
       "--raw", options.input.raw,
       "Store lines verbatim: do not detect levels, timestamps or container log formats");
-  command->add_option("--levels", levels,
+  command->add_option("--level-scale", level_scale,
                       "Scale of numeric levels: pino, python, syslog or otel [auto-detected]");
   command->add_option("--level-field", level_field,
                       "With --json: the member with the level [auto-detected]");
@@ -290,7 +290,7 @@ void AppendArguments::declare_flags(CLI::App* command) {
   command->add_option("--expect-offset", expect_offset,
                       "Append the input as one batch, only if this is the shard's next offset");
   command->add_option("-z,--compress", options.compression, "none, gzip, snappy, lz4 or zstd");
-  command->add_option("--batch", batch, "Maximum batch size, up to 7MiB [256KiB]");
+  command->add_option("--batch-size", batch_size, "Maximum batch size, up to 7MiB [256KiB]");
   command->add_option("--linger", linger, "Wait this long for a batch to fill [0s]");
   command->add_option("--deadline", deadline,
                       "Fail a record that is not stored within this time [30s; pipe: no limit]");

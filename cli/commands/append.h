@@ -54,14 +54,14 @@ struct AppendArguments {
   // RE2 patterns of the text to replace before it is sent.
   std::vector<std::string> masks;
   // The scale of numeric levels: pino, python, syslog or otel.
-  std::optional<std::string> levels;
+  std::optional<std::string> level_scale;
   // With --json: the names of the members that hold the key, level, time and message.
   std::optional<std::string> key_field;
   std::optional<std::string> level_field;
   std::optional<std::string> time_field;
   std::optional<std::string> message_field;
   // The maximum batch size, the wait for a batch to fill, and the time limit for storing a record.
-  std::optional<std::string> batch;
+  std::optional<std::string> batch_size;
   std::optional<std::string> linger;
   std::optional<std::string> deadline;
   // The next offset that the shard must have for a conditional append. Numbers are kept as text,

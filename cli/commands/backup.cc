@@ -1,4 +1,4 @@
-// `logctl backup`: creates, lists, verifies and deletes backups of a cluster.
+// `logctl backups`: creates, lists, verifies and deletes backups of a cluster.
 
 #include <fmt/format.h>
 
@@ -67,10 +67,10 @@ S3 requires AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_ENDPOINT_URL fo
 than Amazon. Set them in the environment or as NAME=VALUE lines in /etc/lignum/backup.env.
 
 Examples:
-  logctl backup create /mnt/backup/lignum    # for example, before an upgrade
-  logctl backup ls s3://backups/lignum
-  logctl backup verify s3://backups/lignum   # on any machine
-  (umask 077; logctl backup key > backup.key))";
+  logctl backups create /mnt/backup/lignum    # for example, before an upgrade
+  logctl backups ls s3://backups/lignum
+  logctl backups verify s3://backups/lignum   # on any machine
+  (umask 077; logctl backups create-key > backup.key))";
 
 // In these options, `url` is the backup location.
 struct BackupCreateOptions {
@@ -80,7 +80,7 @@ struct BackupCreateOptions {
   // Bytes of records per second; 0: no limit. Empty: the default.
   std::optional<std::uint64_t> rate;
   // Older backups are deleted afterwards. Empty: none.
-  std::optional<std::chrono::milliseconds> keep;
+  std::optional<std::chrono::milliseconds> retention;
   ListFormat format = ListFormat::kTable;
 };
 
@@ -104,7 +104,7 @@ struct BackupVerifyOptions {
   ListFormat format = ListFormat::kTable;
 };
 
-struct BackupRemoveOptions {
+struct BackupDeleteOptions {
   std::string url;
   std::string cluster;
   bool yes = false;
@@ -377,7 +377,7 @@ Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& glob
   TRY_ASSIGN(store, storage::open_store(options.url, interrupted));
   TRY_ASSIGN(keys, net::read_backup_keys(options.key_file));
   ClientOptions access = global.access.client();
-  access.name = "logctl backup";
+  access.name = "logctl backups";
   access.connect_timeout = global.timeout;
   access.request_timeout = global.timeout;
   net::ProgressMeter meter = meter_on(terminal, "copied");
@@ -388,17 +388,17 @@ Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& glob
                                              .keys = keys},
                                             *store);
   if (!outcome && interrupted) {
-    terminal.status("interrupted; the next 'logctl backup create' continues");
+    terminal.status("interrupted; the next 'logctl backups create' continues");
     return ExitCode::kInterrupted;
   }
   TRY(outcome);
   print_outcome(terminal, global, options.format, *outcome);
   if (!outcome->complete()) return ExitCode::kUnhealthy;
-  if (!options.keep) return ExitCode::kOk;
+  if (!options.retention) return ExitCode::kOk;
   terminal.flush();
   net::BackupRepository repository(*store, net::cluster_name(outcome->backup.cluster_id()),
                                    {.encryption = keys});
-  const auto expired = net::expire_backups(repository, outcome->name, *options.keep);
+  const auto expired = net::expire_backups(repository, outcome->name, *options.retention);
   // The exit code is about the new backup.
   const std::string error = expired ? expired->error : expired.error().message();
   if (!error.empty()) terminal.error("could not delete old backups: " + error);
@@ -466,7 +466,7 @@ Result<ExitCode> run_backup_verify(Terminal& terminal, const GlobalOptions& glob
   return found->incomplete.empty() ? ExitCode::kOk : ExitCode::kUnhealthy;
 }
 
-ExitCode run_backup_key(Terminal& terminal) {
+ExitCode run_backup_create_key(Terminal& terminal) {
   terminal.data(net::generate_backup_key());
   terminal.flush();
   terminal.status(
@@ -475,13 +475,13 @@ ExitCode run_backup_key(Terminal& terminal) {
   return ExitCode::kOk;
 }
 
-Result<ExitCode> run_backup_remove(Terminal& terminal, const BackupRemoveOptions& options,
+Result<ExitCode> run_backup_delete(Terminal& terminal, const BackupDeleteOptions& options,
                                    const std::atomic<bool>& interrupted) {
   TRY_ASSIGN(store, storage::open_store(options.url, interrupted));
   TRY_ASSIGN(clusters, net::BackupRepository::clusters(*store));
   if (std::ranges::find(clusters, options.cluster) == clusters.end()) {
     return fail(Errc::kNotFound,
-                fmt::format("{} has no backup of a cluster '{}'; 'logctl backup ls' shows the ids",
+                fmt::format("{} has no backup of a cluster '{}'; 'logctl backups ls' shows the ids",
                             options.url, options.cluster));
   }
   net::BackupRepository repository(*store, options.cluster);
@@ -518,20 +518,20 @@ struct BackupArguments {
   std::string url;
   std::string output = "table";
   std::optional<std::string> rate;
-  std::optional<std::string> keep;
+  std::optional<std::string> retention;
   BackupReadKeys keys;
   std::string cluster;
   bool yes = false;
 
   // Adds the command to `app`, which keeps references to this object.
   void declare(CLI::App& app);
-  // Returns the action after `app` has parsed `backup`.
+  // Returns the action after `app` has parsed `backups`.
   [[nodiscard]] Result<Action> prepare(const CLI::App& backup) const;
 };
 
 void BackupArguments::declare(CLI::App& app) {
   CLI::App* backup =
-      app.add_subcommand("backup", "Create, list, verify and delete cluster backups");
+      app.add_subcommand("backups", "Create, list, verify and delete cluster backups");
   backup->require_subcommand(1);
   backup->footer(kBackupHelp);
   const auto add_command = [&](const char* name, const char* help) {
@@ -542,7 +542,8 @@ void BackupArguments::declare(CLI::App& app) {
   };
   CLI::App* create = add_command("create", "Create an incremental backup");
   create->add_option("--rate", rate, "Maximum read rate, or 'unlimited' [20MiB/s]");
-  create->add_option("--keep", keep, "Afterwards, delete backups older than this, such as 30d");
+  create->add_option("--retention", retention,
+                     "Afterwards, delete backups older than this, such as 30d");
   for (CLI::App* activity :
        {create, add_command("ls", "List backups with their time, size and state"),
         add_command("verify", "Read every backup and check that it can be restored")}) {
@@ -557,9 +558,9 @@ void BackupArguments::declare(CLI::App& app) {
                      "Also trust backups that this public key signed; may be repeated")
         ->allow_extra_args(false);
   }
-  backup->add_subcommand("key", "Print a new key for encrypting backups");
-  CLI::App* remove = add_command("rm", "Delete all backups of one cluster");
-  remove->add_option("CLUSTER", cluster, "The cluster ID, as shown by 'logctl backup ls'")
+  backup->add_subcommand("create-key", "Print a new key for encrypting backups");
+  CLI::App* remove = add_command("delete", "Delete all backups of one cluster");
+  remove->add_option("CLUSTER", cluster, "The cluster ID, as shown by 'logctl backups ls'")
       ->required();
   remove->add_flag("-y,--yes", yes, "Do not ask for confirmation");
 }
@@ -573,21 +574,21 @@ Result<Action> BackupArguments::prepare(const CLI::App& backup) const {
   if (name == "verify")
     return with_access(run_backup_verify,
                        BackupVerifyOptions{.url = url, .keys = keys, .format = format});
-  if (name == "key") {
-    return [](Runtime& runtime) -> Outcome { return run_backup_key(runtime.terminal); };
+  if (name == "create-key") {
+    return [](Runtime& runtime) -> Outcome { return run_backup_create_key(runtime.terminal); };
   }
-  if (name == "rm") {
-    const BackupRemoveOptions options{.url = url, .cluster = cluster, .yes = yes};
+  if (name == "delete") {
+    const BackupDeleteOptions options{.url = url, .cluster = cluster, .yes = yes};
     return [options](Runtime& runtime) {
-      return run_backup_remove(runtime.terminal, options, runtime.interrupted);
+      return run_backup_delete(runtime.terminal, options, runtime.interrupted);
     };
   }
   TRY_ASSIGN(bytes, rate_flag("--rate", rate));
   BackupCreateOptions options{
-      .url = url, .key_file = keys.key_file, .rate = bytes, .keep = {}, .format = format};
-  if (keep) {
-    TRY_ASSIGN(duration, flag_value("--keep", parse_wait(*keep)));
-    options.keep = duration;
+      .url = url, .key_file = keys.key_file, .rate = bytes, .retention = {}, .format = format};
+  if (retention) {
+    TRY_ASSIGN(duration, flag_value("--retention", parse_wait(*retention)));
+    options.retention = duration;
   }
   return with_access(run_backup_create, options);
 }

@@ -73,7 +73,7 @@ Requires no node. Writes 64 MiB per file and replica, and removes the files afte
 
 Examples:
   logctl bench baseline --dir /var/lib/lignum --size 1KiB --in-flight 1024
-  logctl bench baseline --replicas 3 --files 8 --fresh)";
+  logctl bench baseline --replicas 3 --files 8 --no-preallocate)";
 
 constexpr const char* kBenchReadHelp = R"(
 Reads the stream from its first record to its end with the client library. From the second run on,
@@ -170,7 +170,7 @@ void BenchArguments::declare(CLI::App& app) {
                  "Raft groups to spread the load over, or a list [1]");
   append_command->add_option("--stream", append.stream,
                              "Append to this stream and keep it [temporary streams]");
-  append_command->add_option("--direct-dir", append.direct_dir,
+  append_command->add_option("--baseline-dir", append.baseline_dir,
                              "Directory for the baseline's files [next to the node's data]");
   append_command->add_flag("--no-baseline", no_baseline, "Skip the baseline");
   append_command->add_flag("--verify", append.verify, "Read back every acknowledged record");
@@ -182,7 +182,7 @@ void BenchArguments::declare(CLI::App& app) {
   baseline_command->add_option("-d,--dir", baseline.directory, "Directory to write to [.]");
   baseline_command->add_option("--replicas", replicas,
                                "Number of copies; an append is acknowledged after a majority [1]");
-  baseline_command->add_flag("--fresh", baseline.fresh,
+  baseline_command->add_flag("--no-preallocate", baseline.no_preallocate,
                              "Write to growing files instead of pre-written ones");
   baseline_command->footer(kBenchBaselineHelp);
   CLI::App* read_command = bench->add_subcommand("read", "Measure read throughput");
@@ -408,18 +408,18 @@ Result<ExitCode> run_bench_append(Client& client, Terminal& terminal, const std:
   std::unique_ptr<BaselineBenchmark> baseline;
   std::string where = "no baseline measured";
   if (options.baseline) {
-    const std::string directory = options.direct_dir.value_or(baseline_directory(endpoint, stat));
+    const std::string directory = options.baseline_dir.value_or(baseline_directory(endpoint, stat));
     TRY_ASSIGN(rig, BaselineBenchmark::make({.directory = directory,
                                              .files = std::ranges::max(options.matrix.groups),
                                              .replicas = 1,
                                              .kind = BaselineBenchmark::Files::kRecycled}));
     baseline = std::move(rig);
     where = "baseline in " + directory;
-    if (!options.direct_dir && !beside_data(endpoint, stat)) {
+    if (!options.baseline_dir && !beside_data(endpoint, stat)) {
       terminal.error(
           fmt::format("warning: the baseline is measured in {}, but the node's data is in {}. If "
                       "these are different disks, the results are not comparable: choose a "
-                      "directory on the node's disk with --direct-dir",
+                      "directory on the node's disk with --baseline-dir",
                       directory, stat.data_directory));
     }
   }
@@ -452,12 +452,12 @@ Result<ExitCode> run_bench_baseline(Terminal& terminal, const BenchBaselineOptio
     return fail(Errc::kInvalidArgument, fmt::format("--replicas must be between 1 and {}",
                                                     BaselineBenchmark::kReplicasMax));
   }
-  TRY_ASSIGN(
-      rig, BaselineBenchmark::make({.directory = options.directory,
-                                    .files = std::ranges::max(options.matrix.groups),
-                                    .replicas = options.replicas,
-                                    .kind = options.fresh ? BaselineBenchmark::Files::kFresh
-                                                          : BaselineBenchmark::Files::kRecycled}));
+  TRY_ASSIGN(rig, BaselineBenchmark::make({.directory = options.directory,
+                                           .files = std::ranges::max(options.matrix.groups),
+                                           .replicas = options.replicas,
+                                           .kind = options.no_preallocate
+                                                       ? BaselineBenchmark::Files::kGrowing
+                                                       : BaselineBenchmark::Files::kRecycled}));
   terminal.status(fmt::format(
       "no log: {} replica{} on loopback, files in {}; every ack after fdatasync on a majority; "
       "median of {} runs of {}",

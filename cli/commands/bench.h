@@ -54,7 +54,7 @@ struct BenchAppendOptions {
   // creates its own streams and deletes them afterwards.
   std::optional<std::string> stream;
   // The directory for the baseline's files. If unset, baseline_directory() chooses it.
-  std::optional<std::string> direct_dir;
+  std::optional<std::string> baseline_dir;
   // Also measures the baseline.
   bool baseline = true;
   // Reads back every acknowledged record.
@@ -70,7 +70,7 @@ struct BenchBaselineOptions {
   std::size_t replicas = 1;
   // If true, the baseline appends to growing files instead of overwriting files that it has written
   // in advance.
-  bool fresh = false;
+  bool no_preallocate = false;
 };
 
 struct BenchReadOptions {

@@ -49,8 +49,9 @@ Queries the state of every node. LAG is the number of committed entries that a n
 Exit code 10 means that a node does not respond, a group has no leader, or a node of another
 cluster responds at the address of a member or at one of the endpoints.
 
-To join, a node on another machine needs a copy of the file 'token' from the data directory of a
-node: 'logd --join HOST:PORT --token-file token'.
+Nodes do not disclose the cluster token. Copy the file 'token' from the data directory of a node,
+such as /var/lib/lignum/token. A node on another machine needs it to join:
+'logd --join HOST:PORT --token-file token'.
 
 Examples:
   logctl cluster status
@@ -279,7 +280,7 @@ std::string warnings(const std::vector<NodeView>& nodes, const std::vector<Group
   for (const std::string& line : wait_reasons(nodes, groups)) text += line + "\n";
   for (const NodeView& node : nodes) {
     if (!is_drained(node, nodes, groups)) continue;
-    text += fmt::format("node {0} is drained: {1}run 'logctl node remove {0}'\n",
+    text += fmt::format("node {0} is drained: {1}run 'logctl nodes rm {0}'\n",
                         node.member.node.value(), node.stat ? "stop it, then " : "");
   }
   for (const std::string& line : clock_skew_warnings(nodes)) {
@@ -451,8 +452,6 @@ class ClusterCommand final : public Command {
     status->add_option("-o,--output", output_, "table or json [table]");
     cluster->add_subcommand("watch", "Print a line for each change, until Ctrl-C")
         ->add_option("-o,--output", output_, "table or json [table]");
-    // This hidden command only explains where to find the token.
-    cluster->add_subcommand("token")->group("");
     cluster->add_subcommand("certificate", "Print the CA certificate, for curl --cacert ca.pem");
     cluster->add_subcommand("key", "Print the public key used in connection strings");
     cluster->add_subcommand("create-token", "Write the token for a new cluster to a file")
@@ -466,11 +465,6 @@ class ClusterCommand final : public Command {
     const std::string& name = parsed.get_subcommands().front()->get_name();
     if (name == "watch")
       return with_client(run_cluster_watch, ClusterWatchOptions{.format = format});
-    if (name == "token") {
-      return fail(Errc::kInvalidArgument,
-                  "nodes do not disclose the cluster's token: copy the file 'token' from the data "
-                  "directory of a node, such as /var/lib/lignum/token");
-    }
     if (name == "create-token") {
       return [path = token_path_](Runtime& runtime) {
         return run_create_token(runtime.terminal, path);

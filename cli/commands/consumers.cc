@@ -312,7 +312,6 @@ Outcome run_consumers_delete(Session& session, const ConsumersDeleteOptions& opt
 struct ConsumerArguments {
   std::string name;
   std::string stream;  // or STREAM/SHARD
-  std::optional<std::string> shard;
   // The positions of `logctl tail`.
   std::optional<std::string> from, since, lines, cursor_file;
   std::string output = "table";
@@ -333,17 +332,12 @@ Result<Action> prepare_seek(const ConsumerArguments& arguments, ListFormat forma
                 "seek needs one position: --from (start, end, a time or an offset), --since, -n "
                 "or --cursor-file");
   }
-  if (arguments.shard && arguments.stream.contains('/')) {
-    return fail(Errc::kInvalidArgument, "--shard and STREAM/SHARD both name a shard; use only one");
-  }
-  const std::string location =
-      arguments.shard ? arguments.stream + "/" + *arguments.shard : arguments.stream;
-  TRY_ASSIGN(name, parse_shard_name(location));
+  TRY_ASSIGN(name, parse_shard_name(arguments.stream));
   // A committed offset cannot skip individual records, so times are append times.
   ReadArguments tail;
-  tail.positionals = {location};
+  tail.positionals = {arguments.stream};
   tail.is_tail = true;
-  tail.by = "append";
+  tail.range_by = "append-time";
   tail.from = arguments.from;
   tail.since = arguments.since;
   tail.lines = arguments.lines;
@@ -377,7 +371,6 @@ void ConsumerArguments::declare(CLI::App& app) {
   seek->add_option("-S,--since", since, "Continue with the records appended from this time on");
   seek->add_option("-n,--lines", lines, "Continue with the last N records of each shard");
   seek->add_option("--cursor-file", cursor_file, "Continue after the cursor in this file");
-  seek->add_option("--shard", shard, "Only this shard; the same as STREAM/SHARD");
   seek->add_flag("--dry-run", dry_run, "Only show the old and new offsets");
   seek->footer(kConsumersSeekHelp);
   for (CLI::App* command : {list, describe, seek}) {

@@ -1,4 +1,4 @@
-// `logctl context`: manages the named clusters in the configuration file.
+// `logctl contexts`: manages the named clusters in the configuration file.
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -33,15 +33,15 @@ A context is a named cluster: the addresses of its nodes and, if required, your 
 Contexts are stored in $XDG_CONFIG_HOME/logctl/config.toml (~/.config/logctl/config.toml).
 
 Examples:
-  logctl context add prod 10.0.0.1:7400,10.0.0.2:7400
-  logctl context use prod
+  logctl contexts add prod 10.0.0.1:7400,10.0.0.2:7400
+  logctl contexts use prod
   logctl --context prod tail app)";
 
-enum class ContextAction : std::uint8_t { kList, kUse, kAdd, kShow, kRemove };
+enum class ContextAction : std::uint8_t { kList, kUse, kAdd, kDescribe, kRemove };
 
 struct ContextOptions {
   ContextAction action = ContextAction::kList;
-  std::string name;  // kShow: empty means the current one
+  std::string name;  // kDescribe: empty means the current one
   std::string endpoints;
   ListFormat format = ListFormat::kTable;
 };
@@ -64,7 +64,7 @@ void list_contexts(Terminal& terminal, const Contexts& contexts, ListFormat form
     return;
   }
   if (contexts.by_name.empty()) {
-    terminal.status("no contexts yet; create one with 'logctl context add NAME HOST:PORT'");
+    terminal.status("no contexts yet; create one with 'logctl contexts add NAME HOST:PORT'");
     return;
   }
   Table table({"", "NAME", "USER", "ENDPOINTS"});
@@ -108,7 +108,7 @@ Result<ExitCode> run_context(Terminal& terminal, const std::optional<std::string
     list_contexts(terminal, contexts, options.format);
     return ExitCode::kOk;
   }
-  if (options.action == ContextAction::kShow) {
+  if (options.action == ContextAction::kDescribe) {
     const std::string name = options.name.empty() ? contexts.current.value_or("") : options.name;
     std::vector<std::string> endpoints = {std::string(kDefaultEndpoint)};
     if (!name.empty()) {
@@ -128,7 +128,7 @@ class ContextCommand final : public Command {
  public:
   void declare(CLI::App& app) override {
     CLI::App* context =
-        app.add_subcommand("context", "Manage named clusters, to avoid passing --endpoints");
+        app.add_subcommand("contexts", "Manage named clusters, to avoid passing --endpoints");
     context->require_subcommand(1);
     context->footer(kContextHelp);
     context->add_subcommand("ls", "List the contexts; * marks the current one")
@@ -140,7 +140,7 @@ class ContextCommand final : public Command {
     add->add_option("NAME", options_.name, "The context; the first one becomes current")
         ->required();
     add->add_option("ENDPOINTS", options_.endpoints, "HOST:PORT,... of its nodes")->required();
-    context->add_subcommand("show", "Show the endpoints of a context")
+    context->add_subcommand("describe", "Show the endpoints of a context")
         ->add_option("NAME", options_.name, "The context [the current one]");
     context->add_subcommand("rm", "Remove a context")
         ->add_option("NAME", options_.name, "The context")
@@ -154,7 +154,7 @@ class ContextCommand final : public Command {
     options.format = format;
     if (name == "use") options.action = ContextAction::kUse;
     if (name == "add") options.action = ContextAction::kAdd;
-    if (name == "show") options.action = ContextAction::kShow;
+    if (name == "describe") options.action = ContextAction::kDescribe;
     if (name == "rm") options.action = ContextAction::kRemove;
     return [options](Runtime& runtime) {
       return run_context(runtime.terminal, runtime.config_file, options);

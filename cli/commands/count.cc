@@ -130,8 +130,7 @@ class CountCommand final : public Command {
                        "level, a duration such as 1m, a field, or several: host,status");
     command.add_option("--of", of_,
                        "Also show the sum, average and percentiles of this numeric field");
-    command.add_option("-S,--since", records_.since, "Only records from this time on");
-    command.add_option("-U,--until", records_.until, "Only records before this time");
+    records_.declare_range(command);
     records_.filters.declare(command);
     command.add_flag("--skip-gaps", records_.options.skip_gaps,
                      "Continue after records that are missing or unreadable");

@@ -215,10 +215,7 @@ class EraseCommand final : public Command {
         .add_option("STREAM", records_.positionals,
                     "Streams, patterns ('app-*') or one STREAM/SHARD, then filters: host=web1")
         ->required();
-    command.add_option("-S,--since", records_.since, "Only records from this time on");
-    command.add_option("-U,--until", records_.until, "Only records before this time");
-    command.add_option("--by", records_.by,
-                       "The time that --since and --until compare: event or append [event]");
+    records_.declare_range(command);
     command.add_option("--text", text_, "Only records that contain exactly this text, anywhere");
     records_.filters.declare(command);
     command.add_flag("--skip-gaps", records_.options.skip_gaps,

@@ -72,8 +72,8 @@ struct FollowArguments {
 
 // These flags do not apply, because an agent writes to one shard and never rejects a line.
 constexpr std::array<const char*, 11> kOnlyForAppend = {
-    "--null",  "--records", "--keep-shards", "--strict", "--key-field", "--expect-offset",
-    "--batch", "--linger",  "--deadline",    "--tee",    "--output"};
+    "--null",       "--records", "--keep-shards", "--strict", "--key-field", "--expect-offset",
+    "--batch-size", "--linger",  "--deadline",    "--tee",    "--output"};
 
 // Adds the field `host`, which distinguishes the machines that append to a stream.
 void add_host(ingest::InputOptions& input) {
@@ -113,7 +113,7 @@ void FollowArguments::declare(CLI::App& app) {
   command->add_flag("--from-end", options.from_end,
                     "Skip what the files contain when they are followed for the first time");
   command->add_flag("--once", options.once, "Exit after reaching the end of all files");
-  command->add_option("--state", options.state_file,
+  command->add_option("--state-file", options.state_file,
                       "File that stores the positions [~/.local/state/logctl/follow-STREAM.json]");
   command->footer(kFollowHelp);
 }

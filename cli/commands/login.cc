@@ -262,7 +262,7 @@ Result<ExitCode> run_logout(Terminal& terminal, const GlobalOptions& global,
   if (!login) return fail(Errc::kNotFound, fmt::format("context '{}' has no login", name));
   TRY(store_contexts(config, contexts));
   const Result<bool> revoked = revoke_session(context, login->user, global);
-  const std::string advice = fmt::format("logctl users key rm {} NUMBER", login->user);
+  const std::string advice = fmt::format("logctl users keys rm {} NUMBER", login->user);
   if (!revoked && revoked.error().code() != Errc::kUnauthenticated) {
     return fail(revoked.error().code(),
                 fmt::format("the key is removed from context '{}', but may still be valid: {}. An "

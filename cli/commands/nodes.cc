@@ -1,4 +1,4 @@
-// `logctl node` drains or removes a node, or changes its log level. `logctl groups` adds data
+// `logctl nodes` drains or removes a node, or changes its log level. `logctl groups` adds data
 // groups.
 
 #include <fmt/format.h>
@@ -34,12 +34,12 @@ namespace lignum::cli {
 
 namespace {
 
-constexpr const char* kNodeHelp = R"(
+constexpr const char* kNodesHelp = R"(
 Examples:
-  logctl node log-level debug           # until the node restarts
-  logctl node drain 2 --dry-run         # what would move
-  logctl node drain 2                   # waits until node 2 is empty; of two nodes, one remains
-  logctl node remove 2                  # node 2 is stopped, or permanently lost)";
+  logctl nodes log-level debug          # until the node restarts
+  logctl nodes drain 2 --dry-run        # what would move
+  logctl nodes drain 2                  # waits until node 2 is empty; of two nodes, one remains
+  logctl nodes rm 2                     # node 2 is stopped, or permanently lost)";
 
 constexpr const char* kGroupsHelp = R"(
 A group is replicated on three nodes. In a larger cluster, more groups spread the load better;
@@ -109,7 +109,7 @@ void tell_drained(Terminal& terminal, std::vector<ClusterMember> members, NodeId
         fmt::format("node {} now has the only copy of the records", members.front().node.value()));
   }
   terminal.status(
-      fmt::format("node {0} is drained: stop it, then 'logctl node remove {0}'", node.value()));
+      fmt::format("node {0} is drained: stop it, then 'logctl nodes rm {0}'", node.value()));
 }
 
 Outcome wait_until_drained(Session& session, NodeId node) {
@@ -141,7 +141,7 @@ Outcome wait_until_drained(Session& session, NodeId node) {
   }
   session.terminal.status(
       fmt::format("node {0} is not drained yet, and stays marked for it: 'logctl cluster status' "
-                  "shows what the drain waits for, 'logctl node undrain {0}' cancels it",
+                  "shows what the drain waits for, 'logctl nodes undrain {0}' cancels it",
                   node.value()));
   return ExitCode::kInterrupted;
 }
@@ -214,17 +214,18 @@ Outcome run_groups_add(Session& session, const GroupsAddOptions& options) {
 class NodesCommand final : public Command {
  public:
   void declare(CLI::App& app) override {
-    CLI::App* node = app.add_subcommand("node", "Drain or remove a node, or change its log level");
-    node->require_subcommand(1);
-    node->footer(kNodeHelp);
-    node->add_subcommand("log-level", "Change the log level of a node until it restarts")
+    CLI::App* nodes =
+        app.add_subcommand("nodes", "Drain or remove a node, or change its log level");
+    nodes->require_subcommand(1);
+    nodes->footer(kNodesHelp);
+    nodes->add_subcommand("log-level", "Change the log level of a node until it restarts")
         ->add_option("LEVEL", log_level_.level, "trace, debug, info, warn or error")
         ->required();
     for (const auto& [name, help] :
          {std::pair("drain", "Move the replicas of a node to other nodes"),
           std::pair("undrain", "Allow replicas on a drained node again"),
-          std::pair("remove", "Remove a stopped node from the cluster")}) {
-      CLI::App* change = node->add_subcommand(name, help);
+          std::pair("rm", "Remove a stopped node from the cluster")}) {
+      CLI::App* change = nodes->add_subcommand(name, help);
       change->add_option("NODE", node_, "The node ID, as shown by 'logctl cluster status'")
           ->required();
       if (std::string_view(name) == "undrain") continue;

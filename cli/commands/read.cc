@@ -269,7 +269,7 @@ std::unexpected<Error> offset_without_shard(std::string_view flag) {
 // Starts with the records from `since` on.
 void start_since(WallTime since, const ReadArguments& arguments, ReadOptions& options) {
   options.start = {.kind = TailStart::Kind::kTime, .time = since};
-  if (arguments.by == "append") return;
+  if (arguments.range_by == "append-time") return;
   options.event_since = since;
   options.start.by_event_time = true;
 }
@@ -309,8 +309,8 @@ Result<void> end_at(WallTime until, WallTime now, const ReadArguments& arguments
     options.follow = false;
     return {};
   }
-  if (options.follow || (arguments.by == "append" && until < now)) options.until = until;
-  if (arguments.by != "append") options.query += " " + until_text(until);
+  if (options.follow || (arguments.range_by == "append-time" && until < now)) options.until = until;
+  if (arguments.range_by != "append-time") options.query += " " + until_text(until);
   return {};
 }
 
@@ -427,6 +427,13 @@ Result<void> resolve_order(const ReadArguments& arguments, ReadOptions& options)
 
 }  // namespace
 
+void ReadArguments::declare_range(CLI::App& command) {
+  command.add_option("-S,--since", since, "Only records from this time on");
+  command.add_option("-U,--until", until, "Only records before this time");
+  command.add_option("--range-by", range_by,
+                     "What --since and --until compare: event-time or append-time [event-time]");
+}
+
 void ReadArguments::declare(CLI::App& app) {
   CLI::App& command =
       is_tail ? *app.add_subcommand("tail",
@@ -439,15 +446,12 @@ void ReadArguments::declare(CLI::App& app) {
   command.add_option(
       "-n,--lines", lines,
       is_tail ? "Start with the last N records, or all [10]" : "Stop after N records");
-  command.add_option("-S,--since", since, "Only records from this time on");
-  command.add_option("-U,--until", until, "Only records before this time");
-  command.add_option("--by", by,
-                     "The time that --since and --until compare: event or append [event]");
+  declare_range(command);
   command.add_option("--from", from,
                      "Start at this offset (STREAM/SHARD) or time, or at start or end");
   filters.declare(command);
-  command.add_option("-A,--after", after, "Also show N records after each match");
-  command.add_option("-B,--before", before, "Also show N records before each match");
+  command.add_option("-A,--after-context", after, "Also show N records after each match");
+  command.add_option("-B,--before-context", before, "Also show N records before each match");
   command.add_option("-C,--around", around, "Also show N records before and after each match");
   command.add_flag("-r,--reverse", options.reverse, "Show the newest records first");
   command.add_option("--order", order, "Order records by append-time or event-time [append-time]");
@@ -455,7 +459,8 @@ void ReadArguments::declare(CLI::App& app) {
   command.add_option("-o,--output", output,
                      "short, short-iso, verbose, cat, raw, json, json-pretty or logfmt [short]");
   command.add_option("--format", record_template,
-                     "%t stream %p shard %o offset %T time %k key %s value %l level %h fields");
+                     "%t stream, %p shard, %o offset, %T append time, %E event time, %k key, "
+                     "%s value, %l level, %h fields, %n newline");
   command.add_option("--cursor-file", options.cursor_file,
                      "Start after the cursor in this file, and keep the file up to date");
   command.add_option("--group", options.group,
@@ -480,9 +485,10 @@ Result<ReadOptions> resolve(ReadArguments arguments, WallTime now) {
   ReadOptions options = std::move(arguments.options);
   options.follow = arguments.follow;
   TRY(split_positionals(arguments.positionals, options, arguments.filters));
-  if (arguments.by != "event" && arguments.by != "append") {
-    return fail(Errc::kInvalidArgument,
-                fmt::format("--by takes event or append, not '{}'", arguments.by));
+  if (arguments.range_by != "event-time" && arguments.range_by != "append-time") {
+    return fail(
+        Errc::kInvalidArgument,
+        fmt::format("--range-by takes event-time or append-time, not '{}'", arguments.range_by));
   }
   TRY_ASSIGN(pipeline, take_pipeline(arguments.filters));
   if (pipeline && !arguments.accepts_pipes) {

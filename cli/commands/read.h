@@ -109,8 +109,8 @@ struct ReadArguments {
   std::optional<std::string> lines;  // a number or "all"
   std::optional<std::string> since;
   std::optional<std::string> until;
-  // Which time --since and --until mean: "event" or "append".
-  std::string by = "event";
+  // Which time --since and --until mean: "event-time" or "append-time".
+  std::string range_by = "event-time";
   // "append-time" or "event-time".
   std::string order = "append-time";
   // --from and --to: an offset or a time. --from also accepts "start" and "end".
@@ -130,6 +130,8 @@ struct ReadArguments {
 
   // Adds `read`, or `tail` if is_tail is set.
   void declare(CLI::App& app);
+  // Adds --since, --until and --range-by to a command.
+  void declare_range(CLI::App& command);
 };
 
 // Validates the flags. kInvalidArgument names the invalid one.

@@ -63,10 +63,10 @@ Result<void> check_group_flags(const ReadArguments& arguments, const ReadOptions
   }
   // An event time limit is a filter, so the position would pass the records after it.
   const bool ends_at_time = arguments.until || (arguments.to && !options.to_offset);
-  if (ends_at_time && arguments.by != "append") {
+  if (ends_at_time && arguments.range_by != "append-time") {
     return fail(Errc::kInvalidArgument,
-                "--group would never return the records with a later event time; add --by append "
-                "to stop at that time instead");
+                "--group would never return the records with a later event time; add --range-by "
+                "append-time to stop at that time instead");
   }
   return {};
 }

@@ -38,7 +38,7 @@ A provider on a private network must be listed in the setting outbound.allow of 
 Examples:
   logctl sso add corp --issuer https://id.example.com --client-id lignum
   logctl sso add k8s --issuer https://kubernetes.default.svc --audience lignum --jwks-file keys.json
-  logctl sso set corp --client-secret-file secret.txt --session 8h
+  logctl sso set corp --client-secret-file secret.txt --session-duration 8h
   logctl sso ls)";
 
 struct SsoChangeOptions {
@@ -101,7 +101,7 @@ boost::json::object json_provider(const net::ProviderSettings& provider) {
   add("client_id", provider.client_id);
   add("audience", provider.audience);
   add("scopes", provider.scopes);
-  add("label", provider.label);
+  add("display_name", provider.display_name);
   out["session_ms"] = provider.session.value_or(std::chrono::milliseconds(0)).count();
   out["has_client_secret"] = provider.confidential;
   out["has_jwks"] = provider.static_keys;
@@ -196,13 +196,13 @@ class SsoCommand final : public Command {
     for (const auto& [flag, value] : {std::pair{"--client-id", &provider.client_id},
                                       {"--client-secret-file", &options.secret_file},
                                       {"--scopes", &provider.scopes},
-                                      {"--label", &provider.label},
+                                      {"--display-name", &provider.display_name},
                                       {"--audience", &provider.audience},
                                       {"--jwks-file", &options.jwks_file}}) {
       if (command.count(flag) > 0) *value = value->value_or("");
     }
     if (session_) {
-      TRY_ASSIGN(session, flag_value("--session", parse_wait(*session_)));
+      TRY_ASSIGN(session, flag_value("--session-duration", parse_wait(*session_)));
       provider.session = session;
     }
     return with_client(run_sso_change, std::move(options));
@@ -218,8 +218,9 @@ class SsoCommand final : public Command {
                        "File with the client's secret, if it has one");
     command.add_option("--scopes", provider.scopes,
                        "Scopes to request [openid profile email, and groups if offered]");
-    command.add_option("--label", provider.label, "The text of the login button [the name]");
-    command.add_option("--session", session_, "How long a login lasts [12h]");
+    command.add_option("--display-name", provider.display_name,
+                       "The text of the login button [the name]");
+    command.add_option("--session-duration", session_, "How long a login lasts [12h]");
     command.add_option("--audience", provider.audience,
                        "Accept JWTs of programs that have this audience");
     command.add_option("--jwks-file", change_.jwks_file,

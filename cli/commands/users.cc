@@ -81,9 +81,9 @@ A user can have several keys, such as one per machine or team member. To rotate 
 downtime, add a new one, deploy it, and remove the old one when it is no longer used.
 
 Examples:
-  logctl users key add shop > shop.login
-  logctl users key add ci --expires 90d
-  logctl users key rm shop 1)";
+  logctl users keys add shop > shop.login
+  logctl users keys add ci --expires 90d
+  logctl users keys rm shop 1)";
 
 constexpr const char* kRolesHelp = R"(
 A role grants its permissions to the people and programs of a provider ('logctl sso') who satisfy
@@ -207,7 +207,7 @@ Outcome tell_key(Session& session, const std::string& user, const NewKey& made) 
   if (made.cluster_key.empty()) {
     return fail(Errc::kUnavailable,
                 fmt::format("user '{0}' has a new key, but the node that made it does not know the "
-                            "public key of the cluster yet; try: logctl users key add {0}",
+                            "public key of the cluster yet; try: logctl users keys add {0}",
                             user));
   }
   line.cluster_keys.push_back(made.cluster_key);
@@ -681,7 +681,7 @@ void UserArguments::declare(CLI::App& app) {
   CLI::App* remove = users->add_subcommand("rm", "Remove a user and its keys");
   remove->add_option("USER", user, "The user")->required();
   remove->add_flag("-y,--yes", yes, "Do not ask for confirmation");
-  CLI::App* keys = users->add_subcommand("key", "Add or remove a key of a user");
+  CLI::App* keys = users->add_subcommand("keys", "Add or remove a key of a user");
   keys->require_subcommand(1);
   keys->footer(kUsersKeyHelp);
   CLI::App* add_key = keys->add_subcommand("add", "Add a key and print its connection string");
@@ -721,7 +721,7 @@ Result<Action> UserArguments::prepare(const CLI::App& command) const {
   const CLI::App& change = *command.get_subcommands().front();
   const std::string& name = change.get_name();
   const bool of_role = command.get_name() == "roles";
-  if (name == "key") return prepare_key(change, *this);
+  if (name == "keys") return prepare_key(change, *this);
   if (name == "rm")
     return with_client(of_role ? run_roles_remove : run_users_remove,
                        UsersRemoveOptions{.user = user, .yes = yes});

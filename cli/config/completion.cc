@@ -61,9 +61,9 @@ StringList values_of(const CLI::App& command, const CLI::Option& flag) {
   }
   if (name == "compress") return {"none", "gzip", "snappy", "lz4", "zstd"};
   if (name == "color") return {"auto", "always", "never"};
-  if (name == "retention") return {"forever"};
-  if (name == "by" && command.get_name() == "count") return {"level", "1m", "1h"};
-  if (name == "by") return {"event", "append"};
+  if (name == "retention" && command.get_parent()->get_name() == "streams") return {"forever"};
+  if (name == "by") return {"level", "1m", "1h"};
+  if (name == "range-by") return {"event-time", "append-time"};
   if (name == "order") return {"append-time", "event-time"};
   if (name == "from") return {"start", "end"};
   if (name == "multiline") return {"auto", "off"};
@@ -126,13 +126,13 @@ NameKind name_at_end(const CLI::App& app, const StringList& arguments) {
                                                      {"consumers delete", NameKind::kConsumers},
                                                      {"users set", NameKind::kUser},
                                                      {"users rm", NameKind::kUser},
-                                                     {"key add", NameKind::kUser},
-                                                     {"key rm", NameKind::kUser},
+                                                     {"keys add", NameKind::kUser},
+                                                     {"keys rm", NameKind::kUser},
                                                      {"login", NameKind::kContext},
                                                      {"logout", NameKind::kContext},
-                                                     {"context use", NameKind::kContext},
-                                                     {"context show", NameKind::kContext},
-                                                     {"context rm", NameKind::kContext}}};
+                                                     {"contexts use", NameKind::kContext},
+                                                     {"contexts describe", NameKind::kContext},
+                                                     {"contexts rm", NameKind::kContext}}};
   const auto* const found = std::ranges::find(kCommands, command, &Row::first);
   return found == kCommands.end() ? NameKind::kNone : found->second;
 }

@@ -154,8 +154,8 @@ Result<Context> find_context(const Contexts& contexts, const std::string& name) 
   const auto found = contexts.by_name.find(name);
   if (found != contexts.by_name.end()) return found->second;
   return fail(Errc::kNotFound,
-              fmt::format("there is no context '{0}'; 'logctl context ls' lists them, "
-                          "'logctl context add {0} HOST:PORT' creates it",
+              fmt::format("there is no context '{0}'; 'logctl contexts ls' lists them, "
+                          "'logctl contexts add {0} HOST:PORT' creates it",
                           name));
 }
 

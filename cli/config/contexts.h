@@ -1,7 +1,7 @@
 #pragma once
 
 // The configuration file of logctl, which stores named clusters (contexts), like a kubeconfig file.
-// `logctl context` edits it, and other commands read it to find their cluster.
+// `logctl contexts` edits it, and other commands read it to find their cluster.
 
 #include <functional>
 #include <map>

@@ -46,7 +46,7 @@ void GlobalFlags::declare(CLI::App& app) {
   app.add_option("-e,--endpoints", endpoints,
                  "HOST:PORT,... of nodes (LOGCTL_ENDPOINTS) [127.0.0.1:7400]");
   app.add_option("--context", context,
-                 "A cluster named with 'logctl context add' (LOGCTL_CONTEXT)");
+                 "A cluster named with 'logctl contexts add' (LOGCTL_CONTEXT)");
   app.add_option("--login-file", login_file,
                  "File with a connection string; overrides the context (LOGCTL_LOGIN: the string)");
   app.add_option("--token-file", token_file,

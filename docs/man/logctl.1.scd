@@ -13,9 +13,9 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *tail* [*-f*] _STREAM_... [_FILTER_...]++
 *logctl* *count* [*--by* _KEY_] _STREAM_... [_FILTER_...]++
 *logctl* *erase* [*--yes*] _STREAM_... [_FILTER_...]++
-*logctl* *alerts* *add*|*set*|*ls*|*rm*|*test*|*history*|*mute*|*unmute*|*pause*|*resume*|*import*++
+*logctl* *alerts* *add*|*set*|*ls*|*describe*|*rm*|*test*|*history*|*mute*|*unmute*|*pause*|*resume*|*import*++
 *logctl* *receivers* *add*|*set*|*ls*|*test*|*rm*++
-*logctl* *metrics* *add*|*set*|*ls*|*rm*++
+*logctl* *metrics* *add*|*set*|*ls*|*describe*|*rm*++
 *logctl* *streams* *create*|*ls*|*describe*|*set*|*trim*|*delete*++
 *logctl* *consumers* *ls*|*describe*|*seek*|*delete*++
 *logctl* *shards* *ls*|*move*++
@@ -26,17 +26,17 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *verify* *--cluster*++
 *logctl* *bench* *append*|*baseline*|*read*++
 *logctl* *cluster* *status*|*watch*|*certificate*|*key*|*create-token*++
-*logctl* *node* *drain*|*undrain*|*remove* _NODE_++
-*logctl* *node* *log-level* _LEVEL_++
+*logctl* *nodes* *drain*|*undrain*|*rm* _NODE_++
+*logctl* *nodes* *log-level* _LEVEL_++
 *logctl* *groups* *add* _COUNT_++
-*logctl* *context* *ls*|*use*|*add*|*show*|*rm*++
-*logctl* *users* *add*|*set*|*ls*|*rm*|*key*++
+*logctl* *contexts* *ls*|*use*|*add*|*describe*|*rm*++
+*logctl* *users* *add*|*set*|*ls*|*rm*|*keys*++
 *logctl* *roles* *add*|*set*|*ls*|*rm*++
 *logctl* *sso* *add*|*set*|*ls*|*rm*++
 *logctl* *audit* [_FILTER_...]++
 *logctl* *audit* *verify* [*--head* _HEAD_]++
-*logctl* *backup* *create*|*ls*|*verify*|*rm* _URL_++
-*logctl* *backup* *key*++
+*logctl* *backups* *create*|*ls*|*verify*|*delete* _URL_++
+*logctl* *backups* *create-key*++
 *logctl* *login* [*--sso* _ADDRESS_] [_CONTEXT_]++
 *logctl* *logout* [_CONTEXT_]++
 *logctl* *whoami*++
@@ -59,7 +59,7 @@ terminal. Ctrl-C also stops it on the nodes; an incomplete count or aggregation 
 	*--endpoints*, *--login-file*, *--context*, *LOGCTL_ENDPOINTS*, *LOGCTL_LOGIN*, *LOGCTL_CONTEXT*
 	and the current context.
 *--context* _NAME_ (*LOGCTL_CONTEXT*)
-	Use a context created with *logctl login* or *logctl context add*.
+	Use a context created with *logctl login* or *logctl contexts add*.
 *--login-file* _FILE_ (*LOGCTL_LOGIN*: the connection string itself)
 	File containing a connection string from *logctl users add*. In order of precedence, credentials
 	are taken from *--token-file*, *--login-file*, *--context*, *LOGCTL_LOGIN*, *LOGCTL_CONTEXT* and
@@ -112,7 +112,7 @@ record is on disk.
 	With *--json*: the member that contains the key.
 *-l*, *--level* _LEVEL_
 	Level for records without one: a name, or a syslog severity from 0 to 7.
-*--levels* _LOGGER_
+*--level-scale* _LOGGER_
 	Scale for numeric levels: pino, python, syslog or otel. By default it is inferred from the other
 	members of the record. If that fails, the record has no level, and the number becomes a field.
 *--raw*
@@ -127,7 +127,7 @@ record is on disk.
 	offset.
 *-z*, *--compress* _CODEC_
 	none, gzip, snappy, lz4 or zstd.
-*--batch* _SIZE_, *--linger* _DURATION_
+*--batch-size* _SIZE_, *--linger* _DURATION_
 	Maximum batch size, up to 7 MiB; how long to wait for a batch to fill.
 *--deadline* _DURATION_
 	Give up on a record that is not stored within this time, measured from the first connection.
@@ -195,7 +195,7 @@ stream is missing or denied waits without delaying the others.
 	Skip the existing contents of files that are followed for the first time.
 *--once*
 	Exit at the end of the files, with status 7 if a file is missing or was not read.
-*--state* _FILE_
+*--state-file* _FILE_
 	File in which read positions are saved. Default: follow-STREAM.json in *$STATE_DIRECTORY*,
 	*$XDG_STATE_HOME/logctl* or ~/.local/state/logctl. With *{namespace}*, the positions are saved in
 	the directory _FILE_.d.
@@ -220,8 +220,8 @@ fields; *msg:word* matches only the message. Multiple values for one field are c
 	Select records with an event time from, or before, this time: 5m or '2 hours ago', 10:00,
 	'yesterday 18:00', '2026-11-23 10:00' (local) or 2026-11-23T10:00:00Z. *--until now* is the current
 	end of each shard.
-*--by* _event|append_
-	Whether *--since* and *--until* compare the event time or the append time. Default: event.
+*--range-by* _event-time|append-time_
+	Whether *--since* and *--until* compare the event time or the append time. Default: event-time.
 *--from* _OFFSET|TIME|start|end_
 	Start position.
 *--to* _OFFSET|TIME_
@@ -233,7 +233,7 @@ fields; *msg:word* matches only the message. Multiple values for one field are c
 *-g*, *--grep*, *-v*, *--exclude* _PATTERN_
 	Only records whose message or fields match, or do not match, this RE2 pattern. Multiple *-g*
 	patterns are combined with OR.
-*-A*, *--after*, *-B*, *--before*, *-C*, *--around* _N_
+*-A*, *--after-context*, *-B*, *--before-context*, *-C*, *--around* _N_
 	Print N records of context after, before, or around each match.
 *-r*, *--reverse*
 	Print the newest records first.
@@ -259,7 +259,7 @@ fields; *msg:word* matches only the message. Multiple values for one field are c
 	Resume at the offsets of this consumer group, and commit new ones once per second, after writing
 	the output. Without offsets in these streams, start as the other options say. Use one name for
 	each reader. The exit status is 2 while Kafka clients are members, and 6 if a seek or another
-	reader moves the offsets. An end time requires *--by append*.
+	reader moves the offsets. An end time requires *--range-by append-time*.
 *--show-cursor*
 	Print the cursor at the end.
 *--skip-gaps*
@@ -305,6 +305,8 @@ but no pipes.
 	commas, as in host,status; at most two may be fields. JSON members and logfmt pairs count as
 	fields. Hours, days and weeks are local unless *--utc* is given. Beyond 64 MiB of distinct values,
 	the rarest are counted as (others), and the output states the error bound.
+*--range-by* _event-time|append-time_
+	The time that *--since* and *--until* compare. The intervals of *--by* always use the event time.
 *--of* _FIELD_
 	Add the sum, average, minimum, maximum and percentiles of this numeric field.
 *-o*, *--output* _table|json_
@@ -318,7 +320,7 @@ filters as *count*, and needs at least one filter or time.
 *--text* _TEXT_
 	Select only records that contain exactly _TEXT_, in the message, the key, or the name or value of
 	a field. Use it for secrets.
-*--by* *event*|*append*
+*--range-by* _event-time|append-time_
 	The time that *--since* and *--until* compare.
 *-y*, *--yes*
 	Permanently erase the records. Readers no longer get them, Kafka clients get placeholders, every
@@ -333,8 +335,8 @@ The cluster evaluates each rule every minute, and notifies its receivers. See do
 	Add a rule. Its value is the number of matching records, or each row of a final *stats* stage.
 *alerts set* _NAME_ _FLAG_...
 	Change a rule. An empty value resets a setting.
-*alerts ls* [_NAME_]
-	List the rules with their states, or show one with its series. Supports *-o*, *--output* *json*.
+*alerts ls*, *alerts describe* _NAME_
+	List the rules with their states; show one with its series. Both support *-o*, *--output* *json*.
 *alerts test* [_NAME_] [*-S*, *--since* _TIME_] [*-U*, *--until* _TIME_] [_FLAG_...]
 	Show when the rule would have fired, by default in the last week. Sends nothing.
 *alerts history* _NAME_ [*-n*, *--lines* _N_]
@@ -350,7 +352,7 @@ The cluster evaluates each rule every minute, and notifies its receivers. See do
 	Add or change a receiver. The URL is never shown again; _-_ reads it from standard input.
 *receivers ls*, *receivers test* _NAME_, *receivers rm* _NAME_
 	List the receivers, send a test alert, or delete one. All but *ls* need an administrator.
-*metrics add* _NAME_ _STREAMS_ [_QUERY_], *metrics set*, *metrics ls*, *metrics rm*
+*metrics add* _NAME_ _STREAMS_ [_QUERY_], *metrics set*, *metrics ls*, *metrics describe*, *metrics rm*
 	Manage the counters that nodes serve at /metrics/logs. They have no window and no condition.
 
 The flags of a rule:
@@ -410,7 +412,7 @@ be queried (exit status 5, or 4 without permission on its stream). These command
 	the others, report that the list is partial, and exit with a nonzero status.
 *consumers describe* _NAME_
 	Show the members, and for each shard the committed offset, the end, the lag and the member.
-*consumers seek* _NAME_ _STREAM_[_/SHARD_] _POSITION_ [*--shard* _N_] [*--dry-run*]
+*consumers seek* _NAME_ _STREAM_[_/SHARD_] _POSITION_ [*--dry-run*]
 	Set the committed offsets, and print the old and new values. The group must have no members, and is
 	created if necessary. _POSITION_ is one of *--from* _start|end|TIME|OFFSET_, *-S*, *--since*
 	_TIME_, *-n*, *--lines* _N_ (the last records of each shard) and *--cursor-file* _FILE_. Times are
@@ -436,7 +438,7 @@ Once the first user exists, all clients must authenticate.
 	Grant or revoke permissions, and change quotas.
 *users ls*
 	List the users with their permissions and keys. Supports *-o* *json*.
-*users key add* _USER_ [*--expires* _DURATION_], *users key rm* _USER_ _NUMBER_ [*-y*, *--yes*]
+*users keys add* _USER_ [*--expires* _DURATION_], *users keys rm* _USER_ _NUMBER_ [*-y*, *--yes*]
 	Create another key and print its connection string; remove a key.
 *users rm* _USER_ [*-y*, *--yes*]
 	Remove a user and its keys.
@@ -455,7 +457,7 @@ Once the first user exists, all clients must authenticate.
 
 # SINGLE SIGN-ON
 
-*sso add* _PROVIDER_ *--issuer* _URL_ [*--client-id* _ID_] [*--client-secret-file* _FILE_] [*--scopes* _SCOPES_] [*--label* _TEXT_] [*--session* _DURATION_] [*--audience* _AUDIENCE_] [*--jwks-file* _FILE_]
+*sso add* _PROVIDER_ *--issuer* _URL_ [*--client-id* _ID_] [*--client-secret-file* _FILE_] [*--scopes* _SCOPES_] [*--display-name* _TEXT_] [*--session-duration* _DURATION_] [*--audience* _AUDIENCE_] [*--jwks-file* _FILE_]
 	Trust an OpenID Connect provider. With *--client-id*, people can log in, for 12 hours by default.
 	With *--audience*, programs can present its JWTs. *--jwks-file* replaces the keys that the
 	issuer publishes.
@@ -503,10 +505,10 @@ a log. *bench baseline* measures only the baseline. *bench read* measures read t
 	time.
 *--stream* _STREAM_
 	Append to, or read, this stream.
-*--direct-dir*, *-d*, *--dir* _DIR_
+*--baseline-dir*, *-d*, *--dir* _DIR_
 	Directory that the baseline writes to. Default: next to the node's data. If that is remote or not
 	writable, the temporary directory is used, with a warning that it may be on a different disk.
-*--replicas* _N_, *--fresh*
+*--replicas* _N_, *--no-preallocate*
 	Number of copies, of which a majority must acknowledge each append; write to growing files instead
 	of existing ones.
 *--no-baseline*, *--verify*
@@ -540,16 +542,16 @@ a log. *bench baseline* measures only the baseline. *bench read* measures read t
 	Write a random token for a new cluster to _FILE_, readable only by its owner. If the file already
 	contains a token, it is kept; any other content is an error. No node is needed.
 
-*node drain* _NODE_ [*--dry-run*]
+*nodes drain* _NODE_ [*--dry-run*]
 	Move a node's replicas to other nodes, and wait until it has none. It can then be stopped and
 	removed. _NODE_ is its number in *cluster status*. *--dry-run* only prints the planned moves.
 	Either three other nodes must remain, or exactly one, which then holds the only copy of the
 	records.
-*node undrain* _NODE_
+*nodes undrain* _NODE_
 	Allow a drained node to host replicas again.
-*node remove* _NODE_
+*nodes rm* _NODE_
 	Remove a stopped or permanently lost node from the cluster.
-*node log-level* _LEVEL_
+*nodes log-level* _LEVEL_
 	Set a node's log level until it restarts: trace, debug, info, warn or error.
 *groups add* _COUNT_
 	Add data groups, and wait until they are ready. New streams use them, and busy shards move to them.
@@ -590,23 +592,23 @@ The cluster signs each backup. *ls* and *verify* trust the cluster identified by
 string or token, and each public key given with *--cluster-key* _KEY_. *--key-file* _FILE_ supplies
 the backup keys: *create* encrypts with the first, and *ls* and *verify* decrypt with any of them.
 
-*backup create* _URL_ [*--rate* _RATE_] [*--keep* _DURATION_]
+*backups create* _URL_ [*--rate* _RATE_] [*--retention* _DURATION_]
 	Create an incremental backup that covers every record acknowledged before it started. Requires the
 	_admin_ permission. The exit status is 10 if records are missing; the first line gives the reason.
 	Backups never contain the cluster token. *--rate* limits the read rate (20MiB/s, or unlimited).
-	*--keep* then deletes backups older than this.
-*backup ls* _URL_
+	*--retention* then deletes backups older than this.
+*backups ls* _URL_
 	List the backups with their time, size, completeness and estimated restore time on this machine.
 	The exit status is 7 if an object of a backup is missing or archived. In a versioned bucket,
 	deleted backups whose versions remain are also listed; *verify* and *logd restore* read those as
 	well.
-*backup verify* _URL_
+*backups verify* _URL_
 	Read every backup and check that it can be restored. The exit status is 7 if a backup is corrupt,
 	has an untrusted signature, cannot be decrypted or was written by a newer version, and otherwise
 	10 if one is incomplete.
-*backup key*
+*backups create-key*
 	Generate a key for encrypting backups. Encrypted backups cannot be restored without it.
-*backup rm* _URL_ _CLUSTER_ [*--yes*]
+*backups delete* _URL_ _CLUSTER_ [*--yes*]
 	Delete all backups of one cluster, after confirmation.
 
 # ENVIRONMENT

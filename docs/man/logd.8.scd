@@ -190,7 +190,7 @@ rejected.
 	Maximum read throughput of a backup, or unlimited. Default: 20MiB/s.
 
 *--backup-key-file* _FILE_ (*LOGD_BACKUP_KEY_FILE*, _backup.key_file_)
-	Encrypt backups with the first key in this file; *restore* decrypts with any of them. *logctl backup key*
+	Encrypt backups with the first key in this file; *restore* decrypts with any of them. *logctl backups create-key*
 	prints a new key. Default: none; backups are signed, but not encrypted.
 
 *--limits-connections-per-user* _N_ (*LOGD_LIMITS_CONNECTIONS_PER_USER*, _limits.connections_per_user_)

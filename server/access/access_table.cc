@@ -130,7 +130,7 @@ Result<void> check_login(const AccessTable& users, const net::Login& login, Perm
   }
   return fail(Errc::kUnauthenticated,
               fmt::format("authentication failed: there is no user '{}' with this key. An "
-                          "administrator can create a new key with: logctl users key add {}",
+                          "administrator can create a new key with: logctl users keys add {}",
                           login.user, login.user));
 }
 

@@ -51,7 +51,7 @@ Result<void> check_provider(const Provider& provider) {
   }
   for (const std::string* const setting :
        {&provider.issuer, &provider.client_id, &provider.client_secret, &provider.audience,
-        &provider.scopes, &provider.label}) {
+        &provider.scopes, &provider.display_name}) {
     if (is_printable_line(*setting, kProviderSettingBytesMax)) continue;
     return fail(Errc::kInvalidArgument,
                 fmt::format("each setting of a provider must be one line of at most {} bytes",

@@ -38,7 +38,7 @@ struct Provider {
   // A JWK Set (RFC 7517) that replaces the keys that the issuer publishes. May be empty.
   std::string jwks{};
   // The text of the login button. Empty: the name.
-  std::string label{};
+  std::string display_name{};
   // The lifetime of the key that a login creates.
   Duration session = kDefaultSession;
   friend bool operator==(const Provider&, const Provider&) = default;

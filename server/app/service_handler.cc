@@ -102,7 +102,7 @@ std::string detail_of(const wire::Provider& provider) {
   add(provider.has_audience(), "audience " + provider.audience());
   add(provider.has_jwks(), "keys");
   add(provider.has_scopes(), "scopes " + provider.scopes());
-  add(provider.has_label(), "label " + provider.label());
+  add(provider.has_label(), "display name " + provider.label());
   add(provider.has_session_ms(), fmt::format("session {} ms", provider.session_ms()));
   return detail;
 }

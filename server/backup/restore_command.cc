@@ -67,7 +67,7 @@ Result<std::string> choose_cluster(const RestoreRequest& request, storage::Objec
     if (clusters.size() == 1) return clusters.front();
     return fail(Errc::kInvalidArgument,
                 fmt::format("{0} has backups of several clusters: choose one with --cluster. They "
-                            "are {1}; 'logctl backup ls {0}' shows their times and sizes",
+                            "are {1}; 'logctl backups ls {0}' shows their times and sizes",
                             request.url, fmt::join(clusters, ", ")));
   }
   if (std::ranges::find(clusters, request.cluster) != clusters.end()) return request.cluster;
@@ -85,7 +85,7 @@ std::unexpected<Error> explain_corruption(const Error& error) {
   if (error.code() != Errc::kCorrupt && error.code() != Errc::kNotFound)
     return std::unexpected(error);
   return fail(error.code(), error.message() +
-                                ". 'logctl backup verify' shows which backups are corrupt; choose "
+                                ". 'logctl backups verify' shows which backups are corrupt; choose "
                                 "an earlier one with --at");
 }
 
@@ -181,7 +181,7 @@ Result<Chosen> choose(const RestoreRequest& request, const RestoreDeps& deps,
     if (request.old_cluster_is_gone) TRY(check_not_rotated(repository, name));
     auto read = read_accepted(repository, name, request, deps);
     if (is_later(read, name, until)) continue;
-    // The operator has deleted a corrupt file, as 'logctl backup verify' advises.
+    // The operator has deleted a corrupt file, as 'logctl backups verify' advises.
     if (!read && file.deleted && read.error().code() == Errc::kCorrupt) continue;
     if (!read && file.deleted && read.error().code() == Errc::kUnauthenticated) {
       deps.warn("skipping a deleted backup: " + read.error().message());
@@ -198,7 +198,7 @@ Result<Chosen> choose(const RestoreRequest& request, const RestoreDeps& deps,
         "skipping the backup of {} because it lacks records; use --allow-incomplete to restore it",
         rfc3339(wall_time(backup.cutoff_us()), Zone::kLocal)));
   }
-  return fail(Errc::kNotFound, fmt::format("{} has no {}backup{}; see 'logctl backup ls'",
+  return fail(Errc::kNotFound, fmt::format("{} has no {}backup{}; see 'logctl backups ls'",
                                            request.url, incomplete > 0 ? "complete " : "",
                                            until ? " up to " + rfc3339(*until, Zone::kLocal) : ""));
 }
@@ -293,7 +293,7 @@ void print_outcome(const RestoreRequest& request, const RestoreDeps& deps,
     if (!request.old_cluster_is_gone) {
       deps.print(
           fmt::format("their keys were not restored; create new ones with: logctl --endpoints "
-                      "HOST:PORT --token-file {}/{} users key add NAME\n",
+                      "HOST:PORT --token-file {}/{} users keys add NAME\n",
                       deps.data, storage::kTokenFileName));
     }
   }

@@ -72,7 +72,7 @@ Result<void> check_expiry(const Router& router, const AccessTable& users, const 
   return fail(
       Errc::kUnauthenticated,
       fmt::format("this key of user '{0}' expired at {1}. An administrator can create a new "
-                  "key with: logctl users key add {0}",
+                  "key with: logctl users keys add {0}",
                   owner->name, when));
 }
 

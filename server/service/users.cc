@@ -75,7 +75,7 @@ void encode_provider(const Provider& provider, wire::Provider& out) {
   out.set_client_id(provider.client_id);
   out.set_audience(provider.audience);
   out.set_scopes(provider.scopes);
-  out.set_label(provider.label);
+  out.set_label(provider.display_name);
   out.set_session_ms(static_cast<std::uint64_t>(to_millis(provider.session)));
   out.set_confidential(!provider.client_secret.empty());
   out.set_static_keys(!provider.jwks.empty());
@@ -90,7 +90,7 @@ Result<Provider> decode_provider(const wire::Provider& given, Provider provider)
   if (given.has_audience()) provider.audience = given.audience();
   if (given.has_scopes()) provider.scopes = given.scopes();
   if (given.has_jwks()) provider.jwks = given.jwks();
-  if (given.has_label()) provider.label = given.label();
+  if (given.has_label()) provider.display_name = given.label();
   if (given.has_session_ms()) {
     const auto too_long = static_cast<std::uint64_t>(to_millis(kSessionMax)) + 1;
     provider.session = std::chrono::milliseconds(std::min(given.session_ms(), too_long));

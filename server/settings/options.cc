@@ -446,7 +446,7 @@ std::vector<Setting> operations_settings() {
       {"backup.rate", value_or("unlimited", &Options::backup_rate, parse_backup_rate, print_rate),
        "maximum rate at which a backup reads records (such as 50MiB/s, or unlimited)"},
       {"backup.key_file", text(&Options::backup_key_file),
-       "encrypt backups with the first key in this file (see logctl backup key)"},
+       "encrypt backups with the first key in this file (see logctl backups create-key)"},
       {"limits.connections_per_user", count(&Options::connections_max, 1, 65536),
        "maximum number of connections per user; all users together get twice as many (1-65536)"},
       {"limits.memory", value_or("auto", &Options::memory_max, parse_memory, exact_size),

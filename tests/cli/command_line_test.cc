@@ -236,10 +236,11 @@ TEST(CommandLine, RejectsZeroAndExcessiveTimeouts) {
 
 TEST(CommandLine, RejectsOutOfRangeSizesAndCounts) {
   for (const std::string text : {"0", "-1", "7.1MiB", "8MiB", "99999999TiB"}) {
-    EXPECT_THAT(parse_error_of({"append", "app", "--batch=" + text}), HasSubstr("--batch: "))
+    EXPECT_THAT(parse_error_of({"append", "app", "--batch-size=" + text}),
+                HasSubstr("--batch-size: "))
         << text;
   }
-  EXPECT_EQ(append_options({"append", "app", "--batch", "7MiB"}).batch_bytes, 7U << 20);
+  EXPECT_EQ(append_options({"append", "app", "--batch-size", "7MiB"}).batch_bytes, 7U << 20);
   for (const std::string text : {"-1", "1.5", "99999999999999999999", "x", ""}) {
     EXPECT_THAT(parse_error_of({"tail", "app", "-n", text}), HasSubstr("-n")) << text;
   }
@@ -283,9 +284,9 @@ TEST(CommandLine, RejectsNonexistentDates) {
 
 TEST(CommandLine, AppendParsesFlags) {
   const auto options = append_options(
-      {"append",     "app",   "-l",       "warn",  "-k",      "key",  "-F",       "a=1",
-       "-F",         "b=x=y", "-z",       "zstd",  "--batch", "1MiB", "--linger", "5ms",
-       "--deadline", "1s",    "--create", "--tee", "-o",      "json", "one.log",  "-"});
+      {"append",     "app",   "-l",       "warn",  "-k",           "key",  "-F",       "a=1",
+       "-F",         "b=x=y", "-z",       "zstd",  "--batch-size", "1MiB", "--linger", "5ms",
+       "--deadline", "1s",    "--create", "--tee", "-o",           "json", "one.log",  "-"});
   EXPECT_EQ(options.stream, "app");
   EXPECT_THAT(options.files, ElementsAre("one.log", "-"));
   EXPECT_EQ(options.input.level, Level::kWarn);
@@ -327,14 +328,14 @@ TEST(CommandLine, AppendRejectsInvalidFlags) {
   EXPECT_THAT(parse_error_of({"append", "app", "--syslog", "--json"}), HasSubstr("together"));
   EXPECT_THAT(parse_error_of({"append", "app", "-l", "8"}), HasSubstr("syslog number from 0 to 7"));
   EXPECT_THAT(parse_error_of({"append", "app", "--raw", "--json"}), HasSubstr("together"));
-  EXPECT_THAT(parse_error_of({"append", "app", "--records", "--levels", "pino"}),
+  EXPECT_THAT(parse_error_of({"append", "app", "--records", "--level-scale", "pino"}),
               HasSubstr("together"));
-  EXPECT_THAT(parse_error_of({"append", "app", "--levels", "loud"}),
+  EXPECT_THAT(parse_error_of({"append", "app", "--level-scale", "loud"}),
               HasSubstr("use pino, python, syslog or otel"));
-  EXPECT_EQ(append_options({"append", "app", "--levels", "bunyan"}).input.scale,
+  EXPECT_EQ(append_options({"append", "app", "--level-scale", "bunyan"}).input.scale,
             storage::LevelScale::kPino);
   EXPECT_EQ(append_options({"append", "app", "-l", "3"}).input.level, Level::kError);
-  EXPECT_THAT(parse_error_of({"append", "app", "--batch", "big"}), HasSubstr("not a size"));
+  EXPECT_THAT(parse_error_of({"append", "app", "--batch-size", "big"}), HasSubstr("not a size"));
   EXPECT_THAT(parse_error_of({"append", "app", "-o", "xml"}), HasSubstr("json"));
   EXPECT_THAT(parse_error_of({"append", "app", "-z", "rar"}), HasSubstr("rar"));
 }
@@ -357,8 +358,8 @@ TEST(CommandLine, TailParsesTimesLevelsAndPatterns) {
                                      "5m",
                                      "-U",
                                      "now",
-                                     "--by",
-                                     "append",
+                                     "--range-by",
+                                     "append-time",
                                      "-p",
                                      "warn",
                                      "-g",
@@ -391,7 +392,8 @@ TEST(CommandLine, ReadOffsetsRequireSingleShard) {
   EXPECT_EQ(options.count_max, 5U);
   EXPECT_FALSE(options.follow);
   EXPECT_EQ(read_options({"read", "app"}).start.kind, TailStart::Kind::kEarliest);
-  const auto times = read_options({"read", "app", "--from", "1h", "--to", "5m", "--by", "append"});
+  const auto times =
+      read_options({"read", "app", "--from", "1h", "--to", "5m", "--range-by", "append-time"});
   EXPECT_EQ(times.start.time, kNow - kHour);
   EXPECT_EQ(times.until, kNow - 5 * kMinute);
   EXPECT_THAT(parse_error_of({"read", "app", "--from", "10"}), HasSubstr("STREAM/SHARD"));
@@ -415,7 +417,8 @@ TEST(CommandLine, UntilNowReadsToEndWithoutTimeBound) {
       if (command == "tail" && flag == "--to") continue;
       EXPECT_EQ(read_options({command, "app", flag, "now"}).until, std::nullopt);
       EXPECT_EQ(read_options({command, "app", flag, "2100-01-01"}).until, std::nullopt);
-      EXPECT_EQ(read_options({command, "app", flag, "1s", "--by", "append"}).until, kNow - kSecond);
+      EXPECT_EQ(read_options({command, "app", flag, "1s", "--range-by", "append-time"}).until,
+                kNow - kSecond);
     }
   }
   EXPECT_FALSE(read_options({"tail", "-f", "app", "-U", "now"}).follow);
@@ -471,11 +474,11 @@ TEST(CommandLine, BenchAcceptsLists) {
   EXPECT_FALSE(append.baseline);
   EXPECT_TRUE(append.verify);
   const auto limit = bench_baseline_options(
-      {"bench", "baseline", "-d", "/x", "--replicas", "3", "--files", "8", "--fresh"});
+      {"bench", "baseline", "-d", "/x", "--replicas", "3", "--files", "8", "--no-preallocate"});
   EXPECT_EQ(limit.directory, "/x");
   EXPECT_EQ(limit.replicas, 3U);
   EXPECT_THAT(limit.matrix.groups, ElementsAre(8));
-  EXPECT_TRUE(limit.fresh);
+  EXPECT_TRUE(limit.no_preallocate);
   EXPECT_EQ(bench_read_options({"bench", "read", "--stream", "s"}).stream, "s");
   EXPECT_THAT(parse_error_of({"bench", "append", "--size", "1,,2"}), HasSubstr("not a size"));
   EXPECT_THAT(parse_error_of({"bench", "append", "--in-flight", "0"}), HasSubstr("out of range"));
@@ -512,7 +515,7 @@ TEST(CommandLine, UnknownArgumentSuggestsClosestMatch) {
   EXPECT_THAT(parse_error_of({"streams", "list"}), HasSubstr("did you mean 'ls'?"));
   EXPECT_THAT(parse_error_of({"query", "{app=\"x\"}"}), HasSubstr("did you mean 'read'?"));
   EXPECT_THAT(parse_error_of({"streams", "rm", "app"}), HasSubstr("did you mean 'delete'?"));
-  EXPECT_THAT(parse_error_of({"context", "delete", "app"}), HasSubstr("did you mean 'rm'?"));
+  EXPECT_THAT(parse_error_of({"contexts", "delete", "app"}), HasSubstr("did you mean 'rm'?"));
   EXPECT_THAT(parse_error_of({"xyzzy"}), Not(HasSubstr("did you mean")));
   EXPECT_THAT(parse_error_of({"streams", "create", "-x"}), HasSubstr("unknown flag '-x'"));
   EXPECT_THAT(parse_error_of({"-v"}), HasSubstr("unknown flag '-v'"));
@@ -547,8 +550,8 @@ TEST(CommandLine, EveryCommandHasHelp) {
                                                           {"bench", "append"},
                                                           {"bench", "baseline"},
                                                           {"bench", "read"},
-                                                          {"node", "log-level"},
-                                                          {"context"},
+                                                          {"nodes", "log-level"},
+                                                          {"contexts"},
                                                           {"completion"},
                                                           {"version"}};
   for (std::vector<std::string> arguments : commands) {
@@ -590,11 +593,11 @@ TEST(Completion, DetectsWhichKindOfNameIsExpected) {
   EXPECT_EQ(name_that_follows({"ta"}), NameKind::kNone);
   EXPECT_EQ(name_that_follows({}), NameKind::kNone);
   EXPECT_EQ(name_that_follows({"users", "set", "a"}), NameKind::kUser);
-  EXPECT_EQ(name_that_follows({"users", "key", "add", ""}), NameKind::kUser);
+  EXPECT_EQ(name_that_follows({"users", "keys", "add", ""}), NameKind::kUser);
   EXPECT_EQ(name_that_follows({"users", "add", ""}), NameKind::kNone);
   EXPECT_EQ(name_that_follows({"users", "set", "ada", "--read", ""}), NameKind::kStream);
   EXPECT_EQ(name_that_follows({"tail", "--context", ""}), NameKind::kContext);
-  EXPECT_EQ(name_that_follows({"context", "use", ""}), NameKind::kContext);
+  EXPECT_EQ(name_that_follows({"contexts", "use", ""}), NameKind::kContext);
   EXPECT_EQ(name_that_follows({"login", ""}), NameKind::kContext);
 }
 
@@ -608,24 +611,21 @@ TEST(Completion, OffersFlagValues) {
   EXPECT_THAT(complete_arguments({"append", "app", "-z", "l"}), ElementsAre("lz4"));
   EXPECT_THAT(complete_arguments({"bench", "append", "-z", "g"}), ElementsAre("gzip"));
   EXPECT_THAT(complete_arguments({"tail", "--color", "a"}), ElementsAre("auto", "always"));
-  EXPECT_THAT(complete_arguments({"node", "log-level", ""}), Contains("warn"));
+  EXPECT_THAT(complete_arguments({"nodes", "log-level", ""}), Contains("warn"));
   EXPECT_THAT(complete_arguments({"completion", ""}), ElementsAre("bash", "zsh", "fish"));
   EXPECT_THAT(complete_arguments({"tail", "-n", ""}), ElementsAre());
+  EXPECT_THAT(complete_arguments({"backups", "create", "--retention", ""}), ElementsAre());
   EXPECT_THAT(complete_arguments({"streams", "--timeout", ""}), ElementsAre());
 }
 
 // The parser must accept every value that completion offers.
 TEST(Completion, EveryOfferedValueIsAccepted) {
   const std::vector<std::vector<std::string>> commands = {
-      {"tail", "app", "-o"},
-      {"tail", "app", "-p"},
-      {"tail", "app", "--from"},
-      {"append", "app", "-o"},
-      {"append", "app", "-l"},
-      {"append", "app", "-z"},
-      {"streams", "create", "app", "--retention"},
-      {"streams", "ls", "-o"},
-      {"bench", "append", "-z"},
+      {"tail", "app", "-o"},     {"tail", "app", "-p"},
+      {"tail", "app", "--from"}, {"count", "app", "--range-by"},
+      {"append", "app", "-o"},   {"append", "app", "-l"},
+      {"append", "app", "-z"},   {"streams", "create", "app", "--retention"},
+      {"streams", "ls", "-o"},   {"bench", "append", "-z"},
       {"stat", "--color"}};
   for (std::vector<std::string> arguments : commands) {
     arguments.emplace_back();

@@ -118,7 +118,7 @@ class Compose(PodmanCase):
         run("podman", "volume", "rm", "lignum_data1")
         self.up("up without the volume of node1")
 
-        self.assertRegex(self.compose(*printed_command("key add")[2:]), r"\Alignum://admin:")
+        self.assertRegex(self.compose(*printed_command("keys add")[2:]), r"\Alignum://admin:")
         self.assertEqual(run(logctl, "read", "app", "-o", "cat"), "hello\n")
         self.check_security(login)
         self.check_agent_example()

@@ -129,7 +129,7 @@ test_node_ignores_the_modules_of_the_host() {
 
 # The server is not S3, which logctl can only notice after it has accepted the certificate.
 test_s3_trusts_the_ca_bundle_of_the_host() (
-  local list=(in_root logctl backup ls s3://bucket/path) trusted='does not reply like S3'
+  local list=(in_root logctl backups ls s3://bucket/path) trusted='does not reply like S3'
   export AWS_ENDPOINT_URL=https://localhost:9443 AWS_ACCESS_KEY_ID=id AWS_SECRET_ACCESS_KEY=secret
   export no_proxy='*'
   unset AWS_CA_BUNDLE SSL_CERT_FILE

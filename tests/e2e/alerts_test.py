@@ -79,7 +79,7 @@ class AlertsCase(NodeCase):
         return name
 
     def status(self, name):
-        return self.logctl_json("alerts", "ls", name)[0]["status"]
+        return self.logctl_json("alerts", "describe", name)[0]["status"]
 
     def refused(self, code, text, *words, **options):
         done = self.run_logctl(*words, **options)
@@ -172,12 +172,12 @@ groups:
         expr: sum(rate({stream="api"}[1m]))
 """)
         self.refused(2, "rules.yml:11: api_lines: recording rules", "alerts", "import", path)
-        self.refused(3, "does not exist", "alerts", "ls", "Oops")
+        self.refused(3, "does not exist", "alerts", "describe", "Oops")
         for _ in range(2):
             self.logctl("alerts", "import", path, "--partial", "--notify", self.hook(f"loki{_}"))
         self.wait_until(lambda: self.receiver.alerts("/loki1", "Oops"), "the imported rule fires")
         self.assertEqual(self.receiver.alerts("/loki1", "Oops")[0]["annotations"]["summary"], "a")
-        self.assertEqual(self.logctl_json("alerts", "ls", "Oops-2")[0]["labels"], {"alertname": "Oops"})
+        self.assertEqual(self.logctl_json("alerts", "describe", "Oops-2")[0]["labels"], {"alertname": "Oops"})
 
     def test_redirect_is_not_followed_and_url_is_not_shown(self):
         self.receiver.statuses["/s3cret"] = [307]
@@ -209,7 +209,7 @@ class Permissions(AlertsCase):
         self.wait_until(lambda: self.status("mine")["firing"], "it fires")
         self.assertEqual([each["labels"] for each in self.status("mine")["series"]], [{"_stream": "shop"}])
         self.assertEqual(self.logctl_json("alerts", "ls", login=eve), [])
-        for words in (["ls"], ["history"], ["test"], ["rm"], ["pause"], ["set", "--above", "1"]):
+        for words in (["describe"], ["history"], ["test"], ["rm"], ["pause"], ["set", "--above", "1"]):
             self.refused(3, "does not exist", "alerts", *words, "mine", login=eve)
         self.refused(4, "may not read", "alerts", "add", "spy", "secret", login=eve)
         self.refused(4, "administrator", "alerts", "add", "spy", "*", "--owner", "ada", login=eve)
@@ -280,7 +280,7 @@ class Restore(AlertsCase):
         self.logctl("alerts", "add", "panics", "app", "panic", "--every", "1s", "--notify", self.hook("hook"))
         self.wait_until(lambda: self.receiver.bodies("/hook"), "it fires")
         self.logctl("metrics", "add", "lines", "app", "--notify", "hook")
-        self.logctl("backup", "create", self.directory / "backups")
+        self.logctl("backups", "create", self.directory / "backups")
         copy = self.directory / "copy"
         copy.mkdir()
         subprocess.run([self.programs / "logd", "restore", self.directory / "backups", "--data", copy / "data"],

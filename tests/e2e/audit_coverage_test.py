@@ -120,7 +120,7 @@ class Coverage(audit_test.Case):
         run("erase", "erase records", "app/0", "erase app --query hunter2 -y", "started")
         run("consumers.set_offsets", "seek consumer group", "billing", "consumers seek billing app --from end", "started")
         run("consumers.forget", "delete consumer group", "billing", "consumers delete billing -y", "started")
-        run("set_log_level", "set log level", "error", "node log-level error", "started")
+        run("set_log_level", "set log level", "error", "nodes log-level error", "started")
         run("add_groups", "add groups", "1", "groups add 1")
         other = 2 if json.loads(self.node.logctl("shards", "ls", "app", "-o", "json"))["group"] == 1 else 1
         run("shards.move", "move shard", "app/0", f"shards move app/0 --to {other}")
@@ -131,11 +131,11 @@ class Coverage(audit_test.Case):
     def change_access(self, who):
         for case in [("add", "add user", "ben", "users add ben --read app"),
                      ("set", "change user", "ben", "users set ben --read-rate 1MiB/s"),
-                     ("add_key", "add key", "ben", "users key add ben"),
-                     ("remove_key", "remove key", "ben", "users key rm ben 1 -y"),
+                     ("add_key", "add key", "ben", "users keys add ben"),
+                     ("remove_key", "remove key", "ben", "users keys rm ben 1 -y"),
                      ("remove", "remove user", "ben", "users rm ben -y"),
                      ("add_provider", "add provider", "corp", f"sso add corp --issuer {ISSUER} --client-id logs"),
-                     ("set_provider", "change provider", "corp", "sso set corp --session 1h"),
+                     ("set_provider", "change provider", "corp", "sso set corp --session-duration 1h"),
                      ("add_role", "add role", "staff", "roles add staff --read app --match corp:sub=*"),
                      ("set_role", "change role", "staff", "roles set staff --write app"),
                      ("remove_role", "remove role", "staff", "roles rm staff -y"),
@@ -163,15 +163,15 @@ class Coverage(audit_test.Case):
         other = self.start(f"node{number}", "--join", self.node.endpoint, "--token-file", self.node.token)
         self.expect("join", "__token", "native", "join node", "")
         wait_for(lambda: other.endpoint in self.node.run("cluster", "status").stdout)
-        self.logctl(who, "node", "drain", number, "--dry-run")
+        self.logctl(who, "nodes", "drain", number, "--dry-run")
         if who == "ada":
             self.route("PUT /v1/nodes/*/drain", [number], None, "drain node", number)
             self.route("DELETE /v1/nodes/*/drain", [number], None, "undrain node", number)
-        self.command(who, "drain_node", "undrain node", number, f"node undrain {number}")
-        self.command(who, "drain_node", "drain node", number, f"node drain {number}")
+        self.command(who, "drain_node", "undrain node", number, f"nodes undrain {number}")
+        self.command(who, "drain_node", "drain node", number, f"nodes drain {number}")
         other.stop()
         # The attempts fail until the leader has noticed.
-        wait_for(lambda: self.logctl(who, "node", "remove", number).returncode == 0)
+        wait_for(lambda: self.logctl(who, "nodes", "rm", number, "--yes").returncode == 0)
         self.expect("remove_node", who, "native", "remove node", number)
 
     def log_in_and_out(self):

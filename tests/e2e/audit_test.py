@@ -203,7 +203,7 @@ class Events(Case):
     def test_settings(self):
         node = self.start()
         node.logctl("append", "app", "--create", stdin="a\n")
-        node.logctl("node", "log-level", "info")
+        node.logctl("nodes", "log-level", "info")
         self.assertEqual(node.run("audit").returncode, EXIT_NOT_FOUND)
         self.assertEqual(node.run("streams", "describe", "__audit").returncode, EXIT_NOT_FOUND)
         self.assertEqual(node.get("/v1/streams/__audit/records?reverse=true").status, 404)
@@ -327,7 +327,7 @@ class Outages(Case):
         self.assertIn("audit events are waiting", failure_of(user, {31: {4: "ada"}}))
         self.assertIn("audit event", failure_of(user, {2: 1000, 23: {1: "error"}}))
         node.add_user("repair", "--admin")
-        node.logctl("node", "log-level", "info")
+        node.logctl("nodes", "log-level", "info")
         wait_for(lambda: b"\nlignum_audit_pending_events 10000\n" in node.get("/metrics", ada).read())
         node.stop()
         shutil.rmtree(log)
@@ -378,7 +378,7 @@ class Outages(Case):
         shutil.copytree(node.data, self.directory / "early")
         node.start()
         for _ in range(2):
-            node.logctl("users", "key", "add", "ada")
+            node.logctl("users", "keys", "add", "ada")
         self.verified_head(node)
         node.stop()
         shutil.rmtree(node.data / "state")
@@ -398,7 +398,7 @@ class Outages(Case):
         head = self.verified_head(node)
         backups = self.directory / "backups"
         backups.mkdir()
-        node.logctl("backup", "create", backups)
+        node.logctl("backups", "create", backups)
         node.logctl("streams", "create", "lost")
         lost_head = self.verified_head(node)
         subprocess.run([secrets_test.PROGRAMS / "logd", "restore", backups, "--data",

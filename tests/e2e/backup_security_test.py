@@ -52,7 +52,7 @@ class BackupCase(NodeCase):
     def new_key_file(cls, name, *older):
         path = cls.directory / name
         path.touch(mode=0o600)
-        path.write_text(cls.logctl("backup", "key") + "".join(file.read_text() for file in older))
+        path.write_text(cls.logctl("backups", "create-key") + "".join(file.read_text() for file in older))
         return path
 
 
@@ -74,7 +74,7 @@ class Backups(BackupCase):
     def back_up(self, *flags, store=None):
         store = store or self.new_directory()
         # An administrator has no token: the node signs.
-        self.made, = self.logctl_json("backup", "create", store, *flags, login=self.login)
+        self.made, = self.logctl_json("backups", "create", store, *flags, login=self.login)
         return store
 
     def run_on(self, node, *words):
@@ -101,7 +101,7 @@ class Backups(BackupCase):
         content = backup.read_bytes().replace(bytes.fromhex(catalog.name), hashlib.sha256(forged).digest())
         for file, why in (content, "its signature is invalid"), (content[:-SEAL_BYTES], "it has no signature"):
             replace_file(next(store.glob("*/backups/*")), file)
-            self.expect(self.run_logctl("backup", "verify", store), 7, why)
+            self.expect(self.run_logctl("backups", "verify", store), 7, why)
             for flags in [], self.in_place:
                 self.expect_no_restore(store, flags, 7, why)
 
@@ -131,24 +131,24 @@ class Backups(BackupCase):
         other = self.start_node(self.new_directory())
         store = self.new_directory()
         self.assertEqual(self.run_on(other, "streams", "create", "app").returncode, 0)
-        self.assertEqual(self.run_on(other, "backup", "create", store).returncode, 0)
+        self.assertEqual(self.run_on(other, "backups", "create", store).returncode, 0)
         refusal = f"not with {self.cluster_key}"
-        self.expect(self.run_logctl("backup", "verify", store), 7, refusal)
-        self.expect(self.run_logctl("backup", "verify", store, login=self.login), 7, refusal)
-        self.expect(self.run_alone("logctl", "backup", "verify", store, self.trust), 7, refusal)
-        self.expect(self.run_logctl("backup", "ls", store), 0, "UNVERIFIED")
+        self.expect(self.run_logctl("backups", "verify", store), 7, refusal)
+        self.expect(self.run_logctl("backups", "verify", store, login=self.login), 7, refusal)
+        self.expect(self.run_alone("logctl", "backups", "verify", store, self.trust), 7, refusal)
+        self.expect(self.run_logctl("backups", "ls", store), 0, "UNVERIFIED")
         for flags in [self.trust], self.in_place:
             self.expect_no_restore(store, flags, 7, refusal)
-        self.expect(self.run_alone("logctl", "backup", "verify", store), 0, "not authenticated")
+        self.expect(self.run_alone("logctl", "backups", "verify", store), 0, "not authenticated")
         theirs = self.run_on(other, "cluster", "key").stdout.strip()
-        self.expect(self.run_logctl("backup", "verify", store, f"--cluster-key={theirs}"), 0, "1 of 1")
+        self.expect(self.run_logctl("backups", "verify", store, f"--cluster-key={theirs}"), 0, "1 of 1")
 
     def test_restore_without_any_key_warns_and_drops_the_keys_of_users(self):
         done = self.restore(self.back_up())
         self.expect(done, 0, "not authenticated")
         node = self.start_node(done.home)
         self.assertFalse(self.ada_reads(node, self.key))
-        renewed = self.run_on(node, "users", "key", "add", "ada")
+        renewed = self.run_on(node, "users", "keys", "add", "ada")
         self.assertTrue(self.ada_reads(node, re.search(r"ada:([^@]+)@", renewed.stdout)[1]))
 
     def test_encrypted_backup_needs_its_key_and_keeps_logins_with_the_token(self):
@@ -160,9 +160,9 @@ class Backups(BackupCase):
             self.assertIn(text, stored(plain))
             self.assertNotIn(text, stored(store))
         self.assertIn(self.made["key_id"], key.read_text())
-        self.expect(self.run_logctl("backup", "create", store), 2, "the last backup is encrypted")
-        self.expect(self.run_logctl("backup", "verify", store), 7, "no key file was given")
-        self.expect(self.run_logctl("backup", "verify", store, "--key-file", key), 0, "1 of 1")
+        self.expect(self.run_logctl("backups", "create", store), 2, "the last backup is encrypted")
+        self.expect(self.run_logctl("backups", "verify", store), 7, "no key file was given")
+        self.expect(self.run_logctl("backups", "verify", store, "--key-file", key), 0, "1 of 1")
         self.expect_no_restore(store, [], 7, "no key file was given")
         self.expect_no_restore(store, ["--backup-key-file", wrong], 7, "the key file has only")
         self.expect_no_restore(plain, ["--backup-key-file", key], 7, "it is not encrypted")
@@ -181,12 +181,12 @@ class Backups(BackupCase):
         for key, copied in (old, 1), (old, 0), (both, 1), (both, 0):
             self.back_up("--key-file", key, store=store)
             self.assertEqual(self.made["copied_records"], copied)
-        self.expect(self.run_logctl("backup", "verify", store, "--key-file", both), 0, "5 of 5")
-        self.expect(self.run_logctl("backup", "verify", store, "--key-file", old), 7, "3 of 5")
+        self.expect(self.run_logctl("backups", "verify", store, "--key-file", both), 0, "5 of 5")
+        self.expect(self.run_logctl("backups", "verify", store, "--key-file", old), 7, "3 of 5")
 
     def test_unusable_key_file_is_an_error(self):
         store, path = self.new_directory(), self.directory / "bad.key"
-        create = ["backup", "create", store, "--key-file"]
+        create = ["backups", "create", store, "--key-file"]
         self.expect(self.run_logctl(*create, ""), 2, "it is empty")
         self.expect(self.run_logctl(*create, path), 3, "does not exist")
         path.touch(mode=0o600)
@@ -209,7 +209,7 @@ class Schedule(BackupCase):
         self.assertEqual(list(store.glob("*/*/*")), [])
         key = self.new_key_file("new.key").rename(self.directory / "backup.key")
         self.wait_until(lambda: list(store.glob("*/backups/*Z-*")), "there is a backup")
-        listed = json.loads(self.logctl("backup", "ls", store, "--key-file", key, "-o", "json").splitlines()[0])
+        listed = json.loads(self.logctl("backups", "ls", store, "--key-file", key, "-o", "json").splitlines()[0])
         self.assertTrue(listed["authenticated"])
         self.assertIn(listed["key_id"], key.read_text())
         self.expect(self.restore(store, "--backup-key-file", key), 0, "restored 1 record")

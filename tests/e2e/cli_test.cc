@@ -422,7 +422,7 @@ TEST_F(Cli, FailsWhenStdoutIsNotWritable) {
   for (const std::string subcommand :
        {"--help", "--version", "read --help", "version", "version -o json", "completion bash",
         "read app", "tail app -o json", "stat", "stat -o json", "streams ls", "streams ls -o json",
-        "streams describe app", "context show", "bench read --stream app --repeat 1",
+        "streams describe app", "contexts describe", "bench read --stream app --repeat 1",
         "append app --tee", "append app -o json"}) {
     const auto full = shell("echo x | " + logctl_command() + " " + subcommand + " >/dev/full");
     EXPECT_EQ(full.exit_code, kLocalError) << subcommand;

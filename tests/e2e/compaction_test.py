@@ -70,7 +70,7 @@ class CompactionCase(NodeCase):
             keys = [f"hot{random.randrange(30)}" for _ in range(40)]
             keys[::7] = (f"cold{random.random()}" for _ in keys[::7])
             self.append([(key, f"{random.choice(['red', 'blue'])} {'x' * 50}") for key in keys],
-                        "--compress", codec, "--batch", "1KiB")
+                        "--compress", codec, "--batch-size", "1KiB")
 
     def metric(self, name):
         return float(re.search(rf"^lignum_{name} (.*)$", self.node.request("/metrics"), re.M)[1])
@@ -93,7 +93,7 @@ class Readers(CompactionCase):
             self.assertEqual(self.logctl_json("tail", self.stream, "-n", str(count)), records[-count:])
         for record in random.sample(records, 5):
             time = record["append_time"]
-            self.assertEqual(self.read("--by", "append", "--since", time),
+            self.assertEqual(self.read("--range-by", "append-time", "--since", time),
                              [each for each in records if each["append_time"] >= time])
 
         red = [record for record in records if record["msg"].startswith("red")]
@@ -249,12 +249,12 @@ class Storage(CompactionCase):
         backups = self.directory / "backups"
         for _ in range(2):
             self.write_rounds(3)
-            self.logctl("backup", "create", backups)
+            self.logctl("backups", "create", backups)
             self.compact()
         self.write_rounds(1)
         records, shards = self.read(), self.shards()
-        self.logctl("backup", "create", backups)
-        self.logctl("backup", "verify", backups)
+        self.logctl("backups", "create", backups)
+        self.logctl("backups", "verify", backups)
         # After a kill the node replays its log; after a stop it loads a checkpoint.
         for end in (subprocess.Popen.kill, subprocess.Popen.terminate):
             end(self.node.process)
@@ -277,8 +277,8 @@ class Storage(CompactionCase):
         copy.compact()
         self.assertEqual(copy.read(), newest(records))
         (restored / "backups").mkdir()
-        copy.logctl("backup", "create", restored / "backups")
-        copy.logctl("backup", "verify", restored / "backups")
+        copy.logctl("backups", "create", restored / "backups")
+        copy.logctl("backups", "verify", restored / "backups")
         copy.doCleanups()
 
     def test_a_slow_backup_has_the_table_that_a_compaction_replaces(self):
@@ -287,7 +287,7 @@ class Storage(CompactionCase):
         records, backups = self.read(), self.directory / "slow"
         backups.mkdir()
         with subprocess.Popen([self.programs / "logctl", "--token-file", self.directory / "data/token",
-                               "--endpoints", self.node.endpoint, "backup", "create", backups,
+                               "--endpoints", self.node.endpoint, "backups", "create", backups,
                                "--rate", "2MiB/s"], stdout=subprocess.DEVNULL,
                               stderr=subprocess.DEVNULL) as backup:
             self.wait_until(lambda: list(backups.glob("*/open/*")) or backup.poll() is not None,

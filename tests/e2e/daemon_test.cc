@@ -260,7 +260,7 @@ TEST(Daemon, ServesAndStopsWhileStderrIsBlocked) {
   ASSERT_TRUE(node.start());
   EXPECT_EQ(node.logctl({"streams", "create", "app"}).exit_code, 0);
   EXPECT_EQ(node.logctl({"append", "app"}, "one\ntwo\n").exit_code, 0);
-  EXPECT_EQ(node.logctl({"node", "log-level", "info"}).exit_code, 0);
+  EXPECT_EQ(node.logctl({"nodes", "log-level", "info"}).exit_code, 0);
   const auto ending = node.terminate(kStopTimeout);
   ASSERT_TRUE(ending.has_value());
   EXPECT_EQ(ending->exit_code, 0);
@@ -433,7 +433,7 @@ TEST(Daemon, ReportsConfigPathThatIsDirectory) {
 TEST(Daemon, LogsLevelChangeAndStreamChanges) {
   ObservedDaemon logd("");
   ASSERT_TRUE(logd.node().start());
-  EXPECT_EQ(logd.node().logctl({"node", "log-level", "debug"}).exit_code, 0);
+  EXPECT_EQ(logd.node().logctl({"nodes", "log-level", "debug"}).exit_code, 0);
   EXPECT_TRUE(logd.says("log level debug (was info)\n"));
   EXPECT_EQ(logd.node().logctl({"streams", "create", "app"}).exit_code, 0);
   EXPECT_TRUE(logd.says(" action=\"create stream\" name=app outcome=done\n"));

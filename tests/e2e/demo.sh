@@ -221,9 +221,9 @@ say "5. Server 4 replaces server 1, which is drained and removed"
 start_node "$bin" 4 --join "${endpoints[2]}"
 say "   \$ logd --data data-4 --listen ${endpoints[4]} --join ${endpoints[2]}"
 wait_until joined "${endpoints[4]}" || die "server 4 did not join"
-show logctl node drain 1
+show logctl nodes drain 1
 end_node 1 TERM
-show logctl node remove 1
+show logctl nodes rm 1
 
 say
 say "6. The producers stop, and every record is verified"

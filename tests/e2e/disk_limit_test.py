@@ -45,7 +45,7 @@ class Policy(NodeCase):
 
     def test_backup_keeps_policy(self):
         self.logctl("streams", "create", "saved", "--evict", "after:2h")
-        self.logctl("backup", "create", self.directory / "backups")
+        self.logctl("backups", "create", self.directory / "backups")
         restored = self.directory / "restored"
         restored.mkdir()
         subprocess.run([self.programs / "logd", "restore", self.directory / "backups", "--data",

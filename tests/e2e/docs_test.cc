@@ -83,7 +83,7 @@ std::vector<std::string> commands_in(const std::string& text) {
   return subcommands;
 }
 
-// The synopsis has a line such as "*logctl* *node* *drain*|*undrain* _NODE_".
+// The synopsis has a line such as "*logctl* *nodes* *drain*|*undrain* _NODE_".
 void expect_synopsis(const std::string& manual, const std::vector<std::string>& command) {
   std::string start;
   for (std::size_t i = 0; i < std::min<std::size_t>(command.size(), 2); ++i) {
@@ -148,7 +148,7 @@ bool exists(const std::vector<std::string>& words) {
     return true;
   }
   command.push_back(words[0]);
-  const bool has_second = words[0] == "streams" || words[0] == "bench" || words[0] == "node";
+  const bool has_second = words[0] == "streams" || words[0] == "bench" || words[0] == "nodes";
   if (has_second && words.size() > 1) {
     command.push_back(words[1]);
   }

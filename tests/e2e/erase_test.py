@@ -96,7 +96,7 @@ class Erase(NodeCase):
 
     def test_erased_records_leave_readers_disks_and_later_backups(self):
         self.on(0, "append", "app", stdin="\n".join(LINES) + "\n")
-        self.on(0, "backup", "create", self.backups)
+        self.on(0, "backups", "create", self.backups)
         self.wait_until(lambda: self.has_secret(2), "node 2 has the records")
         self.stop(2)
 
@@ -104,7 +104,7 @@ class Erase(NodeCase):
         self.assertEqual(preview.stdout.count(SECRET), 10)
         self.assertIn("would permanently erase 10 records", preview.stderr)
         self.assertIn("erased 10 records", self.on(0, "erase", "app", "--query", SECRET, "--yes").stderr)
-        self.on(0, "backup", "create", self.backups)
+        self.on(0, "backups", "create", self.backups)
         self.expect_erased(0)
         for text in (self.get("v1/streams/app/records"),
                      self.get("loki/api/v1/query_range", query='{stream="app"}', limit=1000)):
@@ -118,8 +118,8 @@ class Erase(NodeCase):
         self.wait_until(lambda: not any(self.unpurged(number) for number in range(3)), "stat shows that")
         self.expect_erased(2)
         self.on(0, "verify", "--cluster")
-        self.on(0, "backup", "create", self.backups)
-        self.on(0, "backup", "verify", self.backups)
+        self.on(0, "backups", "create", self.backups)
+        self.on(0, "backups", "verify", self.backups)
         self.stop(2)
         self.on(0, "verify", self.directory / "data2")
 

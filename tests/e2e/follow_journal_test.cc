@@ -40,7 +40,7 @@ mkdir -p /run/systemd/journal /run/log/journal
 /lib/systemd/systemd-journald 2>/dev/null &
 until journalctl --sync 2>/dev/null; do sleep 0.1; done
 logctl=$1 state=$2
-agent() { "$logctl" follow --journal app --state "$state" & }
+agent() { "$logctl" follow --journal app --state-file "$state" & }
 write() {
   seq "$1" "$2" | systemd-cat --identifier=test
   journalctl --sync
@@ -106,8 +106,8 @@ class Journal : public testing::Test {
   }
 
   [[nodiscard]] std::vector<std::string> agent(std::vector<std::string> flags) const {
-    std::vector<std::string> arguments = {
-        "follow", "--journal-directory", directory_, "app", "--state", state_};
+    std::vector<std::string> arguments = {"follow", "--journal-directory", directory_,
+                                          "app",    "--state-file",        state_};
     arguments.insert(arguments.end(), flags.begin(), flags.end());
     return arguments;
   }
@@ -332,7 +332,7 @@ TEST_F(Journal, ExplainsWhyJournalIsUnreadable) {
   const std::string advice = "use '" + directory_.string() + "'";
   EXPECT_THAT(node_.logctl({"follow", "--journal-directory", file, "app"}).err, HasSubstr(advice));
   // A journal that is passed as a log file must not be read as text.
-  const auto as_text = node_.logctl({"follow", file, "app", "--once", "--state", state_});
+  const auto as_text = node_.logctl({"follow", file, "app", "--once", "--state-file", state_});
   EXPECT_EQ(as_text.exit_code, 7);
   EXPECT_THAT(as_text.err, HasSubstr("--journal-directory '" + directory_.string() + "'"));
   EXPECT_EQ(records(), "");

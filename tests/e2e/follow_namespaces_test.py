@@ -47,7 +47,7 @@ class Namespaces(NodeCase):
             agent = subprocess.Popen(
                 [self.programs / "logctl", "--login-file", self.login, "--endpoints", self.node.endpoint,
                  "--timeout", "30s", "follow", self.root / "pods/*/*/*.log", *flags, self.stream("{namespace}"),
-                 "--state", self.root / "state", "--multiline", "off"], stderr=errors, **options)
+                 "--state-file", self.root / "state", "--multiline", "off"], stderr=errors, **options)
         self.addCleanup(agent.wait)
         self.addCleanup(agent.kill)
         return agent

@@ -226,7 +226,7 @@ class FollowStress : public testing::Test {
     }
     agent_ = std::make_unique<Process>(
         ProcessOptions{.command = {"logctl", "--endpoints", endpoints, "follow", logs_ / "*.log",
-                                   "app", "--state", here_.path() / "state"},
+                                   "app", "--state-file", here_.path() / "state"},
                        .environment = {"LOGCTL_CONFIG=/nonexistent"},
                        .errors = here_.path() / "errors"});
   }

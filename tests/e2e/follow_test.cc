@@ -39,7 +39,7 @@ class Follow : public testing::Test {
 
   [[nodiscard]] std::unique_ptr<Process> start_agent(std::vector<std::string> flags = {}) const {
     std::vector<std::string> command = {"logctl",  "--endpoints", node_.endpoint(), "follow",
-                                        log_,      "app",         "--state",        state_,
+                                        log_,      "app",         "--state-file",   state_,
                                         "--field", "host=web1"};
     command.insert(command.end(), flags.begin(), flags.end());
     return std::make_unique<Process>(ProcessOptions{.command = std::move(command),
@@ -325,7 +325,7 @@ TEST_F(Follow, ReadsMoreFilesThanDescriptorLimit) {
   }
   const std::string command = "ulimit -n 60; exec " + (program_directory() / "logctl").native() +
                               " --endpoints " + node_.endpoint() + " follow '" +
-                              (here_.path() / "many").native() + "/*' app --state " + state_;
+                              (here_.path() / "many").native() + "/*' app --state-file " + state_;
   const Process agent(
       {.command = {"/bin/sh", "-c", command}, .environment = {"LOGCTL_CONFIG=/nonexistent"}});
   const auto until = std::chrono::steady_clock::now() + kPatience;

@@ -184,7 +184,7 @@ class Resuming(GroupCase):
     def test_flags_that_would_skip_records_are_refused(self):
         for message, *words in [("use only one", "--cursor-file", "c"), ("has no cursor", "-r"),
                                 ("has no cursor", "--order", "event-time"), ("has no cursor", "| top host"),
-                                ("add --by append", "--until", "1h"), ("add --by append", "--to", "1h")]:
+                                ("add --range-by append-time", "--until", "1h"), ("add --range-by append-time", "--to", "1h")]:
             self.refused(EXIT_USAGE, message, "read", "app", "--group", "g", *words)
         self.refused(EXIT_USAGE, "needs a name", "read", "app", "--group", "")
         for parameters in "g&reverse=true", "g&order=event-time", "g&until=1h", "":
@@ -209,7 +209,7 @@ class Resuming(GroupCase):
     def test_restored_cluster_continues_at_the_offsets_of_the_backup(self):
         self.create("kept", "a", "b")
         self.assertEqual(self.read("r", "kept", "-n", "1"), ["a"])
-        self.logctl("backup", "create", self.directory / "backups")
+        self.logctl("backups", "create", self.directory / "backups")
         self.append("kept", "lost")
         self.assertEqual(self.read("r", "kept"), ["b", "lost"])
         copy = self.directory / "copy"

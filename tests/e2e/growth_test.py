@@ -145,7 +145,7 @@ class Growth(GrowthCase):
         self.logctl("streams", "create", "files", "--shards", "1")
         path = self.directory / "app.log"
         path.touch()
-        words = ("follow", path, "files", "--key", "host", "--state", self.directory / "state")
+        words = ("follow", path, "files", "--key", "host", "--state-file", self.directory / "state")
         agent = self.spawn(*words, stderr=subprocess.DEVNULL)
         lines = []
         for shards in (1, 50, 50, 50):
@@ -207,7 +207,7 @@ class Backups(GrowthCase):
         writer = Writer(self, "app")
         self.wait_until(lambda: len(self.logctl_json("read", "app")) > KEYS, "records arrive")
         self.logctl("streams", "set", "app", "--shards", "3")
-        backup = self.spawn("backup", "create", self.directory / "backups", stderr=subprocess.DEVNULL)
+        backup = self.spawn("backups", "create", self.directory / "backups", stderr=subprocess.DEVNULL)
         shards = 3
         while backup.poll() is None and shards < 60:
             shards += 1

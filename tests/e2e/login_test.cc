@@ -78,9 +78,9 @@ TEST_F(Login, EnforcesUserPermissions) {
               HasSubstr("logctl users set bob --write 'app'"));
   output({"users", "set", "bob", "--write", "app"});
   output({"--login-file", bob.string(), "append", "app"}, "yes\n");
-  output({"users", "key", "rm", "bob", "1", "--yes"});
+  output({"users", "keys", "rm", "bob", "1", "--yes"});
   EXPECT_THAT(refusal({"--login-file", bob.string(), "read", "app"}),
-              HasSubstr("logctl users key add bob"));
+              HasSubstr("logctl users keys add bob"));
   output({"users", "rm", "bob", "--yes"});
   EXPECT_THAT(output({"users", "ls"}), Not(HasSubstr("bob")));
 }

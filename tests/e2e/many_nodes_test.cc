@@ -106,7 +106,7 @@ class ManyNodes : public testing::Test {
     const std::filesystem::path errors = directory / "errors";
     Process agent(
         {.command = {"logctl", "--endpoints", given.endpoint(), "follow", directory / "log",
-                     "agent", "--create", "--state", directory / "state"},
+                     "agent", "--create", "--state-file", directory / "state"},
          .environment = {"LOGCTL_CONFIG=/nonexistent"},
          .errors = errors});
     const auto until = std::chrono::steady_clock::now() + kPatience;

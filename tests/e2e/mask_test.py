@@ -26,7 +26,7 @@ class Masking(NodeCase):
         return [record["msg"] for record in self.records(stream)]
 
     def follow(self, *words):
-        done = self.run_logctl("follow", *words, "--create", "--once", "--state", self.state, *MASK)
+        done = self.run_logctl("follow", *words, "--create", "--once", "--state-file", self.state, *MASK)
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertNotIn("hunter", done.stderr)
         for path in self.root.glob("state*"):

@@ -92,8 +92,8 @@ TEST(Memory, SurvivesOverloadInSmallContainer) {
     std::vector<std::jthread> producers;
     for (std::size_t i = 0; i < kProducers; ++i) {
       producers.emplace_back([&, i] {
-        results[i] = node.logctl({"append", "big", "--batch", "7MiB", "-k", fmt::format("key{}", i),
-                                  "--deadline", "50s"},
+        results[i] = node.logctl({"append", "big", "--batch-size", "7MiB", "-k",
+                                  fmt::format("key{}", i), "--deadline", "50s"},
                                  lines);
       });
     }

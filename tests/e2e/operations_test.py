@@ -121,21 +121,21 @@ class Membership(ClusterCase):
         self.grow(2, 3)
         self.logctl("append", "app", "--create", text="one\n")
         self.kill(1)
-        self.logctl("node", "remove", 1)
+        self.logctl("nodes", "rm", 1, "--yes")
         self.assertIn("node 1 was removed, but keeps its vote", self.status())
-        self.assertIn("run 'logctl node drain 3'", self.logctl("node", "remove", 3, fails=True))
+        self.assertIn("run 'logctl nodes drain 3'", self.logctl("nodes", "rm", 3, "--yes", fails=True))
 
         self.kill(3)
         self.assertIn("no quorum, because node 1 was removed and node 3 is not responding",
                       self.status())
         self.start(3)
 
-        self.logctl("node", "drain", 3)
+        self.logctl("nodes", "drain", 3)
         self.assertIn("shrinking to one node\nnode 3 is drained: stop it, then run "
-                      "'logctl node remove 3'", self.status())
+                      "'logctl nodes rm 3'", self.status())
         self.kill(3)
         self.assertRegex(self.status(), "(?s)shrinking to one node.*node 3 is drained: run")
-        self.logctl("node", "remove", 3)
+        self.logctl("nodes", "rm", 3, "--yes")
         self.kill(2)
         self.start(2)
         self.logctl("append", "app", text="two\n")
@@ -149,7 +149,7 @@ class Membership(ClusterCase):
         self.grow(2, 3)
         self.grow(4)
         self.kill(4)
-        drain = self.spawn(self.command("node", "drain", 1), "drain")
+        drain = self.spawn(self.command("nodes", "drain", 1), "drain")
         wait_for(lambda: "node 4 is not responding" in self.text("drain"), lambda: self.text("drain"))
         self.start(4)
         self.assertEqual(drain.wait(90), 0, self.text("drain"))
@@ -250,7 +250,7 @@ class Tunnel(ClusterCase):
         shop = ["--login-file", self.directory / "login"]
         self.tunnel(*shop, "append", "app", "--records", text=self.records)
         self.assertIn("user 'shop'", self.tunnel(*shop, "append", "other", text="x\n", fails=True))
-        self.assertIn("user 'shop'", self.tunnel(*shop, "node", "undrain", 2, fails=True))
+        self.assertIn("user 'shop'", self.tunnel(*shop, "nodes", "undrain", 2, fails=True))
         self.tunnel("append", "app", text="x\n", fails=True)
         self.assertEqual(self.tunnel(*token, "count", "app"), "6000\n")
         self.assertEqual(self.tunnel(*token, "count", "other"), "2000\n")
@@ -272,7 +272,7 @@ class FollowAfterLoss(ClusterCase):
             file.writelines(lines)
 
     def agent(self, *flags):
-        return self.command("follow", *flags, "app", "--create", "--state", self.directory / "state")
+        return self.command("follow", *flags, "app", "--create", "--state-file", self.directory / "state")
 
     def follow_once(self, *flags):
         self.assertEqual(self.spawn(self.agent("--once", *flags), "agent").wait(90), 0,
@@ -286,7 +286,7 @@ class FollowAfterLoss(ClusterCase):
         self.assertEqual(self.records(), self.lines)
 
     def back_up(self):
-        self.logctl(*self.token, "backup", "create", self.directory / "backup")
+        self.logctl(*self.token, "backups", "create", self.directory / "backup")
 
     def restore(self):
         shutil.rmtree(self.directory / "data1")

@@ -66,7 +66,7 @@ TEST(Restore, RestoredClusterReplicatesAllRecords) {
     ASSERT_EQ(old->logctl({"streams", "create", "app", "--shards", "8"}).exit_code, 0);
     ASSERT_EQ(old->logctl({"append", "app"}, lines()).exit_code, 0);
     before = records_of(*old);
-    const RunResult made = old->logctl({"backup", "create", backups});
+    const RunResult made = old->logctl({"backups", "create", backups});
     ASSERT_EQ(made.exit_code, 0) << made.err;
     old->kill();
   }
@@ -100,7 +100,7 @@ TEST(Restore, RestoresBackupsOfEarlierVersions) {
   for (const auto& each : std::filesystem::directory_iterator(LIGNUM_BACKUPS_DIR)) {
     SCOPED_TRACE(each.path());
     const TemporaryDirectory home;
-    EXPECT_EQ(run({.command = {"logctl", "backup", "verify", each.path()}}).exit_code, 0);
+    EXPECT_EQ(run({.command = {"logctl", "backups", "verify", each.path()}}).exit_code, 0);
     const RunResult restored =
         run({.command = {"logd", "restore", each.path(), "--data", home.path()}});
     ASSERT_EQ(restored.exit_code, 0) << restored.err;
@@ -157,7 +157,7 @@ class Disaster : public testing::Test {
     using namespace std::chrono;
     const std::string now = rfc3339(time_point_cast<Duration>(system_clock::now()), Zone::kUtc);
     return wait_for([&] {
-      const std::string out = run({.command = {"logctl", "backup", "ls", url_, "-o", "json"}}).out;
+      const std::string out = run({.command = {"logctl", "backups", "ls", url_, "-o", "json"}}).out;
       const std::string newest = out.substr(0, out.find('\n'));
       return newest.contains("\"complete\":true") &&
              newest.substr(newest.find("\"time\":\"") + 8) > now;
@@ -245,7 +245,7 @@ TEST_F(Disaster, RestoresLastBackupAndClientsContinue) {
   EXPECT_THAT(old_[0]->logctl({"cluster", "status"}).out, testing::HasSubstr("\nbackup: "));
   for (const auto& node : old_) node->kill();
 
-  const RunResult verified = run({.command = {"logctl", "backup", "verify", url_}});
+  const RunResult verified = run({.command = {"logctl", "backups", "verify", url_}});
   EXPECT_THAT(verified.out, testing::Not(testing::HasSubstr("CORRUPT"))) << verified.err;
   const RunResult restored =
       run({.command = {"logd", "restore", url_, "--data", home_.path() / "new1", "--token-file",

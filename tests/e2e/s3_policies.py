@@ -110,7 +110,7 @@ class Policies:
             self.findings.append(what)
 
     def backup(self, subcommand, url, code, *texts, more=()):
-        command = [self.programs / "logctl", "--endpoints", self.node.endpoint, "backup", subcommand, url, *more]
+        command = [self.programs / "logctl", "--endpoints", self.node.endpoint, "backups", subcommand, url, *more]
         return self.expect(command, self.environment, code, *texts)
 
     def create(self, url, *texts, records=1, more=()):
@@ -156,7 +156,7 @@ class Policies:
         # Expiry hides the older backups, although they are locked.
         old_enough = time.time() + 2
         wait_until(lambda: time.time() > old_enough, "the clock of the store")
-        self.create(url, "deleted 5 old backups", more=["--keep", "1s"])
+        self.create(url, "deleted 5 old backups", more=["--retention", "1s"])
         self.check([each["deleted"] for each in self.listed(url)] == [False] + [True] * 5, "expiry is not shown")
         self.create(url)
         objects = self.objects("locked", "l")

@@ -147,7 +147,7 @@ def expect(command, environment, code, *texts):
 
 def check_messages(programs, directory, good):
     def ls(url, code, text, **changes):
-        expect([programs / "logctl", "backup", "ls", url], good | changes, code, text)
+        expect([programs / "logctl", "backups", "ls", url], good | changes, code, text)
     ls("s3://backups/empty", 3, "there is no backup")
     ls("s3://other/x", 3, "there is no bucket")
     ls("s3://backups/x", 4, "does not know the key", AWS_ACCESS_KEY_ID="nobody")
@@ -174,7 +174,7 @@ def check_long_lists(programs, port, good):
     """A page has 1,000 objects. A key that may only read deletes none."""
     cluster = "0" * 32
     put(port, f"backups/many/{cluster}/data/{'a' * 60}[1000-2099]", "--data", "x")
-    remove = [programs / "logctl", "backup", "rm", "s3://backups/many", cluster, "--yes"]
+    remove = [programs / "logctl", "backups", "delete", "s3://backups/many", cluster, "--yes"]
     expect(remove, good | {"AWS_ACCESS_KEY_ID": READER}, 4, "may not DELETE")
     expect(remove, good, 0, "(1.1 KiB)")
 

@@ -59,7 +59,7 @@ class SearchProgress(NodeCase):
             digits = random.Random(1)
             lines = [digits.randbytes(1000).hex() if i % 8 else "needle" for i in range(1000)]
             cls.logctl("streams", "create", stream, "--shards", "1")
-            cls.logctl("append", stream, "--batch", "4KiB", stdin="\n".join(lines))
+            cls.logctl("append", stream, "--batch-size", "4KiB", stdin="\n".join(lines))
 
     def searches(self):
         return next(pool["used"] for pool in self.logctl_json("stat")[0]["pools"] if pool["name"] == "searches")

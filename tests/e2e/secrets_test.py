@@ -218,12 +218,12 @@ class Rotation(Case):
         node, store = self.start(), self.directory / "backups"
         store.mkdir()
         leaked = self.copy_token(node, "leaked")
-        node.logctl("backup", "create", store)
+        node.logctl("backups", "create", store)
         before = int(time.time())
         wait_for(lambda: time.time() >= before + 1)
         self.rotate(node)
         node.add_user("ada", "--admin")
-        node.logctl("backup", "create", store)
+        node.logctl("backups", "create", store)
 
         def restore(*flags):
             return subprocess.run([PROGRAMS / "logd", "restore", store, "--data", restored.data,
@@ -281,12 +281,12 @@ class Revocation(Case):
         node = self.start()
         node.add_user("ada", "--admin")
         ben = node.add_user("ben", "--read", "app")
-        node.logctl("users", "key", "add", "ben")
+        node.logctl("users", "keys", "add", "ben")
         node.logctl("append", "app", "--create", stdin="before\n")
         native, kafka = node.native(ben), node.kafka(ben)
         follow = node.get("/v1/streams/app/records?follow=true&last=1", ben)
         wait_for(lambda: b"before" in follow.readline())
-        node.logctl("users", "key", "rm", "ben", "1", "--yes")
+        node.logctl("users", "keys", "rm", "ben", "1", "--yes")
         # Each read ends only when the node closes the idle connection.
         for file in (native.file, kafka.file):
             with contextlib.suppress(ConnectionError, ssl.SSLError):
@@ -348,7 +348,7 @@ class Audit(Case):
 
     def test_every_change_has_a_line_at_any_level(self):
         node = self.node
-        node.logctl("node", "log-level", "warn")
+        node.logctl("nodes", "log-level", "warn")
         ada = node.add_user("ada", "--admin")
         node.logctl("append", "app", "--create", stdin="a\n")
         native, kafka = node.native(ada), node.kafka(ada)

@@ -68,7 +68,7 @@ TEST(MovedShard, AppearsAsOneShardAcrossRestartAndRestore) {
   expect_intact(node, 150);
   EXPECT_THAT(node.logctl({"balance"}).out, HasSubstr("is off"));
 
-  ASSERT_EQ(node.logctl({"backup", "create", backups}).exit_code, 0);
+  ASSERT_EQ(node.logctl({"backups", "create", backups}).exit_code, 0);
   const RunResult restored =
       run({.command = {"logd", "restore", backups, "--data", home.path() / "new"}});
   ASSERT_EQ(restored.exit_code, 0) << restored.err;

@@ -128,7 +128,7 @@ class Expiry(SsoCase):
     def test_expired_key_is_refused_by_every_protocol(self):
         self.logctl("users", "add", "ci", "--read", "shop-*", "--write", "shop-*")
         login = self.directory / "ci.login"
-        login.write_text(self.logctl("users", "key", "add", "ci", "--expires", "10s"))
+        login.write_text(self.logctl("users", "keys", "add", "ci", "--expires", "10s"))
         key = key_in(login.read_text())
         kafka = Admin(self.node.endpoint, "ci", key, self.authority)
         self.addCleanup(kafka.file.close)
@@ -155,9 +155,9 @@ class Expiry(SsoCase):
 
     def test_one_administrator_keeps_a_permanent_key(self):
         self.logctl("users", "add", "temp", "--admin", "--expires", "1d")
-        self.logctl("users", "key", "add", "root", "--expires", "1d")
+        self.logctl("users", "keys", "add", "root", "--expires", "1d")
         self.assertIn("only administrator with a permanent key",
-                      self.run_logctl("users", "key", "rm", "root", "1", "-y").stderr)
+                      self.run_logctl("users", "keys", "rm", "root", "1", "-y").stderr)
 
 
 class Programs(SsoCase):
@@ -281,7 +281,7 @@ class Programs(SsoCase):
     def test_restore_keeps_providers_only_from_an_authenticated_backup(self):
         token = bearer(self.token())
         self.visible(token)
-        self.logctl("backup", "create", self.directory / "backups")
+        self.logctl("backups", "create", self.directory / "backups")
         gone = ("--token-file", self.directory / "data/token", "--old-cluster-is-gone")
         for name, flags, status in (("copy", (), 401), ("successor", gone, 200)):
             (self.directory / name).mkdir()
@@ -425,7 +425,7 @@ class People(SsoCase):
         assert provider.poll() is None, log.read_text()
         cls.issuer = re.search(r"issuer (http\S+)", log.read_text())[1]
         cls.logctl("sso", "add", "corp", "--issuer", cls.issuer, "--client-id", "lignum",
-                   "--audience", "logs", "--label", "Example Corp")
+                   "--audience", "logs", "--display-name", "Example Corp")
         for team in ("shop", "billing"):
             cls.logctl("roles", "add", team, "--read", f"{team}-*", "--match", f"corp:groups={team}-devs")
         cls.logctl("roles", "set", "shop", "--match", "corp:sub=robot")
@@ -472,7 +472,7 @@ class People(SsoCase):
         return json.load(Browser("").opener.open(request, timeout=60))["access_token"]
 
     def test_colleagues_see_only_their_teams_streams_on_every_node(self):
-        self.assertIn({"name": "corp", "label": "Example Corp"}, self.call("/v1/sso").json()["providers"])
+        self.assertIn({"name": "corp", "display_name": "Example Corp"}, self.call("/v1/sso").json()["providers"])
         ada, ben = self.log_in("ada"), self.log_in("ben")
         for node in (self.node, self.second, self.third):
             self.assertEqual(self.visible(ada, node), ["shop-web"])
@@ -529,7 +529,7 @@ class People(SsoCase):
         secret.write_text("s3cret: +%&\n")
         self.logctl("sso", "add", "partner", "--issuer", self.issuer, "--client-id", "confidential",
                     "--client-secret-file", secret)
-        self.logctl("sso", "set", "partner", "--session", "1h")
+        self.logctl("sso", "set", "partner", "--session-duration", "1h")
         self.logctl("roles", "set", "billing", "--match", "partner:groups=staff")
         ada = self.log_in("ada", "partner")
         self.assertEqual(self.visible(ada), ["billing-db"])

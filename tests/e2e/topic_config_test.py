@@ -242,7 +242,7 @@ class Durability(KafkaCase):
             self.node.process.wait(30)
             self.node.start("0")
             check(self.node)
-        self.logctl("backup", "create", self.directory / "backups")
+        self.logctl("backups", "create", self.directory / "backups")
         restored = self.directory / "restored"
         restored.mkdir()
         subprocess.run([self.programs / "logd", "restore", self.directory / "backups", "--data",

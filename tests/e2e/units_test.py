@@ -140,7 +140,7 @@ class BackupCase(NodeCase):
 
     def backups(self):
         """The times of the complete backups in seconds, ascending."""
-        done = self.run_logctl("backup", "ls", self.directory / "backups", "-o", "json")
+        done = self.run_logctl("backups", "ls", self.directory / "backups", "-o", "json")
         return sorted(seconds_of(json.loads(line)["time"]) for line in done.stdout.splitlines())
 
 
@@ -151,14 +151,14 @@ class BackupByHand(BackupCase):
 
         def create(*flags):
             earliest = time.time() - 0.02
-            self.logctl("backup", "create", self.directory / "backups", *flags)
+            self.logctl("backups", "create", self.directory / "backups", *flags)
             latest = time.time()
             spans[self.backups()[-1]] = (earliest, latest)
             return earliest, latest
         begun = time.time()
         self.wait_until(lambda: create()[1] > begun + 2 and len(spans) > 3, "there are backups")
         keep_ms = int((time.time() - sorted(spans)[len(spans) // 2]) * 1000)
-        earliest, latest = create("--keep", f"{keep_ms}ms")
+        earliest, latest = create("--retention", f"{keep_ms}ms")
         left = set(self.backups())
         for backup, span in spans.items():
             if span[1] < earliest - keep_ms / 1000:

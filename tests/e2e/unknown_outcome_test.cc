@@ -65,7 +65,7 @@ class Outcome : public testing::Test {
          .request = &wire::Request::has_delete_stream,
          .settles = false},
         {.name = "log level",
-         .words = {"node", "log-level", "info"},
+         .words = {"nodes", "log-level", "info"},
          .request = &wire::Request::has_set_log_level,
          .settles = false},
         {.name = "append",

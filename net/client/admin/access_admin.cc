@@ -68,7 +68,7 @@ wire::Provider encode_provider(const ProviderSettings& provider) {
   if (provider.audience) out.set_audience(*provider.audience);
   if (provider.scopes) out.set_scopes(*provider.scopes);
   if (provider.jwks) out.set_jwks(*provider.jwks);
-  if (provider.label) out.set_label(*provider.label);
+  if (provider.display_name) out.set_label(*provider.display_name);
   if (provider.session) out.set_session_ms(static_cast<std::uint64_t>(provider.session->count()));
   return out;
 }
@@ -169,7 +169,7 @@ Result<ProviderList> list_providers(Client& client) {
                               .client_id = provider.client_id(),
                               .audience = provider.audience(),
                               .scopes = provider.scopes(),
-                              .label = provider.label(),
+                              .display_name = provider.label(),
                               .session = std::chrono::milliseconds(provider.session_ms()),
                               .confidential = provider.confidential(),
                               .static_keys = provider.static_keys()});

@@ -38,7 +38,7 @@ namespace lignum::net {
 // clears one.
 struct ProviderSettings {
   std::string name;
-  std::optional<std::string> issuer{}, client_id{}, audience{}, scopes{}, label{};
+  std::optional<std::string> issuer{}, client_id{}, audience{}, scopes{}, display_name{};
   // Never returned by list_providers(). `jwks` is the text of a JWK Set.
   std::optional<std::string> client_secret{}, jwks{};
   std::optional<std::chrono::milliseconds> session{};

@@ -431,9 +431,8 @@ Result<MemberClient> connect_to(const ClusterMember& member, std::string_view cl
   if (member.address.empty()) {
     return fail(
         Errc::kUnavailable,
-        fmt::format(
-            "it has joined but not started yet; if it never will, run 'logctl node remove {}'",
-            member.node.value()));
+        fmt::format("it has joined but not started yet; if it never will, run 'logctl nodes rm {}'",
+                    member.node.value()));
   }
   auto direct = query_member(member, cluster_id, options_for({member.address}, access));
   if (direct) return direct;

@@ -121,7 +121,7 @@ Result<BackupKey> BackupKey::parse(std::string_view text) {
   }
   return fail(Errc::kInvalidArgument,
               fmt::format("a backup key must be {} followed by {} hexadecimal digits, as printed "
-                          "by 'logctl backup key'",
+                          "by 'logctl backups create-key'",
                           kPrefix, kBackupKeyDigits));
 }
 

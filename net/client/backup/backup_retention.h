@@ -1,7 +1,7 @@
 #pragma once
 
 // Decides when the next backup is due, and deletes old ones, for scheduled backups and `logctl
-// backup`. A backup is complete if no records are missing from it. All times come from the object
+// backups`. A backup is complete if no records are missing from it. All times come from the object
 // store's clock, which is the node's own clock only if the store is a local disk. The functions are
 // deterministic, and block on the store.
 //

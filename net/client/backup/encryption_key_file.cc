@@ -61,8 +61,9 @@ Result<std::vector<BackupKey>> read_backup_keys(const std::string& path) {
     }
   }
   if (!keys.empty()) return keys;
-  return fail(Errc::kInvalidArgument,
-              fmt::format("{} has no backup key; 'logctl backup key' prints a new one", path));
+  return fail(
+      Errc::kInvalidArgument,
+      fmt::format("{} has no backup key; 'logctl backups create-key' prints a new one", path));
 }
 
 }  // namespace lignum::net

@@ -1,7 +1,7 @@
 #pragma once
 
 // Generates backup keys, which are the operator's secrets that encrypt backups, and reads the file
-// that holds them. Used by `logctl backup`, `logd restore` and scheduled backups.
+// that holds them. Used by `logctl backups`, `logd restore` and scheduled backups.
 //
 // The file has one key on each line: "lgnbackup_" followed by 64 hexadecimal digits. The first key
 // encrypts new backups, and all keys decrypt. Empty lines and lines that begin with '#' are

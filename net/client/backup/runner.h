@@ -1,7 +1,7 @@
 #pragma once
 
 // Runs a backup against a real cluster, with rate limiting and progress reporting. Shared by
-// `logctl backup`, `logd restore` and scheduled backups.
+// `logctl backups`, `logd restore` and scheduled backups.
 
 #include <atomic>
 #include <chrono>

@@ -1,6 +1,6 @@
 #pragma once
 
-// Checks whether a backup can be restored. Shared by `logctl backup verify` and `logd restore`. A
+// Checks whether a backup can be restored. Shared by `logctl backups verify` and `logd restore`. A
 // backup consists of a manifest (BackupRecord) and, for each Raft group, the group's state and a
 // list of bundles, which are objects that hold compressed record batches.
 

@@ -61,9 +61,9 @@ Error explain(const storage::MappingWarning& mapping_warning) {
       text = fmt::format("{} is not a time", written);
       break;
     case storage::MappingWarning::Kind::kScale:
-      text =
-          fmt::format("numeric level {} is ambiguous; specify your logger's scale with --levels {}",
-                      written, storage::kScaleNames);
+      text = fmt::format(
+          "numeric level {} is ambiguous; specify your logger's scale with --level-scale {}",
+          written, storage::kScaleNames);
       break;
   }
   return {Errc::kInvalidArgument, text};

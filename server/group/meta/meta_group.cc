@@ -657,7 +657,7 @@ std::string MetaGroup::removal_advice(const net::NodeRoute& node) const {
   return fmt::format(
       "node {} at {} is still running, and the cluster has no quorum without it; {}, then stop it",
       id, node.address,
-      allocator_.can_drain(node.replica.node) ? fmt::format("run 'logctl node drain {}'", id)
+      allocator_.can_drain(node.replica.node) ? fmt::format("run 'logctl nodes drain {}'", id)
                                               : "start or replace the unreachable nodes");
 }
 
@@ -744,7 +744,7 @@ void MetaGroup::drain_node(const DrainNodeRequest& request, Reply<std::vector<Re
                         fmt::format("node {0} cannot be drained: its replicas need three other "
                                     "nodes that are not drained. Start another node first, with "
                                     "--peers or --join; to shrink a cluster of three, stop "
-                                    "the node and run 'logctl node remove {0}'",
+                                    "the node and run 'logctl nodes rm {0}'",
                                     request.node.value())));
   }
   std::vector<ReplicaMove> moves;

@@ -158,10 +158,11 @@ Result<void> check_warnings(const Tail& tail) {
 HandlerResult count_records(const HandlerContext& backend, Exchange& exchange) {
   const Request& request = exchange.request();
   TRY(request.check_parameters(
-      {"query", "since", "until", "by", "of", "step", "limit", "shard", "tz"}));
+      {"query", "since", "until", "range_by", "by", "of", "step", "limit", "shard", "tz"}));
   TRY_ASSIGN(zone, parse_zone(request));
   const WallTime now = std::chrono::floor<Duration>(std::chrono::system_clock::now());
-  TRY_ASSIGN(selection, parse_record_selection(request, now, TimeOf::kEvent, backend.memory));
+  TRY_ASSIGN(range_by, parse_range_by(request));
+  TRY_ASSIGN(selection, parse_record_selection(request, now, range_by, backend.memory));
   TRY_ASSIGN(by, count_by(request));
   TRY_ASSIGN(limit, request.number("limit"));
   // The reply takes several times the memory of the table.

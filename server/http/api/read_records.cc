@@ -142,6 +142,14 @@ Result<TimeZone> parse_zone(const Request& request) {
   return zone;
 }
 
+Result<TimeOf> parse_range_by(const Request& request) {
+  const std::string name = request.parameter("range_by").value_or("event-time");
+  if (name == "event-time") return TimeOf::kEvent;
+  if (name == "append-time") return TimeOf::kAppend;
+  return fail(Errc::kInvalidArgument,
+              fmt::format("range_by: '{}' must be event-time or append-time", name));
+}
+
 Result<RecordSelection> parse_record_selection(const Request& request, WallTime now, TimeOf by,
                                                net::MemoryMeter& memory) {
   RecordSelection selection{.names = split(request.path.at(2)), .options = {}};
@@ -470,8 +478,8 @@ Result<void> resume_from_group(const HandlerContext& backend, Request& request, 
   // An event time limit is a filter, so the cursor would pass the records after it.
   if (request.parameter("until") && by == TimeOf::kEvent) {
     return fail(Errc::kInvalidArgument,
-                "group would never return the records with a later event time; add by=append to "
-                "stop at until instead");
+                "group would never return the records with a later event time; add "
+                "range_by=append-time to stop at until instead");
   }
   if (!request.header("last-event-id").empty() || !request.parameter("after").value_or("").empty())
     return {};
@@ -578,16 +586,12 @@ HandlerResult send_rows(const HandlerContext& backend, Exchange& exchange,
 
 HandlerResult read_records(const HandlerContext& backend, Exchange& exchange) {
   Request& request = exchange.request();
-  TRY(request.check_parameters({"query", "since", "until", "by", "last", "limit", "reverse",
+  TRY(request.check_parameters({"query", "since", "until", "range_by", "last", "limit", "reverse",
                                 "order", "follow", "shard", "from", "cursor", "after", "group",
                                 "tz", "summary"}));
   const bool events = request.header("accept").contains("text/event-stream");
   if (events && !request.parameter("follow")) request.parameters.emplace_back("follow", "true");
-  const std::string by = request.parameter("by").value_or("event");
-  if (by != "event" && by != "append") {
-    return fail(Errc::kInvalidArgument, fmt::format("by: '{}' must be event or append", by));
-  }
-  const TimeOf time = by == "append" ? TimeOf::kAppend : TimeOf::kEvent;
+  TRY_ASSIGN(time, parse_range_by(request));
   TRY(resume_from_group(backend, request, time));
   TRY_ASSIGN(selection, parse_record_selection(request, read_wall_clock(), time, backend.memory));
   TRY(set_order(request, selection));

@@ -50,6 +50,9 @@ struct RecordSelection {
 // The timestamp to which `since` and `until` refer.
 enum class TimeOf : std::uint8_t { kEvent, kAppend };
 
+// Reads the parameter range_by. The default is the event time.
+[[nodiscard]] Result<TimeOf> parse_range_by(const Request& request);
+
 // Reads the names in the path, and the parameters query, since, until, shard, from, last, after,
 // reverse and follow. `now` is the wall clock, and `by` the timestamp that since and until refer
 // to. The query is charged to `memory`.

@@ -85,7 +85,8 @@ Reply list_login_providers(const AccessTable& users) {
     if (provider->client_id.empty()) continue;
     providers.push_back(boost::json::object{
         {"name", boost::json::string(name)},
-        {"label", boost::json::string(provider->label.empty() ? name : provider->label)}});
+        {"display_name",
+         boost::json::string(provider->display_name.empty() ? name : provider->display_name)}});
   }
   return uncached_json_reply({{"providers", std::move(providers)}});
 }

@@ -136,7 +136,7 @@ schema::ProviderRecord provider_record(const Provider& provider) {
   record.set_audience(provider.audience);
   record.set_scopes(provider.scopes);
   record.set_jwks(provider.jwks);
-  record.set_label(provider.label);
+  record.set_label(provider.display_name);
   record.set_session_us(to_micros(provider.session));
   return record;
 }
@@ -149,7 +149,7 @@ Result<Provider> read_provider(const schema::ProviderRecord& record) {
                     .audience = record.audience(),
                     .scopes = record.scopes(),
                     .jwks = record.jwks(),
-                    .label = record.label(),
+                    .display_name = record.label(),
                     .session = Duration(record.session_us())};
   TRY(check_provider(provider));
   return provider;
@@ -419,7 +419,7 @@ Result<void> UserTable::add_key(const schema::AddKey& command, WallTime now) {
   if (user.keys.size() >= kKeysPerUserMax) {
     return fail(
         Errc::kOverloaded,
-        fmt::format("user '{}' has {} keys; remove one first: logctl users key rm {} NUMBER",
+        fmt::format("user '{}' has {} keys; remove one first: logctl users keys rm {} NUMBER",
                     user.name, user.keys.size(), user.name));
   }
   TRY_ASSIGN(hash, read_hash(command.key_hash()));

@@ -245,7 +245,7 @@ TEST_F(BaselineTest, RunsWithThreeReplicasAndRemovesItsFiles) {
     auto rig = BaselineBenchmark::make({.directory = directory_,
                                         .files = 2,
                                         .replicas = 3,
-                                        .kind = BaselineBenchmark::Files::kFresh});
+                                        .kind = BaselineBenchmark::Files::kGrowing});
     ASSERT_TRUE(rig) << rig.error().describe();
     Workload workload = kShort;
     workload.groups = 2;
@@ -283,7 +283,7 @@ TEST_F(BaselineTest, DoesNotCreateMissingDirectory) {
   const auto rig = BaselineBenchmark::make({.directory = directory_ + "/none",
                                             .files = 1,
                                             .replicas = 1,
-                                            .kind = BaselineBenchmark::Files::kFresh});
+                                            .kind = BaselineBenchmark::Files::kGrowing});
   ASSERT_FALSE(rig);
   EXPECT_EQ(rig.error().code(), Errc::kNotFound);
   EXPECT_FALSE(std::filesystem::exists(directory_ + "/none"));
@@ -293,7 +293,7 @@ TEST_F(BaselineTest, InterruptCancelsRun) {
   auto rig = BaselineBenchmark::make({.directory = directory_,
                                       .files = 1,
                                       .replicas = 1,
-                                      .kind = BaselineBenchmark::Files::kFresh});
+                                      .kind = BaselineBenchmark::Files::kGrowing});
   ASSERT_TRUE(rig);
   Workload workload = kShort;
   workload.duration = std::chrono::hours(1);

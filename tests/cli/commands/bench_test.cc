@@ -54,9 +54,9 @@ TEST_F(CommandTest, BenchAppendWarnsIfBaselineMayUseAnotherDisk) {
   options.matrix.duration = std::chrono::milliseconds(10);
   options.matrix.warmup = std::chrono::milliseconds(1);
   options.matrix.repeat = 1;
-  const auto warning = [&](const std::string& data, std::optional<std::string> direct_dir) {
+  const auto warning = [&](const std::string& data, std::optional<std::string> baseline_dir) {
     client_.node.data_directory = data;
-    options.direct_dir = std::move(direct_dir);
+    options.baseline_dir = std::move(baseline_dir);
     testing::internal::CaptureStdout();
     testing::internal::CaptureStderr();
     const auto outcome =
@@ -66,7 +66,7 @@ TEST_F(CommandTest, BenchAppendWarnsIfBaselineMayUseAnotherDisk) {
     return testing::internal::GetCapturedStderr();
   };
   EXPECT_THAT(warning("elsewhere/data", std::nullopt),
-              testing::AllOf(HasSubstr("different disks"), HasSubstr("--direct-dir")));
+              testing::AllOf(HasSubstr("different disks"), HasSubstr("--baseline-dir")));
   EXPECT_EQ(warning("elsewhere/data", directory_), "");
   EXPECT_EQ(warning(directory_ + "/data", std::nullopt), "");
 }

@@ -135,8 +135,6 @@ TEST_F(Consumers, SeekAcceptsSamePositionsAsTail) {
   EXPECT_THAT(refusal({"seek", "billing", "app", "-n", "1", "-S", "1h"}),
               HasSubstr("one position"));
   EXPECT_THAT(refusal({"seek", "billing", "app", "--from", "5"}), HasSubstr("STREAM/SHARD"));
-  EXPECT_THAT(refusal({"seek", "billing", "app/0", "--shard", "1", "-n", "1"}),
-              HasSubstr("only one"));
   EXPECT_THAT(refusal({"describe", ""}), HasSubstr("must not be empty"));
 }
 
@@ -147,7 +145,7 @@ TEST_F(Consumers, SeekShowsOldAndNewOffsets) {
   EXPECT_EQ(run({"seek", "billing", "app/1", "--from", "42", "--dry-run", "-o", "json"}).out,
             "{\"stream\":\"app\",\"shard\":1,\"previous_offset\":10,\"offset\":42}\n");
   EXPECT_THAT(client_.calls, Not(testing::Contains("seek billing app")));
-  const Run made = run({"seek", "audit", "app", "--shard", "1", "--from", "42", "-o", "json"});
+  const Run made = run({"seek", "audit", "app/1", "--from", "42", "-o", "json"});
   EXPECT_EQ(made.out, "{\"stream\":\"app\",\"shard\":1,\"offset\":42}\n");
   EXPECT_THAT(made.err, HasSubstr("is created"));
   EXPECT_THAT(client_.calls, testing::Contains("seek audit app"));

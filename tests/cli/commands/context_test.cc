@@ -1,4 +1,4 @@
-// Tests the `logctl context` commands.
+// Tests the `logctl contexts` commands.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -23,14 +23,14 @@ using testing::HasSubstr;
 TEST_F(CommandTest, ContextsPersistInConfigFile) {
   const std::string path = directory_ + "/logctl/config.toml";
   const auto context = [&](std::vector<std::string> arguments) {
-    arguments.insert(arguments.begin(), "context");
+    arguments.insert(arguments.begin(), "contexts");
     return run_logctl(client_, arguments, WallTime(), path);
   };
   EXPECT_EQ(context({"use", "prod"}).outcome.error().code(), Errc::kNotFound);
   ASSERT_TRUE(context({"add", "prod", "p:1,q:2"}).outcome);
   ASSERT_TRUE(context({"add", "test", "t:1"}).outcome);
   EXPECT_EQ(load_contexts(path)->current, "prod");
-  EXPECT_EQ(context({"show"}).out, "p:1\nq:2\n");
+  EXPECT_EQ(context({"describe"}).out, "p:1\nq:2\n");
   EXPECT_THAT(context({"ls"}).out, HasSubstr("p:1,q:2"));
   ASSERT_TRUE(context({"use", "test"}).outcome);
   EXPECT_EQ(load_contexts(path)->current, "test");

@@ -1,4 +1,4 @@
-// Tests the `logctl node` commands.
+// Tests the `logctl nodes` commands.
 
 #include <gtest/gtest.h>
 
@@ -9,7 +9,7 @@ namespace lignum::cli {
 namespace {
 
 TEST_F(CommandTest, LogLevelReportsPreviousLevel) {
-  EXPECT_EQ(logctl({"node", "log-level", "debug"}).err, "log level is debug (was info)\n");
+  EXPECT_EQ(logctl({"nodes", "log-level", "debug"}).err, "log level is debug (was info)\n");
   EXPECT_EQ(client_.log_level, "debug");
 }
 

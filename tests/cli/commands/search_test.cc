@@ -292,9 +292,12 @@ TEST_F(SearchTest, TimeRangesUseEventTimeByDefault) {
   EXPECT_EQ(print({"read", "app", "-S", "@1600000000", "-U", "@1600000600"}), "night job failed\n");
   EXPECT_EQ(print({"read", "app", "--from", "@1600000000.001"}), "night job ok\n");
   EXPECT_EQ(print({"tail", "app", "-U", "@1600000600", "-n", "1"}), "night job failed\n");
-  EXPECT_EQ(print({"read", "app", "-U", "@1600000600", "--by", "append"}), "");
+  EXPECT_EQ(print({"read", "app", "-U", "@1600000600", "--range-by", "append-time"}), "");
   EXPECT_EQ(print({"count", "app", "-S", "@1600000600"}), "1\n");
-  EXPECT_THAT(print({"read", "app", "--by", "level"}), HasSubstr("event or append"));
+  EXPECT_EQ(print({"count", "app", "-S", "@1600000600", "--range-by", "append-time"}), "2\n");
+  EXPECT_EQ(print({"count", "app", "-U", "@1600000600", "--range-by", "append-time"}), "0\n");
+  EXPECT_THAT(print({"read", "app", "--range-by", "level"}),
+              HasSubstr("event-time or append-time"));
 }
 
 TEST_F(SearchTest, CursorOmitsDeletedStreams) {

@@ -127,7 +127,7 @@ TEST_F(Users, InvalidArgumentsAreExplained) {
            {{"set", "bob", "--revoke", "read"},
             "--revoke: 'read' is not a permission followed by names"},
            {{"set", "bob", "--revoke", "admin x"}, "--revoke: 'admin x'"},
-           {{"key", "rm", "bob", "x"}, "NUMBER: 'x'"},
+           {{"keys", "rm", "bob", "x"}, "NUMBER: 'x'"},
            {{"remove", "bob"}, "did you mean 'rm'?"}}) {
     EXPECT_THAT(refusal(arguments), HasSubstr(complaint)) << testing::PrintToString(arguments);
   }
@@ -137,7 +137,7 @@ TEST_F(Users, ListShowsOneRowPerKey) {
   EXPECT_THAT(run({"ls"}).err, HasSubstr("no users yet"));
   add_ada();
   ASSERT_TRUE(run({"add", "shop", "--write", "app-*", "--write-rate", "10MiB"}).outcome);
-  ASSERT_TRUE(run({"key", "add", "shop"}).outcome);
+  ASSERT_TRUE(run({"keys", "add", "shop"}).outcome);
   client_.users.at("shop").keys.front().used = wall_time(1'764'000'000'000'000);
   EXPECT_EQ(run({"ls"}).out,
             "USER  KEY  LAST USED     WRITES      READS  PERMISSIONS\n"
@@ -160,10 +160,10 @@ TEST_F(Users, RemoveRequiresConfirmation) {
 
 TEST_F(Users, KeyRemoveDeletesOnlyThatKey) {
   add_ada();
-  ASSERT_TRUE(run({"key", "add", "ada"}).outcome);
-  EXPECT_THAT(refusal({"key", "rm", "ada", "3"}), HasSubstr("has no key 3"));
-  EXPECT_THAT(refusal({"key", "rm", "ada", "1"}), HasSubstr("(last use: never)"));
-  ASSERT_TRUE(run({"key", "rm", "ada", "1", "-y"}).outcome);
+  ASSERT_TRUE(run({"keys", "add", "ada"}).outcome);
+  EXPECT_THAT(refusal({"keys", "rm", "ada", "3"}), HasSubstr("has no key 3"));
+  EXPECT_THAT(refusal({"keys", "rm", "ada", "1"}), HasSubstr("(last use: never)"));
+  ASSERT_TRUE(run({"keys", "rm", "ada", "1", "-y"}).outcome);
   ASSERT_EQ(client_.users.at("ada").keys.size(), 1U);
   EXPECT_EQ(client_.users.at("ada").keys.front().number, 2U);
 }

@@ -140,7 +140,7 @@ TEST(RecordBuilderTest, LevelNumbersOfAnUnknownScaleAreReported) {
   EXPECT_EQ(taken->warning, std::nullopt);
   ASSERT_TRUE(taken->unknown_level_scale);
   EXPECT_THAT(taken->unknown_level_scale->message(),
-              HasSubstr("--levels pino, python, syslog or otel"));
+              HasSubstr("--level-scale pino, python, syslog or otel"));
 }
 
 // A stack trace gets the time of its error, not the time of the import.

@@ -316,7 +316,7 @@ TEST_F(RestoreTest, RejectsNonEmptyDirectory) {
   EXPECT_THAT(again.error().message(), HasSubstr("not empty"));
 }
 
-// A restore detects the same corruption as `logctl backup verify`.
+// A restore detects the same corruption as `logctl backups verify`.
 TEST_F(RestoreTest, RejectsCorruptBackup) {
   back_up();
   const auto sound = store.objects;

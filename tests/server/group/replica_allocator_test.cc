@@ -285,7 +285,7 @@ TEST_P(ShrinkTest, ThreeNodesBecomeOneAndKeepEveryAcknowledgedRecord) {
   cluster.advance(5 * kSecond);
   EXPECT_THAT(remove(second), HasSubstr("no quorum without it; start or replace"));
   ASSERT_EQ(remove(third), "ok");
-  EXPECT_THAT(remove(second), HasSubstr("no quorum without it; run 'logctl node drain"));
+  EXPECT_THAT(remove(second), HasSubstr("no quorum without it; run 'logctl nodes drain"));
   ASSERT_EQ(drain(second), "ok");
   EXPECT_THAT(drain(last), HasSubstr("cannot be drained"));
 

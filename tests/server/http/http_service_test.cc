@@ -253,6 +253,18 @@ TEST_F(HttpServiceTest, CountsRecordsByLevelAndOverTime) {
                            HasSubstr(R"("levels":{"info":1})"), HasSubstr(R"("complete":true)")));
 }
 
+TEST_F(HttpServiceTest, CountsRangeByEventTimeOrAppendTime) {
+  ASSERT_EQ(call("POST", kRecords, "2020-01-01T10:00:00Z ERROR a\n").status, 200);
+  const auto counted = [&](const std::string& range) {
+    return call("GET", "/v1/streams/app/counts?" + range);
+  };
+  EXPECT_EQ(counted("since=2021-01-01").body, "{\"records\":0}\n");
+  EXPECT_EQ(counted("since=2021-01-01&range_by=append-time").body, "{\"records\":1}\n");
+  EXPECT_EQ(counted("until=2021-01-01&range_by=event-time").body, "{\"records\":1}\n");
+  EXPECT_EQ(counted("until=2021-01-01&range_by=append-time").body, "{\"records\":0}\n");
+  EXPECT_EQ(counted("range_by=level").status, 400);
+}
+
 TEST_F(HttpServiceTest, CountsByFieldsOverTimeAndKeepsTheMostFrequentValues) {
   const auto line = [](std::string_view fields) {
     return R"({"time":"2026-12-01T10:00:01Z","msg":"x")" + std::string(fields) + "}\n";

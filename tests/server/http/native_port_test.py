@@ -126,7 +126,7 @@ class Floods(HttpCase):
 class FailingChanges(HttpCase):
     def test_changes_that_certainly_failed_are_logged_once_a_minute(self):
         for _ in range(5):
-            self.logctl("users", "key", "add", "missing", check=False)
+            self.logctl("users", "keys", "add", "missing", check=False)
         lines = (self.directory / "log").read_text().splitlines()
         self.assertIn(sum('"add key" name=missing' in line and "count=" not in line for line in lines), (1, 2))
 

@@ -146,7 +146,7 @@ class SlowSearch(PipelineCase):
     def test_result_warns_if_stream_is_deleted_meanwhile(self):
         digits = random.Random(1)
         self.append("part-a", [{"msg": "hello"}])
-        self.logctl("append", "part-b", "--create", "--batch", "4KiB",
+        self.logctl("append", "part-b", "--create", "--batch-size", "4KiB",
                     input="\n".join(digits.randbytes(1000).hex() for _ in range(1000)))
         query = 'hello OR ~"[a-f].{999}[0-9].{999}[a-f].{999}[^0-9a-f]" | stats count()'
         with concurrent.futures.ThreadPoolExecutor() as pool:

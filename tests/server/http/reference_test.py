@@ -104,7 +104,7 @@ class Comparison:
                                  "event_time": rfc3339(r.ms)}) + "\n"
                      for r in records[start:start + 4000] if r.stream == stream]
             if lines:
-                self.logctl("append", stream, "--records", "--batch", "8KiB", text="".join(lines))
+                self.logctl("append", stream, "--records", "--batch-size", "8KiB", text="".join(lines))
 
     def time_range(self):
         """Returns [since, until) in milliseconds. Half of the bounds are the time of a record."""

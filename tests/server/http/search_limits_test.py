@@ -229,7 +229,7 @@ class WithUsers(SearchCase):
         wait_until(lambda: self.cpu() > started + 0.5, "the search to take CPU time")
         connection.close()
         wait_until(lambda: self.pool()["used"] == 0, "the search to stop")
-        login = self.logctl("users", "key", "add", "cy").stdout.strip()
+        login = self.logctl("users", "keys", "add", "cy").stdout.strip()
         refused = subprocess.run([programs() / "logctl", "--timeout", "1s", "count", "app", "--query", "hello"],
                                  env={"LOGCTL_LOGIN": login}, capture_output=True, text=True, check=False)
         self.assertIn("--search-cpu", refused.stderr)

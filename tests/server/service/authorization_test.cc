@@ -620,7 +620,7 @@ TEST_F(Access, HelloRejectsBadKeysAndRemotePlaintext) {
   EXPECT_EQ(greet({.encrypted = true}, secure), "") << "it may still ask whether the node lives";
   EXPECT_EQ(greet({.local = true}, secure), "");
   EXPECT_EQ(greet({.has_token = true, .acts_for_others = true}, secure), "");
-  EXPECT_THAT(greet(logged_in("reader", "guessed"), secure), HasSubstr("users key add reader"));
+  EXPECT_THAT(greet(logged_in("reader", "guessed"), secure), HasSubstr("users keys add reader"));
   EXPECT_THAT(greet({}, secure), HasSubstr("only encrypted connections"));
   EXPECT_EQ(greet({}, insecure), "");
   EXPECT_THAT(greet({.local = true, .acts_for_others = true}, insecure), HasSubstr("token"));

@@ -16,7 +16,7 @@ services:
   agent:
     image: localhost/lignum
     pull_policy: never
-    command: [logctl, follow, "/var/log/shop/*.log", shop, --create, --state, /var/lib/lignum/shop.json]
+    command: [logctl, follow, "/var/log/shop/*.log", shop, --create, --state-file, /var/lib/lignum/shop.json]
     environment:
       LOGCTL_LOGIN: ${SHOP_LOGIN:?create the user as shown in server/deploy/compose/agent/compose.yaml}
     # The value of the `host` field.

@@ -33,7 +33,7 @@ spec:
             - {{ .Values.agent.stream | quote }}
             - --create
             - --field=host=$(NODE_NAME)
-            - --state=/var/lib/lignum/positions.json
+            - --state-file=/var/lib/lignum/positions.json
             {{- range .Values.agent.extraArgs }}
             - {{ . | quote }}
             {{- end }}

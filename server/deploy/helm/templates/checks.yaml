@@ -19,7 +19,7 @@
   {{- range untilStep $replicas $current 1 }}
     {{- $pods = append $pods (printf "%s-%d" $name .) }}
   {{- end }}
-  {{- fail (printf "lowering replicas from %d to %d would stop %s, which may hold records. Run 'logctl node drain' for each, then repeat this command with --set drainedTo=%d (docs/operating/install.md)" $current $replicas (join ", " $pods) $replicas) }}
+  {{- fail (printf "lowering replicas from %d to %d would stop %s, which may hold records. Run 'logctl nodes drain' for each, then repeat this command with --set drainedTo=%d (docs/operating/install.md)" $current $replicas (join ", " $pods) $replicas) }}
 {{- end }}
 
 {{- /* A leftover value would confirm a later scale-down that nobody has drained for. */}}

@@ -75,8 +75,8 @@ async function showProviders() {
   } catch {
     // Keys still work.
   }
-  const textOf = ({name, label}) =>
-    label && label !== name ? label : providers.length > 1 ? name : 'your company account';
+  const textOf = ({name, display_name: text}) =>
+    text && text !== name ? text : providers.length > 1 ? name : 'your company account';
   updateChildren(
     $('providers'),
     providers.map(provider =>

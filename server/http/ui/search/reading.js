@@ -211,7 +211,7 @@ export async function readOlder() {
   const oldest = present()[0]?.record;
   const parameters = {query: recordQuery(), reverse: 'true', limit: kPage};
   if (oldest) {
-    Object.assign(parameters, {until: oldest.append_time, by: 'append'});
+    Object.assign(parameters, {until: oldest.append_time, range_by: 'append-time'});
     // Records in one batch share an append time. The last page may have ended inside a batch, so
     // read again from the first record with this time.
     if (oldest.append_time !== reach.since) {
@@ -245,7 +245,7 @@ export async function readNewer() {
   const parameters = {query: recordQuery(), limit: kPage, cursor: 'true'};
   if (state.until) parameters.until = isoTime(state.until);
   if (reach.cursor) parameters.after = reach.cursor;
-  else if (state.at) Object.assign(parameters, {since: reach.since, by: 'append'});
+  else if (state.at) Object.assign(parameters, {since: reach.since, range_by: 'append-time'});
   else parameters.since = isoTime(state.since);
   await reading('bottom', async signal => {
     let found = 0;

@@ -88,7 +88,7 @@ export function mount(element, signal) {
             {},
             'A restore creates a new cluster, so it runs on the command line: see docs/operating/backup.md. To list the backups:',
           ),
-          copyable(`logctl backup ls ${backup.url}`),
+          copyable(`logctl backups ls ${backup.url}`),
         ),
       ),
     ];

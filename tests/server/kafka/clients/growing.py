@@ -111,7 +111,7 @@ def growth(rig):
                                "--token-file", cluster.token, *words], **settings)
 
     def start_agent():
-        return logctl("agent", "follow", path, TOPIC, "--state", rig.directory / "agent.state")
+        return logctl("agent", "follow", path, TOPIC, "--state-file", rig.directory / "agent.state")
 
     wait_for_assignment(4)
     path, tailed = rig.directory / "lines.log", rig.directory / "tailed"

@@ -216,8 +216,8 @@ def replace_from_backup(cluster):
     rig = cluster.rig
     backups = rig.directory / "backups"
     backups.mkdir()
-    cluster.logctl("backup", "create", backups)
-    cluster.logctl("backup", "verify", backups)
+    cluster.logctl("backups", "create", backups)
+    cluster.logctl("backups", "verify", backups)
     for port in cluster.ports:
         cluster.kill(port)
         (rig.directory / f"data-{port}").rename(rig.directory / f"lost-{port}")
