@@ -119,6 +119,8 @@ struct AlertsOptions {
   ListFormat format = ListFormat::kTable;
   // For a change: its object, and a past participle.
   Change change = {};
+  // For a deletion without --yes.
+  bool needs_confirmation = false;
   // For an import.
   std::string file = {};
   bool partial = false;
@@ -387,6 +389,10 @@ std::string advice_after(const Alerts& request, const json::value& rule) {
 
 Outcome run_alerts_change(Session& session, const AlertsOptions& options) {
   Alerts request = options.request;
+  if (options.needs_confirmation) {
+    TRY(confirm(session.terminal, "This permanently deletes " + options.change.what,
+                request.name()));
+  }
   TRY_ASSIGN(document, document_of(request));
   if (cell_in(document, "url", "") == "-") {
     std::string url;
@@ -558,6 +564,10 @@ CLI::App& add_named(CLI::App& parent, const std::string& name, const std::string
   return command;
 }
 
+void add_removal(CLI::App& parent, const std::string& help) {
+  add_named(parent, "rm", help).add_flag("-y,--yes")->description("Do not ask for confirmation");
+}
+
 void add_rule_flags(CLI::App& command) {
   const bool metric = command.get_parent()->get_name() == "metrics";
   for (const RuleFlag& flag : kRuleFlags) {
@@ -584,7 +594,7 @@ CLI::App& declare_rules(CLI::App& app, const std::string& kind, const std::strin
                       .footer(kind == "alert" ? kAlertsSetHelp : ""));
   add_list_format(*family.add_subcommand("ls", "List the " + kind + "s with their states"));
   add_list_format(add_named(family, "describe", "Show the " + kind + " with its series"));
-  add_named(family, "rm", "Delete the " + kind);
+  add_removal(family, "Delete the " + kind);
   return family;
 }
 
@@ -625,7 +635,7 @@ void declare_receivers(CLI::App& app) {
   }
   add_list_format(*receivers.add_subcommand("ls", "List the receivers"));
   add_named(receivers, "test", "Send a test alert, and show whether it was accepted");
-  add_named(receivers, "rm", "Delete a receiver");
+  add_removal(receivers, "Delete a receiver");
 }
 
 // A subcommand that changes something.
@@ -690,6 +700,7 @@ Result<Action> prepare_alerts_change(const std::string& family, const CLI::App& 
       .what = fmt::format("{} '{}'", family.substr(0, family.size() - 1), options.request.name()),
       .done = change.done,
       .advice = fmt::format("see 'logctl {} ls'", family)};
+  options.needs_confirmation = name == "rm" && !value_given(command, "--yes").has_value();
   return with_client(run_alerts_change, std::move(options));
 }
 

@@ -1,6 +1,7 @@
-// `logctl erase`: shows the records that match a filter and, with --yes, erases them.
+// `logctl erase`: shows the records that match a filter and, after confirmation, erases them.
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <CLI/App.hpp>
 #include <algorithm>
@@ -43,14 +44,15 @@ namespace lignum::cli {
 namespace {
 
 constexpr const char* kEraseHelp = R"(
-Shows how many records match the filters, and the first ten. With --yes, permanently erases them:
-readers no longer get them, every node removes them from its disk, and later backups omit them.
+Shows how many records match the filters and the first ten, and asks for confirmation. If standard
+input is not a terminal, --yes is required. The records are then erased permanently: readers no
+longer get them, every node removes them from its disk, and later backups omit them.
 Other records keep their offsets. The filters are those of 'count'; at least one is required.
 For a secret, use --text: it has no syntax, and also searches keys and field names.
 
 Examples:
-  logctl erase app --text 'pa$$word'                # only shows the records
-  logctl erase app --text 'pa$$word' --yes
+  logctl erase app --text 'pa$$word' --dry-run      # only shows the records
+  logctl erase app --text 'pa$$word'
   logctl erase 'app-*' user_id=1234 --yes
 
 Needs the permissions read and manage. Earlier backups still have the records.)";
@@ -68,6 +70,7 @@ struct EraseOptions {
   // If set, only records that contain these bytes are selected.
   std::optional<std::string> text;
   bool yes = false;
+  bool dry_run = false;
 };
 
 // How often an idle search checks for an interruption.
@@ -173,30 +176,47 @@ Result<std::uint64_t> find_matches(Session& session, const EraseOptions& options
   return matches;
 }
 
-Outcome run_erase(Session& session, const EraseOptions& options) {
-  Eraser eraser(session);
-  const auto matches = find_matches(session, options, options.yes ? &eraser : nullptr);
-  if (!matches || session.interrupted.load()) {
-    if (eraser.erased() > 0) {
-      session.terminal.error(fmt::format("stopped after erasing {}; repeat the command to continue",
-                                         records_text(eraser.erased())));
-    }
-    if (!matches) return std::unexpected(with_advice(matches.error()));
+// Reports a search that failed, was interrupted or found nothing. Returns nullopt for any other.
+std::optional<Outcome> early_outcome(Session& session, const Result<std::uint64_t>& matches) {
+  if (!matches) return Outcome(std::unexpected(with_advice(matches.error())));
+  if (session.interrupted.load()) {
     session.terminal.status("interrupted: not all records were searched");
-    return ExitCode::kInterrupted;
+    return Outcome(ExitCode::kInterrupted);
   }
-  if (*matches == 0) {
-    session.terminal.status("nothing to erase: no record matches");
-  } else if (options.yes) {
-    session.terminal.status(fmt::format("erased {}\n{}", records_text(*matches), kRemainingCopies));
-  } else {
-    const std::string preview = fmt::format(
-        "would permanently erase {}{}; repeat the command with --yes", records_text(*matches),
-        *matches > kExamplesMax ? fmt::format(" (the first {} are shown)", kExamplesMax) : "");
-    // Without this line, a quiet preview would look like a success.
-    session.global.quiet ? session.terminal.error(preview) : session.terminal.status(preview);
+  if (*matches > 0) return std::nullopt;
+  session.terminal.status("nothing to erase: no record matches");
+  return Outcome(ExitCode::kOk);
+}
+
+Outcome erase_matches(Session& session, const EraseOptions& options) {
+  Eraser eraser(session);
+  const auto matches = find_matches(session, options, &eraser);
+  if ((!matches || session.interrupted.load()) && eraser.erased() > 0) {
+    session.terminal.error(fmt::format("stopped after erasing {}; repeat the command to continue",
+                                       records_text(eraser.erased())));
   }
+  if (const auto outcome = early_outcome(session, matches)) return *outcome;
+  session.terminal.status(fmt::format("erased {}\n{}", records_text(*matches), kRemainingCopies));
   return ExitCode::kOk;
+}
+
+Outcome run_erase(Session& session, const EraseOptions& options) {
+  if (options.yes && !options.dry_run) return erase_matches(session, options);
+  const auto matches = find_matches(session, options, nullptr);
+  if (const auto outcome = early_outcome(session, matches)) return *outcome;
+  if (*matches > kExamplesMax) {
+    session.terminal.status(fmt::format("-- only the first {} records are shown --", kExamplesMax));
+  }
+  const std::string streams = fmt::format("{}", fmt::join(options.records.streams, " "));
+  const std::string what =
+      fmt::format("This permanently erases {} of {}", records_text(*matches), streams);
+  if (options.dry_run) {
+    session.terminal.status(what + " (not done: --dry-run)");
+    return ExitCode::kOk;
+  }
+  TRY(confirm(session.terminal, what, streams));
+  // The preview keeps no positions, because their number has no limit.
+  return erase_matches(session, options);
 }
 
 bool only_excludes(const query::Node& node) {
@@ -220,7 +240,8 @@ class EraseCommand final : public Command {
     records_.filters.declare(command);
     command.add_flag("--skip-gaps", records_.options.skip_gaps,
                      "Continue after records that are missing or unreadable");
-    command.add_flag("-y,--yes", yes_, "Erase the records instead of showing them");
+    command.add_flag("-y,--yes", yes_, "Do not show the records or ask for confirmation");
+    command.add_flag("--dry-run", dry_run_, "Only show what would be erased");
     command.footer(kEraseHelp);
   }
 
@@ -247,8 +268,10 @@ class EraseCommand final : public Command {
                   "the filter only excludes records, so it would erase all others; to find a text "
                   "that begins with '-', use --text, and to erase the others, add 'msg:*'");
     }
-    return with_client(run_erase,
-                       EraseOptions{.records = std::move(records), .text = text_, .yes = yes_});
+    return with_client(
+        run_erase,
+        EraseOptions{
+            .records = std::move(records), .text = text_, .yes = yes_, .dry_run = dry_run_});
   }
 
  private:
@@ -256,6 +279,7 @@ class EraseCommand final : public Command {
   ReadArguments records_;
   std::optional<std::string> text_;
   bool yes_ = false;
+  bool dry_run_ = false;
 };
 
 }  // namespace

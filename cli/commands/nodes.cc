@@ -13,7 +13,6 @@
 #include <optional>
 #include <set>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -59,6 +58,8 @@ struct NodeChangeOptions {
   std::uint32_t node = 0;
   // Only print what would move.
   bool dry_run = false;
+  // Do not ask before a removal.
+  bool yes = false;
 };
 
 struct GroupsAddOptions {
@@ -182,6 +183,11 @@ Outcome run_node_change(Session& session, const NodeChangeOptions& options) {
       session.terminal.status(fmt::format("node {} accepts replicas again", options.node));
       return ExitCode::kOk;
     case NodeChange::kRemove:
+      if (!options.yes) {
+        TRY(confirm(session.terminal,
+                    fmt::format("This permanently removes node {} from the cluster", options.node),
+                    std::to_string(options.node)));
+      }
       if (const auto removed = remove_when_silent(session, node); !removed) {
         return explained(removed.error(), "removed");
       }
@@ -228,9 +234,10 @@ class NodesCommand final : public Command {
       CLI::App* change = nodes->add_subcommand(name, help);
       change->add_option("NODE", node_, "The node ID, as shown by 'logctl cluster status'")
           ->required();
-      if (std::string_view(name) == "undrain") continue;
-      change->add_flag("--dry-run", dry_run_, "Only print which replicas would move");
     }
+    nodes->get_subcommand("drain")->add_flag("--dry-run", dry_run_,
+                                             "Only print which replicas would move");
+    nodes->get_subcommand("rm")->add_flag("-y,--yes", yes_, "Do not ask for confirmation");
     CLI::App* groups = app.add_subcommand("groups", "Add data groups to the cluster");
     groups->require_subcommand(1);
     groups->footer(kGroupsHelp);
@@ -250,7 +257,8 @@ class NodesCommand final : public Command {
                                                    : name == "undrain" ? NodeChange::kUndrain
                                                                        : NodeChange::kRemove,
                                          .node = static_cast<std::uint32_t>(number),
-                                         .dry_run = dry_run_});
+                                         .dry_run = dry_run_,
+                                         .yes = yes_});
   }
 
  private:
@@ -264,6 +272,7 @@ class NodesCommand final : public Command {
   LogLevelOptions log_level_;
   std::string node_;
   bool dry_run_ = false;
+  bool yes_ = false;
   std::string groups_;
 };
 

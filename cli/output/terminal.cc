@@ -151,10 +151,10 @@ Result<void> confirm(Terminal& terminal, std::string_view what, std::string_view
         fmt::format("{}: nothing was done; add --yes, because standard input is not a terminal",
                     what));
   }
-  terminal.ask(fmt::format("{}. Type the name to continue: ", what));
+  terminal.ask(fmt::format("{}. Type '{}' to continue: ", what, name));
   std::string answer;
   if (std::getline(std::cin, answer) && answer == name) return {};
-  return fail(Errc::kInvalidArgument, "the name does not match; nothing was done");
+  return fail(Errc::kInvalidArgument, "the input does not match; nothing was done");
 }
 
 }  // namespace lignum::cli

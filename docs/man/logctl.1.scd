@@ -12,7 +12,7 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *read* _STREAM_... [_FILTER_...]++
 *logctl* *tail* [*-f*] _STREAM_... [_FILTER_...]++
 *logctl* *count* [*--by* _KEY_] _STREAM_... [_FILTER_...]++
-*logctl* *erase* [*--yes*] _STREAM_... [_FILTER_...]++
+*logctl* *erase* [*--yes*] [*--dry-run*] _STREAM_... [_FILTER_...]++
 *logctl* *alerts* *add*|*set*|*ls*|*describe*|*rm*|*test*|*history*|*mute*|*unmute*|*pause*|*resume*|*import*++
 *logctl* *receivers* *add*|*set*|*ls*|*test*|*rm*++
 *logctl* *metrics* *add*|*set*|*ls*|*describe*|*rm*++
@@ -51,6 +51,9 @@ you specify an offset.
 
 A search or count that takes longer than a second shows its progress if standard error is a
 terminal. Ctrl-C also stops it on the nodes; an incomplete count or aggregation is not printed.
+
+Commands that have the flag *-y*, *--yes* ask for confirmation unless it is given. If standard input
+is not a terminal, they change nothing without it, and exit with status 2.
 
 # GLOBAL FLAGS
 
@@ -314,8 +317,13 @@ but no pipes.
 
 # ERASE
 
-*erase* prints the first ten matching records and their number. It accepts the same streams and
-filters as *count*, and needs at least one filter or time.
+*erase* prints the first ten matching records and their number, asks for confirmation, and erases
+them permanently. It accepts the same streams and filters as *count*, and needs at least one filter
+or time.
+
+Readers no longer get erased records, Kafka clients get placeholders, every node removes them from
+its disk, and later backups omit them. Earlier backups still have them. Erasing needs the
+permissions read and manage. *stat* shows whether a node still has segments to rewrite.
 
 *--text* _TEXT_
 	Select only records that contain exactly _TEXT_, in the message, the key, or the name or value of
@@ -323,9 +331,9 @@ filters as *count*, and needs at least one filter or time.
 *--range-by* _event-time|append-time_
 	The time that *--since* and *--until* compare.
 *-y*, *--yes*
-	Permanently erase the records. Readers no longer get them, Kafka clients get placeholders, every
-	node removes them from its disk, and later backups omit them. Earlier backups still have them.
-	Needs the permissions read and manage. *stat* shows whether a node still has segments to rewrite.
+	Erase the records without printing them or asking.
+*--dry-run*
+	Only print the records and their number.
 
 # ALERTS
 
@@ -343,16 +351,16 @@ The cluster evaluates each rule every minute, and notifies its receivers. See do
 	Show its state changes, errors and deliveries.
 *alerts mute* _NAME_ _DURATION_, *alerts unmute* _NAME_
 	Report no new alerts of the rule for some time.
-*alerts pause* _NAME_, *alerts resume* _NAME_, *alerts rm* _NAME_
+*alerts pause* _NAME_, *alerts resume* _NAME_, *alerts rm* _NAME_ [*-y*, *--yes*]
 	Stop or continue its evaluation, or delete it. Its alerts are resolved.
 *alerts import* _FILE_ [*--notify* _RECEIVERS_] [*--owner* _USER_] [*--partial*] [*--dry-run*]
 	Add or update the alerting rules of a rule file of Loki. Without *--partial*, nothing is imported
 	if a rule is not supported.
 *receivers add* _NAME_ *--alertmanager*|*--webhook*|*--slack* _URL_, *receivers set* _NAME_ ...
 	Add or change a receiver. The URL is never shown again; _-_ reads it from standard input.
-*receivers ls*, *receivers test* _NAME_, *receivers rm* _NAME_
+*receivers ls*, *receivers test* _NAME_, *receivers rm* _NAME_ [*-y*, *--yes*]
 	List the receivers, send a test alert, or delete one. All but *ls* need an administrator.
-*metrics add* _NAME_ _STREAMS_ [_QUERY_], *metrics set*, *metrics ls*, *metrics describe*, *metrics rm*
+*metrics add* _NAME_ _STREAMS_ [_QUERY_], *metrics set*, *metrics ls*, *metrics describe*, *metrics rm* [*-y*, *--yes*]
 	Manage the counters that nodes serve at /metrics/logs. They have no window and no condition.
 
 The flags of a rule:
@@ -549,7 +557,7 @@ a log. *bench baseline* measures only the baseline. *bench read* measures read t
 	records.
 *nodes undrain* _NODE_
 	Allow a drained node to host replicas again.
-*nodes rm* _NODE_
+*nodes rm* _NODE_ [*-y*, *--yes*]
 	Remove a stopped or permanently lost node from the cluster.
 *nodes log-level* _LEVEL_
 	Set a node's log level until it restarts: trace, debug, info, warn or error.
@@ -608,7 +616,7 @@ the backup keys: *create* encrypts with the first, and *ls* and *verify* decrypt
 	10 if one is incomplete.
 *backups create-key*
 	Generate a key for encrypting backups. Encrypted backups cannot be restored without it.
-*backups delete* _URL_ _CLUSTER_ [*--yes*]
+*backups delete* _URL_ _CLUSTER_ [*-y*, *--yes*]
 	Delete all backups of one cluster, after confirmation.
 
 # ENVIRONMENT

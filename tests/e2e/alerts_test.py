@@ -209,11 +209,11 @@ class Permissions(AlertsCase):
         self.wait_until(lambda: self.status("mine")["firing"], "it fires")
         self.assertEqual([each["labels"] for each in self.status("mine")["series"]], [{"_stream": "shop"}])
         self.assertEqual(self.logctl_json("alerts", "ls", login=eve), [])
-        for words in (["describe"], ["history"], ["test"], ["rm"], ["pause"], ["set", "--above", "1"]):
+        for words in (["describe"], ["history"], ["test"], ["rm", "--yes"], ["pause"], ["set", "--above", "1"]):
             self.refused(3, "does not exist", "alerts", *words, "mine", login=eve)
         self.refused(4, "may not read", "alerts", "add", "spy", "secret", login=eve)
         self.refused(4, "administrator", "alerts", "add", "spy", "*", "--owner", "ada", login=eve)
-        for words in (["add", "r", "--webhook", "http://example.com"], ["rm", "hook"], ["test", "hook"]):
+        for words in (["add", "r", "--webhook", "http://example.com"], ["rm", "hook", "--yes"], ["test", "hook"]):
             self.refused(4, "not an administrator", "receivers", *words, login=eve)
         self.assertEqual(self.http("POST", "/v1/alerts/-/backtest", {"streams": ["secret"]}, eve_key)[0], 404)
         self.assertNotIn("lines", self.http("GET", "/metrics/logs", key=eve_key)[1])
@@ -245,7 +245,9 @@ class Permissions(AlertsCase):
         self.assertEqual([each["fields"]["detail"] for each in self.logctl_json("audit", 'action="change alert"')],
                          ["new query, above=40 (was 30)"])
         self.assertNotIn("hunter", self.logctl("audit"))
-        self.logctl("alerts", "rm", "leak")
+        for family in "alerts", "metrics", "receivers":
+            self.refused(2, "add --yes", family, "rm", "leak")
+        self.logctl("alerts", "rm", "leak", "--yes")
 
 
 class InternalAddresses(AlertsCase):

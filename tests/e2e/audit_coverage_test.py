@@ -147,14 +147,14 @@ class Coverage(audit_test.Case):
         rules.write_text("""groups: [{name: a, rules: [{alert: errors, expr: 'sum(rate({app="a"}[5m])) > 1'}]}]""")
         for case in [("ADD_RECEIVER", "add receiver", "hook", f"receivers add hook --webhook {ISSUER}"),
                      ("SET_RECEIVER", "change receiver", "hook", f"receivers set hook --slack {ISSUER}"),
-                     ("REMOVE_RECEIVER", "remove receiver", "hook", "receivers rm hook"),
+                     ("REMOVE_RECEIVER", "remove receiver", "hook", "receivers rm hook -y"),
                      ("CREATE", "add alert", "errors", "alerts add errors app"),
                      ("CHANGE", "change alert", "errors", "alerts mute errors 1h"),
                      ("REPLACE", "change alert", "errors", f"alerts import {rules}"),
-                     ("REMOVE", "remove alert", "errors", "alerts rm errors"),
+                     ("REMOVE", "remove alert", "errors", "alerts rm errors -y"),
                      ("CREATE", "add metric", "lines", "metrics add lines app"),
                      ("CHANGE", "change metric", "lines", "metrics set lines --every 10s"),
-                     ("REMOVE", "remove metric", "lines", "metrics rm lines")]:
+                     ("REMOVE", "remove metric", "lines", "metrics rm lines -y")]:
             self.command(who, "alerts." + case[0], *case[1:])
 
     def change_nodes(self, who):

@@ -223,7 +223,7 @@ say "   \$ logd --data data-4 --listen ${endpoints[4]} --join ${endpoints[2]}"
 wait_until joined "${endpoints[4]}" || die "server 4 did not join"
 show logctl nodes drain 1
 end_node 1 TERM
-show logctl nodes rm 1
+show logctl nodes rm 1 --yes
 
 say
 say "6. The producers stop, and every record is verified"

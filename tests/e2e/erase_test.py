@@ -3,6 +3,7 @@
 import json
 import os
 import pathlib
+import pty
 import secrets
 import subprocess
 import tempfile
@@ -100,9 +101,9 @@ class Erase(NodeCase):
         self.wait_until(lambda: self.has_secret(2), "node 2 has the records")
         self.stop(2)
 
-        preview = self.on(0, "erase", "app", "--query", SECRET)
+        preview = self.on(0, "erase", "app", "--query", SECRET, "--dry-run")
         self.assertEqual(preview.stdout.count(SECRET), 10)
-        self.assertIn("would permanently erase 10 records", preview.stderr)
+        self.assertIn("erases 10 records", preview.stderr)
         self.assertIn("erased 10 records", self.on(0, "erase", "app", "--query", SECRET, "--yes").stderr)
         self.on(0, "backups", "create", self.backups)
         self.expect_erased(0)
@@ -141,13 +142,29 @@ class Selection(NodeCase):
         others = [secret.upper(), "pa wörd"]
         self.logctl("append", "app", "--create", "--records",
                     stdin="".join(json.dumps(r) + "\n" for r in places + [{"msg": text} for text in others]))
-        self.assertIn("would permanently erase 5", self.run_logctl("-q", "erase", "app", f"--text={secret}").stderr)
+        unconfirmed = self.run_logctl("-q", "erase", "app", f"--text={secret}")
+        self.assertEqual(unconfirmed.returncode, 2)
+        self.assertIn("erases 5 records", unconfirmed.stderr)
         self.assertIn("'hots'", self.run_logctl("erase", "app", "hots=web1").stderr)
         refused = self.run_logctl("erase", "app", "--query=-pa", "--yes")
         self.assertEqual(refused.returncode, 2)
         self.assertIn("only excludes", refused.stderr)
         self.logctl("erase", "app", f"--text={secret}", "--yes")
         self.assertEqual(self.logctl("read", "app", "-o", "cat").splitlines(), others)
+
+    def test_prompt_erases_only_after_the_stream_name_is_typed(self):
+        self.logctl("append", "asked", "--create", stdin="secret\nkept\n")
+        for answer, status, left in ("y", 2, "2"), ("asked", 0, "1"):
+            keyboard, terminal = pty.openpty()
+            self.addCleanup(os.close, keyboard)
+            self.addCleanup(os.close, terminal)
+            os.write(keyboard, answer.encode() + b"\n")
+            done = subprocess.run([self.programs / "logctl", "--token-file", self.directory / "data/token",
+                                   "--endpoints", self.node.endpoint, "erase", "asked", "--text", "secret"],
+                                  stdin=terminal, capture_output=True, text=True, timeout=60, check=False)
+            self.assertEqual(done.returncode, status, done.stderr)
+            self.assertIn("secret", done.stdout)
+            self.assertEqual(self.logctl("count", "asked").strip(), left)
 
 
 if __name__ == "__main__":

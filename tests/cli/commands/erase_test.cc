@@ -33,11 +33,21 @@ class EraseCommandTest : public testing::Test {
   FakeClient client_;
 };
 
-TEST_F(EraseCommandTest, OnlyShowsTheCountAndTenRecordsWithoutYes) {
+TEST_F(EraseCommandTest, FailsAfterThePreviewWithoutYesOrTerminal) {
   const CommandResult result = run_logctl(client_, {"erase", "app", "--query", "secret"});
+  ASSERT_FALSE(result.outcome);
+  EXPECT_EQ(result.outcome.error().code(), Errc::kInvalidArgument);
+  EXPECT_THAT(result.outcome.error().message(), testing::HasSubstr("erases 12 records of app"));
+  EXPECT_EQ(std::ranges::count(result.out, '\n'), 10);
+  EXPECT_THAT(erasures(), testing::IsEmpty());
+}
+
+TEST_F(EraseCommandTest, DryRunOnlyShowsTheCountAndTenRecordsEvenWithYes) {
+  const CommandResult result =
+      run_logctl(client_, {"erase", "app", "--query", "secret", "--dry-run", "--yes"});
   ASSERT_TRUE(result.outcome) << result.outcome.error().message();
   EXPECT_EQ(std::ranges::count(result.out, '\n'), 10);
-  EXPECT_THAT(result.err, testing::HasSubstr("would permanently erase 12 records"));
+  EXPECT_THAT(result.err, testing::HasSubstr("erases 12 records of app (not done: --dry-run)"));
   EXPECT_THAT(erasures(), testing::IsEmpty());
 }
 

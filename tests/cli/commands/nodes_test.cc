@@ -13,6 +13,14 @@ TEST_F(CommandTest, LogLevelReportsPreviousLevel) {
   EXPECT_EQ(client_.log_level, "debug");
 }
 
+TEST_F(CommandTest, NodeRemovalNeedsConfirmationAndHasNoDryRun) {
+  const Run unconfirmed = logctl({"nodes", "rm", "2"});
+  ASSERT_FALSE(unconfirmed.outcome);
+  EXPECT_TRUE(unconfirmed.outcome.error().message().contains("add --yes"));
+  EXPECT_FALSE(logctl({"nodes", "rm", "2", "--yes", "--dry-run"}).outcome);
+  EXPECT_TRUE(logctl({"nodes", "rm", "2", "--yes"}).err.contains("node 2 is removed"));
+}
+
 }  // namespace
 
 }  // namespace lignum::cli
