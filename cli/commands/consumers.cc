@@ -190,7 +190,7 @@ Result<ConsumerGroup> find_consumers(Client& client, const std::string& name) {
 
 Result<void> check_no_members(const ConsumerGroup& group) {
   if (group.members.empty()) return {};
-  return fail(Errc::kInvalidArgument,
+  return fail(Errc::kConflict,
               fmt::format("consumer group '{}' has {}; stop its consumers first. One that was "
                           "killed remains a member until its session has timed out",
                           group.name, plural(group.members.size(), "member")));

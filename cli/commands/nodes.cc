@@ -97,7 +97,7 @@ Result<void> remove_when_silent(Session& session, NodeId node) {
   const auto end = std::chrono::steady_clock::now() + kSilence;
   while (true) {
     Result<void> removed = session.client.remove_node(node);
-    const bool answers = !removed && removed.error().code() == Errc::kInvalidArgument;
+    const bool answers = !removed && removed.error().code() == Errc::kConflict;
     if (!answers || std::chrono::steady_clock::now() > end) return removed;
     interruptible_sleep(kNodePollInterval);
   }

@@ -36,6 +36,7 @@ ExitCode exit_code(Errc code) {
     case Errc::kOffsetOutOfRange:
     case Errc::kTrimmed:
     case Errc::kOtherHistory:
+    case Errc::kConflict:
       return ExitCode::kConflict;
     case Errc::kCorrupt:
     case Errc::kIo:

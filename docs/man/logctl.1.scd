@@ -261,7 +261,7 @@ fields; *msg:word* matches only the message. Multiple values for one field are c
 *--group* _NAME_
 	Resume at the offsets of this consumer group, and commit new ones once per second, after writing
 	the output. Without offsets in these streams, start as the other options say. Use one name for
-	each reader. The exit status is 2 while Kafka clients are members, and 6 if a seek or another
+	each reader. The exit status is 6 while Kafka clients are members, or if a seek or another
 	reader moves the offsets. An end time requires *--range-by append-time*.
 *--show-cursor*
 	Print the cursor at the end.
@@ -558,7 +558,7 @@ a log. *bench baseline* measures only the baseline. *bench read* measures read t
 *nodes undrain* _NODE_
 	Allow a drained node to host replicas again.
 *nodes rm* _NODE_ [*-y*, *--yes*]
-	Remove a stopped or permanently lost node from the cluster.
+	Remove a stopped or permanently lost node from the cluster. The exit status is 6 if it is running.
 *nodes log-level* _LEVEL_
 	Set a node's log level until it restarts: trace, debug, info, warn or error.
 *groups add* _COUNT_
@@ -639,7 +639,8 @@ the backup keys: *create* encrypts with the first, and *ls* and *verify* decrypt
 *5*
 	Unavailable or timed out: the change was not applied.
 *6*
-	Conflict.
+	Conflict with the current state, such as a stream with other settings, a consumer group that has
+	members, or a node that is still running.
 *7*
 	Local I/O error, or corrupt data.
 *8*

@@ -437,7 +437,7 @@ class Client {
   // returns the old epoch shortly before ClientOptions::request_timeout. Epoch(0) returns the
   // current epoch immediately. Leader changes do not advance the epoch.
   virtual Result<Epoch> wait_for_change(Epoch known) = 0;
-  // Removes a lost node from the cluster. Fails with kInvalidArgument if the node still responds.
+  // Removes a lost node from the cluster. Fails with kConflict if the node still responds.
   // Its replicas remain members of their groups until another node replaces them.
   virtual Result<void> remove_node(NodeId node) = 0;
   // Starts moving a node's replicas to other nodes and returns the moves; `dry_run` only plans
@@ -476,10 +476,10 @@ class Client {
   virtual Result<ConsumerList> list_consumers(std::string_view name) = 0;
   // Resets a consumer group's committed offsets and returns them, creating the consumer group if
   // necessary. `to` gives the new position; kLast applies to each shard separately. Fails with
-  // kInvalidArgument if the consumer group has members.
+  // kConflict if the consumer group has members.
   virtual Result<std::vector<ConsumerOffset>> seek_consumers(const ConsumerSeek& seek,
                                                              const TailStart& to) = 0;
-  // Deletes a consumer group with its offsets. Fails with kInvalidArgument if it has members.
+  // Deletes a consumer group with its offsets. Fails with kConflict if it has members.
   virtual Result<void> forget_consumers(std::string_view name) = 0;
   // Sets the node's log level and returns the previous one.
   virtual Result<std::string> set_log_level(std::string_view level) = 0;

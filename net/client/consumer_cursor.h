@@ -48,7 +48,7 @@ class ConsumerCursor {
   // shards are kept, and positions in deleted streams are ignored. An empty cursor stores nothing,
   // but is refused like any other. Sends no request unless needs_commit().
   //
-  // Fails with kInvalidArgument while Kafka clients are members, and with kOffsetMismatch if a seek
+  // Fails with kConflict while Kafka clients are members, and with kOffsetMismatch if a seek
   // or another reader has moved or deleted an offset that this object committed; load() then
   // returns the new position. After any error, some of the shards may be stored. The call is safe
   // to repeat, also with a later cursor.

@@ -9,7 +9,7 @@ namespace lignum {
 
 namespace {
 
-constexpr std::array<std::string_view, 32> kNames = {"none",
+constexpr std::array<std::string_view, 33> kNames = {"none",
                                                      "invalid-argument",
                                                      "not-found",
                                                      "already-exists",
@@ -40,7 +40,8 @@ constexpr std::array<std::string_view, 32> kNames = {"none",
                                                      "too-many-files",
                                                      "other-history",
                                                      "unauthenticated",
-                                                     "unsupported-media-type"};
+                                                     "unsupported-media-type",
+                                                     "conflict"};
 
 }  // namespace
 

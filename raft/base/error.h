@@ -48,8 +48,9 @@ enum class Errc : std::uint8_t {
   kOtherHistory = 29,      // the log was reset to an earlier state since the reader's last read
   kUnauthenticated = 30,   // credentials are missing or invalid
   kUnsupportedMedia = 31,  // HTTP only: the media type or the encoding of a body is not supported
+  kConflict = 32,          // the object is in use: a consumer group has members, or a node runs
 };
-inline constexpr Errc kErrcLast = Errc::kUnsupportedMedia;
+inline constexpr Errc kErrcLast = Errc::kConflict;
 
 // Returns a stable lowercase name, such as "not-found", for logs, messages and docs.
 [[nodiscard]] std::string_view errc_name(Errc code);

@@ -87,6 +87,7 @@ unsigned status_of(const Error& error) {
     case Errc::kUnknownProducer:
     case Errc::kProducerFenced:
     case Errc::kOtherHistory:
+    case Errc::kConflict:
       return 409;
     case Errc::kOffsetOutOfRange:
     case Errc::kTrimmed:

@@ -68,8 +68,7 @@ ServiceReply reply_to_decision(CoordinatorResult<void> decision, DataGroup& grou
                            "consumer groups, or raise limits.memory"));
     case CoordinatorError::kHasMembers:
     case CoordinatorError::kUnknownMember:
-      return failure(
-          Error(Errc::kInvalidArgument, "the consumer group has members; stop them first"));
+      return failure(Error(Errc::kConflict, "the consumer group has members; stop them first"));
     case CoordinatorError::kUnavailable:
     case CoordinatorError::kOtherGeneration:
     case CoordinatorError::kRebalancing:

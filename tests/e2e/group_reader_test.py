@@ -308,9 +308,9 @@ class KafkaClients(GroupCase):
         self.spawn(self.kcat("busy", "shared"), stdout=subprocess.DEVNULL)
         self.wait_until(lambda: self.describe("busy")["members"], "kcat has joined")
         self.append("shared", "b")
-        self.assertEqual(tail.wait(60), EXIT_USAGE)
-        self.refused(EXIT_USAGE, "has members", "read", "shared", "--group", "busy")
-        self.assertEqual(self.http("POST", "/v1/consumers/busy/commit", self.read_page("shared", "busy")[1])[0], 400)
+        self.assertEqual(tail.wait(60), EXIT_CONFLICT)
+        self.refused(EXIT_CONFLICT, "has members", "read", "shared", "--group", "busy")
+        self.assertEqual(self.http("POST", "/v1/consumers/busy/commit", self.read_page("shared", "busy")[1])[0], 409)
 
     def test_metadata_that_a_client_copied_to_another_offset_is_ignored(self):
         self.create("copied", "a")

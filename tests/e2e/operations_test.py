@@ -123,7 +123,10 @@ class Membership(ClusterCase):
         self.kill(1)
         self.logctl("nodes", "rm", 1, "--yes")
         self.assertIn("node 1 was removed, but keeps its vote", self.status())
-        self.assertIn("run 'logctl nodes drain 3'", self.logctl("nodes", "rm", 3, "--yes", fails=True))
+        running = subprocess.run(self.command("nodes", "rm", 3, "--yes"), capture_output=True, text=True,
+                                 timeout=60, check=False)
+        self.assertEqual(running.returncode, 6, running.stderr)
+        self.assertIn("run 'logctl nodes drain 3'", running.stderr)
 
         self.kill(3)
         self.assertIn("no quorum, because node 1 was removed and node 3 is not responding",

@@ -79,6 +79,7 @@ Verdict verdict_of(const Error& error) {
     case Errc::kCancelled:
     case Errc::kHalted:  // until an operator repairs the group
     case Errc::kOtherHistory:
+    case Errc::kConflict:
       return Verdict::kFinal;
   }
   return Verdict::kOpen;

@@ -705,7 +705,7 @@ void MetaGroup::remove_node(NodeId node, MonotonicTime deadline, Reply<Done> rep
   const auto table = state_->table();
   for (const net::NodeRoute& each : table->nodes()) {
     if (each.replica.node != node || !is_responsive(each.replica)) continue;
-    return reply(refuse(Errc::kInvalidArgument, removal_advice(each)));
+    return reply(refuse(Errc::kConflict, removal_advice(each)));
   }
   execute(encode_remove_node(node), deadline, std::move(reply));
 }

@@ -206,7 +206,7 @@ class MetaGroup final : public Group {
   // older version than all members.
   void add_node(const AddNodeRequest& request, Reply<JoinOutcome> reply);
   // Removes a node that does not respond. Its replicas stay in their Raft groups until they are
-  // replaced.
+  // replaced. Fails with kConflict if the node responds.
   void remove_node(NodeId node, MonotonicTime deadline, Reply<Done> reply);
   // Moves the replicas of a node to other nodes. Replies with the moves. Fails with
   // kInvalidArgument unless at least three other nodes remain, or exactly one, in which case the

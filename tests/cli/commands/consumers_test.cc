@@ -155,6 +155,7 @@ TEST_F(Consumers, SeekAndDeleteRequireEmptyGroup) {
   billing().members = {{.id = "one"}};
   EXPECT_THAT(refusal({"seek", "billing", "app", "--from", "end"}), HasSubstr("has 1 member;"));
   EXPECT_THAT(refusal({"delete", "billing", "--yes"}), HasSubstr("has 1 member;"));
+  EXPECT_EQ(run({"delete", "billing", "--yes"}).outcome.error().code(), Errc::kConflict);
   billing().members.clear();
   EXPECT_THAT(run({"delete", "billing", "--dry-run"}).err, HasSubstr("offsets in 2 shards"));
   EXPECT_EQ(run({"delete", "billing", "--yes"}).outcome, ExitCode::kOk);

@@ -250,6 +250,7 @@ TEST(ExitCode, IsStable) {
   EXPECT_EQ(exit_code(Errc::kUnknownOutcome), ExitCode::kUnknown);
   EXPECT_EQ(exit_code(Errc::kOffsetMismatch), ExitCode::kConflict);
   EXPECT_EQ(exit_code(Errc::kAlreadyExists), ExitCode::kConflict);
+  EXPECT_EQ(exit_code(Errc::kConflict), ExitCode::kConflict);
   EXPECT_EQ(exit_code(Errc::kCorrupt), ExitCode::kLocal);
   EXPECT_EQ(exit_code(Errc::kIo), ExitCode::kLocal);
   EXPECT_EQ(exit_code(Errc::kInternal), ExitCode::kFailed);
