@@ -60,8 +60,8 @@ Exit code 7 indicates corruption. Only 'create' needs a running cluster.
 If backup.url is set, logd creates a backup every day. Use 'logd restore' to restore one.
 
 The cluster signs each backup. 'ls' and 'verify' trust the cluster of your login or --token-file,
-and those of --cluster-key. With --key-file, or the setting backup.key_file, a backup is also
-encrypted. Without that key it cannot be restored.
+and those of --cluster-key or LOGCTL_CLUSTER_KEY. With --key-file, or the setting backup.key_file,
+a backup is also encrypted. Without that key it cannot be restored.
 
 S3 requires AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_ENDPOINT_URL for providers other
 than Amazon. Set them in the environment or as NAME=VALUE lines in /etc/lignum/backup.env.
@@ -143,13 +143,19 @@ Result<std::unique_ptr<storage::ObjectStore>> open_for_reading(
 
 // Collects the keys of the flags, and the cluster keys of the login or token.
 Result<net::BackupKeys> keys_for_reading(const GlobalOptions& global, const BackupReadKeys& given) {
-  if (!std::ranges::all_of(given.clusters, net::is_public_key)) {
+  // The global --cluster-key, or else LOGCTL_CLUSTER_KEY, may list several keys.
+  std::vector<std::string> clusters = given.clusters;
+  const std::string global_keys = global.access_flags.cluster_key.value_or("");
+  for (const auto key : std::views::split(global_keys, ',')) {
+    clusters.emplace_back(key.begin(), key.end());
+  }
+  if (!std::ranges::all_of(clusters, net::is_public_key)) {
     return fail(Errc::kInvalidArgument,
-                "--cluster-key needs a cluster's public key: the 43 characters after the last '/' "
-                "of a connection string");
+                "--cluster-key and LOGCTL_CLUSTER_KEY need a cluster's public key: the 43 "
+                "characters after the last '/' of a connection string");
   }
   TRY_ASSIGN(encryption, net::read_backup_keys(given.key_file));
-  net::BackupKeys keys{.clusters = given.clusters, .encryption = std::move(encryption)};
+  net::BackupKeys keys{.clusters = std::move(clusters), .encryption = std::move(encryption)};
   const ClusterAccess& access = global.access;
   if (access.login)
     std::ranges::copy(access.login->cluster_keys, std::back_inserter(keys.clusters));

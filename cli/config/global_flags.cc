@@ -54,7 +54,7 @@ void GlobalFlags::declare(CLI::App& app) {
   app.add_option("--jwt-file", jwt_file,
                  "File with a JWT of one of the cluster's providers (LOGCTL_JWT_FILE)");
   app.add_option("--cluster-key", cluster_key,
-                 "With --jwt-file: the cluster's public key (LOGCTL_CLUSTER_KEY)");
+                 "The cluster's public key, for --jwt-file and backups (LOGCTL_CLUSTER_KEY)");
   app.add_flag("--insecure", insecure,
                "Allow unencrypted remote connections without a login (LOGCTL_INSECURE)");
   app.add_option("--timeout", timeout,

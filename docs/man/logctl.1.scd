@@ -71,7 +71,7 @@ is not a terminal, they change nothing without it, and exit with status 2.
 	File containing the cluster token, which grants full access: _token_ in each data directory.
 *--jwt-file* _FILE_ (*LOGCTL_JWT_FILE*), *--cluster-key* _KEY_ (*LOGCTL_CLUSTER_KEY*)
 	Authenticate with the JSON Web Token in _FILE_, which is read again for each connection. _KEY_ is
-	the cluster's public key, as shown by *logctl sso ls*.
+	the cluster's public key, as shown by *logctl sso ls*. *backups ls* and *backups verify* also trust it.
 *--insecure* (*LOGCTL_INSECURE*)
 	Allow unencrypted connections to other machines when no credentials are configured.
 *--timeout* _DURATION_ (*LOGCTL_TIMEOUT*)
@@ -597,8 +597,9 @@ and AWS\_SECRET\_ACCESS\_KEY, and AWS\_ENDPOINT\_URL for providers other than Am
 the environment or in /etc/lignum/backup.env. Only *create* needs a running cluster.
 
 The cluster signs each backup. *ls* and *verify* trust the cluster identified by the connection
-string or token, and each public key given with *--cluster-key* _KEY_. *--key-file* _FILE_ supplies
-the backup keys: *create* encrypts with the first, and *ls* and *verify* decrypt with any of them.
+string or token, and each public key given with *--cluster-key* _KEY_ or *LOGCTL_CLUSTER_KEY*.
+*--key-file* _FILE_ supplies the backup keys: *create* encrypts with the first, and *ls* and
+*verify* decrypt with any of them.
 
 *backups create* _URL_ [*--rate* _RATE_] [*--retention* _DURATION_]
 	Create an incremental backup that covers every record acknowledged before it started. Requires the

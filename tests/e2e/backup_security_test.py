@@ -26,11 +26,11 @@ class BackupCase(NodeCase):
     def new_directory(self):
         return pathlib.Path(tempfile.mkdtemp(dir=self.directory))
 
-    def run_alone(self, program, *words):
+    def run_alone(self, program, *words, **variables):
         """Runs a program without a login."""
         environment = {name: value for name, value in os.environ.items() if not name.startswith("LOGCTL_")}
         return subprocess.run([self.programs / program, *words], capture_output=True, text=True, timeout=60,
-                              check=False, env=environment | {"LOGCTL_CONFIG": str(self.directory / "none")})
+                              check=False, env=environment | {"LOGCTL_CONFIG": str(self.directory / "none")} | variables)
 
     def restore(self, store, *flags):
         """Returns the result of `logd restore`, with the directory for a new node in `home`."""
@@ -142,6 +142,9 @@ class Backups(BackupCase):
         self.expect(self.run_alone("logctl", "backups", "verify", store), 0, "not authenticated")
         theirs = self.run_on(other, "cluster", "key").stdout.strip()
         self.expect(self.run_logctl("backups", "verify", store, f"--cluster-key={theirs}"), 0, "1 of 1")
+        self.expect(self.run_alone("logctl", self.trust, "backups", "verify", store), 7, refusal)
+        for keys, code, text in (self.cluster_key, 7, refusal), (f"{self.cluster_key},{theirs}", 0, "1 of 1"):
+            self.expect(self.run_alone("logctl", "backups", "verify", store, LOGCTL_CLUSTER_KEY=keys), code, text)
 
     def test_restore_without_any_key_warns_and_drops_the_keys_of_users(self):
         done = self.restore(self.back_up())
