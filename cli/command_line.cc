@@ -28,11 +28,11 @@ namespace {
 
 constexpr const char* kGlobalHelp = R"(
 Offsets are per shard: use STREAM/SHARD wherever an offset is required.
-Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 permission denied, 5 unavailable or timeout
+Exit status: 0 ok, 1 failed, 2 usage, 3 not found, 4 permission denied, 5 unavailable or timeout
 (nothing was changed), 6 conflict, 7 local I/O error or corruption, 8 outcome unknown (the change
 may have been applied), 10 unhealthy, 130 interrupted.
-Endpoints, in order of precedence: --endpoints, --context, LOGCTL_ENDPOINTS, LOGCTL_CONTEXT, the
-current context ('logctl contexts use'), 127.0.0.1:7400.
+Endpoints, in order of precedence: --endpoints, --login-file, --context, LOGCTL_ENDPOINTS,
+LOGCTL_LOGIN, LOGCTL_CONTEXT, the current context ('logctl contexts use'), 127.0.0.1:7400.
 Credentials, in order of precedence: --token-file, --login-file or --jwt-file, --context,
 LOGCTL_LOGIN (a connection string), LOGCTL_JWT_FILE, LOGCTL_CONTEXT, the current context
 ('logctl login').)";

@@ -111,7 +111,7 @@ std::string RunProcess::wait() {
   CHECK(::waitpid(id_, &status, 0) == id_);
   if (WIFEXITED(status) && WEXITSTATUS(status) == 0) return {};
   if (!fatal_message_.empty()) return fatal_message_;
-  if (!WIFSIGNALED(status)) return fmt::format("exit code {}", WEXITSTATUS(status));
+  if (!WIFSIGNALED(status)) return fmt::format("exit status {}", WEXITSTATUS(status));
   const char* const name = ::sigdescr_np(WTERMSIG(status));
   return fmt::format("signal {} ({})", WTERMSIG(status), name == nullptr ? "?" : name);
 }

@@ -202,14 +202,14 @@ int run_jepsen(int argc, char** argv) {
   CLI::App app("Fault injection for Lignum", "jepsen");
   app.require_subcommand(1);
   SimOptions options;
-  CLI::App* const sim =
-      app.add_subcommand("sim",
-                         "Simulates whole clusters in virtual time, deterministically from seeds.\n"
-                         "Exit codes: 0 clean, 2 usage, 3 an invariant was violated, 4 the cluster "
-                         "did not recover after\n"
-                         "all faults were healed, 5 the simulated program crashed, 7 the report "
-                         "could not be written,\n"
-                         "130 interrupted before any failure.");
+  CLI::App* const sim = app.add_subcommand(
+      "sim",
+      "Simulates whole clusters in virtual time, deterministically from seeds.\n"
+      "Exit status: 0 clean, 2 usage, 3 an invariant was violated, 4 the cluster "
+      "did not recover after\n"
+      "all faults were healed, 5 the simulated program crashed, 7 the report "
+      "could not be written,\n"
+      "130 interrupted before any failure.");
   CLI::Option* const seed =
       sim->add_option("--seed", options.seed, "Run a single seed")->check(refuse_seed);
   CLI::Option* const seeds =
@@ -242,7 +242,7 @@ int run_jepsen(int argc, char** argv) {
       ->capture_default_str();
   std::vector<std::string> history;
   CLI::App* const check = app.add_subcommand("check",
-                                             "Checks a saved history. Exit codes: 0 clean, 2 "
+                                             "Checks a saved history. Exit status: 0 clean, 2 "
                                              "invalid history, 3 an invariant was violated.");
   check->add_option("file", history, "The history file; - for standard input")
       ->required()
@@ -251,7 +251,8 @@ int run_jepsen(int argc, char** argv) {
   CLI::App* const explore = app.add_subcommand(
       "explore",
       "Model-checks the Raft core: explores every interleaving of events in a small cluster.\n"
-      "Exit codes: 0 complete and clean, 2 usage, 3 an invariant was violated, 4 too many states.");
+      "Exit status: 0 complete and clean, 2 usage, 3 an invariant was violated, 4 too many "
+      "states.");
   add_scope(*explore, scope);
   const auto run_live =
       live::add_live_command(app, fmt::format("{}", fmt::join(argv, argv + argc, " ")));

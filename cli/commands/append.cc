@@ -71,7 +71,7 @@ Invalid lines: a line that cannot be parsed is stored as text, with the reason i
 parse_error. A record over 1 MiB is split into parts with the fields partial_id, partial_ordinal
 and partial_last. With --strict, append stops at such a line and shows how to resume.
 Input from a file: append stops after the first record that fails and lists the missing lines. If
-no node is reachable at startup, it exits immediately with code 5.
+no node is reachable at startup, it exits immediately with status 5.
 Input from a pipe: append waits for a node as long as the pipe is open. If a record is not stored
 within --deadline, append continues with the next one and lists the missing records on exit.
 After the first Ctrl-C, it still reads to the end of the input.)";

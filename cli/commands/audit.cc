@@ -57,7 +57,8 @@ Examples:
 constexpr const char* kAuditVerifyHelp = R"(
 Checks that each event has the SHA-256 of its predecessor, and prints the head: the offset and hash
 of the newest event. Save the head outside the cluster and pass it to a later run, which then also
-detects a chain that was rewritten. The exit code is 7 if an event was changed, inserted or removed.
+detects a chain that was rewritten. The exit status is 7 if an event was changed, inserted or
+removed.
 
 Examples:
   logctl audit verify

@@ -55,8 +55,8 @@ constexpr const char* kBackupHelp = R"(
 Backups are incremental. Each contains all records acknowledged before it started, the users and
 the stream settings. It never contains the cluster token: keep a separate copy of that. The next
 backup resumes an interrupted one.
-If a backup is missing records, the first line starts with INCOMPLETE and the exit code is 10.
-Exit code 7 indicates corruption. Only 'create' needs a running cluster.
+If a backup is missing records, the first line starts with INCOMPLETE and the exit status is 10.
+Exit status 7 indicates corruption. Only 'create' needs a running cluster.
 If backup.url is set, logd creates a backup every day. Use 'logd restore' to restore one.
 
 The cluster signs each backup. 'ls' and 'verify' trust the cluster of your login or --token-file,
@@ -405,7 +405,7 @@ Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& glob
   net::BackupRepository repository(*store, net::cluster_name(outcome->backup.cluster_id()),
                                    {.encryption = keys});
   const auto expired = net::expire_backups(repository, outcome->name, *options.retention);
-  // The exit code is about the new backup.
+  // The exit status is about the new backup.
   const std::string error = expired ? expired->error : expired.error().message();
   if (!error.empty()) terminal.error("could not delete old backups: " + error);
   if (expired && !net::describe(*expired).empty()) terminal.status(net::describe(*expired));

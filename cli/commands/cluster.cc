@@ -46,7 +46,7 @@ namespace {
 
 constexpr const char* kClusterHelp = R"(
 Queries the state of every node. LAG is the number of committed entries that a node lacks.
-Exit code 10 means that a node does not respond, a group has no leader, or a node of another
+Exit status 10 means that a node does not respond, a group has no leader, or a node of another
 cluster responds at the address of a member or at one of the endpoints.
 
 Nodes do not disclose the cluster token. Copy the file 'token' from the data directory of a node,

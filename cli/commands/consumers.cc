@@ -45,7 +45,7 @@ streams and commit the offsets that they have consumed. 'logctl tail --group' an
 --group' also commit offsets, but are not members.
 LAG counts the records after the committed offsets; LAG TIME is the age of the oldest one.
 '-' means that nothing was committed, '+' that some non-empty shards have no committed offset,
-and '?' that a shard is unavailable (exit code 5, or 4 without a permission on its stream).
+and '?' that a shard is unavailable (exit status 5, or 4 without a permission on its stream).
 
 Examples:
   logctl consumers ls

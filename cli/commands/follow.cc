@@ -53,7 +53,7 @@ and Docker are unwrapped to the original output.
 'unknown' for other files and the journal.
 Journal entries get the fields host, unit, syslog_identifier and pid, and the program's fields.
 While no node is reachable, follow waits. The files must remain until then; a renamed or deleted
-file stays open. On SIGTERM or Ctrl-C, follow exits with code 0; the next run resumes there.)";
+file stays open. On SIGTERM or Ctrl-C, follow exits with status 0; the next run resumes there.)";
 
 // The arguments of `follow` as text, and their conversion to options.
 

@@ -86,7 +86,7 @@ Stages after a '|' process the matching records (docs/pipelines.md):
 --from and --to take times, or offsets with STREAM/SHARD. --from is inclusive and --to is
 exclusive. --since and --until always take times.
 A long search shows its progress on a terminal. Ctrl-C stops it, also on the nodes.
-The exit code is 5 if no data arrives within --timeout.)help";
+The exit status is 5 if no data arrives within --timeout.)help";
 
 constexpr const char* kTailHelp = R"(
 Examples:
@@ -110,7 +110,7 @@ Times: 5m, '2 hours ago', 10:00, 'yesterday 18:00', 2026-11-23T10:00:00Z, '2026-
 Each line starts with the event time. If the record was appended more than a second later, the
 line ends with the delay.
 tail -f 'app-*' also follows streams that are created later.
-Exit codes: 7 if the cursor file is corrupt or not writable, before any record is shown; 5 if no
+Exit status: 7 if the cursor file is corrupt or not writable, before any record is shown; 5 if no
 data arrives within --timeout. With -f, tail waits indefinitely.)";
 
 bool has_space(std::string_view text) {

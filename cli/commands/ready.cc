@@ -34,7 +34,7 @@ namespace lignum::cli {
 namespace {
 
 constexpr const char* kReadyHelp = R"(
-Requests /readyz, or /livez, from the HTTP port of one node and prints the reply. The exit code is
+Requests /readyz, or /livez, from the HTTP port of one node and prints the reply. The exit status is
 0 if the status is 200. It is 1 for any other status, and if the node does not reply.
 
 Without http:// or https://, ready tries HTTPS, and then plain HTTP if the node does not speak TLS.

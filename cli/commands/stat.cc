@@ -37,7 +37,7 @@ Examples:
   logctl stat
   logctl stat -o json | jq '.groups[] | select(.corruption)'
 
-Exit code 10 means that the node is unhealthy: its disk is full or unresponsive, a group is
+Exit status 10 means that the node is unhealthy: its disk is full or unresponsive, a group is
 corrupt, or the log of a group cannot grow. Indexes are positions in a group's Raft log, not
 offsets.)";
 

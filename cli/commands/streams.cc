@@ -64,7 +64,7 @@ that are at least six hours old.
 With --compact, every record needs a key, and may be removed once a later record with its key is an
 hour old (--config min.compaction.lag.ms=...). A compacted stream stays compacted.
 If the stream exists with the same settings, create succeeds. If it has other settings, the exit
-code is 6; change them with 'logctl streams set'.)";
+status is 6; change them with 'logctl streams set'.)";
 
 constexpr const char* kStreamsSetHelp = R"(
 Changes only the specified settings. Records outside the new retention limits are permanently
@@ -92,7 +92,7 @@ Examples:
   logctl streams trim app --before 2026-11-23T10:00:00Z
   logctl streams trim app/0 --before 1000 --yes
 
-An offset past the end of the shard is refused (exit code 6). An offset at its start or below
+An offset past the end of the shard is refused (exit status 6). An offset at its start or below
 deletes nothing.)";
 
 constexpr const char* kStreamsDeleteHelp = R"(

@@ -40,10 +40,10 @@ namespace {
 
 constexpr const char* kVerifyHelp = R"(
 Reads every file in a data directory and checks every byte that logd relies on. Changes nothing.
-Each finding is 'corruption' (exit code 7), 'torn' (a write interrupted by a crash, which logd
+Each finding is 'corruption' (exit status 7), 'torn' (a write interrupted by a crash, which logd
 truncates at its next start), 'orphan' (an unfinished file, which that start removes, or a foreign
 file, which it keeps) or 'unchecked' (could not be verified).
-With --cluster, checks that all replicas in a running cluster have the same records. Exit code 7
+With --cluster, checks that all replicas in a running cluster have the same records. Exit status 7
 means that replicas differ, 5 that a node does not respond or a shard could not be compared
 within --timeout.
 

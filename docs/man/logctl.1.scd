@@ -65,8 +65,8 @@ is not a terminal, they change nothing without it, and exit with status 2.
 	Use a context created with *logctl login* or *logctl contexts add*.
 *--login-file* _FILE_ (*LOGCTL_LOGIN*: the connection string itself)
 	File containing a connection string from *logctl users add*. In order of precedence, credentials
-	are taken from *--token-file*, *--login-file*, *--context*, *LOGCTL_LOGIN*, *LOGCTL_CONTEXT* and
-	the current context.
+	are taken from *--token-file*, *--login-file* or *--jwt-file*, *--context*, *LOGCTL_LOGIN*,
+	*LOGCTL_JWT_FILE*, *LOGCTL_CONTEXT* and the current context.
 *--token-file* _FILE_
 	File containing the cluster token, which grants full access: _token_ in each data directory.
 *--jwt-file* _FILE_ (*LOGCTL_JWT_FILE*), *--cluster-key* _KEY_ (*LOGCTL_CLUSTER_KEY*)
@@ -625,6 +625,8 @@ string or token, and each public key given with *--cluster-key* _KEY_ or *LOGCTL
 *LOGCTL_ENDPOINTS*, *LOGCTL_LOGIN*, *LOGCTL_CONTEXT*, *LOGCTL_INSECURE*, *LOGCTL_TIMEOUT*,
 *LOGCTL_JWT_FILE*, *LOGCTL_CLUSTER_KEY*, *LOGCTL_CONFIG*, *NO_COLOR*.
 
+*LIGNUM_BACKUP_ENV* names the file with the variables for S3. Default: /etc/lignum/backup.env.
+
 # EXIT STATUS
 
 *0*
@@ -647,7 +649,8 @@ string or token, and each public key given with *--cluster-key* _KEY_ or *LOGCTL
 *8*
 	Unknown outcome: the change may have been applied.
 *10*
-	*stat*, *cluster status*: the node or cluster is unhealthy.
+	*stat*, *cluster status*: the node or cluster is unhealthy. *backups create*, *backups verify*: a
+	backup is incomplete.
 *130*
 	Interrupted.
 

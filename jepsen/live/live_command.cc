@@ -128,7 +128,7 @@ logd, logctl and liblignum_faults.so must be in the same directory as jepsen. Ev
 separate namespaces and exits with this program. When run as root, each node also gets its own disk.
 If the run fails, the nodes' logs and data, the fault script and the history are saved in the
 directory jepsen-live-SEED.
-Exit codes: 0 clean, 1 setup failed, 2 usage, 3 a guarantee was violated, 4 the cluster did not
+Exit status: 0 clean, 1 setup failed, 2 usage, 3 a guarantee was violated, 4 the cluster did not
 recover, 5 a node exited unexpectedly, 7 the report could not be written, 130 interrupted.
 )";
   return text;

@@ -107,7 +107,7 @@ std::string Node::errors() const {
   if (const auto ending = process_->wait(std::chrono::milliseconds(0))) {
     text += "(logd ended with " +
             (ending->signal != 0 ? "signal " + std::to_string(ending->signal)
-                                 : "exit code " + std::to_string(ending->exit_code)) +
+                                 : "exit status " + std::to_string(ending->exit_code)) +
             ")\n";
   }
   return text;

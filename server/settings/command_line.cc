@@ -37,7 +37,7 @@ Settings are read from four sources, each overriding the previous one: defaults,
 Signals: SIGTERM and SIGINT shut down gracefully within five seconds; a second signal exits
 immediately. SIGHUP reloads log.level.
 
-Exit codes:
+Exit status:
   0  success
   1  any other error
   2  invalid flag or setting

@@ -53,7 +53,7 @@ TEST(Daemon, HelpNamesFlagsVariablesAndExitCodes) {
   EXPECT_EQ(result.exit_code, 0);
   EXPECT_THAT(result.out, HasSubstr("--listen"));
   EXPECT_THAT(result.out, HasSubstr("LOGD_LISTEN"));
-  EXPECT_THAT(result.out, HasSubstr("Exit codes"));
+  EXPECT_THAT(result.out, HasSubstr("Exit status"));
 }
 
 TEST(Daemon, RejectsUnknownFlagWithSuggestion) {

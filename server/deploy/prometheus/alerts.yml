@@ -43,8 +43,8 @@ groups:
         annotations:
           summary: >-
             {{ $labels.instance }} has started {{ $value }} times in 30 minutes. Read the last lines of its log
-            (journalctl -u logd) and look up its exit code.
-          runbook: docs/operating/running.md#exit-codes
+            (journalctl -u logd) and look up its exit status.
+          runbook: docs/operating/running.md#exit-status
 
       - alert: LignumClockWrong
         expr: abs(lignum_clock_offset_seconds) >= 1

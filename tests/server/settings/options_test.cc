@@ -182,7 +182,7 @@ TEST(Options, CheckConfigVersionAndHelp) {
                                        storage::kDataFormatVersionNewest, net::kProtocolVersion));
   const auto help = world.parse({"--help"});
   ASSERT_TRUE(help);
-  EXPECT_THAT(help->text, HasSubstr("Exit codes"));
+  EXPECT_THAT(help->text, HasSubstr("Exit status"));
   EXPECT_THAT(help->text, HasSubstr("LOGD_STREAMS_RETENTION"));
 }
 
