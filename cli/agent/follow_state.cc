@@ -251,7 +251,7 @@ Result<FollowState> StateFile::load() const {
   if (!state && state.error().code() == Errc::kUnsupported) {
     return fail(Errc::kUnsupported,
                 fmt::format("cannot use the positions in '{}': {}; upgrade, or choose another file "
-                            "with --state",
+                            "with --state-file",
                             path_, state.error().message()));
   }
   if (!state) {

@@ -120,7 +120,7 @@ class Backups(BackupCase):
             self.expect(done, code, "UNSUPPORTED")
             self.assertIn(why, done.stdout)
             self.assertNotIn("corrupt", done.stdout.lower())
-        self.expect(self.run_logctl("backup", "create", store), 1, why)
+        self.expect(self.run_logctl("backups", "create", store), 1, why)
         self.assertEqual(sorted(store.glob("*/*/*")), files)
         done = self.restore(store)
         self.assertNotEqual(done.returncode, 0)
