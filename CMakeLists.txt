@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(lignum VERSION 0.1.0 LANGUAGES CXX DESCRIPTION "A durable, replicated log system")
+project(lignum VERSION 1.0.0 LANGUAGES CXX DESCRIPTION "A durable, replicated log system")
 
 # clang-19 on libstdc++: g++ 12 destroys temporaries inside `co_await` expressions twice.
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)

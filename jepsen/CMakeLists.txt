@@ -21,7 +21,7 @@ lignum_library(lignum_simulator
     sim/nemesis/membership_churn.cc sim/nemesis/log_corruption.cc
     sim/workload/retention_workload.cc sim/nemesis/sim_nemesis.cc
     sim/workload/compaction_workload.cc sim/checker/table_checker.cc
-    sim/workload/growth_workload.cc
+    sim/workload/growth_workload.cc sim/workload/upgrade_workload.cc
     sim/workload/placement_workload.cc sim/nemesis/node_file_corruption.cc
     sim/nemesis/partitions.cc sim/checker/message_invariants.cc sim/nemesis/quorum_loss.cc
     sim/nemesis/buggify_plan.cc sim/workload/record_registry.cc sim/checker/replica_log.cc

@@ -59,6 +59,7 @@ lignum_library(lignum_group
     group/group_backup_reader.cc
     group/host/cluster_bootstrap.cc
     group/host/data_directory.cc
+    group/host/feature_level_gate.cc
     group/host/group_files.cc
     group/host/group_host.cc
     group/host/hosted_group.cc
@@ -297,6 +298,7 @@ lignum_library(lignum_process FRONT_END
     process/work_pool.cc
   PUBLIC lignum_options Boost::headers Threads::Threads
   PRIVATE lignum_client lignum_formats lignum_service CLI11::CLI11 tomlplusplus::tomlplusplus)
+target_compile_definitions(lignum_process PRIVATE LIGNUM_VERSION="${PROJECT_VERSION}")
 
 # HTTP requests to other systems: alert receivers and identity providers.
 lignum_library(lignum_outbound FRONT_END

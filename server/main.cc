@@ -160,6 +160,10 @@ int run(int argc, char** argv) {
     fmt::print("{}", command->text);
     return 0;
   }
+#ifdef LIGNUM_TEST_FEATURE_LEVEL
+  // The program logd_next of tests/compatibility.
+  command->settings.options.max_feature_level = lignum::kTestFeatureLevel;
+#endif
   signal(SIGPIPE, SIG_IGN);
   if (command->action == Action::kRecover) return recover(*command);
   if (command->action == Action::kRestore) return restore(*command);

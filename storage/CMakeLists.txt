@@ -6,6 +6,7 @@ lignum_library(lignum_formats
     format/checksums.cc
     format/compacted_chunk.cc
     format/compression.cc
+    format/feature_level.cc
     io/disk_reserve.cc
     io/file.cc
     format/level.cc

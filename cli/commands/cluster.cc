@@ -21,6 +21,7 @@
 #include <utility>
 #include <vector>
 
+#include "cli/commands/cluster_finalize.h"
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"
 #include "cli/config/cluster_access.h"
@@ -62,6 +63,16 @@ Examples:
 constexpr const char* kCreateTokenHelp = R"(
 Writes 32 random bytes as hexadecimal text to a file that only its owner can read. Give every node
 a copy, with 'logd --peers ... --token-file FILE'.)";
+
+constexpr const char* kFinalizeHelp = R"(
+After an upgrade, the nodes keep writing the formats of the previous version, so that each of them
+can go back. This command enables the new formats and the features that need them. It cannot be
+undone: older versions refuse the data directories and later backups. Every node must respond and
+run the new version.
+
+Examples:
+  logctl cluster finalize --dry-run
+  logctl cluster finalize --yes)";
 
 struct ClusterStatusOptions {
   ListFormat format = ListFormat::kTable;
@@ -292,6 +303,7 @@ std::string warnings(const std::vector<NodeView>& nodes, const std::vector<Group
     if (certificate == nullptr || certificate->error.empty()) continue;
     text += fmt::format("node {}: {}\n", node.member.node.value(), certificate->error);
   }
+  if (const std::string upgrade = upgrade_notice(nodes); !upgrade.empty()) text += upgrade + "\n";
   for (const std::string& line : backup_lines(nodes)) text += line + "\n";
   const auto starting = std::ranges::count_if(groups, &GroupView::starting);
   if (starting > 0) text += fmt::format("{} new groups are starting\n", starting);
@@ -443,7 +455,8 @@ Outcome run_create_token(Terminal& terminal, const std::string& path) {
 class ClusterCommand final : public Command {
  public:
   void declare(CLI::App& app) override {
-    CLI::App* cluster = app.add_subcommand("cluster", "Show the state and the keys of the cluster");
+    CLI::App* cluster = app.add_subcommand(
+        "cluster", "Show the state and keys of the cluster, or finalize an upgrade");
     cluster->require_subcommand(1);
     cluster->footer(kClusterHelp);
     CLI::App* status =
@@ -452,6 +465,11 @@ class ClusterCommand final : public Command {
     status->add_option("-o,--output", output_, "table or json [table]");
     cluster->add_subcommand("watch", "Print a line for each change, until Ctrl-C")
         ->add_option("-o,--output", output_, "table or json [table]");
+    CLI::App* finalize = cluster->add_subcommand(
+        "finalize", "Complete an upgrade, which ends the option to go back");
+    finalize->footer(kFinalizeHelp);
+    finalize->add_flag("--dry-run", finalize_.dry_run, "Only print what would be done");
+    finalize->add_flag("-y,--yes", finalize_.yes, "Do not ask for confirmation");
     cluster->add_subcommand("certificate", "Print the CA certificate, for curl --cacert ca.pem");
     cluster->add_subcommand("key", "Print the public key used in connection strings");
     cluster->add_subcommand("create-token", "Write the token for a new cluster to a file")
@@ -465,6 +483,7 @@ class ClusterCommand final : public Command {
     const std::string& name = parsed.get_subcommands().front()->get_name();
     if (name == "watch")
       return with_client(run_cluster_watch, ClusterWatchOptions{.format = format});
+    if (name == "finalize") return with_client(run_cluster_finalize, finalize_);
     if (name == "create-token") {
       return [path = token_path_](Runtime& runtime) {
         return run_create_token(runtime.terminal, path);
@@ -479,6 +498,7 @@ class ClusterCommand final : public Command {
   std::string output_ = "table";
   bool watch_ = false;
   std::string token_path_;
+  FinalizeOptions finalize_;
 };
 
 }  // namespace

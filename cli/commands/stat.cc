@@ -164,6 +164,8 @@ json::object json_stat(const NodeStat& stat) {
   out["cluster"] = stat.cluster_id;
   out["node"] = stat.node.value();
   out["version"] = stat.version;
+  out["feature_level"] = stat.feature_level.value();
+  out["max_feature_level"] = stat.max_feature_level.value();
   out["uptime_ms"] = stat.uptime.count();
   out["data_directory"] = stat.data_directory;
   out["disk_free_bytes"] = stat.disk_free_bytes;

@@ -154,6 +154,9 @@ enum class Mutant : std::uint8_t {
   kSilentPeerIsEmpty,
   kServesWhileForming,
   kReadyWithoutReplicas,
+  kSenderLevelIgnored,
+  kLevelUsedBeforeStored,
+  kFinalizesWithOldNode,
 };
 
 #ifdef LIGNUM_MUTANTS

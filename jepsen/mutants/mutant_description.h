@@ -102,6 +102,10 @@ inline constexpr std::string_view kSection = "section # of shard";
 inline constexpr std::string_view kSectionsDiffer = "and the cluster metadata disagree on section";
 // Added shards (jepsen/sim/workload/growth_workload.cc).
 inline constexpr std::string_view kKeyOrder = "key-order: ";
+// Upgrades (jepsen/sim/workload/upgrade_workload.cc).
+inline constexpr std::string_view kCommandAboveLevel = "has a command of the next level";
+inline constexpr std::string_view kLevelNotStored = "uses the next level";
+inline constexpr std::string_view kFinalizedTooEarly = "the cluster was finalized, but";
 // Backups (jepsen/sim/workload/backup_workload.cc).
 inline constexpr std::string_view kBackupLacks = "a backup lacks records";
 inline constexpr std::string_view kBackupUnusable = "a backup cannot be restored";

@@ -33,7 +33,7 @@
 
 namespace lignum {
 
-inline constexpr std::array<MutantDescription, 134> kMutantList = {{
+inline constexpr std::array<MutantDescription, 137> kMutantList = {{
     {.mutant = Mutant::kVoteBeforeFlush,
      .name = "vote-before-flush",
      .place = "raft/election.cc on_vote_request",
@@ -704,6 +704,21 @@ inline constexpr std::array<MutantDescription, 134> kMutantList = {{
      .place = "server/service/catch_up_monitor.cc pending_group",
      .bug = "a node is ready as soon as every group has a leader",
      .killers = {killers::kReadyTooEarly}},
+    {.mutant = Mutant::kSenderLevelIgnored,
+     .name = "sender-level-ignored",
+     .place = "server/group/host/group_host.cc receive",
+     .bug = "a node accepts messages from a peer with a higher feature level",
+     .killers = {killers::kCommandAboveLevel}},
+    {.mutant = Mutant::kLevelUsedBeforeStored,
+     .name = "level-used-before-stored",
+     .place = "server/group/host/feature_level_gate.cc raise",
+     .bug = "a node uses a feature level while its identity file is still being written",
+     .killers = {killers::kLevelNotStored}},
+    {.mutant = Mutant::kFinalizesWithOldNode,
+     .name = "finalizes-with-old-node",
+     .place = "server/state/meta/cluster_map.cc check_node_supports",
+     .bug = "the cluster is finalized although a member has not been upgraded",
+     .killers = {killers::kFinalizedTooEarly}},
 }};
 
 }  // namespace lignum

@@ -33,6 +33,7 @@
 #include "jepsen/sim/workload/backup_workload.h"
 #include "jepsen/sim/workload/compaction_workload.h"
 #include "jepsen/sim/workload/shard_move_workload.h"
+#include "jepsen/sim/workload/upgrade_workload.h"
 #include "jepsen/sim/workload/workload.h"
 #include "net/peer/peer_message.h"
 #include "raft/base/time.h"
@@ -105,6 +106,10 @@ class Run final : public NodeObserver {
           plan.faults.clock_jump == Duration::zero() &&
               plan.faults.clock_drift == Duration::zero());
     }
+    if (plan.upgrades && plan.faults.placement > Duration::zero()) {
+      upgrades_ = std::make_unique<UpgradeWorkload>(
+          world_, all_nodes(), [this](SimNode& node) { faults_->restart_later(node); });
+    }
     if (plan.moves > Duration::zero()) {
       moves_ = std::make_unique<ShardMoveWorkload>(world_, network_, all_nodes(), plan.moves);
     } else if (plan.workload.erases || plan.workload.grows || plan.workload.kafka) {
@@ -137,6 +142,7 @@ class Run final : public NodeObserver {
     checks_.observe(node);
     workload_->observe(node);
     if (moves_) moves_->observe(node);
+    if (upgrades_) upgrades_->observe(node);
   }
   void on_send(SimNode& node, const net::PeerMessage& message) override {
     checks_.on_send(node, message);
@@ -211,6 +217,7 @@ class Run final : public NodeObserver {
     // Permissions are guaranteed only as long as the metadata group survives.
     if (!plan_.faults.beyond) auth_workload_->begin();
     if (moves_) moves_->begin();
+    if (upgrades_) upgrades_->begin();
     if (compaction_) compaction_->begin();
     if (plan_.backups) {
       BackupWorkload(world_, all_nodes(), *workload_, plan_.moves > Duration::zero(),
@@ -233,6 +240,7 @@ class Run final : public NodeObserver {
     promotions_->end();
     auth_workload_->end();
     if (moves_) moves_->end();
+    if (upgrades_) upgrades_->end();
     faults_->end(plan_.held_down);
     set_link_conditions({});
     if (plan_.faults.beyond) {
@@ -249,7 +257,7 @@ class Run final : public NodeObserver {
       return late("an append has neither a reply nor a deadline");
     }
     if (!compact() || !rest()) return;
-    if (!together() || !change_permissions_phase() || !replace()) return;
+    if (!together() || !change_permissions_phase() || !finalize() || !replace()) return;
     if (plan_.faults.corruption > Duration::zero() && !heal()) return;
     if (plan_.workload.erases && !purge()) return;
     audit();
@@ -268,15 +276,27 @@ class Run final : public NodeObserver {
 
   // Every node must remove the erased records from its disk (invariant E3).
   bool purge() {
+    return poll(kDrainMax + plan_.recovery_time_max, [this] { return unpurged(); });
+  }
+
+  // An upgrade must be able to complete.
+  bool finalize() {
+    if (!upgrades_) return true;
+    return poll(plan_.recovery_time_max, [this] { return upgrades_->complete(); }) && together();
+  }
+
+  // Calls `missing` once a second until it returns an empty text. After `limit`, that text is a
+  // violation.
+  bool poll(Duration limit, const std::function<std::string()>& missing) {
     std::string left;
     MonotonicTime next_check;
-    const auto purged = [&] {
+    const auto done = [&] {
       if (world_.now() < next_check) return false;
       next_check = world_.now() + kSecond;
-      left = unpurged();
+      left = missing();
       return left.empty();
     };
-    if (steps(world_.now() + kDrainMax + plan_.recovery_time_max, purged)) return true;
+    if (steps(world_.now() + limit, done)) return true;
     late(left);
     return false;
   }
@@ -559,6 +579,7 @@ class Run final : public NodeObserver {
   std::unique_ptr<LeaderPromoter> promotions_;
   std::unique_ptr<AuthWorkload> auth_workload_;
   std::unique_ptr<ShardMoveWorkload> moves_;
+  std::unique_ptr<UpgradeWorkload> upgrades_;
   std::unique_ptr<SimInternalClient> internal_client_;
 };
 

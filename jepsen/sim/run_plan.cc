@@ -334,7 +334,7 @@ void draw_idle_work(std::uint64_t seed, server::SegmentStoreOptions& segments) {
   Random idle(seed, "idle work");
   if (idle.chance(3, 4)) segments.search_keys = columns::key_extractor();
   segments.in_memory_index_bytes = pick(idle, std::array<std::size_t, 3>{1, 4096, 32'768});
-  if (idle.chance(2, 3)) segments.before_compression = [] { return Result<void>(); };
+  if (idle.chance(2, 3)) segments.compress = true;
   // Little memory makes small blocks, and indexes that lack batches.
   if (idle.chance(1, 2))
     segments.search_index_memory_bytes = std::size_t{64 << 10} << idle.below(4);
@@ -492,6 +492,9 @@ RunPlan draw_plan(std::uint64_t seed) {
                            Random(seed, "compacts").chance(1, plan.backups ? 2 : 4);
   draw_added_shards(seed, plan);
   draw_kafka(seed, plan);
+  // This build would refuse to back up a cluster of the next release.
+  plan.upgrades = plan.faults.placement > Duration::zero() && !plan.backups &&
+                  Random(seed, "makes upgrades").chance(2, 3);
   return plan;
 }
 

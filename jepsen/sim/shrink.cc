@@ -178,6 +178,8 @@ class Shrinker {
     plan.workload.compacts = false;
     attempt(plan);
     plan = best_.plan;
+    if (std::exchange(plan.upgrades, false)) attempt(plan);
+    plan = best_.plan;
     plan.faults.lose_state_rate = 0;
     plan.faults.crash_in_recovery_rate = 0;
     attempt(plan);

@@ -35,6 +35,7 @@ bool is_mutation(const wire::Request& request) {
     case wire::Request::kRemoveNode:
     case wire::Request::kDrainNode:
     case wire::Request::kAddGroups:
+    case wire::Request::kFinalize:
     case wire::Request::kUsers:
       return true;
     case wire::Request::kConsumers:
@@ -90,11 +91,12 @@ std::optional<GroupId> group_of(const wire::Request& request) {
   if (request.has_read_group()) return GroupId(request.read_group().group());
   if (request.has_bulk()) return GroupId(request.bulk().group());
   if (request.has_watch()) return GroupId(request.watch().group());
-  const bool for_meta =
-      request.has_create_stream() || request.has_change_stream() || request.has_delete_stream() ||
-      request.has_init_producer() || request.has_join() || request.has_remove_node() ||
-      request.has_drain_node() || request.has_add_groups() || request.consumers().find().create() ||
-      request.users().change_case() != wire::UsersRequest::CHANGE_NOT_SET;
+  const bool for_meta = request.has_create_stream() || request.has_change_stream() ||
+                        request.has_delete_stream() || request.has_init_producer() ||
+                        request.has_join() || request.has_remove_node() ||
+                        request.has_drain_node() || request.has_add_groups() ||
+                        request.has_finalize() || request.consumers().find().create() ||
+                        request.users().change_case() != wire::UsersRequest::CHANGE_NOT_SET;
   return for_meta ? std::optional(kMetaGroup) : std::nullopt;
 }
 

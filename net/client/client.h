@@ -42,6 +42,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/decoded_record.h"  // IWYU pragma: export
+#include "storage/format/feature_level.h"
 #include "storage/format/level.h"
 #include "storage/query/count_types.h"  // IWYU pragma: export
 
@@ -448,6 +449,10 @@ class Client {
   virtual Result<void> undrain_node(NodeId node) = 0;
   // Adds data groups and returns the cluster's new total.
   virtual Result<std::uint32_t> add_groups(std::uint32_t count) = 0;
+  // Raises the cluster's feature level, after which its nodes cannot go back to a version that
+  // lacks it (docs/operating/upgrading.md). Does nothing if the level is as high already. Fails
+  // with kUnsupported if a node does not support it, and at the deadline if one does not respond.
+  virtual Result<void> finalize(FeatureLevel level) = 0;
   // Returns the load of every shard of a stream. If `stream` is empty, returns the shards with
   // recent appends in all streams on which the user has a permission.
   virtual Result<ShardLoads> shard_loads(std::string_view stream) = 0;

@@ -14,6 +14,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/format/feature_level.h"
 #include "storage/format/level.h"
 #include "storage/text/encoding.h"
 
@@ -135,6 +136,8 @@ NodeStat stat_of(const wire::StatReply& reply) {
                        .warning = reply.disk_limit().warning()};
   }
   stat.evicted_records = reply.evicted_records();
+  stat.feature_level = stored_feature_level(reply.feature_level());
+  stat.max_feature_level = stored_feature_level(reply.max_feature_level());
   stat.resident_bytes = reply.resident_bytes();
   stat.cpu = Duration(reply.cpu_us());
   stat.connections = reply.connections();

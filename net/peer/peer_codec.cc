@@ -19,6 +19,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/messages.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::net {
 
@@ -267,6 +268,9 @@ EncodedPeerMessage encode_peer_message(const PeerMessage& message) {
   header.set_max_append_time_us(to_micros(message.max_append_time));
   if (message.confirmed) header.set_confirmed_us(to_micros(*message.confirmed));
   if (message.wall_ahead) header.set_wall_ahead_us(to_micros(*message.wall_ahead));
+  if (message.feature_level > kFirstFeatureLevel) {
+    header.set_feature_level(message.feature_level.value());
+  }
   put(message.from(), *header.mutable_from());
   put(message.to(), *header.mutable_to());
   if (const auto* const sent = std::get_if<raft::Message>(&message.body)) {
@@ -294,6 +298,7 @@ Result<PeerMessage> decode_peer_message(Bytes bytes, const Payload& payload) {
   PeerMessage message{.group = GroupId(header.group()),
                       .incarnation = GroupIncarnation(header.incarnation()),
                       .max_append_time = wall_time(header.max_append_time_us()),
+                      .feature_level = stored_feature_level(header.feature_level()),
                       .body = {}};
   if (header.has_confirmed_us()) message.confirmed = wall_time(header.confirmed_us());
   if (header.has_wall_ahead_us()) message.wall_ahead = Duration(header.wall_ahead_us());

@@ -19,6 +19,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/messages.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::net {
 
@@ -193,6 +194,9 @@ struct PeerMessage {
   // How far the sender's wall clock is ahead of the confirmed time. Set only if that difference has
   // been stable for long enough to be trusted.
   std::optional<Duration> wall_ahead{};
+  // The sender's feature level, set by the transport. The receiver must reach it before it uses the
+  // message (server/group/host/feature_level_gate.h).
+  FeatureLevel feature_level = kFirstFeatureLevel;
   std::variant<raft::Message, SnapshotOffer, SnapshotPull, SnapshotLogChunk, SnapshotFileChunk,
                RepairRequest, RepairReply, RepairSnapshotFileRequest, RepairSnapshotFile,
                LeaveRequest, LeaveReply, SizeReport, TrimPoints, KeyUse, StalledLearner,

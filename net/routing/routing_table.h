@@ -28,6 +28,7 @@
 #include "net/routing/shard_moves.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::net {
 
@@ -85,24 +86,6 @@ struct StreamRoute {
   friend bool operator==(const StreamRoute&, const StreamRoute&) = default;
 };
 
-// The version of the state machine commands in the Raft logs. It increases when older replicas
-// would not understand a command. A node reports its version when it joins and in its connection
-// handshake; 0 means not reported. Raise it together with storage::kDataFormatVersionCommands.
-// Version 1 added commands for replica placement and the cluster's shared secret, 2 for users, 3
-// for consumer groups, 4 for shard moves, 5 for topic settings and stream creators, 6 for --peers,
-// 7 for erasing records, 8 for eviction, alerts, the audit log and single sign-on, and 9 for
-// compaction, adding shards and the consumer protocol of KIP-848.
-inline constexpr std::uint32_t kCommandVersion = 9;
-// The first versions that support shard moves, topic settings, --peers and erasing, respectively.
-inline constexpr std::uint32_t kMovesCommandVersion = 4;
-inline constexpr std::uint32_t kConfigCommandVersion = 5;
-inline constexpr std::uint32_t kBootstrapCommandVersion = 6;
-inline constexpr std::uint32_t kEraseCommandVersion = 7;
-// The first version that supports eviction, alerts, the audit log and single sign-on.
-inline constexpr std::uint32_t kOperationsCommandVersion = 8;
-// The first version that supports compaction, adding shards and the consumer protocol of KIP-848.
-inline constexpr std::uint32_t kKafkaProgramsCommandVersion = 9;
-
 // One node of the cluster.
 struct NodeRoute {
   // The node's ID and its incarnation, which identifies its data directory.
@@ -114,8 +97,8 @@ struct NodeRoute {
   // whose numbers repeat because the directory was restored from a copy.
   std::uint64_t start = 0;
   std::uint64_t boot_id = 0;
-  // The kCommandVersion that the node has reported.
-  std::uint32_t command_version = 0;
+  // The highest feature level that this run supports.
+  FeatureLevel max_feature_level = kFirstFeatureLevel;
   // Nodes in one zone may fail together. A node with an empty name here is its own zone.
   std::string zone{};
   // True if the node is being emptied: its replicas are moved to other nodes.
@@ -154,6 +137,7 @@ class RoutingTable {
   [[nodiscard]] StreamId next_stream() const { return next_stream_; }
   // These setters must also be called before the table is shared.
   void set_founders(std::vector<std::string> founders) { founders_ = std::move(founders); }
+  void set_feature_level(FeatureLevel level) { feature_level_ = level; }
   void set_nodes(std::vector<NodeRoute> nodes) {
     nodes_ = std::make_shared<const std::vector<NodeRoute>>(std::move(nodes));
   }
@@ -168,6 +152,9 @@ class RoutingTable {
   }
 
   [[nodiscard]] Epoch epoch() const { return epoch_; }
+  // The level that the cluster has agreed on. A node may use it only once it has stored it; see
+  // server::Router::feature_level().
+  [[nodiscard]] FeatureLevel feature_level() const { return feature_level_; }
   // Members of the cluster in ascending order; empty before the cluster is initialized.
   [[nodiscard]] std::span<const NodeRoute> nodes() const {
     return nodes_ ? std::span(*nodes_) : std::span<const NodeRoute>();
@@ -202,6 +189,7 @@ class RoutingTable {
 
  private:
   Epoch epoch_;
+  FeatureLevel feature_level_ = kFirstFeatureLevel;
   // The default makes too_old_for() false for every id.
   StreamId next_stream_{UINT64_MAX};
   std::vector<GroupId> groups_;

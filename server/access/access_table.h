@@ -78,7 +78,7 @@ struct UserKey {
 };
 
 // The default of User::max_shards. The metadata state machine uses this value, so a change needs a
-// new net::kCommandVersion.
+// new feature level.
 inline constexpr std::uint32_t kDefaultMaxShards = 10'000;
 
 enum class UserKind : std::uint8_t {

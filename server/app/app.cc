@@ -183,7 +183,6 @@ class App::Impl {
   // The ready line was written.
   bool ready_ = false;
   bool stopped_ = false;
-  bool format_raised_ = false;
   bool checked_users_ = false;
   // The largest size that the file system of the data directory has had.
   std::uint64_t disk_capacity_ = 0;
@@ -212,7 +211,6 @@ void App::Impl::watch_directory() {
   if (there || there.error().code() != Errc::kNotFound) {
     links_->on_tick();
     watch_disk_size();
-    format_raised_ = format_raised_ || raise_format(*storage_, host_->router().table().get());
     if (const auto valid = check_token(); !valid) end(valid.error());
     refresh_users(host_->router());
     if (host_->router().knows_users()) warn_if_no_users();
@@ -296,7 +294,8 @@ void App::Impl::release_memory() {
 Result<void> App::Impl::start(const std::function<bool()>& stopping) {
   resources_ = std::make_unique<Resources>(settings_.options, logging_);
   TRY(check_new_address(settings_.options));
-  TRY_ASSIGN(opened, NodeStorage::open(settings_.options.data));
+  TRY_ASSIGN(opened,
+             NodeStorage::open(settings_.options.data, settings_.options.max_feature_level));
   storage_ = std::move(opened);
   port_file_.remove_stale();
   TRY_ASSIGN(joined, find_own_cluster(stopping));
@@ -390,14 +389,14 @@ Result<void> App::Impl::open_groups(const Joined& joined) {
       .root = storage_->root(),
       .bootstrap = joined.bootstrap,
       .make_log = make_segmented_log({}),
-      .open_log = open_segmented_log(segment_options(options, *resources_, *storage_)),
+      .open_log = open_segmented_log(segment_options(options, *resources_)),
       .store = storage_->state_store(),
       .reset_store = [this] { return storage_->reset_state_store(); },
       .make_env = [this, pools](GroupId group) -> std::unique_ptr<Env> {
         const std::size_t reactor = group.value() % reactors_->count();
         return std::make_unique<AsioEnv>(
             reactors_->context(reactor), pools, clock_, logging_,
-            [this, reactor](const net::PeerMessage& message) { links_->send(reactor, message); });
+            [this, reactor](net::PeerMessage& message) { links_->send(reactor, message); });
       },
       .boot_env = *boot_env_,
       .defaults = stream_defaults(options),
@@ -409,7 +408,9 @@ Result<void> App::Impl::open_groups(const Joined& joined) {
       .raft = raft_options(generate_number()),
       .tick = kTick,
       .replace_after = options.replace_after,
-      .begin_repair = repair_segmented_log({})});
+      .begin_repair = repair_segmented_log({}),
+      .max_feature_level = options.max_feature_level,
+      .on_unsupported_level = [this](const Error& why) { end(why); }});
   host_->router().set_cluster_token(token_file_->token());
   // Recovering large logs can outlast a liveness probe.
   if (!options.peers.empty()) open_startup_http();
@@ -531,7 +532,7 @@ NodeInfo App::Impl::node_info() {
   return {
       .cluster_id = std::move(cluster),
       .node_id = identity.node.value(),
-      .version = kServerVersion,
+      .version = server_version(),
       .data_directory = settings_.options.data,
       .start_time = start_time_,
       .uptime_ms =

@@ -213,7 +213,8 @@ Result<std::optional<Joined>> discover_cluster(storage::Directory& root, const P
                                         .token = how.token,
                                         .fresh = NodeIncarnation(generate_number()),
                                         .report = [](const std::string& /*text*/) {},
-                                        .patience = {}});
+                                        .patience = {},
+                                        .max_feature_level = how.options.max_feature_level});
       if (joined) {
         how.logging.write(Severity::kInfo, "joined the cluster of " + step.address);
         return *std::move(joined);

@@ -225,6 +225,8 @@ AuditedAction audited_action_of(const wire::Request& request, const net::Routing
               .changes = !request.drain_node().dry_run()};
     case Body::kAddGroups:
       return {.action = "add groups", .name = number(request.add_groups().count())};
+    case Body::kFinalize:
+      return {.action = "finalize cluster", .name = number(request.finalize().feature_level())};
     case Body::kSetLogLevel:
       return {.action = "set log level", .name = request.set_log_level().level()};
     case Body::kJoin:

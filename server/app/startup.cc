@@ -22,14 +22,12 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
-#include "net/routing/routing_table.h"
 #include "net/rpc/listener.h"
 #include "net/rpc/rpc_server.h"
 #include "net/tls/cluster_keys.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "raft/options.h"
 #include "server/access/access_table.h"
@@ -45,9 +43,9 @@
 #include "server/process/resource_limits.h"
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"
-#include "server/state/meta/cluster_map.h"
 #include "storage/columns/column_cache.h"
 #include "storage/columns/search/filter_keys.h"
+#include "storage/format/feature_level.h"
 #include "storage/format/record_batch.h"
 #include "storage/io/data_layout.h"
 #include "storage/io/disk_reserve.h"
@@ -144,7 +142,8 @@ class NodeStorage::Store final : public storage::StateStore {
 NodeStorage::NodeStorage() : store_(std::make_unique<Store>()) {}
 NodeStorage::~NodeStorage() = default;
 
-Result<std::unique_ptr<NodeStorage>> NodeStorage::open(const std::string& path) {
+Result<std::unique_ptr<NodeStorage>> NodeStorage::open(const std::string& path,
+                                                       FeatureLevel supported) {
   std::unique_ptr<NodeStorage> node(new NodeStorage());
   auto root = storage::open_posix_directory(path);
   if (!root && root.error().code() == Errc::kInvalidArgument) {
@@ -164,6 +163,11 @@ Result<std::unique_ptr<NodeStorage>> NodeStorage::open(const std::string& path) 
                             path));
   }
   node->lock_ = std::move(*lock);
+  // Opening the state store already writes to it. GroupHost::open() reports any other error.
+  if (const auto identity = storage::read_identity(*node->root_, supported);
+      !identity && identity.error().code() == Errc::kUnsupported) {
+    return fail(Errc::kUnsupported, identity.error().message() + ". Nothing was changed");
+  }
   node->root_ = storage::with_disk_reserve(std::move(node->root_));
   TRY(node->store_->open(path + "/state"));
   return node;
@@ -239,7 +243,8 @@ Result<Joined> join_another(storage::Directory& root, const Options& options,
              .token = token,
              .insecure = options.insecure,
              .fresh = NodeIncarnation(generate_number()),
-             .report = [&](const std::string& text) { logging.write(Severity::kWarn, text); }});
+             .report = [&](const std::string& text) { logging.write(Severity::kWarn, text); },
+             .max_feature_level = options.max_feature_level});
 }
 
 // Reads the token file whose path a member on this machine has reported.
@@ -259,7 +264,7 @@ Result<std::string> read_member_token(const Joined& joined, const Options& optio
 Result<void> check_peers_of_member(storage::Directory& root, const Options& options,
                                    const TokenFile& token, const PrepareDiscovery& prepare) {
   // GroupHost::open() reports a damaged identity, and the caller a missing token.
-  const auto read = storage::read_identity(root).value_or(std::nullopt);
+  const auto read = storage::read_identity(root, options.max_feature_level).value_or(std::nullopt);
   if (!read || token.token().empty()) return {};
   const storage::ClusterId& cluster = read->identity.cluster;
   TRY(check_cluster_of_peers(options, cluster));
@@ -303,6 +308,7 @@ Result<Joined> find_cluster(storage::Directory& root, const Options& options, To
   TRY_ASSIGN(exists, root.exists(storage::kIdentityFileName));
   Joined joined{.bootstrap = generate_identity(options.groups), .addresses = {}};
   joined.bootstrap.founders = peer_addresses(options);
+  joined.bootstrap.feature_level = options.max_feature_level;
   if (exists) {
     if (!options.peers.empty()) TRY(check_peers_of_member(root, options, token, prepare));
     if (token.given_differs()) {
@@ -341,30 +347,13 @@ Result<Joined> find_cluster(storage::Directory& root, const Options& options, To
   return found;
 }
 
-Result<void> NodeStorage::raise_format(std::uint32_t version) {
-  const MutexLock lock(format_mutex_);
-  return storage::raise_data_format_version(*root_, version);
-}
-
-bool raise_format(NodeStorage& storage, const net::RoutingTable* table) {
-  return table != nullptr && check_command_supported(table->nodes(), net::kCommandVersion) &&
-         storage.raise_format(storage::kDataFormatVersionCommands);
-}
-
-SegmentStoreOptions segment_options(const Options& options, const Resources& resources,
-                                    NodeStorage& storage) {
+SegmentStoreOptions segment_options(const Options& options, const Resources& resources) {
   SegmentStoreOptions segments{.tail_cache_bytes = resources.memory().cache,
                                .search_index_memory_bytes = resources.memory().search_index};
   if (options.search_indexes) segments.search_keys = columns::key_extractor();
   segments.column_cache = std::make_shared<columns::ColumnCache>(resources.memory().column_cache);
-  // An older build would report compressed segments as corrupt.
-  const auto raise = [&storage] {
-    return storage.raise_format(storage::kDataFormatVersionCompressed);
-  };
-  if (options.compress_segments) {
-    segments.before_compression = raise;
-    segments.seal_after = options.seal_after;
-  }
+  segments.compress = options.compress_segments;
+  if (options.compress_segments) segments.seal_after = options.seal_after;
   return segments;
 }
 
@@ -455,7 +444,7 @@ wire::HelloReply hello_of(const storage::NodeIdentity& identity, const net::Mess
   hello.set_protocol_version(net::kProtocolVersion);
   hello.set_cluster_id(identity.cluster.bytes.data(), identity.cluster.bytes.size());
   hello.set_node_id(identity.node.value());
-  hello.set_server_version(kServerVersion);
+  hello.set_server_version(server_version());
   hello.set_message_bytes_max(static_cast<std::uint32_t>(limits.message_bytes_max));
   hello.set_batch_bytes_max(kBatchBytesMax);
   hello.set_record_bytes_max(kRecordBytesMax);

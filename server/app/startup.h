@@ -14,11 +14,9 @@
 #include <string>
 
 #include "net/proto/client.pb.h"
-#include "net/routing/routing_table.h"
 #include "net/rpc/rpc_server.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/error.h"
-#include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/options.h"
 #include "server/access/access_table.h"
@@ -31,6 +29,7 @@
 #include "server/process/logging.h"
 #include "server/process/resource_limits.h"
 #include "server/settings/options.h"
+#include "storage/format/feature_level.h"
 #include "storage/io/file.h"
 #include "storage/node/identity_file.h"
 #include "storage/node/state_store.h"
@@ -44,8 +43,10 @@ namespace lignum::server {
 class NodeStorage {
  public:
   // Opens and locks the directory. Fails with kLocked if another process serves it, or with kIo,
-  // kPermissionDenied and others. The message names the directory.
-  static Result<std::unique_ptr<NodeStorage>> open(const std::string& path);
+  // kPermissionDenied and others. The message names the directory. If its feature level is above
+  // `supported`, fails with kUnsupported before it has changed any file.
+  static Result<std::unique_ptr<NodeStorage>> open(const std::string& path,
+                                                   FeatureLevel supported = kMaxFeatureLevel);
   ~NodeStorage();
   NodeStorage(const NodeStorage&) = delete;
   NodeStorage& operator=(const NodeStorage&) = delete;
@@ -59,9 +60,6 @@ class NodeStorage {
   // Deletes the database and creates an empty one. Must be called before any reactor (event-loop
   // thread) uses the store.
   Result<void> reset_state_store();
-  // Durably raises the directory's format version to `version`, so that builds that do not know the
-  // version refuse the directory. Never lowers it. May be called from any thread.
-  [[nodiscard]] Result<void> raise_format(std::uint32_t version) EXCLUDES(format_mutex_);
 
  private:
   class Store;
@@ -70,12 +68,11 @@ class NodeStorage {
   std::unique_ptr<storage::Directory> root_;
   std::unique_ptr<storage::DirectoryLock> lock_;
   std::unique_ptr<Store> store_;
-  Mutex format_mutex_;
 };
 
-// Returns the options for opening the node's logs. `storage` must outlive the logs.
+// Returns the options for opening the node's logs.
 [[nodiscard]] SegmentStoreOptions segment_options(const Options& options,
-                                                  const Resources& resources, NodeStorage& storage);
+                                                  const Resources& resources);
 
 // Adds a suggested fix to a permission error on the data directory `path`, a file in it, or a
 // parent directory. Returns other errors unchanged.
@@ -97,11 +94,6 @@ using PrepareDiscovery = std::function<Result<PeerDiscovery>()>;
 [[nodiscard]] Result<Joined> find_cluster(storage::Directory& root, const Options& options,
                                           TokenFile& token, Logging& logging,
                                           const PrepareDiscovery& prepare);
-
-// Raises the format version in `identity` once all nodes support the newest commands, because an
-// older build must not open logs that may contain them. `table` may be null. Returns false if the
-// caller must retry later, because a node is older or the disk is full.
-[[nodiscard]] bool raise_format(NodeStorage& storage, const net::RoutingTable* table);
 
 // Fails if the data directory is new and the listen address cannot be bound. An existing directory
 // is not checked, because its lock gives the more helpful error.

@@ -36,7 +36,6 @@
 #include "server/replica/replica.h"
 #include "server/service/call.h"
 #include "server/state/meta/audit_outbox.h"
-#include "server/state/meta/cluster_map.h"
 
 namespace lignum::server {
 
@@ -138,8 +137,7 @@ AuditLog::AuditLog(const Router& router, Options options)
 
 bool AuditLog::is_active() const {
   return options_.enabled && (options_.without_users || !router_.users()->empty()) &&
-         !router_.is_forming() &&
-         check_command_supported(router_.table()->nodes(), net::kOperationsCommandVersion);
+         !router_.is_forming();
 }
 
 std::string AuditLog::clean(std::string_view text, std::size_t bytes_max) const {

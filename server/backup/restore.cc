@@ -39,6 +39,7 @@
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/shard_state_codec.h"
 #include "storage/format/checksums.h"
+#include "storage/format/feature_level.h"
 #include "storage/format/offset_set.h"
 #include "storage/io/data_layout.h"
 #include "storage/io/file.h"
@@ -254,12 +255,12 @@ class Restore {
   Result<void> finish() {
     TRY(root_.sync());
     TRY(options_.write_token_file());
-    TRY(storage::store_identity(root_, {.cluster = options_.cluster,
-                                        .node = self_.node,
-                                        .incarnation = self_.incarnation,
-                                        // Older builds do not understand the state.
-                                        .format_version = storage::kDataFormatVersionCommands,
-                                        .members = {}}));
+    TRY(storage::store_identity(root_,
+                                {.cluster = options_.cluster,
+                                 .node = self_.node,
+                                 .incarnation = self_.incarnation,
+                                 .feature_level = stored_feature_level(backup_.feature_level()),
+                                 .members = {}}));
     TRY(root_.remove(storage::kRestoringFileName));
     return root_.sync();
   }
@@ -277,7 +278,7 @@ class Restore {
       return fail(Errc::kCorrupt, "the cluster metadata in the backup is empty");
     metadata_.rebuild_for_restore(
         options_.cluster.bytes,
-        {.replica = self_, .address = {}, .command_version = net::kCommandVersion});
+        {.replica = self_, .address = {}, .max_feature_level = kMaxFeatureLevel});
     outcome_.streams = metadata_.table()->streams().size();
     return {};
   }

@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include <string_view>
 #include "net/client/call.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
@@ -25,6 +26,7 @@
 #include "server/group/host/hosted_group.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/requests.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::server {
 
@@ -43,6 +45,15 @@ bool is_settled(const net::RoutingTable& table, ShardKey stored) {
 Router::TablePtr Router::table() const {
   const MutexLock lock(mutex_);
   return table_;
+}
+
+Result<void> Router::require_feature_level(FeatureLevel level, std::string_view feature) const {
+  const FeatureLevel current = feature_level();
+  if (current >= level) return {};
+  return fail(Errc::kUnsupported,
+              fmt::format("{} needs feature level {}, but the cluster has {}; upgrade all nodes, "
+                          "then run 'logctl cluster finalize'",
+                          feature, level.value(), current.value()));
 }
 
 void Router::set_table(TablePtr table) {

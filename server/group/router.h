@@ -20,6 +20,7 @@
 #include <utility>
 #include <vector>
 
+#include <string_view>
 #include "net/client/call.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
@@ -31,6 +32,7 @@
 #include "server/base/env.h"
 #include "server/group/compaction_queue.h"
 #include "server/group/requests.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::server {
 
@@ -70,6 +72,19 @@ class Router {
   [[nodiscard]] TablePtr table() const EXCLUDES(mutex_);
   // Called on the metadata group's reactor.
   void set_table(TablePtr table) EXCLUDES(mutex_);
+
+  // The feature level whose formats this node may write, and the highest one that it supports. May
+  // be called from any thread.
+  [[nodiscard]] FeatureLevel feature_level() const { return feature_level_.load(); }
+  [[nodiscard]] FeatureLevel max_feature_level() const { return max_feature_level_; }
+  // Code that writes a format of a later level than the first must call this before. Fails with
+  // kUnsupported and a message about `feature`, such as "tiered storage".
+  [[nodiscard]] Result<void> require_feature_level(FeatureLevel level,
+                                                   std::string_view feature) const;
+  // Called once the identity file has the level.
+  void set_feature_level(FeatureLevel level) { feature_level_.store(level); }
+  // Called before the groups start.
+  void set_max_feature_level(FeatureLevel level) { max_feature_level_ = level; }
 
   // Equals table()->is_forming(), without the lock. May be called from any thread.
   [[nodiscard]] bool is_forming() const { return forming_.load(); }
@@ -189,6 +204,8 @@ class Router {
   NodeId node_;
   std::atomic<bool> alone_ = true;
   std::atomic<bool> forming_ = false;
+  std::atomic<FeatureLevel> feature_level_ = kFirstFeatureLevel;
+  FeatureLevel max_feature_level_ = kMaxFeatureLevel;
   std::atomic<std::int64_t> producers_end_ = 0;
   mutable std::atomic<std::size_t> next_replica_node_ = 0;
   mutable std::atomic<MonotonicTime> next_key_note_ = MonotonicTime();

@@ -35,7 +35,6 @@
 #include "server/kafka/protocol/record_messages.h"
 #include "server/kafka/request_context.h"
 #include "server/service/authorization.h"
-#include "server/state/meta/cluster_map.h"
 #include "server/state/shard/consumer_table.h"
 
 namespace lignum::server::kafka {
@@ -154,13 +153,7 @@ Checked<void> check_heartbeat(const Job<ConsumerGroupHeartbeat>& job) {
       return kafka_error(Code::kCoordinatorNotAvailable, allowed.error().message);
     }
   }
-  if (request.epoch != ConsumerGroupHeartbeat::kJoin) return {};
-  // An older node would take the stored members for classic ones.
-  const auto supported =
-      check_command_supported(job.table().nodes(), net::kKafkaProgramsCommandVersion);
-  if (supported) return {};
-  return kafka_error(Code::kCoordinatorLoadInProgress,
-                     "group.protocol=consumer cannot be used yet: " + supported.error().message());
+  return {};
 }
 
 SortedShards owned_shards(const std::vector<ConsumerGroupHeartbeat::Topic>& topics) {

@@ -24,7 +24,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "server/state/meta/cluster_map.h"
+#include "storage/format/feature_level.h"
 #include "storage/node/identity_file.h"
 
 namespace lignum::server {
@@ -44,7 +44,7 @@ wire::Request peer_hello(const storage::ClusterId& cluster, const net::NodeRoute
   node.set_zone(self.zone);
   node.set_start(self.start);
   node.set_boot_id(self.boot_id);
-  node.set_command_version(self.command_version);
+  node.set_max_feature_level(self.max_feature_level.value());
   return request;
 }
 
@@ -77,7 +77,7 @@ Result<net::NodeRoute> check_peer_hello(const wire::Request& request,
       .address = node.address(),
       .start = node.start(),
       .boot_id = node.boot_id(),
-      .command_version = node.command_version(),
+      .max_feature_level = stored_feature_level(node.max_feature_level()),
       .zone = node.zone()};
   const auto known = std::ranges::find(members, greeted.replica, &net::NodeRoute::replica);
   if (known != members.end()) {
@@ -91,7 +91,6 @@ Result<net::NodeRoute> check_peer_hello(const wire::Request& request,
               "--join",
               node.node()));
     }
-    if (known->address.empty()) TRY(check_joining_node(members, greeted.command_version));
   }
   return greeted;
 }

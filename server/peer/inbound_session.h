@@ -37,8 +37,7 @@ namespace lignum::server {
 // Validates a hello and returns its sender. The hello may be addressed to another node. A sender
 // with another protocol version or from another cluster is refused. The error is kCorrupt, which
 // tells the sender to stop, if it runs on a stale copy of its data directory (`members` has the
-// number of each node's latest start) or belongs to a cluster that this cluster has replaced. The
-// error is kUnsupported for the first hello of a node whose software is too old for the cluster.
+// number of each node's latest start) or belongs to a cluster that this cluster has replaced.
 [[nodiscard]] Result<net::NodeRoute> check_peer_hello(const wire::Request& request,
                                                       const storage::NodeIdentity& self,
                                                       std::span<const net::NodeRoute> members);

@@ -17,7 +17,6 @@
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
-#include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -109,7 +108,7 @@ Result<Joined> join_cluster(storage::Directory& root, const JoinOptions& how) {
   wire::Request request;
   request.mutable_join()->set_incarnation(incarnation.value());
   request.mutable_join()->set_address(how.address);
-  request.mutable_join()->set_command_version(net::kCommandVersion);
+  request.mutable_join()->set_max_feature_level(how.max_feature_level.value());
   const auto response = request_with_retries(how, request);
   if (!response) return std::unexpected(explain(response.error(), how));
   const wire::JoinReply& reply = response->join();

@@ -20,6 +20,7 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/group/host/data_directory.h"
+#include "storage/format/feature_level.h"
 #include "storage/io/file.h"
 
 namespace lignum::server {
@@ -53,6 +54,8 @@ struct JoinOptions {
   std::function<void(std::string)> report;
   // How long temporary failures are retried.
   std::chrono::seconds patience{60};
+  // The highest feature level that this node supports.
+  FeatureLevel max_feature_level = kMaxFeatureLevel;
 };
 
 // Sends a join request to the cluster at `how.endpoint`. That node may be starting at the same

@@ -51,7 +51,7 @@ PeerTransport::PeerTransport(const Deps& deps)
            .address = deps.address,
            .start = deps.start.number,
            .boot_id = deps.start.boot_id,
-           .command_version = net::kCommandVersion,
+           .max_feature_level = host_.router().max_feature_level(),
            .zone = deps.zone}),
       access_(deps.access),
       tls_(deps.tls),

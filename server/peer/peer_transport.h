@@ -86,8 +86,11 @@ class PeerTransport {
   explicit PeerTransport(const Deps& deps);
 
   // Sends a message to another node; it may be lost. Must be called on the reactor with the index
-  // `reactor`.
-  void send(std::size_t reactor, const net::PeerMessage& message) { peers_.send(reactor, message); }
+  // `reactor`. Sets the message's feature level.
+  void send(std::size_t reactor, net::PeerMessage& message) {
+    message.feature_level = host_.router().feature_level();
+    peers_.send(reactor, message);
+  }
   // Returns the factory of sessions. A session handles one connection that another node has opened
   // to this one. This object must outlive the sessions.
   [[nodiscard]] net::SessionFactory sessions() const;

@@ -60,7 +60,7 @@ void NodeClock::correct(std::optional<Duration> ahead) {
 }
 
 AsioEnv::AsioEnv(boost::asio::io_context& reactor, const Pools& pools, const NodeClock& clock,
-                 Logging& logging, std::function<void(const net::PeerMessage&)> send)
+                 Logging& logging, std::function<void(net::PeerMessage&)> send)
     : reactor_(reactor),
       pools_(pools),
       clock_(clock),

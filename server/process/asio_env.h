@@ -67,7 +67,7 @@ class AsioEnv final : public Env {
  public:
   // `clock` must outlive this object. `send` passes messages to other nodes; see Env::send.
   AsioEnv(boost::asio::io_context& reactor, const Pools& pools, const NodeClock& clock,
-          Logging& logging, std::function<void(const net::PeerMessage&)> send);
+          Logging& logging, std::function<void(net::PeerMessage&)> send);
   ~AsioEnv() override;
   AsioEnv(const AsioEnv&) = delete;
   AsioEnv& operator=(const AsioEnv&) = delete;
@@ -89,7 +89,7 @@ class AsioEnv final : public Env {
   const NodeClock& clock_;
   SerialQueue flushes_;
   Logging& logging_;
-  std::function<void(const net::PeerMessage&)> send_;
+  std::function<void(net::PeerMessage&)> send_;
   boost::asio::steady_timer timer_;
   std::function<void()> on_wake_;
   // Changes when the timer is set again, so that a handler that was already queued does nothing.

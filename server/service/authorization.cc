@@ -265,6 +265,7 @@ Result<Requirement> requirement_of(const wire::Request& request, const net::Rout
     case Body::kRemoveNode:
     case Body::kDrainNode:
     case Body::kAddGroups:
+    case Body::kFinalize:
     case Body::kSetLogLevel:
     case Body::kReadGroup:
     // See check_request().

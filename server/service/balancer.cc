@@ -25,7 +25,6 @@
 #include "server/group/requests.h"
 #include "server/service/dispatch.h"
 #include "server/service/load_measurement.h"
-#include "server/state/meta/cluster_map.h"
 #include "server/state/meta/move_table.h"
 #include "server/state/meta/placement.h"
 #include "server/state/meta/shard_balance.h"
@@ -123,7 +122,7 @@ void Balancer::tick(const ServiceContext& context, MetaGroup& meta) {
   if (now.monotonic < state_.next_move) return;
   state_.next_move = state_.next_measure;
   const bool planned = expire_plans(*table, now, meta);
-  if (!meta.moves().balance_on() || !blockers(*table).empty()) return;
+  if (!meta.moves().balance_on() || !blockers().empty()) return;
   const auto& done = meta.moves().moves();
   if (planned ||
       (!done.empty() && std::chrono::abs(now.wall - done.back().time) < kPause * 3 / 4)) {
@@ -174,12 +173,10 @@ void Balancer::average(const ClusterLoad& load) {
   state_.measurements = std::min(state_.measurements + 1, kMeasurementsMin);
 }
 
-std::vector<std::string> Balancer::blockers(const net::RoutingTable& table) const {
+std::vector<std::string> Balancer::blockers() const {
   std::vector<std::string> found = state_.last.missing;
   if (!found.empty()) return found;
-  if (const auto all = check_command_supported(table.nodes(), net::kMovesCommandVersion); !all) {
-    found.push_back(all.error().message());
-  } else if (state_.measurements < kMeasurementsMin) {
+  if (state_.measurements < kMeasurementsMin) {
     found.push_back(fmt::format("it has measured the load for {} of {}",
                                 span_text(state_.measurements), span_text(kMeasurementsMin)));
   }
@@ -249,7 +246,7 @@ wire::BalanceState Balancer::describe(const ServiceContext& context, const MetaG
   const auto table = context.router.table();
   wire::BalanceState state;
   state.set_on(meta.moves().balance_on());
-  const std::vector<std::string> waits = blockers(*table);
+  const std::vector<std::string> waits = blockers();
   state.set_acts(state.on() && waits.empty());
   for (const std::string& why : waits) state.add_warnings("no shard moves yet: " + why);
   const std::map<GroupId, NodeId> leaders = state_.last.leaders();

@@ -64,7 +64,7 @@ class Balancer {
   // Withdraws plans that are too old. Returns true if a move is planned.
   static bool expire_plans(const net::RoutingTable& table, const Now& now, MetaGroup& meta);
   // Returns the reasons, other than load, why no shard can move now.
-  [[nodiscard]] std::vector<std::string> blockers(const net::RoutingTable& table) const;
+  [[nodiscard]] std::vector<std::string> blockers() const;
   [[nodiscard]] std::vector<GroupWeight> group_weights(const net::RoutingTable& table) const;
   [[nodiscard]] std::vector<BalanceStep> plan(const net::RoutingTable& table, WallTime now,
                                               std::size_t steps_max) const;

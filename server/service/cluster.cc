@@ -27,6 +27,7 @@
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "server/service/request_handlers.h"
+#include "storage/format/feature_level.h"
 #include "storage/io/data_layout.h"
 
 namespace lignum::server {
@@ -177,7 +178,7 @@ void serve_join(const ServiceContext& context, const Call& call, Respond respond
   const wire::JoinRequest& join = call.request.join();
   AddNodeRequest request{.incarnation = NodeIncarnation(join.incarnation()),
                          .address = join.address(),
-                         .command_version = join.command_version(),
+                         .max_feature_level = FeatureLevel(join.max_feature_level()),
                          .deadline = call.deadline};
   context.router.on_meta(
       call.audit, [&context, request = std::move(request), has_token = call.caller.has_token,
@@ -253,6 +254,21 @@ void serve_add_groups(const Router& router, const Call& call, Respond respond) {
           if (!now) return respond(failure(now.error()));
           ServiceReply result;
           result.response.mutable_add_groups()->set_groups(*now);
+          respond(std::move(result));
+        });
+  });
+}
+
+void serve_finalize(const Router& router, const Call& call, Respond respond) {
+  router.on_meta(call.audit, [level = FeatureLevel(call.request.finalize().feature_level()),
+                              deadline = call.deadline,
+                              respond = std::move(respond)](MetaGroup& meta) mutable {
+    meta.finalize(
+        level, deadline,
+        [respond = std::move(respond)](const std::expected<Done, Refusal>& outcome) mutable {
+          if (!outcome) return respond(failure(outcome.error()));
+          ServiceReply result;
+          result.response.mutable_finalize();
           respond(std::move(result));
         });
   });

@@ -37,7 +37,6 @@
 #include "server/service/cursor_commit.h"
 #include "server/service/dispatch.h"
 #include "server/service/request_handlers.h"
-#include "server/state/meta/cluster_map.h"
 #include "server/state/shard/consumer_table.h"
 
 namespace lignum::server {
@@ -114,8 +113,6 @@ void find_consumers(const Router& router, const Call& call, Respond respond) {
         router, deadline, std::move(respond),
         [](const Router::TablePtr& current, Respond back) { back(home_reply(*current)); });
   }
-  const auto understood = check_command_supported(table->nodes(), kConsumersCommandVersion);
-  if (!understood) return respond(failure(understood.error()));
   router.on_meta([&router, deadline, respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.create_stream({.name = std::string(kConsumersStream),
                         .shards = kConsumersShards,

@@ -30,6 +30,7 @@
 #include "server/service/search.h"
 #include "server/service/shard_section_routing.h"
 #include "server/state/meta/cluster_map.h"
+#include "storage/format/feature_level.h"
 #include "storage/query/query.h"
 
 namespace lignum::server {
@@ -96,6 +97,8 @@ void call_service(const ServiceContext& context, Call call, Respond respond) {
       return serve_drain_node(router, call, std::move(respond));
     case Body::kAddGroups:
       return serve_add_groups(router, call, std::move(respond));
+    case Body::kFinalize:
+      return serve_finalize(router, call, std::move(respond));
     case Body::kCluster:
       return serve_cluster(context, call, std::move(respond));
     case Body::kUsers:
@@ -128,6 +131,14 @@ void serve(const ServiceContext& context, Call call, Respond respond) {
     return respond(failure(formed.error()));
   if (is_for_another_node(context, call))
     return forward_request(context, std::move(call), std::move(respond));
+  const FeatureLevel needed(call.request.min_feature_level());
+  if (const FeatureLevel supported = context.router.max_feature_level(); needed > supported) {
+    return respond(failure(
+        Error(Errc::kUnsupported,
+              fmt::format("the request needs feature level {}, but node {} supports only up to {}; "
+                          "upgrade the cluster",
+                          needed.value(), context.info.node_id, supported.value()))));
+  }
   if (call.audit && AuditLog::must_record_first(call)) {
     return context.audit->record_first(std::move(call), std::move(respond),
                                        std::bind_front(call_service, std::cref(context)));

@@ -201,6 +201,8 @@ void serve_stat(const ServiceContext& context, const Call& call, Respond respond
   wire::StatReply& reply = *stat->result.response.mutable_stat();
   encode_node(context.info, reply);
   encode_pools(context, call, reply);
+  reply.set_feature_level(router.feature_level().value());
+  reply.set_max_feature_level(router.max_feature_level().value());
   reply.set_appended_records(router.appended().records.load());
   reply.set_appended_bytes(router.appended().bytes.load());
   encode_compaction_totals(router.compactions().totals(), *reply.mutable_compaction());

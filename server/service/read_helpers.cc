@@ -34,6 +34,7 @@
 #include "server/service/request_handlers.h"
 #include "server/service/search.h"
 #include "server/state/meta/stream_config.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::server {
 
@@ -225,7 +226,10 @@ ServiceReply encode(const Router& router, const GroupStatePage& page,
   reply.set_closed_time_us(to_micros(page.closed_time));
   reply.set_more(page.more);
   reply.set_applied(page.applied.value());
-  reply.set_command_version(net::kCommandVersion);
+  // The metadata reaches a level before the node does.
+  const auto table = router.table();
+  reply.set_feature_level(
+      std::max(router.feature_level(), table ? table->feature_level() : FeatureLevel()).value());
   reply.set_cluster_key(cluster_key);
   reply.set_has_compacted_shards(has_compacted_shards(router, page.state));
   const std::string bytes = page.state.SerializeAsString();

@@ -100,6 +100,8 @@ void serve_join(const ServiceContext& context, const Call& call, Respond respond
 void serve_drain_node(const Router& router, const Call& call, Respond respond);
 // Adds Raft groups that store shards.
 void serve_add_groups(const Router& router, const Call& call, Respond respond);
+// Raises the cluster's feature level.
+void serve_finalize(const Router& router, const Call& call, Respond respond);
 void serve_remove_node(const Router& router, const Call& call, Respond respond);
 
 // Lists users. Administrators also change them, and get their keys.

@@ -33,7 +33,6 @@
 #include "server/service/dispatch.h"
 #include "server/service/load_measurement.h"
 #include "server/service/request_handlers.h"
-#include "server/state/meta/cluster_map.h"
 #include "server/state/meta/move_table.h"
 
 namespace lignum::server {
@@ -175,7 +174,6 @@ class Move : public std::enable_shared_from_this<Move> {
       return fail(Errc::kNotFound, fmt::format("stream '{}' has the shards 0 to {}", stream_->name,
                                                stream_->shards.size() - 1));
     }
-    TRY(check_command_supported(table_->nodes(), net::kMovesCommandVersion));
     if (stream_->newest(shard()).group == to_) return {};
     return check_move(*stream_, shard(), to_, table_->groups());
   }

@@ -23,7 +23,7 @@
 #include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "server/settings/options.h"
-#include "storage/node/identity_file.h"
+#include "storage/format/feature_level.h"
 #include "storage/text/spelling.h"
 
 namespace lignum::server {
@@ -262,10 +262,11 @@ Result<void> apply_environment(Settings& settings,
   return {};
 }
 
+const char* server_version() { return LIGNUM_VERSION; }
+
 std::string version_text() {
-  return fmt::format("logd {} (data formats {} to {}; protocol {})\n", kServerVersion,
-                     storage::kDataFormatVersion, storage::kDataFormatVersionNewest,
-                     net::kProtocolVersion);
+  return fmt::format("logd {} (feature level {}, protocol {})\n", server_version(),
+                     kMaxFeatureLevel.value(), net::kProtocolVersion);
 }
 
 // CLI11 reports results by throwing; no exception escapes this function.

@@ -87,9 +87,10 @@ Result<void> apply_toml(Settings& settings, std::string_view text, const std::st
 // Applies the variables that begin with LOGD_ and ignores all others. LOGD_CONFIG is not a setting.
 Result<void> apply_environment(Settings& settings,
                                std::span<const std::pair<std::string, std::string>> variables);
-// Returns one line such as "logd 0.1.0 ...".
+// Returns one line such as "logd 1.0.0 ...".
 [[nodiscard]] std::string version_text();
-inline constexpr const char* kServerVersion = "0.1.0";
+// Returns the version alone, such as "1.0.0".
+[[nodiscard]] const char* server_version();
 
 // Maximum size of a configuration file.
 inline constexpr std::size_t kConfigBytesMax = std::size_t{1} << 20;

@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::server {
 
@@ -150,6 +151,9 @@ struct Options {
   std::string outbound_allow;
   // A file with the CA certificates for outbound HTTPS requests. Empty: those of the host.
   std::string outbound_ca_file;
+
+  // Not a setting: only the tests' stand-in for the next release changes it (server/main.cc).
+  FeatureLevel max_feature_level = kMaxFeatureLevel;
 };
 
 // Maps the name of a setting to where its value came from, such as "default",

@@ -234,14 +234,10 @@ class CompressJob final : public SegmentJob {
 
   Result<void> publish() override {
     if (!compressed_bytes_) return {};
-    Result<void> prepared = options_.before_compression();
-    if (prepared) {
-      (void)directory_.remove(search_index_file_name(segment_->id()));
-      // The new file must be durable before it replaces the old one. It does not matter whether the
-      // rename survives a crash.
-      prepared = directory_.sync();
-    }
-    return rename_unfinished(std::move(prepared), segment_file_name(segment_->id()));
+    (void)directory_.remove(search_index_file_name(segment_->id()));
+    // The new file must be durable before it replaces the old one. It does not matter whether the
+    // rename survives a crash.
+    return rename_unfinished(directory_.sync(), segment_file_name(segment_->id()));
   }
 
   void complete(Segment& segment) override {
@@ -289,7 +285,7 @@ bool is_settled(const Segment& segment, Index applied) {
 
 bool awaits_compression(const Segment& segment, const SegmentedLogOptions& options) {
   const Segment::Extras& extras = segment.extras();
-  return options.before_compression && segment.record().sealed && !extras.job_failed &&
+  return options.compress && segment.record().sealed && !extras.job_failed &&
          !extras.incompressible && !extras.compressed_bytes;
 }
 
@@ -302,7 +298,7 @@ bool IdleJobs::wants_search_index(const Segment& segment) const {
 bool IdleJobs::wants_compression(const Segment& segment) const {
   const Segment::Extras& extras = segment.extras();
   const bool outdated = files_.options.search_keys.extract && !segment.has_search_index();
-  return files_.options.before_compression && segment.record().sealed && !extras.job_failed &&
+  return files_.options.compress && segment.record().sealed && !extras.job_failed &&
          !extras.incompressible && (!extras.compressed_bytes || outdated);
 }
 
@@ -373,7 +369,7 @@ Result<void> IdleJobs::complete_idle(IdleJob& job, const Result<void>& outcome) 
 
 double IdleJobs::expected_compression_saving() const {
   constexpr std::size_t kSamplesMax = 8;
-  if (!files_.options.before_compression) return 0;
+  if (!files_.options.compress) return 0;
   std::size_t samples = 0;
   std::uint64_t plain = 0;
   std::uint64_t saved = 0;

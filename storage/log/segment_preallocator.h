@@ -79,10 +79,8 @@ struct SegmentedLogOptions {
   std::size_t in_memory_index_bytes = kInMemoryIndexBytes;
   // The memory limit for compressing one segment, or for writing one search index.
   std::size_t search_index_memory_bytes = kSearchIndexMemoryBytes;
-  // Called by IdleJob::publish() before a compressed segment replaces its original; an error
-  // prevents the replacement. The server raises its data format version here. If unset, no segments
-  // are compressed.
-  std::function<Result<void>()> before_compression{};
+  // Whether sealed segments are replaced by column files.
+  bool compress = false;
   // Log::roll_if_stale() seals the active segment after this long without a batch, or after twice
   // this long in use. If unset, a segment is sealed only when it is full.
   std::optional<Duration> seal_after{};

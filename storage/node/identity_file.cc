@@ -9,12 +9,15 @@
 #include <span>
 #include <string>
 
+#include <fmt/format.h>
+#include <string_view>
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
+#include "storage/format/feature_level.h"
 #include "storage/io/file.h"
 
 namespace lignum::storage {
@@ -23,17 +26,25 @@ namespace {
 
 // "LGID" in the file.
 constexpr std::uint32_t kIdentityMagic = 0x4449474C;
+// Lower numbers belong to builds from before version 1.0. Later versions keep this number, the
+// feature level, its version and the CRC in place, so that every build can explain a refusal.
+constexpr std::uint32_t kIdentityLayout = 16;
 constexpr std::size_t kClusterAt = 8;
+constexpr std::size_t kFeatureLevelAt = 28;
 constexpr std::size_t kMemberCountAt = 40;
 constexpr std::size_t kMembersAt = 48;
 constexpr std::size_t kMemberBytes = 16;
+constexpr std::size_t kVersionTextAt = 2048;
+constexpr std::size_t kVersionTextBytes = 32;
 constexpr std::size_t kIdentityCrcAt = kBlockBytes - sizeof(std::uint32_t);
 
 void encode(const NodeIdentity& identity, std::span<std::byte> block) {
   store_le<std::uint32_t>(block, 0, kIdentityMagic);
-  const std::uint32_t needed =
-      identity.members.empty() ? kDataFormatVersion : kDataFormatVersionMembers;
-  store_le<std::uint32_t>(block, 4, std::max(needed, identity.format_version));
+  store_le<std::uint32_t>(block, 4, kIdentityLayout);
+  store_le<std::uint32_t>(block, kFeatureLevelAt, identity.feature_level.value());
+  const std::string_view version = first_version_with(identity.feature_level);
+  CHECK(version.size() < kVersionTextBytes);
+  std::ranges::copy(std::as_bytes(std::span(version)), block.subspan(kVersionTextAt).begin());
   std::ranges::copy(identity.cluster.bytes, block.subspan(kClusterAt).begin());
   store_le<std::uint32_t>(block, 24, identity.node.value());
   store_le<std::uint64_t>(block, 32, identity.incarnation.value());
@@ -49,18 +60,39 @@ void encode(const NodeIdentity& identity, std::span<std::byte> block) {
   store_le<std::uint32_t>(block, kIdentityCrcAt, crc32c(block.first(kIdentityCrcAt)));
 }
 
-std::optional<NodeIdentity> decode_identity_block(Bytes block) {
-  if (block.size() != kBlockBytes || load_le<std::uint32_t>(block, 0) != kIdentityMagic ||
-      load_le<std::uint32_t>(block, kIdentityCrcAt) != crc32c(block.first(kIdentityCrcAt))) {
-    return std::nullopt;
+bool is_intact_identity(Bytes block) {
+  return load_le<std::uint32_t>(block, 0) == kIdentityMagic &&
+         load_le<std::uint32_t>(block, kIdentityCrcAt) == crc32c(block.first(kIdentityCrcAt));
+}
+
+// Fails if `block` is an intact copy that this build must not interpret.
+Result<void> check_supported(Bytes block, const std::string& directory, FeatureLevel supported) {
+  if (!is_intact_identity(block)) return {};
+  if (load_le<std::uint32_t>(block, 4) < kIdentityLayout) {
+    return fail(Errc::kUnsupported,
+                fmt::format("the data directory {} is from before version 1.0; make a backup with "
+                            "the build that wrote it, and restore that with 'logd restore'",
+                            directory));
   }
-  NodeIdentity identity{.cluster = {},
-                        .node = NodeId(load_le<std::uint32_t>(block, 24)),
-                        .incarnation = NodeIncarnation(load_le<std::uint64_t>(block, 32)),
-                        .format_version = load_le<std::uint32_t>(block, 4),
-                        .members = {}};
+  const FeatureLevel level(load_le<std::uint32_t>(block, kFeatureLevelAt));
+  if (level <= supported) return {};
+  const std::string_view padded(reinterpret_cast<const char*>(block.data()) + kVersionTextAt,
+                                kVersionTextBytes);
+  return std::unexpected(feature_level_error("the data directory " + directory, level,
+                                             padded.substr(0, padded.find('\0')), supported));
+}
+
+std::optional<NodeIdentity> decode_identity_block(Bytes block) {
+  if (!is_intact_identity(block)) return std::nullopt;
+  NodeIdentity identity{
+      .cluster = {},
+      .node = NodeId(load_le<std::uint32_t>(block, 24)),
+      .incarnation = NodeIncarnation(load_le<std::uint64_t>(block, 32)),
+      .feature_level = FeatureLevel(load_le<std::uint32_t>(block, kFeatureLevelAt)),
+      .members = {}};
   const std::size_t members = load_le<std::uint32_t>(block, kMemberCountAt);
-  if (members > kIdentityMembersMax) return std::nullopt;
+  if (members > kIdentityMembersMax || identity.feature_level < kFirstFeatureLevel)
+    return std::nullopt;
   for (std::size_t i = 0; i < members; ++i) {
     const std::size_t at = kMembersAt + (i * kMemberBytes);
     identity.members.push_back(
@@ -111,7 +143,7 @@ GroupIncarnation group_incarnation(const ClusterId& cluster, GroupId group) {
   return GroupIncarnation(low ^ ((high | 1U) * (std::uint64_t{group.value()} + 1)));
 }
 
-Result<std::optional<IdentityRead>> read_identity(Directory& directory) {
+Result<std::optional<IdentityRead>> read_identity(Directory& directory, FeatureLevel supported) {
   TRY_ASSIGN(present, directory.exists(kIdentityFileName));
   if (!present) {
     return std::nullopt;
@@ -121,6 +153,10 @@ Result<std::optional<IdentityRead>> read_identity(Directory& directory) {
   TRY_ASSIGN(file, directory.open(kIdentityFileName, OpenMode::kRead));
   TRY_ASSIGN(size, file->size());
   TRY_ASSIGN(refused, read_readable_blocks(*file, 0, buffer.span()));
+  for (std::size_t copy = 0; copy < kIdentityCopies; ++copy) {
+    TRY(check_supported(buffer.bytes().subspan(copy * kBlockBytes, kBlockBytes), directory.path(),
+                        supported));
+  }
   const auto first = decode_identity_block(buffer.bytes().first(kBlockBytes));
   const auto second = decode_identity_block(buffer.bytes().subspan(kBlockBytes, kBlockBytes));
   // The disk may be able to read the block later, so the identity is not lost yet.
@@ -134,20 +170,12 @@ Result<std::optional<IdentityRead>> read_identity(Directory& directory) {
     return fail(Errc::kCorrupt, path + ": its two copies name different nodes");
   }
   const NodeIdentity& identity = first ? *first : *second;
-  if (identity.format_version < kDataFormatVersion ||
-      identity.format_version > kDataFormatVersionNewest) {
-    return fail(Errc::kUnsupported,
-                path + ": the data has format version " + std::to_string(identity.format_version) +
-                    ", this build reads versions " + std::to_string(kDataFormatVersion) + " to " +
-                    std::to_string(kDataFormatVersionNewest) +
-                    ": use the build that wrote it, or another directory");
-  }
   return IdentityRead{
       .identity = identity, .good = {first.has_value(), second.has_value()}, .file_bytes = size};
 }
 
-Result<std::optional<NodeIdentity>> load_identity(Directory& directory) {
-  TRY_ASSIGN(read, read_identity(directory));
+Result<std::optional<NodeIdentity>> load_identity(Directory& directory, FeatureLevel supported) {
+  TRY_ASSIGN(read, read_identity(directory, supported));
   if (!read) return std::nullopt;
   const bool whole = read->good[0] && read->good[1];
   // Trailing bytes also count as corruption.
@@ -167,10 +195,11 @@ Result<void> store_identity(Directory& directory, const NodeIdentity& identity) 
   return write_both_copies(directory, identity);
 }
 
-Result<void> raise_data_format_version(Directory& directory, std::uint32_t format_version) {
-  TRY_ASSIGN(read, read_identity(directory));
-  if (!read || read->identity.format_version >= format_version) return {};
-  read->identity.format_version = format_version;
+Result<void> raise_feature_level(Directory& directory, FeatureLevel level) {
+  TRY_ASSIGN(read, read_identity(directory, level));
+  if (!read) return fail(Errc::kNotFound, directory.path() + ": the identity is missing");
+  // Written even if it has the level: an earlier attempt may have failed before its last sync.
+  read->identity.feature_level = level;
   return write_both_copies(directory, read->identity);
 }
 

@@ -3,13 +3,12 @@
 // The identity of a data directory: its cluster, node and incarnation. The incarnation is an ID
 // that distinguishes the directory from an earlier one of the same node, whose votes and records
 // are gone. The server writes the file when it creates the directory and reads it at every start;
-// later only the format version is raised.
+// later only the feature level is raised.
 //
 // The file holds two copies in different 4 KiB blocks, each with its own CRC-32C. It is created by
 // a rename, so it is either complete or missing. Called by one thread at a time; keeps no file
 // open.
 
-#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -19,6 +18,7 @@
 
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/format/feature_level.h"
 #include "storage/io/file.h"
 
 namespace lignum::storage {
@@ -26,25 +26,6 @@ namespace lignum::storage {
 inline constexpr const char* kIdentityFileName = "identity";
 // Name of the file while it is being created.
 inline constexpr const char* kIdentityTemporaryName = "identity.tmp";
-// Version of all formats in the data directory; a change of any format raises it.
-// kDataFormatVersionMembers is used instead if the identity names the members of a cluster of
-// several nodes. History: versions 1 and 2 did not record which producers a shard had forgotten; in
-// 3 and 4 segments did not name their node, and footers, markers and skips did not name their
-// group.
-inline constexpr std::uint32_t kDataFormatVersion = 5;
-inline constexpr std::uint32_t kDataFormatVersionMembers = 6;
-// A running node raises its version to this once all nodes understand the newest commands (kinds of
-// log entries), because an older build would treat them as corruption. Raise it together with
-// net::kCommandVersion. 7: users; 9: consumer groups; 10: shard moves; 11: topic settings;
-// 12: --peers; 13: erased records; 14: eviction, alerts, the audit log and single sign-on;
-// 15: compaction, adding shards and the consumer protocol of KIP-848.
-inline constexpr std::uint32_t kDataFormatVersionCommands = 15;
-// A node raises its version to this before it compresses its first segment. 8 was for a format that
-// preceded column files.
-inline constexpr std::uint32_t kDataFormatVersionCompressed = 13;
-// This build reads all versions from kDataFormatVersion to this one.
-inline constexpr std::uint32_t kDataFormatVersionNewest =
-    std::max({kDataFormatVersionMembers, kDataFormatVersionCommands, kDataFormatVersionCompressed});
 // Largest number of members in an identity.
 inline constexpr std::size_t kIdentityMembersMax = 64;
 
@@ -60,7 +41,8 @@ struct NodeIdentity {
   ClusterId cluster;
   NodeId node;
   NodeIncarnation incarnation;
-  std::uint32_t format_version = kDataFormatVersion;
+  // Nothing in the directory needs a higher level.
+  FeatureLevel feature_level = kFirstFeatureLevel;
   // The initial voters of every group, this node included. Empty if this node is the only voter.
   // Membership changes in a group's log override this list.
   std::vector<ReplicaId> members;
@@ -80,25 +62,26 @@ struct IdentityRead {
   std::uint64_t file_bytes = 0;
 };
 // Reads the identity as load_identity() does, but changes nothing.
-[[nodiscard]] Result<std::optional<IdentityRead>> read_identity(Directory& directory);
+[[nodiscard]] Result<std::optional<IdentityRead>> read_identity(
+    Directory& directory, FeatureLevel supported = kMaxFeatureLevel);
 
 // Returns nothing if the directory has no identity yet. If one copy is bad or unreadable, the file
 // is rewritten from the other.
 //
 // kCorrupt: both copies are bad. kIo: the disk cannot read one copy, and the other is bad or
-// unreadable too. kUnsupported: this build cannot read the format version. The messages say what to
-// do.
-[[nodiscard]] Result<std::optional<NodeIdentity>> load_identity(Directory& directory);
+// unreadable too. kUnsupported: the feature level is above `supported`, or the directory is from
+// before version 1.0. The messages say what to do.
+[[nodiscard]] Result<std::optional<NodeIdentity>> load_identity(
+    Directory& directory, FeatureLevel supported = kMaxFeatureLevel);
 
-// Writes the identity durably. The stored format version is raised if the identity's content
-// requires that. kAlreadyExists if the directory has an identity; kNoSpace or kIo from the
-// directory.
+// Writes the identity durably. kAlreadyExists if the directory has an identity; kNoSpace or kIo
+// from the directory.
 [[nodiscard]] Result<void> store_identity(Directory& directory, const NodeIdentity& identity);
 
-// Raises the format version durably, so that builds which do not know it refuse the directory. Does
-// nothing if the version is as high already. If it fails, the identity stays as it was; the errors
-// are those of read_identity() and store_identity().
-[[nodiscard]] Result<void> raise_data_format_version(Directory& directory,
-                                                     std::uint32_t format_version);
+// Raises the feature level durably, so that builds which do not support it refuse the directory.
+// After a failure the file has the old level or the new one, and the call may be repeated. The
+// errors are those of read_identity() and store_identity(), and kUnsupported if the level is higher
+// already.
+[[nodiscard]] Result<void> raise_feature_level(Directory& directory, FeatureLevel level);
 
 }  // namespace lignum::storage

@@ -20,6 +20,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::cli {
 
@@ -133,6 +134,7 @@ class BusyClient final : public Client {
   }
   Result<void> undrain_node(NodeId /*node*/) override { return {}; }
   Result<std::uint32_t> add_groups(std::uint32_t /*count*/) override { return 0U; }
+  Result<void> finalize(FeatureLevel /*level*/) override { return {}; }
   Result<ShardLoads> shard_loads(std::string_view /*stream*/) override { return none(); }
   Result<ShardMoved> move_shard(std::string_view /*stream*/, ShardNumber /*shard*/,
                                 GroupId /*group*/) override {

@@ -21,6 +21,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::cli {
 
@@ -104,6 +105,7 @@ class FakeClient final : public Client {
   }
   Result<void> undrain_node(NodeId /*node*/) override { return {}; }
   Result<std::uint32_t> add_groups(std::uint32_t /*count*/) override { return 0U; }
+  Result<void> finalize(FeatureLevel /*level*/) override { return {}; }
   Result<ShardLoads> shard_loads(std::string_view /*stream*/) override { return ShardLoads(); }
   Result<ShardMoved> move_shard(std::string_view /*stream*/, ShardNumber /*shard*/,
                                 GroupId /*group*/) override {

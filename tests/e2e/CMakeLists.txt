@@ -73,7 +73,7 @@ if(TARGET logd AND TARGET logctl)
     SOURCES verify_test.cc LIBRARIES lignum_cluster_support fmt::fmt LABELS e2e)
   lignum_test(compressed_segment_test
     SOURCES compressed_segment_test.cc
-    LIBRARIES lignum_cluster_support lignum_files fmt::fmt
+    LIBRARIES lignum_cluster_support fmt::fmt
     LABELS e2e)
   lignum_test(shard_move_test
     SOURCES shard_move_test.cc LIBRARIES lignum_cluster_support fmt::fmt LABELS e2e)

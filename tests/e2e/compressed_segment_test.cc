@@ -15,8 +15,6 @@
 #include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 #include "storage/format/byte_order.h"
-#include "storage/io/posix_file.h"
-#include "storage/node/identity_file.h"
 
 namespace lignum::cluster {
 namespace {
@@ -37,12 +35,6 @@ bool eventually(Node& node, const std::function<bool()>& condition) {
 bool has_compressed_all(const Node& node) {
   const std::string stat = node.logctl({"stat"}).out;
   return stat.contains("compression saves") && !stat.contains("for an idle CPU");
-}
-
-std::uint32_t format_of(const Node& node) {
-  const auto root = storage::open_posix_directory(node.data().string());
-  const auto read = storage::read_identity(**root);
-  return read->value_or(storage::IdentityRead()).identity.format_version;
 }
 
 // Appends enough to seal three segments.
@@ -68,7 +60,7 @@ void expect_replies(const Node& node) {
   EXPECT_EQ(node.logctl({"count", "app", "-g", "serv"}).out, "80000\n");
 }
 
-TEST(CompressingNode, CompressionPreservesResultsAndRaisesFormatVersion) {
+TEST(CompressingNode, CompressionPreservesResults) {
   Node node({.flags = {"--compress-segments=false", "--search-index=false"}});
   ASSERT_TRUE(node.start()) << node.errors();
   fill(node);
@@ -79,7 +71,6 @@ TEST(CompressingNode, CompressionPreservesResultsAndRaisesFormatVersion) {
   node.set_flags({});
   ASSERT_TRUE(node.start()) << node.errors();
   ASSERT_TRUE(eventually(node, [&] { return has_compressed_all(node); })) << node.errors();
-  EXPECT_GE(format_of(node), storage::kDataFormatVersionCompressed);
   expect_replies(node);
   node.kill();
   EXPECT_EQ(node.logctl({"verify", node.data().string()}).exit_code, 0);

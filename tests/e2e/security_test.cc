@@ -147,7 +147,6 @@ std::optional<wire::Response> greet_as_plain_node(const Node& node) {
   hello.set_node(2);
   hello.set_incarnation(7);
   hello.set_to(1);
-  hello.set_command_version(1);
   RawPeer peer(node.port());
   peer.send(request);
   return peer.receive();

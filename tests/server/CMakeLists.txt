@@ -45,7 +45,7 @@ lignum_test(server_cluster_tests
   LIBRARIES lignum_service lignum_client lignum_sim lignum_peer
   LABELS server stress)
 lignum_test(server_move_tests
-  SOURCES group/move_test.cc
+  SOURCES group/feature_level_test.cc group/move_test.cc
   LIBRARIES lignum_service lignum_client lignum_sim lignum_peer
   LABELS server)
 lignum_test(server_erase_tests

@@ -115,14 +115,13 @@ inline wire::Request move_request(const std::string& stream, std::uint32_t shard
   return request;
 }
 
-// Registers the nodes' addresses and versions in the metadata, as their connections would.
-inline void greet(SimCluster& cluster, std::uint32_t version = net::kCommandVersion) {
+// Registers the nodes' addresses in the metadata, as their connections would.
+inline void greet(SimCluster& cluster) {
   for (std::size_t to = 0; to < cluster.size(); ++to) {
     if (!cluster.up(to)) continue;
     for (std::size_t i = 0; i < cluster.size(); ++i) {
       const net::NodeRoute node{.replica = cluster.cell(i).self,
-                                .address = "sim:" + std::to_string(i + 1),
-                                .command_version = i == 0 ? version : net::kCommandVersion};
+                                .address = "sim:" + std::to_string(i + 1)};
       cluster.node(to).host().router().on_meta([node](MetaGroup& meta) { meta.note_node(node); });
     }
   }

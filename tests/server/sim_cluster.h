@@ -68,7 +68,10 @@ class SimCluster {
     nodes_[i]->world.now.wall = kEpoch + now_.time_since_epoch();
     // Most tests are not about permissions.
     nodes_[i]->has_token = true;
-    nodes_[i]->world.on_send([this](const net::PeerMessage& message) { enqueue(message); });
+    nodes_[i]->world.on_send([this, &host = nodes_[i]->host()](net::PeerMessage message) {
+      message.feature_level = host.router().feature_level();
+      enqueue(message);
+    });
     return nodes_[i]->start();
   }
   bool start_all() {

@@ -34,6 +34,7 @@
 #include "server/replica/snapshot/snapshot_sender.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
+#include "storage/format/feature_level.h"
 #include "storage/format/record.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_builder.h"
@@ -75,6 +76,7 @@ struct Cell {
   std::string cluster_key;
   Duration clock_stability_period = ConfirmedClock::kProof;
   Duration replace_after = 10 * kMinute;
+  FeatureLevel max_feature_level = kMaxFeatureLevel;
   ReplicaId self{.node = NodeId(1), .incarnation = NodeIncarnation(5)};
   // The members of a multi-node cluster, including this node.
   std::vector<ReplicaId> members;
@@ -124,7 +126,9 @@ class SimNode {
         .snapshot_chunk_bytes = cell.snapshot_chunk_bytes,
         .snapshot_bytes_per_second = cell.snapshot_bytes_per_second,
         .begin_repair = cell.logs.repair,
-        .scrub = cell.scrub});
+        .scrub = cell.scrub,
+        .max_feature_level = cell.max_feature_level,
+        .on_unsupported_level = [this](const Error& why) { unsupported = why.message(); }});
   }
 
   // Opens and starts; false (see `error`) when the node refuses.
@@ -192,6 +196,8 @@ class SimNode {
   ManualWorld world;
   BootReport report;
   std::string error;
+  // Set if the node was told to exit, because the cluster has a higher feature level.
+  std::string unsupported;
   // Clients run on this machine.
   bool local = true;
   // Clients have proved that they have the cluster's token.

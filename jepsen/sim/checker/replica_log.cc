@@ -25,6 +25,7 @@
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/shard_state_codec.h"
 #include "storage/format/compacted_chunk.h"
+#include "storage/format/feature_level.h"
 #include "storage/format/offset_set.h"
 #include "storage/format/record.h"
 #include "storage/format/record_batch_reader.h"
@@ -93,7 +94,7 @@ struct OfflineLog {
 Result<OfflineLog> open_offline(SimDisk& disk, const server::SegmentStoreOptions& limits,
                                 GroupId group) {
   const auto root = disk.root();
-  TRY_ASSIGN(identity, storage::load_identity(*root));
+  TRY_ASSIGN(identity, storage::load_identity(*root, kTestFeatureLevel));
   if (!identity) return fail(Errc::kCorrupt, "the node has lost its identity");
   TRY_ASSIGN(groups, root->open_directory(storage::kGroupsDirectoryName));
   TRY_ASSIGN(directory, groups->open_directory(server::group_directory_name(group)));

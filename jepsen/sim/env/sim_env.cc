@@ -149,7 +149,7 @@ void SimEnv::ring(SimNode& node, const std::shared_ptr<Timer>& timer, MonotonicT
   timer->callback();
 }
 
-void SimEnv::send(net::PeerMessage message) { node_.send(message); }
+void SimEnv::send(net::PeerMessage message) { node_.send(std::move(message)); }
 
 void SimEnv::disk_failed(std::string text) { node_.disk_failed(std::move(text)); }
 

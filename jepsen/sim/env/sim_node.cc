@@ -49,6 +49,7 @@
 #include "server/replica/snapshot/checkpoints.h"
 #include "server/service/dispatch.h"
 #include "server/service/node_handlers.h"
+#include "storage/format/feature_level.h"
 #include "storage/io/data_layout.h"
 #include "storage/io/disk_reserve.h"
 #include "storage/io/file.h"
@@ -207,7 +208,14 @@ server::GroupHostDeps SimNode::deps(Life& life) {
           .snapshot_chunk_bytes = plan_.snapshot_chunk_bytes,
           .snapshot_bytes_per_second = plan_.snapshot_bytes_per_second,
           .begin_repair = server::repair_segmented_log(plan_.segments),
-          .scrub = plan_.scrub};
+          .scrub = plan_.scrub,
+          .max_feature_level = max_feature_level_,
+          .on_unsupported_level =
+              [this](const Error& /*why*/) {
+                ++world_.faults["older version exits"];
+                install_version(kTestFeatureLevel);
+                stopped_ = true;
+              }};
 }
 
 void SimNode::join(const server::JoinOutcome& joined) {
@@ -251,7 +259,12 @@ void SimNode::boot() {
     disk_->restart();
     // A new disk that is full has no space for the directory, so the start is retried.
     const Errc want = opened.error().code();
-    if (want == Errc::kTooManyFiles || (!made_ && want == Errc::kNoSpace)) {
+    const bool too_old = want == Errc::kUnsupported && max_feature_level_ < kTestFeatureLevel;
+    if (too_old) {
+      ++world_.faults["older version refuses to start"];
+      install_version(kTestFeatureLevel);
+    }
+    if (too_old || want == Errc::kTooManyFiles || (!made_ && want == Errc::kNoSpace)) {
       return watcher_.on_down(*this);
     }
     watcher_.on_refused(*this, why);
@@ -371,7 +384,7 @@ const SimDisk* SimNode::disk_of(const ReplicaId& member) const {
 Index SimNode::proven(GroupId group) {
   const auto copy = disk_->clone();
   const auto root = copy->root();
-  const auto loaded = storage::load_identity(*root);
+  const auto loaded = storage::load_identity(*root, kTestFeatureLevel);
   const auto identity = loaded.value_or(std::nullopt);
   if (!identity) return {};
   const auto snapshot_files = root->open_directory(storage::kSnapshotFilesDirectoryName);
@@ -451,7 +464,9 @@ void SimNode::set_pace(const DiskLatency& pace) {
   if (life_) life_->pools->set_pace(pace);
 }
 
-void SimNode::send(const net::PeerMessage& message) {
+void SimNode::send(net::PeerMessage message) {
+  if (server::GroupHost* const running = host())
+    message.feature_level = running->router().feature_level();
   watcher_.on_send(*this, message);
   if (const auto* const raft = std::get_if<raft::Message>(&message.body)) {
     world_.trace_event(TraceKind::kSend, number_, message.group.value(), raft->body.index(), [&] {

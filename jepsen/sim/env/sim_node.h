@@ -42,6 +42,7 @@
 #include "server/replica/snapshot/snapshot_sender.h"
 #include "server/service/dispatch.h"
 #include "server/state/shard/producer_table.h"
+#include "storage/format/feature_level.h"
 #include "storage/io/file.h"
 #include "storage/node/identity_file.h"
 #include "storage/node/state_store.h"
@@ -199,6 +200,10 @@ class SimNode final : public StreamHandler {
   void start();
   // Cuts the power. `crash_model` decides which unsynced writes survive.
   void power_cut(const CrashModel& crash_model);
+  // Makes later processes support feature levels up to `supported`. A node that cannot start or has
+  // exited because of its version is upgraded automatically, as an operator would do.
+  void install_version(FeatureLevel supported) { max_feature_level_ = supported; }
+  [[nodiscard]] FeatureLevel installed_version() const { return max_feature_level_; }
   // Replaces the node's disk by an empty one.
   void wipe(RejoinMode rejoin_mode);
   // Ends the process as kill -9 does: unsynced writes stay in the page cache.
@@ -232,7 +237,7 @@ class SimNode final : public StreamHandler {
   // Runs `action` after `delay`, in this life and while the node is not paused.
   void later(Duration delay, EventQueue::Action action);
   [[nodiscard]] SimThreadPools& pools();
-  void send(const net::PeerMessage& message);
+  void send(net::PeerMessage message);
   // Reports a fatal disk error, described by `text`. The process ends after the current event.
   void disk_failed(std::string text);
   // Writes a line of the server's log to the trace of the run.
@@ -274,6 +279,7 @@ class SimNode final : public StreamHandler {
   // The options with which the data directory is created.
   std::optional<server::BootstrapOptions> bootstrap_;
   std::unique_ptr<SimDisk> disk_;
+  FeatureLevel max_feature_level_ = kMaxFeatureLevel;
   bool made_ = false;
   bool snapshot_files_corrupted_ = false;
   // The disks of its former members.

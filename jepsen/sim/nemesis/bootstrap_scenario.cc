@@ -279,7 +279,6 @@ void BootstrapScenario::join_cluster(Host& host, const std::string& through) {
   leader->node->host()->router().on_meta(
       [on_reply, request = server::AddNodeRequest{.incarnation = host.node->self().incarnation,
                                                   .address = peers_[slot_of(host)],
-                                                  .command_version = net::kCommandVersion,
                                                   .deadline = leader->node->clocks().monotonic +
                                                               kJoinTimeout}](
           server::MetaGroup& meta) { meta.add_node(request, on_reply); });
@@ -303,10 +302,8 @@ void BootstrapScenario::tick() {
 }
 
 void BootstrapScenario::greet_members(const Host& from) {
-  const net::NodeRoute hello{.replica = from.node->self(),
-                             .address = peers_[slot_of(from)],
-                             .start = from.node->lives(),
-                             .command_version = net::kCommandVersion};
+  const net::NodeRoute hello{
+      .replica = from.node->self(), .address = peers_[slot_of(from)], .start = from.node->lives()};
   for (const Host& to : hosts_) {
     if (to.cluster != from.cluster || !is_responsive(*to.node)) continue;
     to.node->host()->router().on_meta([hello](server::MetaGroup& meta) { meta.note_node(hello); });

@@ -24,6 +24,7 @@
 #include "raft/entry.h"
 #include "server/group/host/data_directory.h"
 #include "storage/format/byte_order.h"
+#include "storage/format/feature_level.h"
 #include "storage/io/data_layout.h"
 #include "storage/io/file.h"
 #include "storage/log/corruption_map.h"
@@ -53,7 +54,7 @@ struct LogLocation {
 
 Result<LogLocation> location_of(SimDisk& disk, GroupId group) {
   LogLocation location{.root = disk.root(), .groups = {}, .directory = {}, .options = {}};
-  TRY_ASSIGN(identity, storage::load_identity(*location.root));
+  TRY_ASSIGN(identity, storage::load_identity(*location.root, kTestFeatureLevel));
   if (!identity) return fail(Errc::kNotFound, "there is no node yet");
   TRY_ASSIGN(groups, location.root->open_directory(storage::kGroupsDirectoryName));
   location.groups = std::move(groups);

@@ -20,6 +20,7 @@
 #include "server/group/host/data_directory.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
+#include "storage/format/feature_level.h"
 #include "storage/io/data_layout.h"
 #include "storage/io/file.h"
 #include "storage/log/frame_codec.h"
@@ -79,7 +80,7 @@ std::string_view flip_within(SimDisk& disk, const std::string& path, std::uint64
 
 std::string_view corrupt_identity(SimNode& node, Random& random) {
   SimDisk& disk = node.disk();
-  const auto read = storage::read_identity(*disk.clone()->root());
+  const auto read = storage::read_identity(*disk.clone()->root(), kTestFeatureLevel);
   const auto found = read.value_or(std::nullopt);
   if (!found || !found->good[0] || !found->good[1]) return {};
   const std::string path = storage::kIdentityFileName;

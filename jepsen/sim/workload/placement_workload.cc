@@ -16,6 +16,7 @@
 #include "jepsen/sim/env/world.h"
 #include "jepsen/sim/nemesis/membership_churn.h"
 #include "net/routing/routing_table.h"
+#include "raft/base/error.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -32,6 +33,7 @@
 #include "server/group/router.h"
 #include "server/replica/replica.h"
 #include "server/state/meta/placement.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::jepsen {
 
@@ -105,7 +107,7 @@ void PlacementWorkload::greet() {
     const net::NodeRoute hello{.replica = from->self(),
                                .address = node_address(from->number()),
                                .start = from->lives(),
-                               .command_version = net::kCommandVersion,
+                               .max_feature_level = from->host()->router().max_feature_level(),
                                .zone = zones ? std::to_string(from->number() % kZones) : ""};
     for (SimNode* to : nodes_) {
       if (!is_responsive(*to)) continue;
@@ -194,13 +196,16 @@ void PlacementWorkload::join(SimNode& node) {
   if (asked == nullptr) return;
   const server::AddNodeRequest request{.incarnation = node.self().incarnation,
                                        .address = node_address(node.number()),
-                                       .command_version = net::kCommandVersion,
+                                       .max_feature_level = node.installed_version(),
                                        .deadline = asked->clocks().monotonic + kPlacementTimeout};
   asked->host()->router().on_meta([this, &node, request](server::MetaGroup& meta) {
     meta.add_node(request, [this, &node, incarnation = request.incarnation](
                                const std::expected<server::JoinOutcome, server::Refusal>& joined) {
       const bool waits = node.self().incarnation == incarnation && !node.has_identity() &&
                          node.state() == SimNode::State::kBooting;
+      // The cluster was finalized, so the operator upgrades the node.
+      if (!joined && joined.error().error.code() == Errc::kUnsupported)
+        node.install_version(kTestFeatureLevel);
       if (!joined || !waits) return;
       ++world_.faults["node joined"];
       node.join(*joined);

@@ -38,6 +38,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/format/feature_level.h"
 #include "storage/format/offset_set.h"
 #include "storage/format/record_erasure.h"
 
@@ -460,6 +461,13 @@ Result<std::uint32_t> AdminClient::add_groups(std::uint32_t count) {
   TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kUnlessStarted));
   if (!response.has_add_groups()) return std::unexpected(unexpected_reply());
   return response.add_groups().groups();
+}
+
+Result<void> AdminClient::finalize(FeatureLevel level) {
+  wire::Request request;
+  request.mutable_finalize()->set_feature_level(level.value());
+  TRY(send_request(std::move(request), std::nullopt, Retry::kIdempotent));
+  return {};
 }
 
 Result<std::string> AdminClient::set_log_level(std::string_view level) {

@@ -19,6 +19,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::net {
 
@@ -43,6 +44,7 @@ class AdminClient : public Client {
   Result<std::vector<ReplicaMove>> drain_node(NodeId node, bool dry_run) override;
   Result<void> undrain_node(NodeId node) override;
   Result<std::uint32_t> add_groups(std::uint32_t count) override;
+  Result<void> finalize(FeatureLevel level) override;
   Result<ShardLoads> shard_loads(std::string_view stream) override;
   Result<ShardMoved> move_shard(std::string_view stream, ShardNumber shard, GroupId group) override;
   Result<Balance> balance(std::optional<bool> on) override;

@@ -13,6 +13,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum {
 
@@ -133,6 +134,8 @@ struct NodeStat {
   std::optional<NodeDiskLimitStat> disk_limit{};
   // The records that the node has evicted as a leader since it started.
   std::uint64_t evicted_records = 0;
+  // The level that is in effect on the node, and the highest one that its version supports.
+  FeatureLevel feature_level = kFirstFeatureLevel, max_feature_level = kFirstFeatureLevel;
 };
 
 // A node of the cluster, as the cluster metadata records it.

@@ -24,6 +24,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/format/feature_level.h"
 #include "storage/text/units.h"
 
 namespace lignum {
@@ -291,6 +292,34 @@ std::size_t groups_left(const std::vector<NodeView>& nodes, const std::vector<Gr
   return left.size();
 }
 
+FeatureLevels feature_levels(const std::vector<NodeView>& nodes) {
+  FeatureLevels levels;
+  for (const NodeView& node : nodes) {
+    if (!node.stat) continue;
+    levels.current = std::max(levels.current, node.stat->feature_level);
+    levels.highest_supported = std::max(levels.highest_supported, node.stat->max_feature_level);
+  }
+  return levels;
+}
+
+std::string upgrade_notice(const std::vector<NodeView>& nodes) {
+  const FeatureLevels levels = feature_levels(nodes);
+  if (levels.current >= levels.highest_supported) return {};
+  std::vector<std::uint32_t> older;
+  for (const NodeView& node : nodes) {
+    if (node.stat && node.stat->max_feature_level == levels.highest_supported) continue;
+    older.push_back(node.member.node.value());
+  }
+  if (!older.empty()) {
+    return fmt::format("an upgrade is in progress: node{} {} must still run the new version",
+                       older.size() == 1 ? "" : "s", fmt::join(older, ", "));
+  }
+  return fmt::format(
+      "the upgrade can still be rolled back; 'logctl cluster finalize' raises the feature level "
+      "from {} to {}",
+      levels.current.value(), levels.highest_supported.value());
+}
+
 const NodeCertificateStat* certificate_of(const NodeView& node) {
   if (!node.stat) return nullptr;
   const std::optional<NodeCertificateStat>& certificate = node.stat->certificate;
@@ -537,6 +566,7 @@ json::object json_node(const NodeView& node, const std::vector<NodeView>& nodes,
     row["unauthenticated_connections"] = node.stat->connections_without_login;
     row["uptime_ms"] = node.stat->uptime.count();
     row["version"] = node.stat->version;
+    row["max_feature_level"] = node.stat->max_feature_level.value();
     if (const NodeBackupStat* const backup = backup_of(node)) row["backup"] = json_backup(*backup);
     if (const NodeCertificateStat* const certificate = certificate_of(node))
       row["certificate"] = json_certificate(*certificate);
@@ -570,6 +600,7 @@ json::object json_cluster(const std::vector<NodeView>& nodes,
     out["backup"] = json_backup(*backup);
   json::array& warnings = out["warnings"].emplace_array();
   for (const std::string& line : wait_reasons(nodes, groups)) warnings.emplace_back(line);
+  out["feature_level"] = feature_levels(nodes).current.value();
   out["nodes"] = std::move(rows);
   out["groups"] = std::move(group_rows);
   return out;

@@ -17,6 +17,7 @@
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum {
 
@@ -78,6 +79,17 @@ struct GroupView {
 // Lists the nodes that serve unauthenticated clients, and how many such clients they have. Empty if
 // there are no such nodes.
 [[nodiscard]] std::string insecure_nodes_warning(const std::vector<NodeView>& nodes);
+
+// The feature levels of the responding nodes.
+struct FeatureLevels {
+  // The highest that is in effect on a node. The others adopt it within milliseconds.
+  FeatureLevel current = kFirstFeatureLevel;
+  // The highest that any node supports.
+  FeatureLevel highest_supported = kFirstFeatureLevel;
+};
+[[nodiscard]] FeatureLevels feature_levels(const std::vector<NodeView>& nodes);
+// Says what remains to be done about an upgrade that is not finalized. Empty if there is none.
+[[nodiscard]] std::string upgrade_notice(const std::vector<NodeView>& nodes);
 
 // Null if the node is not responding or has no certificate yet.
 [[nodiscard]] const NodeCertificateStat* certificate_of(const NodeView& node);

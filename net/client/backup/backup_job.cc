@@ -22,6 +22,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/format/feature_level.h"
 #include "storage/object/object_store.h"
 
 namespace lignum::net {
@@ -505,7 +506,6 @@ Result<void> BackupJob::copy_metadata() {
   TRY_ASSIGN(state, repository_.put_state(metadata.state));
   schema::BackupRecord& backup = outcome_.backup;
   backup.set_format(kBackupFormat);
-  backup.set_command_version(metadata.command_version);
   backup.set_cluster_id(info_.id);
   backup.set_cluster_key(info_.key);
   backup.set_key_id(repository_.keys().writing_id());
@@ -523,6 +523,9 @@ Result<void> BackupJob::copy_metadata() {
 Result<void> BackupJob::finish() {
   TRY_ASSIGN(info, cluster_.cluster());
   if (info.id != info_.id) return fail(Errc::kNotFound, "a restored cluster has replaced this one");
+  // Read last, because the cluster may have been finalized during the backup.
+  outcome_.backup.set_feature_level(info.feature_level.value());
+  outcome_.backup.set_min_version(std::string(first_version_with(info.feature_level)));
   for (const schema::GroupBackup& group : outcome_.backup.groups()) {
     for (const schema::ObjectName& object : {group.state(), group.list()}) {
       if (object.bytes() > 0) needed_.emplace(BackupRepository::name_of(object), object);

@@ -20,6 +20,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/checksums.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::net {
 
@@ -56,11 +57,18 @@ Entry entry_of(const wire::GroupBatch& batch, Payload payload) {
 Result<ClusterReader::Cluster> ClusterReader::cluster() {
   // Do not use the routing table, which is stale on a node that has just started.
   TRY_ASSIGN(page, read_state_page(kMetaGroup, {}));
+  const FeatureLevel level = stored_feature_level(page.reply.feature_level());
+  if (level > kMaxFeatureLevel) {
+    return std::unexpected(feature_level_error("the cluster", level, {}, kMaxFeatureLevel));
+  }
   for (const schema::StatePair& pair : page.part.pairs()) {
     schema::ClusterRecord record;
     if (pair.key() != kClusterKey || !record.ParseFromString(pair.value())) continue;
     if (record.groups().empty()) break;
-    Cluster cluster{.id = record.cluster_id(), .groups = {}, .key = page.reply.cluster_key()};
+    Cluster cluster{.id = record.cluster_id(),
+                    .groups = {},
+                    .key = page.reply.cluster_key(),
+                    .feature_level = level};
     for (const std::uint32_t group : record.groups()) cluster.groups.emplace_back(group);
     return cluster;
   }
@@ -136,7 +144,6 @@ Result<bool> ClusterReader::read_state(GroupId group, State& out) {
       return unexpected_backup_reply();
     }
     if (more) after = page.part.pairs().rbegin()->key();
-    out.command_version = std::max(out.command_version, reply.command_version());
     out.has_compacted_shards = out.has_compacted_shards || reply.has_compacted_shards();
     out.state.MergeFrom(page.part);
   }

@@ -16,6 +16,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::net {
 
@@ -31,8 +32,10 @@ class ClusterReader {
     std::string id;               // 16 bytes
     std::vector<GroupId> groups;  // data groups, ascending
     std::string key;              // its public key
+    FeatureLevel feature_level = kFirstFeatureLevel;
   };
-  // Returns the identity of the cluster and its data groups.
+  // Returns the identity of the cluster and its data groups. kUnsupported if this build does not
+  // support the cluster's feature level, because it might then omit parts of the data.
   [[nodiscard]] Result<Cluster> cluster();
 
   struct Times {
@@ -46,9 +49,6 @@ class ClusterReader {
 
   struct State {
     schema::GroupState state;
-    // The version of the replicated command set that the replying node uses
-    // (net/routing/routing_table.h). The state may depend on commands up to this version.
-    std::uint32_t command_version = 0;
     // True if the group stores a shard of a compacted stream.
     bool has_compacted_shards = false;
   };

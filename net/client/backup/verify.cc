@@ -18,6 +18,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/checksums.h"
+#include "storage/format/feature_level.h"
 #include "storage/format/record_batch.h"
 #include "storage/object/object_store.h"
 
@@ -138,9 +139,9 @@ class Checker {
 }  // namespace
 
 Result<void> check_record(const schema::BackupRecord& backup) {
-  if (backup.command_version() > kCommandVersion) {
-    return fail(Errc::kUnsupported,
-                "the backup was written by a newer version of Lignum; upgrade to read it");
+  if (const FeatureLevel level(backup.feature_level()); level > kMaxFeatureLevel) {
+    return std::unexpected(
+        feature_level_error("the backup", level, backup.min_version(), kMaxFeatureLevel));
   }
   if (backup.groups().empty() || backup.groups(0).group() != kMetaGroup.value() ||
       !backup.groups(0).has_state()) {

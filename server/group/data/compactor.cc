@@ -28,7 +28,6 @@
 #include "server/group/data/shard_reader.h"
 #include "server/group/requests.h"
 #include "server/replica/housekeeper.h"
-#include "server/state/meta/cluster_map.h"
 #include "server/state/meta/compaction_config.h"
 #include "server/state/shard/compaction_state.h"
 #include "server/state/shard/shard_state.h"
@@ -161,8 +160,7 @@ void Compactor::check_shard(const net::RoutingTable& table, ShardKey key, const 
   dirty_bytes_so_far_ += deps_.replica.log().shard_bytes_below(key, shard.next).value_or(0);
   if (const CompactedRange* const range = range_in_progress(&shard)) {
     (deps_.state.compaction_position(key) == range->below ? copied_ : due_).insert(key);
-  } else if (due_range(key, shard, *config, now) &&
-             check_command_supported(table.nodes(), net::kKafkaProgramsCommandVersion)) {
+  } else if (due_range(key, shard, *config, now)) {
     due_.insert(key);
   }
 }

@@ -712,7 +712,6 @@ void DataGroup::propose_erase(const EraseRequest& request, Reply<Done> reply) {
 
 Result<LogId> DataGroup::propose_command(Payload command, EntryUse use, WallTime min_append_time) {
   if (!replica_.admitting()) return std::unexpected(replica_.refusal());
-  TRY(hooks_.understood(version_of_shard_command(command.bytes())));
   if (!replica_.can_wait()) return fail(Errc::kOverloaded, "too many pending requests; retry");
   switch (replica_.space(command.size(), use)) {
     case storage::SpaceStatus::kReady:

@@ -63,11 +63,6 @@ struct DataGroupHooks {
   std::function<void()> on_corruption = [] {};
   // Tells the group which members the cluster metadata assigns to it.
   MembershipReconciler::ClusterMetadata metadata{};
-  // Fails if any node of the cluster does not support commands of this version. Nodes without a
-  // replica count too, because they may receive this log later.
-  std::function<Result<void>(std::uint32_t)> understood = [](std::uint32_t /*version*/) {
-    return Result<void>();
-  };
   // Returns a stream's name.
   std::function<std::string(StreamId)> name_of = [](StreamId /*stream*/) { return std::string(); };
   // True if it is certain that the stream was deleted.

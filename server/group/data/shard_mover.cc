@@ -27,7 +27,6 @@
 #include "server/group/data/shard_reader.h"
 #include "server/group/requests.h"
 #include "server/replica/housekeeper.h"
-#include "server/state/meta/cluster_map.h"
 #include "server/state/meta/move_table.h"
 #include "server/state/meta/stream_growth.h"
 #include "server/state/shard/shard_state.h"
@@ -123,12 +122,10 @@ void ShardMover::on_tick(const Now& now) {
 
 void ShardMover::compare() {
   const auto table = deps_.router.table();
-  const auto understood = check_command_supported(table->nodes(), net::kMovesCommandVersion);
-  const bool too_old = !understood && understood.error().code() == Errc::kUnsupported;
   // No shard can have moved.
-  if (too_old || table->groups().size() == 1) released_ = true;
+  if (table->groups().size() == 1) released_ = true;
   if (!released_ && ++confirmed_ticks_ < kCompareTicks) return;
-  if (too_old || !check_all_sections()) return;
+  if (!check_all_sections()) return;
   // This entry follows the seals in the log. If it fails, the next tick retries.
   static_cast<void>(deps_.propose(encode_compared(deps_.replica.core().membership().recovery),
                                   EntryUse::kFreesSpace, WallTime()));

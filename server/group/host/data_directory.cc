@@ -15,6 +15,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/format/feature_level.h"
 #include "storage/io/data_layout.h"
 #include "storage/io/file.h"
 #include "storage/node/hard_state_file.h"
@@ -65,6 +66,7 @@ Result<void> create_layout(storage::Directory& root, const BootstrapOptions& opt
   return storage::store_identity(root, {.cluster = options.cluster,
                                         .node = options.node,
                                         .incarnation = options.incarnation,
+                                        .feature_level = options.feature_level,
                                         .members = options.members});
 }
 
@@ -149,13 +151,13 @@ Result<void> check_not_restoring(const storage::Directory& root) {
 }
 
 Result<OpenDirectory> open_data_directory(storage::Directory& root, const BootstrapOptions& options,
-                                          const MakeLog& make_log) {
+                                          const MakeLog& make_log, FeatureLevel supported) {
   TRY(check_not_restoring(root));
   OpenDirectory opened;
-  TRY_ASSIGN(identity, storage::load_identity(root));
+  TRY_ASSIGN(identity, storage::load_identity(root, supported));
   if (!identity) {
     TRY(make_directory(root, options, make_log));
-    TRY_ASSIGN(made, storage::load_identity(root));
+    TRY_ASSIGN(made, storage::load_identity(root, supported));
     identity = made;
     opened.made = true;
   }

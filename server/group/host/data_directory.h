@@ -41,6 +41,7 @@
 
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/format/feature_level.h"
 #include "storage/io/data_layout.h"
 #include "storage/io/file.h"
 #include "storage/node/hard_state_file.h"
@@ -68,6 +69,8 @@ struct BootstrapOptions {
   // host:port of the nodes that must join a new cluster before it serves clients (--peers). Used
   // until the first command of the cluster is committed.
   std::vector<std::string> founders{};
+  // The level of a new cluster. A node that joins starts at the first, and follows its peers.
+  FeatureLevel feature_level = kFirstFeatureLevel;
 };
 
 struct OpenDirectory {
@@ -98,8 +101,10 @@ using MakeLog =
 
 // Opens the directory, or creates it if it is new. kCorrupt if the identity, the hard state or
 // groups are missing; the message says what is missing and that nothing was changed.
+// kUnsupported if the feature level of the directory is above `supported`.
 Result<OpenDirectory> open_data_directory(storage::Directory& root, const BootstrapOptions& options,
-                                          const MakeLog& make_log);
+                                          const MakeLog& make_log,
+                                          FeatureLevel supported = kMaxFeatureLevel);
 
 // Returns the replica of a group that was created with the data directory.
 [[nodiscard]] storage::LocalReplica first_replica(const storage::NodeIdentity& identity,

@@ -77,7 +77,7 @@ OpenLog open_segmented_log(const SegmentStoreOptions& options) {
     if (request.group != kMetaGroup) {
       all.search_keys = options.search_keys;
       all.column_cache = options.column_cache;
-      all.before_compression = options.before_compression;
+      all.compress = options.compress;
       all.seal_after = options.seal_after;
     }
     TRY_ASSIGN(opened, storage::SegmentedLog::open(directory, all, request.evidence));

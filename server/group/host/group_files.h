@@ -59,9 +59,8 @@ struct SegmentStoreOptions {
   std::size_t in_memory_index_bytes = storage::kInMemoryIndexBytes;
   // Memory for compressing one segment, or for writing one search index.
   std::size_t search_index_memory_bytes = storage::kSearchIndexMemoryBytes;
-  // Called before a compressed segment replaces its original; an error prevents the replacement. If
-  // unset, no segments are compressed.
-  std::function<Result<void>()> before_compression{};
+  // Whether sealed segments are replaced by column files.
+  bool compress = false;
   // See storage::SegmentedLogOptions::seal_after.
   std::optional<Duration> seal_after{};
 };

@@ -16,6 +16,7 @@
 #include "server/base/pending_request_counts.h"
 #include "server/group/group.h"
 #include "server/group/host/data_directory.h"
+#include "server/group/host/feature_level_gate.h"
 #include "server/group/host/group_files.h"
 #include "server/group/host/host_context.h"
 #include "server/group/host/hosted_group.h"
@@ -60,7 +61,8 @@ GroupHost::~GroupHost() = default;
 
 Result<BootReport> GroupHost::open() {
   const GroupHostDeps& deps = shared_.host;
-  TRY_ASSIGN(directory, open_data_directory(deps.root, deps.bootstrap, deps.make_log));
+  TRY_ASSIGN(directory,
+             open_data_directory(deps.root, deps.bootstrap, deps.make_log, deps.max_feature_level));
   shared_.directory = std::move(directory);
   TRY_ASSIGN(groups, deps.root.open_directory(kGroupsDirectoryName));
   shared_.groups = std::move(groups);
@@ -72,6 +74,8 @@ Result<BootReport> GroupHost::open() {
   shared_.has_joined_peers = detect_joined_peers(deps.root);
   const storage::NodeIdentity& identity = shared_.directory.identity;
   shared_.router.set_node(identity.node, identity.members.empty());
+  shared_.router.set_feature_level(identity.feature_level);
+  shared_.router.set_max_feature_level(deps.max_feature_level);
   // The state store is shared. Corruption found by one group drops it for all, and the groups that
   // were already restored from it rewrite their state.
   std::vector<OpenedGroup> opened;
@@ -107,10 +111,23 @@ Result<BootReport> GroupHost::open() {
   Group* const meta = hosted_groups_.front()->group();
   if (meta == nullptr || !meta->replica().alone()) shared_.router.set_node(identity.node, false);
   shared_.router.set_hosted_groups(std::move(table));
-  reconciler_ = std::make_unique<ReplicaReconciler>(shared_, *local_);
-  shared_.metadata_changed = [this] { reconciler_->reconcile(); };
-  shared_.removed = [this] { reconciler_->on_removed(); };
+  watch_metadata();
   return report;
+}
+
+void GroupHost::watch_metadata() {
+  const GroupHostDeps& deps = shared_.host;
+  reconciler_ = std::make_unique<ReplicaReconciler>(shared_, *local_);
+  level_gate_ = std::make_unique<FeatureLevelGate>(
+      FeatureLevelGate::Deps{.root = deps.root,
+                             .env = deps.boot_env,
+                             .router = shared_.router,
+                             .unsupported = deps.on_unsupported_level});
+  shared_.metadata_changed = [this] {
+    level_gate_->admit(shared_.router.table()->feature_level());
+    reconciler_->reconcile();
+  };
+  shared_.removed = [this] { reconciler_->on_removed(); };
 }
 
 std::vector<HostedGroup*> GroupHost::hosted_groups() const {
@@ -161,6 +178,7 @@ void GroupHost::start(Task serving) {
 
 void GroupHost::receive(net::PeerMessage message) {
   if (message.to().node != shared_.self().node) return;
+  if (!level_gate_->admit(message.feature_level)) return;
   // Drop messages for groups that are not on this node.
   if (HostedGroup* const hosted_group = shared_.router.hosted_group(message.group))
     hosted_group->receive(std::move(message));

@@ -25,6 +25,7 @@
 
 namespace lignum::server {
 
+class FeatureLevelGate;
 class HostedGroup;
 class LocalReplicas;
 class ReplicaReconciler;
@@ -72,7 +73,8 @@ class GroupHost {
   void stop(Task stopped);
 
   // Passes a message of another node to its group's reactor. Drops it if the group is not on this
-  // node. May be called from any thread, between start and stop.
+  // node, or while the node has a lower feature level than the sender. May be called from any
+  // thread, between start and stop.
   void receive(net::PeerMessage message);
   // The connection to `node` was lost. May be called from any thread.
   void unreachable(NodeId node);
@@ -93,6 +95,8 @@ class GroupHost {
   Result<void> store_hard_state(GroupId group, const raft::HardState& state);
 
  private:
+  // Creates the objects that follow changes of the cluster metadata.
+  void watch_metadata();
   // The active hosted groups, the metadata group first. Empty until open() has succeeded. May be
   // called from any thread.
   [[nodiscard]] std::vector<HostedGroup*> hosted_groups() const;
@@ -104,6 +108,7 @@ class GroupHost {
   std::unique_ptr<LocalReplicas> local_;
   // Holds the hosted groups created later.
   std::unique_ptr<ReplicaReconciler> reconciler_;
+  std::unique_ptr<FeatureLevelGate> level_gate_;
 };
 
 }  // namespace lignum::server

@@ -33,6 +33,7 @@
 #include "server/replica/repair/log_scrubber.h"
 #include "server/replica/snapshot/snapshot_sender.h"
 #include "server/state/shard/producer_table.h"
+#include "storage/format/feature_level.h"
 #include "storage/io/file.h"
 #include "storage/log/log.h"
 #include "storage/log/log_repair.h"
@@ -80,7 +81,7 @@ struct GroupHostDeps {
   // Creates the Env (clocks, threads and network) of a group.
   std::function<std::unique_ptr<Env>(GroupId)> make_env;
   // The Env through which the host prints messages for the operator while the groups are being
-  // opened.
+  // opened, and later raises the node's feature level.
   Env& boot_env;
   // The default settings of new streams.
   MetaDefaults defaults;
@@ -116,6 +117,10 @@ struct GroupHostDeps {
   // How fast logs are read in the background to detect corruption. Applies only to groups that have
   // other members.
   ScrubRate scrub;
+  // The highest feature level that this node supports. Only tests change it.
+  FeatureLevel max_feature_level = kMaxFeatureLevel;
+  // Called on the reactor of `boot_env` if the cluster has a higher one. The node must then exit.
+  std::function<void(const Error&)> on_unsupported_level = [](const Error& /*why*/) {};
 };
 
 // The objects that all groups of a node share. Owned by the group host; outlives the hosted groups.

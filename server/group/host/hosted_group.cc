@@ -36,7 +36,6 @@
 #include "server/group/router.h"
 #include "server/replica/repair/log_repairer.h"
 #include "server/replica/replica.h"
-#include "server/state/meta/cluster_map.h"
 #include "storage/log/log_repair.h"
 #include "storage/node/hard_state_file.h"
 #include "storage/node/replica_list.h"
@@ -178,12 +177,6 @@ DataGroupHooks HostedGroup::hooks() {
                              router.on_meta(
                                  [id, node](MetaGroup& meta) { meta.note_stalled(id, node); });
                            }},
-          .understood =
-              [&router](std::uint32_t version) {
-                const auto table = router.table();
-                return check_command_supported(
-                    table ? table->nodes() : std::span<const net::NodeRoute>(), version);
-              },
           .name_of =
               [&router](StreamId stream) {
                 const auto table = router.table();

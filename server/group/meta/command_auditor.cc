@@ -4,13 +4,11 @@
 #include <utility>
 
 #include "net/proto/commands.pb.h"
-#include "net/routing/routing_table.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "server/base/env.h"
 #include "server/group/meta/audit_ticket.h"
-#include "server/state/meta/cluster_map.h"
 #include "server/state/meta/meta_state.h"
 
 namespace lignum::server {
@@ -29,8 +27,7 @@ Result<Payload> CommandAuditor::attach(Payload command) {
   CHECK(parsed.ParseFromArray(command.bytes().data(), static_cast<int>(command.size())));
   // The leader decides, because the node that built the event may not know the first user yet.
   const bool active =
-      (ticket->without_users || !state_.users().table()->empty() || parsed.has_add_user()) &&
-      check_command_supported(state_.map().nodes(), net::kOperationsCommandVersion);
+      ticket->without_users || !state_.users().table()->empty() || parsed.has_add_user();
   if (!active) return command;
   // The state machine checks this, too, but clients would fill the log with their retries.
   TRY(state_.audit().check_room(ticket->event));

@@ -10,7 +10,6 @@
 #include <map>
 #include <memory>
 #include <optional>
-#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -48,6 +47,7 @@
 #include "server/state/meta/stream_config.h"
 #include "server/state/meta/user_table.h"
 #include "server/state/shard/shard_state.h"
+#include "storage/format/feature_level.h"
 #include "storage/log/log.h"
 
 namespace lignum::server {
@@ -91,14 +91,10 @@ Result<StreamSettings> requested_settings(const CreateStreamRequest& request, st
       .evict_after_ms = request.evict_after_ms};
 }
 
-// During a rolling upgrade, log inputs must still be able to create streams.
 std::int64_t eviction_of_new_stream(const CreateStreamRequest& request,
-                                    const MetaDefaults& defaults,
-                                    std::span<const net::NodeRoute> nodes) {
+                                    const MetaDefaults& defaults) {
   if (request.evict_after_ms) return *request.evict_after_ms;
-  const bool applies = request.for_logs && request.config.empty() &&
-                       check_command_supported(nodes, net::kOperationsCommandVersion);
-  return applies ? defaults.logs_evict_after_ms : -1;
+  return request.for_logs && request.config.empty() ? defaults.logs_evict_after_ms : -1;
 }
 
 // The shards of the streams that were created or changed since `before`. Returns nothing if the
@@ -236,7 +232,8 @@ void MetaGroup::begin() {
                              .node = {.node = identity_.node, .incarnation = identity_.incarnation},
                              .data_groups = data_groups_,
                              .others = {},
-                             .founders = founders_};
+                             .founders = founders_,
+                             .feature_level = identity_.feature_level};
   for (const ReplicaId& member : identity_.members) {
     if (member.node == identity_.node) continue;
     command.others.push_back(member);
@@ -346,9 +343,6 @@ std::optional<MonotonicTime> MetaGroup::reconcile_if_due(const Now& now) {
 
 void MetaGroup::propose(Payload command, MonotonicTime deadline, Reply<Done> reply, EntryUse use) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
-  const auto understood =
-      check_command_supported(state_->map().nodes(), command_version_of(command));
-  if (!understood) return reply(refuse(understood.error()));
   auto audited = auditor_.attach(std::move(command));
   if (!audited) return reply(refuse(audited.error()));
   command = *std::move(audited);
@@ -474,7 +468,7 @@ void MetaGroup::create_stream(const CreateStreamRequest& request,
       .pick = pick_id(),
       .config = request.config,
       .creator = request.creator,
-      .evict_after_ms = eviction_of_new_stream(request, defaults_, state_->map().nodes())};
+      .evict_after_ms = eviction_of_new_stream(request, defaults_)};
   const bool exists = state_->table()->find(command.name) != nullptr;
   // A stream from a restored backup may have a name that is no longer allowed.
   if (const auto valid = check_new_stream_name(command.name);
@@ -616,8 +610,6 @@ bool MetaGroup::is_responsive(const ReplicaId& node) const {
 void MetaGroup::add_node(const AddNodeRequest& request, Reply<JoinOutcome> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
   const auto table = state_->table();
-  const auto new_enough = check_joining_node(table->nodes(), request.command_version);
-  if (!new_enough) return reply(refuse(new_enough.error()));
   std::optional<NodeId> replaces;
   for (const net::NodeRoute& node : table->nodes()) {
     const bool same_address = !request.address.empty() && node.address == request.address;
@@ -629,7 +621,8 @@ void MetaGroup::add_node(const AddNodeRequest& request, Reply<JoinOutcome> reply
     }
     replaces = node.replica.node;
   }
-  propose(encode_add_node(request.incarnation, replaces), request.deadline,
+  propose(encode_add_node(request.incarnation, replaces, request.max_feature_level),
+          request.deadline,
           [this, reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
             if (!outcome) return reply(std::unexpected(outcome.error()));
             const MetaOutcome& became = state_->last_outcome();
@@ -773,6 +766,25 @@ void MetaGroup::add_groups(std::uint32_t count, MonotonicTime deadline,
           });
 }
 
+void MetaGroup::finalize(FeatureLevel level, MonotonicTime deadline, Reply<Done> reply) {
+  if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
+  if (level <= state_->table()->feature_level()) return reply(Done{});
+  for (const net::NodeRoute& node : state_->map().nodes()) {
+    if (!is_responsive(node.replica)) {
+      return reply(
+          refuse(Errc::kUnavailable, fmt::format("node {} does not respond; start it, or remove it",
+                                                 node.replica.node.value())));
+    }
+    // The node may have restarted with another version, which the metadata does not show yet.
+    const auto hello = last_hellos_.find(node.replica.node);
+    const auto supported = check_node_supports(
+        hello != last_hellos_.end() && hello->second.start > node.start ? hello->second : node,
+        level);
+    if (!supported) return reply(refuse(supported.error()));
+  }
+  execute(encode_raise_feature_level(level), deadline, std::move(reply), EntryUse::kFreesSpace);
+}
+
 void MetaGroup::note_node(const net::NodeRoute& hello_route) {
   const auto table = state_->table();
   const auto known =
@@ -784,9 +796,6 @@ void MetaGroup::note_node(const net::NodeRoute& hello_route) {
     return;
   }
   if (hello_route.start < known->start) return;
-  // The cluster may have been upgraded since the node joined. Its hello was refused, or will be.
-  if (known->address.empty() && !check_joining_node(table->nodes(), hello_route.command_version))
-    return;
   last_hellos_.insert_or_assign(hello_route.replica.node, hello_route);
   net::NodeRoute now = hello_route;
   now.draining = known->draining;

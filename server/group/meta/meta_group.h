@@ -43,6 +43,7 @@
 #include "server/state/meta/move_table.h"
 #include "server/state/meta/stream_config.h"
 #include "server/state/shard/shard_state.h"
+#include "storage/format/feature_level.h"
 #include "storage/node/identity_file.h"
 
 namespace lignum::server {
@@ -108,8 +109,8 @@ struct AddNodeRequest {
   NodeIncarnation incarnation;
   // host:port, if known.
   std::string address;
-  // The newest version of log commands that the node understands (net::kCommandVersion).
-  std::uint32_t command_version = 0;
+  // The highest feature level that the node supports.
+  FeatureLevel max_feature_level = kFirstFeatureLevel;
   MonotonicTime deadline{};
 };
 
@@ -202,8 +203,8 @@ class MetaGroup final : public Group {
   void delete_stream(const std::string& name, MonotonicTime deadline, Reply<StreamId> reply);
   // Adds a node without data to the cluster. A repeated request with the same `incarnation` gets
   // the same node id. If a member with the same address does not respond, the new node replaces it.
-  // Groups use the node once its address is known. Fails with kUnsupported if the node runs an
-  // older version than all members.
+  // Groups use the node once its address is known. Fails with kUnsupported if the node does not
+  // support the cluster's feature level.
   void add_node(const AddNodeRequest& request, Reply<JoinOutcome> reply);
   // Removes a node that does not respond. Its replicas stay in their Raft groups until they are
   // replaced. Fails with kConflict if the node responds.
@@ -220,6 +221,9 @@ class MetaGroup final : public Group {
   void complete_bootstrap();
   // Adds data groups. Replies with the new number of data groups.
   void add_groups(std::uint32_t count, MonotonicTime deadline, Reply<std::uint32_t> reply);
+  // Raises the cluster's feature level, unless it is as high already. Fails with kUnsupported if a
+  // member does not support `level`, and with kUnavailable if one does not respond.
+  void finalize(FeatureLevel level, MonotonicTime deadline, Reply<Done> reply);
   // Handles a hello, the handshake message in which a connecting node describes itself. If the node
   // is a member and the cluster metadata differs from `hello_route`, the leader updates the
   // metadata, and retries until that succeeds.
@@ -283,10 +287,8 @@ class MetaGroup final : public Group {
   // True if this node runs with a token that the metadata group has not recorded: the first one, or
   // a new one.
   [[nodiscard]] bool token_unrecorded() const;
-  // Retries until all members understand the command.
   void record_token(const Now& now);
-  // Proposes a command and replies when it is applied. Fails with kUnsupported if a member does not
-  // understand the command, because that member's replica would halt.
+  // Proposes a command and replies when it is applied.
   void propose(Payload command, MonotonicTime deadline, Reply<Done> reply,
                EntryUse use = EntryUse::kTakesSpace);
   // Like propose(), but also fails if the state machine rejects the command.

@@ -375,6 +375,10 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
   out.begin(MetricType::kGauge, "build_info", "Always 1")
       .add(1, {{.name = "version", .value = stat.version()},
                {.name = "node", .value = std::to_string(stat.node_id())}});
+  out.gauge("feature_level", "The feature level that is in effect on this node",
+            stat.feature_level());
+  out.gauge("max_feature_level", "The highest feature level that this node supports",
+            stat.max_feature_level());
   out.gauge("cluster_nodes", "Nodes in the cluster, including those that are down", nodes);
   out.counter("appended_records_total", "Records appended to the groups that this node leads",
               static_cast<double>(stat.appended_records()));

@@ -19,6 +19,7 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/state/meta/placement.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::server {
 
@@ -28,41 +29,13 @@ std::unexpected<Error> no_member(NodeId node) {
   return fail(Errc::kNotFound, fmt::format("the cluster has no node {}", node.value()));
 }
 
-// Returns the member with the lowest command version, or null if none has sent a hello.
-const net::NodeRoute* oldest_of(std::span<const net::NodeRoute> members) {
-  const net::NodeRoute* oldest = nullptr;
-  for (const net::NodeRoute& node : members) {
-    if (node.address.empty()) continue;
-    if (oldest == nullptr || node.command_version < oldest->command_version) oldest = &node;
-  }
-  return oldest;
-}
-
 }  // namespace
 
-Result<void> check_command_supported(std::span<const net::NodeRoute> members,
-                                     std::uint32_t command_version) {
-  if (command_version == 0) return {};
-  if (members.empty()) {
-    return fail(Errc::kUnavailable, "the members of the cluster are not known here yet; retry");
-  }
-  const net::NodeRoute* const oldest = oldest_of(members);
-  if (oldest == nullptr || oldest->command_version >= command_version) return {};
+Result<void> check_node_supports(const net::NodeRoute& node, FeatureLevel level) {
+  if (node.max_feature_level >= level) return {};
   return fail(Errc::kUnsupported,
-              fmt::format("node {} still runs an older version; upgrade it first",
-                          oldest->replica.node.value()));
-}
-
-Result<void> check_joining_node(std::span<const net::NodeRoute> members,
-                                std::uint32_t command_version) {
-  const net::NodeRoute* const oldest = oldest_of(members);
-  // Before the first hello, this node may have proposed everything that it understands.
-  const std::uint32_t needed = oldest == nullptr ? net::kCommandVersion : oldest->command_version;
-  if (command_version >= needed) return {};
-  return fail(
-      Errc::kUnsupported,
-      "the new node runs an older version than the cluster; install the version of the other "
-      "nodes");
+              fmt::format("node {} does not support feature level {}; upgrade it first",
+                          node.replica.node.value(), level.value()));
 }
 
 Error forming_error(std::span<const std::string> founders) {

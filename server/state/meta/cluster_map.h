@@ -4,8 +4,7 @@
 //
 // A group is a Raft group; data groups store shards. An incarnation is an id that distinguishes a
 // recreated data directory or replica from its predecessor. The epoch is the version number of the
-// cluster metadata. A command version numbers the set of log commands that a build understands;
-// each node reports its version in its hello, the first message on a connection.
+// cluster metadata. Each node describes itself in its hello, the first message on a connection.
 //
 // Part of the cluster metadata (meta_state.h) and changed only by its commands, so every node has
 // the same map. It describes the desired state, toward which the groups
@@ -25,18 +24,12 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/state/meta/placement.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::server {
 
-// Fails if a member does not support commands of this version (net::kCommandVersion), because its
-// replicas would halt. Members that have never sent a hello are ignored, because they have no
-// replicas yet. kUnsupported names the oldest member; kUnavailable means that no member is known.
-[[nodiscard]] Result<void> check_command_supported(std::span<const net::NodeRoute> members,
-                                                   std::uint32_t command_version);
-// Fails with kUnsupported if the logs may contain commands that a new member does not understand.
-// The new member's `command_version` must be at least the lowest one among `members`.
-[[nodiscard]] Result<void> check_joining_node(std::span<const net::NodeRoute> members,
-                                              std::uint32_t command_version);
+// Fails with kUnsupported if the node has not reported that it supports `level`.
+[[nodiscard]] Result<void> check_node_supports(const net::NodeRoute& node, FeatureLevel level);
 
 // Returns the kUnavailable error of a new cluster that is waiting for `founders` to join.
 [[nodiscard]] Error forming_error(std::span<const std::string> founders);

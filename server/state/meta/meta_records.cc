@@ -18,7 +18,6 @@
 #include "net/proto/commands.pb.h"
 #include "net/routing/hash_ring.h"
 #include "net/routing/routing_table.h"
-#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -34,6 +33,7 @@
 #include "server/state/meta/stream_growth.h"
 #include "server/state/meta/user_table.h"
 #include "storage/format/byte_order.h"
+#include "storage/format/feature_level.h"
 #include "storage/node/state_store.h"
 
 namespace lignum::server {
@@ -108,15 +108,6 @@ std::string stream_record(const net::StreamRoute& stream) {
   return record.SerializeAsString();
 }
 
-// Older versions reject a rule for the audit stream.
-bool names_audit_stream(const schema::MetaCommand& command) {
-  const schema::UserSettings& user =
-      command.has_add_user() ? command.add_user().user() : command.set_user().user();
-  return std::ranges::any_of(user.rules(), [](const schema::AccessRuleRecord& rule) {
-    return rule.names() == kAuditStream;
-  });
-}
-
 }  // namespace
 
 Payload payload_of(const schema::MetaCommand& command) {
@@ -132,6 +123,7 @@ Payload encode_init_cluster(const InitClusterCommand& command) {
   body.set_node(command.node.node.value());
   body.set_node_incarnation(command.node.incarnation.value());
   body.set_ring_version(net::kRingVersion);
+  body.set_feature_level(command.feature_level.value());
   for (const GroupId group : command.data_groups) body.add_groups(group.value());
   for (const ReplicaId& other : command.others) {
     schema::NodeRecord& node = *body.add_others();
@@ -186,8 +178,10 @@ Payload encode_allocate_producers(std::uint32_t count) {
   return payload_of(out);
 }
 
-Payload encode_add_node(NodeIncarnation incarnation, std::optional<NodeId> replaces) {
+Payload encode_add_node(NodeIncarnation incarnation, std::optional<NodeId> replaces,
+                        FeatureLevel max_feature_level) {
   schema::MetaCommand out;
+  out.mutable_add_node()->set_max_feature_level(max_feature_level.value());
   out.mutable_add_node()->set_incarnation(incarnation.value());
   if (replaces) out.mutable_add_node()->set_replaces(replaces->value());
   return payload_of(out);
@@ -208,7 +202,7 @@ Payload encode_set_address(const net::NodeRoute& node) {
   body.set_start(node.start);
   body.set_boot_id(node.boot_id);
   body.set_zone(node.zone);
-  body.set_command_version(node.command_version);
+  body.set_max_feature_level(node.max_feature_level.value());
   return payload_of(out);
 }
 
@@ -237,72 +231,17 @@ Payload encode_set_token(std::string_view cluster_key) {
   return payload_of(out);
 }
 
-std::uint32_t command_version_of(const Payload& command) {
-  schema::MetaCommand parsed;
-  const Bytes bytes = command.bytes();
-  CHECK(parsed.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())));
-  if (parsed.change_stream().has_shards()) return net::kKafkaProgramsCommandVersion;
-  if (parsed.has_audit() || names_audit_stream(parsed)) return net::kOperationsCommandVersion;
-  switch (parsed.body_case()) {
-    case schema::MetaCommand::kAddAuditEvents:
-    case schema::MetaCommand::kAuditCopied:
-      return net::kOperationsCommandVersion;
-    case schema::MetaCommand::kSetReplicas:
-    case schema::MetaCommand::kSetDraining:
-    case schema::MetaCommand::kAddGroups:
-    case schema::MetaCommand::kSetToken:
-      return 1;
-    case schema::MetaCommand::kAddUser:
-    case schema::MetaCommand::kSetUser:
-    case schema::MetaCommand::kRemoveUser:
-    case schema::MetaCommand::kAddKey:
-    case schema::MetaCommand::kRemoveKey:
-    case schema::MetaCommand::kNoteKeyUse:
-      return user_command_version(parsed);
-    case schema::MetaCommand::kAddRole:
-    case schema::MetaCommand::kSetRole:
-    case schema::MetaCommand::kRemoveRole:
-    case schema::MetaCommand::kAddProvider:
-    case schema::MetaCommand::kSetProvider:
-    case schema::MetaCommand::kRemoveProvider:
-    case schema::MetaCommand::kLogIn:
-    case schema::MetaCommand::kRemoveExpiredUs:
-      return net::kOperationsCommandVersion;
-    case schema::MetaCommand::kPlanMove:
-    case schema::MetaCommand::kNoteSection:
-    case schema::MetaCommand::kForgetSection:
-    case schema::MetaCommand::kBalanceOff:
-      return net::kMovesCommandVersion;
-    case schema::MetaCommand::kNoteGrowth:
-      return net::kKafkaProgramsCommandVersion;
-    case schema::MetaCommand::kRules:
-      return net::kOperationsCommandVersion;
-    case schema::MetaCommand::kCreateStream:
-      if (parsed.create_stream().has_evict_after_ms()) return net::kOperationsCommandVersion;
-      return parsed.create_stream().config().empty() && parsed.create_stream().creator().empty()
-                 ? 0
-                 : net::kConfigCommandVersion;
-    case schema::MetaCommand::kChangeStream:
-      if (parsed.change_stream().has_evict_after_ms()) return net::kOperationsCommandVersion;
-      return parsed.change_stream().config().empty() ? 0 : net::kConfigCommandVersion;
-    case schema::MetaCommand::kCompleteBootstrap:
-      return net::kBootstrapCommandVersion;
-    case schema::MetaCommand::kInitCluster:
-    case schema::MetaCommand::kDeleteStream:
-    case schema::MetaCommand::kAllocateProducers:
-    case schema::MetaCommand::kAddNode:
-    case schema::MetaCommand::kSetAddress:
-    case schema::MetaCommand::kRemoveNode:
-    case schema::MetaCommand::BODY_NOT_SET:
-      return 0;
-  }
-  return 0;
+Payload encode_raise_feature_level(FeatureLevel level) {
+  schema::MetaCommand out;
+  out.set_raise_feature_level(level.value());
+  return payload_of(out);
 }
 
 std::string MetaState::cluster_record() const {
   schema::ClusterRecord record;
   if (cluster_) record.set_cluster_id(cluster_->data(), cluster_->size());
   record.set_ring_version(ring_version_);
+  record.set_feature_level(feature_level_.value());
   for (const GroupId group : data_groups_) record.add_groups(group.value());
   record.set_epoch(epoch_.value());
   record.set_next_stream(next_stream_.value());
@@ -320,7 +259,7 @@ std::string MetaState::cluster_record() const {
     out.set_boot_id(node.boot_id);
     out.set_zone(node.zone);
     out.set_draining(node.draining);
-    out.set_command_version(node.command_version);
+    out.set_max_feature_level(node.max_feature_level.value());
   }
   return record.SerializeAsString();
 }
@@ -396,6 +335,7 @@ Result<void> MetaState::restore_cluster(std::string_view value) {
     cluster_ = id;
   }
   ring_version_ = record.ring_version();
+  feature_level_ = stored_feature_level(record.feature_level());
   data_groups_.clear();
   for (const std::uint32_t group : record.groups()) data_groups_.emplace_back(group);
   epoch_ = Epoch(record.epoch());
@@ -411,7 +351,7 @@ Result<void> MetaState::restore_cluster(std::string_view value) {
                      .address = node.address(),
                      .start = node.start(),
                      .boot_id = node.boot_id(),
-                     .command_version = node.command_version(),
+                     .max_feature_level = stored_feature_level(node.max_feature_level()),
                      .zone = node.zone(),
                      .draining = node.draining()});
   }

@@ -36,6 +36,7 @@
 #include "server/state/meta/user_table.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/shard_state_codec.h"
+#include "storage/format/feature_level.h"
 #include "storage/format/record_batch.h"
 
 namespace lignum::server {
@@ -59,7 +60,7 @@ net::NodeRoute node_from_command(const schema::SetAddress& command) {
           .address = command.address(),
           .start = command.start(),
           .boot_id = command.boot_id(),
-          .command_version = command.command_version(),
+          .max_feature_level = stored_feature_level(command.max_feature_level()),
           .zone = command.zone()};
 }
 
@@ -195,6 +196,8 @@ MetaOutcome MetaState::execute(const schema::MetaCommand& command, WallTime now)
       return add_groups(command.add_groups());
     case schema::MetaCommand::kSetToken:
       return set_token(command.set_token());
+    case schema::MetaCommand::kRaiseFeatureLevel:
+      return map_changed(raise_feature_level(FeatureLevel(command.raise_feature_level())));
     case schema::MetaCommand::kAddUser:
     case schema::MetaCommand::kSetUser:
     case schema::MetaCommand::kRemoveUser:
@@ -237,6 +240,7 @@ MetaOutcome MetaState::init_cluster(const schema::InitCluster& command) {
   std::memcpy(id.data(), command.cluster_id().data(), id.size());
   cluster_ = id;
   ring_version_ = command.ring_version();
+  feature_level_ = stored_feature_level(command.feature_level());
   founders_.assign(command.founders().begin(), command.founders().end());
   std::vector<net::NodeRoute> nodes;
   nodes.push_back({.replica = {.node = NodeId(command.node()),
@@ -382,6 +386,12 @@ MetaOutcome MetaState::allocate_producers(std::uint32_t count) {
 
 MetaOutcome MetaState::add_node(const schema::AddNode& command) {
   if (!cluster_) return Error(Errc::kUnavailable, "the cluster is not initialized yet");
+  if (FeatureLevel(command.max_feature_level()) < feature_level_) {
+    return Error(Errc::kUnsupported,
+                 fmt::format("the new node does not support the cluster's feature level {}; "
+                             "install the version of the other nodes",
+                             feature_level_.value()));
+  }
   const std::size_t before = map_.nodes().size();
   const auto added = map_.add_node(
       NodeIncarnation(command.incarnation()),
@@ -439,6 +449,14 @@ MetaOutcome MetaState::set_token(const schema::SetToken& command) {
   return TokenSet{};
 }
 
+Result<void> MetaState::raise_feature_level(FeatureLevel level) {
+  if (!cluster_) return fail(Errc::kUnavailable, "the cluster is not initialized yet");
+  if (level <= feature_level_) return {};
+  for (const net::NodeRoute& node : map_.nodes()) TRY(check_node_supports(node, level));
+  feature_level_ = level;
+  return {};
+}
+
 MetaOutcome MetaState::map_changed(const Result<void>& outcome) {
   if (!outcome) return outcome.error();
   epoch_ = epoch_.next();
@@ -474,6 +492,7 @@ std::shared_ptr<const net::RoutingTable> MetaState::table() const {
     next->set_nodes(std::move(nodes));
     next->set_group_routes(map_.groups());
     next->set_founders(founders_);
+    next->set_feature_level(feature_level_);
   } else {
     const std::vector<StreamId> changed(stale_streams_.begin(), stale_streams_.end());
     next = std::make_shared<net::RoutingTable>(table_->changed(epoch_, changed, streams_));

@@ -59,6 +59,7 @@
 #include "server/state/meta/rule_table.h"
 #include "server/state/meta/stream_config.h"
 #include "server/state/meta/user_table.h"
+#include "storage/format/feature_level.h"
 #include "storage/node/state_store.h"
 
 namespace lignum::schema {
@@ -93,6 +94,7 @@ struct InitClusterCommand {
   std::vector<ReplicaId> others;
   // host:port of the nodes that must join before streams or users can be created.
   std::vector<std::string> founders{};
+  FeatureLevel feature_level = kFirstFeatureLevel;
 };
 
 struct CreateStreamCommand {
@@ -135,8 +137,10 @@ struct ChangeStreamCommand {
 // Reserves producer ids for `count` producers; see ProducersAllocated.
 [[nodiscard]] Payload encode_allocate_producers(std::uint32_t count);
 // Adds the node whose data directory is identified by `incarnation`, and assigns it a NodeId.
-// `replaces` names a node with a lost disk whose place the new node takes.
-[[nodiscard]] Payload encode_add_node(NodeIncarnation incarnation, std::optional<NodeId> replaces);
+// `replaces` names a node with a lost disk whose place the new node takes. The command fails
+// with kUnsupported if `max_feature_level` is below the cluster's level.
+[[nodiscard]] Payload encode_add_node(NodeIncarnation incarnation, std::optional<NodeId> replaces,
+                                      FeatureLevel max_feature_level = kFirstFeatureLevel);
 [[nodiscard]] Payload encode_remove_node(NodeId node);
 // Records the addresses at which a node is reached.
 [[nodiscard]] Payload encode_set_address(const net::NodeRoute& node);
@@ -150,13 +154,12 @@ inline constexpr std::size_t kPlacementsPerCommandMax = 1000;
 // Makes the token with this public key the current one, and retires the previous token. A retired
 // token cannot become current again.
 [[nodiscard]] Payload encode_set_token(std::string_view cluster_key);
+// Raises the cluster's feature level, unless it is as high already. The command fails with
+// kUnsupported unless the last recorded hello of every member supports the level.
+[[nodiscard]] Payload encode_raise_feature_level(FeatureLevel level);
 
 // Serializes a command as the payload of a log entry.
 [[nodiscard]] Payload payload_of(const schema::MetaCommand& command);
-
-// Returns the lowest command version (net::kCommandVersion) that a replica needs to apply the
-// command. The version rises whenever a release adds commands.
-[[nodiscard]] std::uint32_t command_version_of(const Payload& command);
 
 // The results of the commands; see MetaState::last_outcome().
 struct ClusterInitialized {};
@@ -255,6 +258,7 @@ class MetaState final : public StateMachine {
   [[nodiscard]] MetaOutcome set_replicas(const schema::SetReplicas& command);
   [[nodiscard]] MetaOutcome add_groups(const schema::AddGroups& command);
   [[nodiscard]] MetaOutcome set_token(const schema::SetToken& command);
+  [[nodiscard]] Result<void> raise_feature_level(FeatureLevel level);
   // Stores the recovery number of a membership entry, which increases with each forced recovery
   // from a lost quorum.
   Result<void> note_recovery(const Entry& entry);
@@ -269,6 +273,7 @@ class MetaState final : public StateMachine {
 
   std::optional<ClusterId> cluster_;
   std::uint32_t ring_version_ = net::kRingVersion;
+  FeatureLevel feature_level_ = kFirstFeatureLevel;
   // The public keys of the tokens, oldest first. The last one belongs to the current token.
   std::vector<std::string> cluster_keys_;
   // The nodes that a new cluster is waiting for. Empty once all have joined.

@@ -6,7 +6,7 @@
 //
 // A stream stores only the settings that were set explicitly (net::StreamRoute::config). All
 // functions are pure. The metadata state machine calls update_stream(), and all its replicas must
-// reach the same result, so accepting a new setting or value needs a new net::kCommandVersion.
+// reach the same result, so accepting a new setting or value needs a new feature level.
 
 #include <cstdint>
 #include <functional>

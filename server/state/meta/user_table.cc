@@ -335,15 +335,6 @@ Error no_role_error(const ExternalIdentity& identity) {
                   identity.display_name, identity.subject, identity.provider)};
 }
 
-std::uint32_t user_command_version(const schema::MetaCommand& command) {
-  constexpr std::uint32_t kUsersCommandVersion = 2;
-  const User user =
-      read_settings(command.has_add_user() ? command.add_user().user() : command.set_user().user());
-  const bool is_new = command.add_user().expires_us() != 0 || command.add_key().expires_us() != 0 ||
-                      user.may(Permission::kImpersonate, {});
-  return is_new ? net::kOperationsCommandVersion : kUsersCommandVersion;
-}
-
 Result<void> UserTable::apply(const schema::MetaCommand& command, WallTime now) {
   if (command.has_add_user()) return add(command.add_user(), now);
   if (command.has_set_user()) return set(command.set_user().user());

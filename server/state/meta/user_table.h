@@ -93,9 +93,6 @@ inline constexpr Duration kLastLoginStep = kDay;
 // The error of a login that matches no role.
 [[nodiscard]] Error no_role_error(const ExternalIdentity& identity);
 
-// Returns the command version that a command of this table needs.
-[[nodiscard]] std::uint32_t user_command_version(const schema::MetaCommand& command);
-
 class UserTable {
  public:
   // Applies one of the commands above; `now` is the append time of its entry. Changes nothing on

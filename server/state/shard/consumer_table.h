@@ -32,9 +32,6 @@ namespace lignum::server {
 
 // The number of shards of kConsumersStream.
 inline constexpr std::uint32_t kConsumersShards = 16;
-// The first version of the set of replicated commands (net::kCommandVersion) that includes the
-// commands below.
-inline constexpr std::uint32_t kConsumersCommandVersion = 3;
 
 // A consumer group, and the shard that stores it.
 struct ConsumerKey {

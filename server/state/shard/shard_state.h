@@ -144,9 +144,6 @@ struct Shard {
 [[nodiscard]] Payload encode_note_gap(const AgeNote& note);
 // Ends the gap. Its length is the amount by which `wall_ahead` has grown across the outage.
 [[nodiscard]] Payload encode_close_gap(Duration wall_ahead);
-// Returns the lowest command version (net::kCommandVersion) that a replica needs to apply the
-// command. The version rises whenever a release adds commands.
-[[nodiscard]] std::uint32_t version_of_shard_command(Bytes payload);
 // Returns the shard that this payload trims, drops, seals, takes, erases records of, announces more
 // shards in or ends a compaction of. Returns nullopt for other commands.
 [[nodiscard]] std::optional<ShardKey> shard_of_command(Bytes payload);

@@ -187,36 +187,6 @@ Payload encode_close_gap(Duration wall_ahead) {
   return encode(command);
 }
 
-std::uint32_t version_of_shard_command(Bytes payload) {
-  schema::ShardCommand command;
-  CHECK(command.ParseFromArray(payload.data(), static_cast<int>(payload.size())));
-  switch (command.body_case()) {
-    case schema::ShardCommand::kNoteAge:
-    case schema::ShardCommand::kCloseGap:
-      return 1;
-    case schema::ShardCommand::kConsumers:
-      return kConsumersCommandVersion;
-    case schema::ShardCommand::kSeal:
-    case schema::ShardCommand::kTake:
-    case schema::ShardCommand::kForgetProducers:
-    case schema::ShardCommand::kCompared:
-      return net::kMovesCommandVersion;
-    case schema::ShardCommand::kGrow:
-      return net::kKafkaProgramsCommandVersion;
-    case schema::ShardCommand::kErase:
-      return net::kEraseCommandVersion;
-    case schema::ShardCommand::kBeginCompaction:
-    case schema::ShardCommand::kEndCompaction:
-      return net::kKafkaProgramsCommandVersion;
-    case schema::ShardCommand::kOpen:
-    case schema::ShardCommand::kDrop:
-    case schema::ShardCommand::kTrim:
-    case schema::ShardCommand::BODY_NOT_SET:
-      return 0;
-  }
-  return 0;
-}
-
 std::string encode_shard_state_key(ShardKey key) { return key_text(kShardKeyBytes, key); }
 
 std::string encode_producer_state_key(ShardKey key, ProducerId producer) {

@@ -22,10 +22,8 @@ class MetadataAddresses : public testing::ClusterTest {
  protected:
   // Delivers the hello that node `from` sends to node `to` at its start number `start`.
   void greet(std::size_t from, std::size_t to, std::uint64_t start) {
-    const net::NodeRoute hello{.replica = cluster.cell(from).self,
-                               .address = address(from, start),
-                               .start = start,
-                               .command_version = net::kCommandVersion};
+    const net::NodeRoute hello{
+        .replica = cluster.cell(from).self, .address = address(from, start), .start = start};
     cluster.node(to).host().router().on_meta([hello](MetaGroup& meta) { meta.note_node(hello); });
   }
   // The nodes swap addresses at every start.

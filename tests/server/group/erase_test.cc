@@ -234,13 +234,6 @@ TEST_F(EraseTest, RefusesOffsetsThatAreNotTheRecordsThatWereRead) {
   EXPECT_THAT(values(0), ElementsAre("kept1"));
 }
 
-TEST_F(EraseTest, IsRefusedWhileANodeDoesNotKnowTheCommand) {
-  ASSERT_NO_FATAL_FAILURE(serve());
-  greet(cluster, net::kEraseCommandVersion - 1);
-  append(1, "kept");
-  EXPECT_EQ(code_of(ask(erase_request(stream, 0, 1))), Errc::kUnsupported);
-}
-
 TEST_F(EraseTest, TrimInsideABatchDoesNotRevealItsErasedRecords) {
   ASSERT_NO_FATAL_FAILURE(serve());
   append(3, "word");

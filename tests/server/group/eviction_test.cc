@@ -57,9 +57,7 @@ class EvictionTest : public ::testing::Test {
     cluster->advance(nodes == 1 ? kSecond : 40 * kSecond);
     clients = std::make_unique<InternalClients>(*cluster);
   }
-  void enable_compression() {
-    store.before_compression = [] { return Result<void>(); };
-  }
+  void enable_compression() { store.compress = true; }
   void advance(Duration duration) { clients->advance(duration); }
   std::size_t leader(GroupId group = kGroup) { return cluster->leader(group).value_or(0); }
   DiskLimit& limit(std::size_t node = 0) { return cluster->node(node).host().disk_limit(); }
@@ -380,7 +378,7 @@ TEST_F(EvictionTest, MovedShardLosesItsOlderSectionFirst) {
   expect_near_limit();
 }
 
-TEST_F(EvictionTest, OnlyLogInputsGetDefaultPolicyAndOnlyOnceAllNodesKnowIt) {
+TEST_F(EvictionTest, OnlyNewStreamsOfLogInputsGetDefaultPolicy) {
   serve(3);
   const auto create_for_logs = [this](const std::string& name) {
     wire::Request request = create_request(name);
@@ -390,10 +388,6 @@ TEST_F(EvictionTest, OnlyLogInputsGetDefaultPolicyAndOnlyOnceAllNodesKnowIt) {
   };
   EXPECT_EQ(create_for_logs("app"), 3'600'000);
   EXPECT_EQ(create_for_logs("unused"), kNever);
-
-  greet(*cluster, net::kOperationsCommandVersion - 1);
-  EXPECT_EQ(create_for_logs("during-upgrade"), kNever);
-  EXPECT_EQ(code_of(set_policy("unused", 0)), Errc::kUnsupported);
 }
 
 TEST(EvictionPolicy, CompactedAndInternalStreamsAreNeverEvictable) {

@@ -237,12 +237,6 @@ TEST_F(Moves, RejectsInvalidMovesWithExplanation) {
   EXPECT_EQ(route().plan(ShardNumber(0)), nullptr);
 }
 
-TEST_F(Moves, NothingMovesWhileANodeIsOlder) {
-  ASSERT_NO_FATAL_FAILURE(serve());
-  testing::greet(cluster, net::kMovesCommandVersion - 1);
-  EXPECT_THAT(move(other).response.failure().message(), HasSubstr("node 1 still runs an older"));
-}
-
 class Balance : public Moves {
  protected:
   Balance() : Moves(1) {}

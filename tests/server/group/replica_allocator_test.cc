@@ -64,10 +64,8 @@ class ReplicaAllocatorTest : public ClusterTest {
     const auto leader = cluster.leader(kMetaGroup);
     if (!leader) return;
     for (std::size_t i = 0; i < cluster.size(); ++i) {
-      const net::NodeRoute node{.replica = cluster.cell(i).self,
-                                .address = "sim:" + std::to_string(i),
-                                .start = 1,
-                                .command_version = net::kCommandVersion};
+      const net::NodeRoute node{
+          .replica = cluster.cell(i).self, .address = "sim:" + std::to_string(i), .start = 1};
       cluster.node(*leader).host().router().on_meta(
           [node](MetaGroup& meta) { meta.note_node(node); });
     }

@@ -161,22 +161,6 @@ TEST_F(PeerHello, AnOldCopyIsRefused) {
   EXPECT_EQ(refused(greet(copy)), Errc::kCorrupt);
 }
 
-TEST_F(PeerHello, RejectsOutdatedNodeAtFirstHello) {
-  members[0].command_version = 3;
-  net::NodeRoute joined{.replica = {.node = NodeId(3), .incarnation = NodeIncarnation(33)}};
-  members.push_back(joined);
-  joined.address = "127.0.0.1:7420";
-  joined.command_version = 2;
-  const auto greeted = greet(joined);
-  ASSERT_EQ(refused(greeted), Errc::kUnsupported);
-  EXPECT_TRUE(greeted.error().message().contains("older version")) << greeted.error().message();
-  joined.command_version = 3;
-  EXPECT_TRUE(greet(joined));
-  // A member stays one.
-  one.command_version = 2;
-  EXPECT_TRUE(greet(one));
-}
-
 TEST(StartNumber, SurvivesCorruptionOfOneFile) {
   jepsen::SimDisk disk;
   const auto root = disk.root();

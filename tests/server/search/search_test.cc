@@ -251,7 +251,7 @@ class SearchedLog : public ::testing::Test {
   }
 
   void enable_compression() {
-    world.options.before_compression = [] { return Result<void>(); };
+    world.options.compress = true;
     // Otherwise the batches that seal() appends would not compress.
     world.byte_values = 4;
     EXPECT_TRUE(world.open());

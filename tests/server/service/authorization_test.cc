@@ -142,6 +142,7 @@ const std::map<Body, Kind>& kinds() {
       {Body::kDrainNode,
        kind(kAdmin, [](auto& r, auto&, auto) { r.mutable_drain_node()->set_node(99); })},
       {Body::kAddGroups, kind(kAdmin, [](auto& r, auto&, auto) { r.mutable_add_groups(); })},
+      {Body::kFinalize, kind(kAdmin, [](auto& r, auto&, auto) { r.mutable_finalize(); })},
       // No test user has a permission on this consumer group.
       {Body::kConsumers, kind(kAdmin,
                               [](auto& r, auto&, auto) {

@@ -15,7 +15,7 @@
 #include "raft/base/error.h"
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"
-#include "storage/node/identity_file.h"
+#include "storage/format/feature_level.h"
 #include "storage/text/units.h"
 
 namespace lignum::server {
@@ -177,9 +177,9 @@ TEST(Options, CheckConfigVersionAndHelp) {
   EXPECT_THAT(checked->text, HasSubstr("is valid"));
   const auto version = world.parse({"--version"});
   ASSERT_TRUE(version);
-  EXPECT_EQ(version->text, fmt::format("logd 0.1.0 (data formats {} to {}; protocol {})\n",
-                                       storage::kDataFormatVersion,
-                                       storage::kDataFormatVersionNewest, net::kProtocolVersion));
+  EXPECT_EQ(version->text,
+            fmt::format("logd {} (feature level {}, protocol {})\n", server_version(),
+                        kMaxFeatureLevel.value(), net::kProtocolVersion));
   const auto help = world.parse({"--help"});
   ASSERT_TRUE(help);
   EXPECT_THAT(help->text, HasSubstr("Exit status"));

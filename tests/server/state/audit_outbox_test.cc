@@ -155,14 +155,5 @@ TEST_F(AuditOutboxTest, RecoveryAndRestoreSkipNumbersOnlyIfTheOutboxWasUsed) {
   EXPECT_THAT(actions(), ::testing::ElementsAre("trim", "recover metadata", "restore backup"));
 }
 
-TEST_F(AuditOutboxTest, OlderNodesGetNoAuditCommands) {
-  const User auditor{
-      .name = "eve", .rules = {{.permission = Permission::kRead, .names = "__audit"}}, .keys = {}};
-  for (const Payload& command : {with(event("create"), creation("app")), batch(1, 1, true),
-                                 encode_audit_copied({}), encode_set_user(auditor)}) {
-    EXPECT_EQ(command_version_of(command), net::kOperationsCommandVersion);
-  }
-}
-
 }  // namespace
 }  // namespace lignum::server

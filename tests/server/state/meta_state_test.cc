@@ -30,6 +30,7 @@
 #include "server/base/stream_validation.h"
 #include "server/state/meta/placement.h"
 #include "server/state/meta/stream_config.h"
+#include "storage/format/feature_level.h"
 #include "storage/node/state_store.h"
 #include "tests/server/entries.h"
 
@@ -378,16 +379,6 @@ TEST(StreamName, NewNameRejectsLeadingDashAndInternalName) {
   EXPECT_FALSE(check_new_stream_name("a b"));
 }
 
-TEST_F(MetaStateTest, OnlyCommandsWithTopicSettingsNeedTheirVersion) {
-  const ConfigChanges config = {{"segment.ms", "5"}};
-  EXPECT_EQ(command_version_of(encode_create_stream({.name = "a", .shards = 1})), 0U);
-  EXPECT_EQ(command_version_of(encode_create_stream({.name = "a", .shards = 1, .config = config})),
-            net::kConfigCommandVersion);
-  EXPECT_EQ(command_version_of(encode_change_stream(
-                {.name = "a", .retention_ms = {}, .retention_bytes = {}, .config = config})),
-            net::kConfigCommandVersion);
-}
-
 TEST(StreamName, FollowsKafkaTopicRules) {
   EXPECT_TRUE(check_stream_name("a"));
   EXPECT_TRUE(check_stream_name("Web.front-end_2"));
@@ -453,42 +444,31 @@ TEST_F(MetaStateTest, RotatedTokenStaysRetired) {
   EXPECT_EQ(restored.token_state("second"), TokenState::kCurrent);
 }
 
-TEST_F(MetaStateTest, OldestMemberDeterminesSupportedCommands) {
+TEST_F(MetaStateTest, FeatureLevelRisesOnlyIfLastHelloOfEveryMemberSupportsIt) {
   init();
   apply(encode_add_node(NodeIncarnation(20), std::nullopt));
-  apply(encode_add_node(NodeIncarnation(30), std::nullopt));
-  const auto hear = [this](std::uint32_t node, std::uint64_t incarnation, std::uint32_t version) {
+  const auto hear = [this](std::uint32_t node, std::uint64_t incarnation, FeatureLevel supported) {
     apply(encode_set_address(
         {.replica = {.node = NodeId(node), .incarnation = NodeIncarnation(incarnation)},
          .address = "host:1",
-         .command_version = version}));
+         .max_feature_level = supported}));
   };
-  // The highest version that all members understand, which a new one must understand, too.
-  const auto highest = [](const MetaState& of) {
-    const auto& members = of.map().nodes();
-    std::uint32_t version = 0;
-    while (version < 9 && check_command_supported(members, version + 1)) ++version;
-    EXPECT_TRUE(check_joining_node(members, version));
-    EXPECT_TRUE(version == 0 || !check_joining_node(members, version - 1));
-    return version;
+  const auto raise = [this](FeatureLevel level) {
+    apply(encode_raise_feature_level(level));
+    return state.table()->feature_level();
   };
-  EXPECT_TRUE(check_command_supported(state.map().nodes(), 9)) << "none has been heard of";
-  EXPECT_FALSE(check_joining_node(state.map().nodes(), net::kCommandVersion - 1));
-  hear(2, 20, 3);
-  EXPECT_EQ(highest(state), 3U);
-  hear(1, 2, 1);
-  EXPECT_EQ(highest(state), 1U);
-  EXPECT_EQ(check_command_supported(state.map().nodes(), 2).error().message(),
-            "node 1 still runs an older version; upgrade it first");
-  hear(1, 2, 4);
+  hear(1, 2, kTestFeatureLevel);
+  EXPECT_EQ(raise(kTestFeatureLevel), kFirstFeatureLevel) << "node 2 has sent no hello";
+  hear(2, 20, kTestFeatureLevel);
+  hear(1, 2, kMaxFeatureLevel);
+  EXPECT_EQ(raise(kTestFeatureLevel), kFirstFeatureLevel) << "node 1 was rolled back";
+  hear(1, 2, kTestFeatureLevel);
+  EXPECT_EQ(raise(kTestFeatureLevel), kTestFeatureLevel);
+  EXPECT_EQ(raise(kFirstFeatureLevel), kTestFeatureLevel) << "it never falls";
   MetaState restored;
   ASSERT_TRUE(restore_all(restored, pairs_of(state)));
-  EXPECT_EQ(highest(restored), 3U);
-}
-
-TEST(CommandVersions, OfUnknownMembersAreNotGuessed) {
-  EXPECT_TRUE(check_command_supported({}, 0));
-  EXPECT_EQ(check_command_supported({}, 1).error().code(), Errc::kUnavailable);
+  EXPECT_EQ(restored.table()->feature_level(), kTestFeatureLevel);
+  EXPECT_EQ(restored.map().nodes(), state.map().nodes());
 }
 
 }  // namespace

@@ -243,16 +243,6 @@ TEST_F(UserTableTest, KeyIndexFollowsEveryChange) {
   EXPECT_EQ(before->find_by_key(net::hash_key("ben"))->name, "ben");
 }
 
-TEST_F(UserTableTest, OlderNodesNeverSeeExpiryOrImpersonation) {
-  const User proxy{.name = "p", .rules = {{.permission = Permission::kImpersonate}}};
-  for (const Payload& command :
-       {encode_add_key("a", {}, WallTime(kDay)), encode_add_user({}, {}, WallTime(kDay)),
-        encode_add_user(proxy, {}), encode_set_user(proxy), encode_add_role({})}) {
-    EXPECT_EQ(command_version_of(command), net::kOperationsCommandVersion);
-  }
-  EXPECT_EQ(command_version_of(encode_add_key("a", {})), 2U);
-}
-
 class ExternalUsers : public UserTableTest {
  protected:
   static constexpr const char* kIssuer = "https://id.example.com";

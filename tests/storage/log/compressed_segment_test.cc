@@ -50,7 +50,7 @@ using ::testing::IsEmpty;
 const std::string kFirst = segment_file_name(SegmentId(1));
 
 void enable_idle_jobs(LogFixture& world) {
-  world.options.before_compression = [] { return Result<void>(); };
+  world.options.compress = true;
   world.options.search_keys.extract = [](const RecordView& /*record*/,
                                          columns::RecordKeys& /*keys*/) {};
 }
@@ -107,7 +107,7 @@ struct Sealed {
     plain = disk.contents(kFirst);
   }
   void disable_compression() {
-    world.options.before_compression = nullptr;
+    world.options.compress = false;
     EXPECT_TRUE(world.open());
   }
   // Returns an empty string if the log on `other` has all entries, or else what is wrong.
@@ -160,17 +160,6 @@ TEST(CompressedSegmentTest, IncompressibleSegmentIsLeftAlone) {
 TEST(CompressedSegmentTest, WaitsWhileEntriesMayBeTruncated) {
   Sealed log;
   EXPECT_EQ(log.world.log().take_idle(Index(3)), nullptr);
-}
-
-TEST(CompressedSegmentTest, WaitsForFormatVersionUpgrade) {
-  Sealed log;
-  log.world.options.before_compression = []() -> Result<void> {
-    return fail(Errc::kNoSpace, "full");
-  };
-  ASSERT_TRUE(log.world.open());
-  EXPECT_FALSE(run_idle_jobs(log.world.log()));
-  EXPECT_EQ(log.disk.contents(kFirst), log.plain);
-  EXPECT_THAT(unfinished_files(log.disk), IsEmpty());
 }
 
 TEST(CompressedSegmentTest, RetriesAfterLowDiskSpace) {

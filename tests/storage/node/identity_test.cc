@@ -14,6 +14,7 @@
 #include "raft/base/types.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
+#include "storage/format/feature_level.h"
 #include "storage/io/file.h"
 #include "storage/node/identity_file.h"
 #include "tests/storage/crash_images.h"
@@ -151,41 +152,40 @@ TEST(Identity, FullDiskDefersRepair) {
   EXPECT_TRUE(read_identity(*disk.root()).value()->good[0]);
 }
 
-TEST(Identity, ARaisedVersionStaysAndOlderBuildsRefuseIt) {
+TEST(Identity, RaisedFeatureLevelStaysAndOlderBuildRefusesItUnchanged) {
   SimDisk disk;
   const auto root = disk.root();
   ASSERT_TRUE(store_identity(*root, sample()));
-  ASSERT_TRUE(raise_data_format_version(*root, kDataFormatVersionMembers));
-  NodeIdentity raised = sample();
-  raised.format_version = kDataFormatVersionMembers;
-  EXPECT_EQ(load_identity(*root).value(), raised);
-  // Neither a repair nor a request for a lower version reverts it.
-  disk.flip(kIdentityFileName, 9, 0x01);
-  EXPECT_EQ(load_identity(*root).value(), raised);
-  ASSERT_TRUE(raise_data_format_version(*root, kDataFormatVersion));
-  EXPECT_EQ(load_identity(*root).value(), raised);
+  ASSERT_TRUE(raise_feature_level(*root, kTestFeatureLevel));
+  EXPECT_EQ(errc_of(raise_feature_level(*root, kFirstFeatureLevel)), Errc::kUnsupported);
 
-  // This build must reject the next format version.
-  ASSERT_TRUE(raise_data_format_version(*root, kDataFormatVersionNewest + 1));
+  // An older build does not even repair the file.
+  disk.flip(kIdentityFileName, 9, 0x01);
+  const auto before = disk.contents(kIdentityFileName);
   const auto refused = load_identity(*root);
   ASSERT_EQ(errc_of(refused), Errc::kUnsupported);
-  EXPECT_THAT(refused.error().message(), testing::HasSubstr("use the build that wrote it"));
+  EXPECT_THAT(refused.error().message(), testing::HasSubstr("install Lignum next (test) or later"));
+  EXPECT_EQ(disk.contents(kIdentityFileName), before);
+
+  NodeIdentity raised = sample();
+  raised.feature_level = kTestFeatureLevel;
+  EXPECT_EQ(load_identity(*root, kTestFeatureLevel).value(), raised);
+  EXPECT_EQ(errc_of(load_identity(*root)), Errc::kUnsupported) << "the repair keeps the level";
 }
 
-TEST(Identity, RaisingItsVersionLosesNothingInACrash) {
+TEST(Identity, RaisingFeatureLevelLosesNothingInACrash) {
   for (std::uint64_t at = 1;; ++at) {
     SimDisk disk;
     const auto root = disk.root();
     ASSERT_TRUE(store_identity(*root, sample()));
     const auto raising = disk.clone();
     raising->crash_at(at);
-    const bool raised =
-        raise_data_format_version(*raising->root(), kDataFormatVersionMembers).has_value();
+    const bool raised = raise_feature_level(*raising->root(), kTestFeatureLevel).has_value();
     for_each_crash_image(*raising, [&](std::unique_ptr<SimDisk> after) {
-      const auto loaded = load_identity(*after->root());
+      const auto loaded = load_identity(*after->root(), kTestFeatureLevel);
       ASSERT_TRUE(loaded && *loaded) << "crash at call " << at;
       ASSERT_EQ((*loaded)->node, sample().node);
-      if (raised) ASSERT_EQ((*loaded)->format_version, kDataFormatVersionMembers);
+      if (raised) ASSERT_EQ((*loaded)->feature_level, kTestFeatureLevel);
     });
     if (raised) {
       ASSERT_GT(at, 4U);
@@ -194,12 +194,10 @@ TEST(Identity, RaisingItsVersionLosesNothingInACrash) {
   }
 }
 
-TEST(Identity, RefusesOtherVersionsAndContradictions) {
+TEST(Identity, RefusesPreReleaseLayoutsAndContradictions) {
   SimDisk disk;
   ASSERT_TRUE(store_identity(*disk.root(), sample()));
-  // Version 2 does not record which producers were forgotten, and writing it back would lose more
-  // of them.
-  for (const std::uint32_t version : {2U, 77U}) {
+  for (const std::uint32_t version : {2U, 15U}) {
     auto other = disk.contents(kIdentityFileName);
     for (const std::size_t copy : {std::size_t{0}, kBlockBytes}) {
       store_le<std::uint32_t>(other, copy + 4, version);
@@ -208,8 +206,7 @@ TEST(Identity, RefusesOtherVersionsAndContradictions) {
     disk.put(kIdentityFileName, other);
     const auto loaded = load_identity(*disk.root());
     ASSERT_EQ(errc_of(loaded), Errc::kUnsupported);
-    EXPECT_THAT(loaded.error().message(),
-                testing::HasSubstr("format version " + std::to_string(version)));
+    EXPECT_THAT(loaded.error().message(), testing::HasSubstr("from before version 1.0"));
   }
 
   SimDisk two;

@@ -1,0 +1,43 @@
+#pragma once
+
+// Feature levels: the numbers that say which formats a cluster may write, like Kafka's
+// metadata.version (KIP-584). See docs/design/0050-feature-levels.md.
+//
+// A build reads every level from kFirstFeatureLevel to kMaxFeatureLevel, but writes only what the
+// cluster's level allows. The level covers commands and their fields, state, all files of the data
+// directory, messages between nodes, backups and cursors. It rises only with `logctl cluster
+// finalize`.
+
+#include <algorithm>
+#include <cstdint>
+#include <string_view>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+
+namespace lignum {
+
+using FeatureLevel = Id<struct FeatureLevelTag, std::uint32_t>;
+
+// The level of version 1.0.
+inline constexpr FeatureLevel kFirstFeatureLevel{1};
+// The highest level that this build supports.
+inline constexpr FeatureLevel kMaxFeatureLevel{1};
+// Tests let a node support this level, so that it stands in for the next release.
+inline constexpr FeatureLevel kTestFeatureLevel{kMaxFeatureLevel.value() + 1};
+
+// Converts a protobuf field, in which the default of 0 means the first level.
+[[nodiscard]] constexpr FeatureLevel stored_feature_level(std::uint32_t field) {
+  return std::max(FeatureLevel(field), kFirstFeatureLevel);
+}
+
+// Returns the first version of Lignum that supports `level`, such as "1.0.0". It is stored beside
+// the level, so that an older build can name the version that it lacks.
+[[nodiscard]] std::string_view first_version_with(FeatureLevel level);
+
+// Returns the kUnsupported error for `subject`, such as "the backup", whose `level` is above the
+// `supported` one. `version` is the stored first_version_with(level), or empty if it is unknown.
+[[nodiscard]] Error feature_level_error(std::string_view subject, FeatureLevel level,
+                                        std::string_view version, FeatureLevel supported);
+
+}  // namespace lignum

@@ -1,0 +1,177 @@
+// Tests of finalization, and of how nodes follow the cluster's feature level. Level 1 is this
+// release, and level 2 stands in for the next.
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "jepsen/sim/env/sim_disk.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "server/group/meta/meta_group.h"
+#include "server/group/router.h"
+#include "server/service/call.h"
+#include "storage/format/feature_level.h"
+#include "storage/node/identity_file.h"
+#include "tests/server/sim_cluster.h"
+#include "tests/server/sim_node.h"
+
+namespace lignum::server {
+namespace {
+
+using ::testing::HasSubstr;
+
+class FeatureLevelTest : public ::testing::Test {
+ protected:
+  void SetUp() override {
+    ASSERT_TRUE(cluster_.start_all());
+    greet();
+  }
+
+  Router& router(std::size_t node) { return cluster_.node(node).host().router(); }
+  std::size_t leader() {
+    EXPECT_TRUE(cluster_.wait([this] { return cluster_.leader(kMetaGroup).has_value(); }));
+    cluster_.advance(kSecond);
+    return cluster_.leader(kMetaGroup).value_or(0);
+  }
+  std::size_t follower() { return (leader() + 1) % cluster_.size(); }
+
+  // Lets the metadata leader record the versions of the running nodes.
+  void greet() {
+    const std::size_t to = leader();
+    ++start_;
+    for (std::size_t from = 0; from < cluster_.size(); ++from) {
+      if (!cluster_.up(from)) continue;
+      router(to).on_meta([&, from](MetaGroup& meta) {
+        meta.note_node({.replica = cluster_.cell(from).self,
+                        .address = "sim:" + std::to_string(from + 1),
+                        .start = start_,
+                        .max_feature_level = cluster_.cell(from).max_feature_level});
+      });
+    }
+    cluster_.advance(kSecond);
+  }
+  bool restart(std::size_t node, FeatureLevel supported) {
+    if (cluster_.up(node)) cluster_.kill(node);
+    cluster_.cell(node).max_feature_level = supported;
+    return cluster_.start(node);
+  }
+  void upgrade_all() {
+    for (std::size_t node = 0; node < cluster_.size(); ++node) {
+      ASSERT_TRUE(restart(node, kTestFeatureLevel));
+    }
+    greet();
+  }
+
+  std::optional<ServiceReply> finalize() {
+    wire::Request request;
+    request.mutable_finalize()->set_feature_level(kTestFeatureLevel.value());
+    auto reply = cluster_.call(leader(), request);
+    cluster_.advance(kSecond);
+    return reply;
+  }
+  std::string refusal() { return finalize().value_or(ServiceReply()).response.failure().message(); }
+  std::optional<ServiceReply> join(FeatureLevel supported) {
+    wire::Request request;
+    request.mutable_join()->set_incarnation(9);
+    request.mutable_join()->set_max_feature_level(supported.value());
+    return cluster_.call(leader(), request);
+  }
+  FeatureLevel stored(std::size_t node) {
+    const auto read = storage::read_identity(*cluster_.cell(node).disk->root(), kTestFeatureLevel);
+    return read.value().value_or(storage::IdentityRead()).identity.feature_level;
+  }
+
+  testing::SimCluster cluster_{3};
+  std::uint64_t start_ = 0;
+};
+
+TEST_F(FeatureLevelTest, UpgradedNodesKeepTheLevelAndCanGoBack) {
+  upgrade_all();
+  for (std::size_t node = 0; node < cluster_.size(); ++node) {
+    EXPECT_THAT(router(node).require_feature_level(kTestFeatureLevel, "tiering").error().message(),
+                HasSubstr("logctl cluster finalize"));
+    EXPECT_TRUE(restart(node, kMaxFeatureLevel)) << cluster_.node(node).error;
+  }
+}
+
+TEST_F(FeatureLevelTest, OlderBuildRefusesTheDirectoryAfterFinalization) {
+  upgrade_all();
+  ASSERT_EQ(refusal(), "");
+  EXPECT_EQ(refusal(), "") << "it can be repeated";
+  for (std::size_t node = 0; node < cluster_.size(); ++node) {
+    EXPECT_TRUE(router(node).require_feature_level(kTestFeatureLevel, "tiering"));
+    EXPECT_EQ(stored(node), kTestFeatureLevel);
+  }
+  ASSERT_FALSE(restart(0, kMaxFeatureLevel));
+  EXPECT_THAT(cluster_.node(0).error, HasSubstr("install Lignum next (test) or later"));
+  ASSERT_TRUE(restart(0, kTestFeatureLevel));
+  EXPECT_EQ(router(0).feature_level(), kTestFeatureLevel);
+}
+
+TEST_F(FeatureLevelTest, FinalizationIsRefusedAfterARollback) {
+  upgrade_all();
+  ASSERT_TRUE(restart(1, kMaxFeatureLevel));
+  greet();
+  EXPECT_THAT(refusal(), HasSubstr("node 2 does not support feature level 2"));
+  EXPECT_EQ(stored(0), kFirstFeatureLevel);
+}
+
+TEST_F(FeatureLevelTest, FinalizationIsRefusedWhileANodeIsDown) {
+  upgrade_all();
+  cluster_.kill(2);
+  cluster_.advance(5 * kSecond);
+  EXPECT_THAT(refusal(), HasSubstr("node 3 does not respond"));
+}
+
+TEST_F(FeatureLevelTest, NodeThatWasRolledBackUnnoticedIsToldToExit) {
+  upgrade_all();
+  const std::size_t old = follower();
+  ASSERT_TRUE(restart(old, kMaxFeatureLevel));
+  ASSERT_EQ(refusal(), "");
+  EXPECT_THAT(cluster_.node(old).unsupported, HasSubstr("the cluster has feature level 2"));
+  EXPECT_EQ(stored(old), kFirstFeatureLevel);
+  ASSERT_TRUE(restart(old, kTestFeatureLevel));
+  EXPECT_TRUE(cluster_.wait([&] { return stored(old) == kTestFeatureLevel; }));
+}
+
+TEST_F(FeatureLevelTest, NodeStoresNothingUntilItsIdentityIsWritten) {
+  upgrade_all();
+  const std::size_t full = follower();
+  jepsen::SimDisk& disk = *cluster_.cell(full).disk;
+  disk.set_capacity(disk.used_bytes());
+  ASSERT_EQ(refusal(), "");
+  ASSERT_EQ(router(full).feature_level(), kFirstFeatureLevel);
+  const Index last = cluster_.status_of(full, kMetaGroup).log_last;
+  greet();
+  EXPECT_GT(cluster_.status_of(leader(), kMetaGroup).log_last, last);
+  EXPECT_EQ(cluster_.status_of(full, kMetaGroup).log_last, last);
+
+  disk.set_capacity(std::uint64_t{1} << 40);
+  EXPECT_TRUE(cluster_.wait([&] { return cluster_.status_of(full, kMetaGroup).log_last > last; }));
+  EXPECT_EQ(stored(full), kTestFeatureLevel);
+}
+
+TEST_F(FeatureLevelTest, NodeJoinsOnlyIfItSupportsTheLevel) {
+  EXPECT_EQ(testing::code_of(join(FeatureLevel(0))), Errc::kUnsupported) << "before version 1.0";
+  upgrade_all();
+  ASSERT_EQ(refusal(), "");
+  EXPECT_EQ(testing::code_of(join(kMaxFeatureLevel)), Errc::kUnsupported);
+  EXPECT_TRUE(join(kTestFeatureLevel).value_or(ServiceReply()).response.has_join());
+}
+
+TEST_F(FeatureLevelTest, RequestForALaterReleaseIsRefusedInsteadOfHalfUnderstood) {
+  wire::Request request = testing::create_request("app");
+  request.set_min_feature_level(kTestFeatureLevel.value());
+  EXPECT_EQ(testing::code_of(cluster_.call(leader(), request)), Errc::kUnsupported);
+  EXPECT_EQ(router(leader()).table()->find("app"), nullptr);
+}
+
+}  // namespace
+}  // namespace lignum::server
