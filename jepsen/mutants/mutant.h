@@ -157,6 +157,7 @@ enum class Mutant : std::uint8_t {
   kSenderLevelIgnored,
   kLevelUsedBeforeStored,
   kFinalizesWithOldNode,
+  kPurgeSkipsCompressed,
 };
 
 #ifdef LIGNUM_MUTANTS

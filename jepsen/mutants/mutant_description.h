@@ -106,6 +106,8 @@ inline constexpr std::string_view kKeyOrder = "key-order: ";
 inline constexpr std::string_view kCommandAboveLevel = "has a command of the next level";
 inline constexpr std::string_view kLevelNotStored = "uses the next level";
 inline constexpr std::string_view kFinalizedTooEarly = "the cluster was finalized, but";
+// Erasing (jepsen/sim/run.cc).
+inline constexpr std::string_view kErasedOnDisk = "still has an erased record";
 // Backups (jepsen/sim/workload/backup_workload.cc).
 inline constexpr std::string_view kBackupLacks = "a backup lacks records";
 inline constexpr std::string_view kBackupUnusable = "a backup cannot be restored";

@@ -33,7 +33,7 @@
 
 namespace lignum {
 
-inline constexpr std::array<MutantDescription, 137> kMutantList = {{
+inline constexpr std::array<MutantDescription, 138> kMutantList = {{
     {.mutant = Mutant::kVoteBeforeFlush,
      .name = "vote-before-flush",
      .place = "raft/election.cc on_vote_request",
@@ -719,6 +719,11 @@ inline constexpr std::array<MutantDescription, 137> kMutantList = {{
      .place = "server/state/meta/cluster_map.cc check_node_supports",
      .bug = "the cluster is finalized although a member has not been upgraded",
      .killers = {killers::kFinalizedTooEarly}},
+    {.mutant = Mutant::kPurgeSkipsCompressed,
+     .name = "purge-skips-compressed",
+     .place = "storage/log/log_cleaner.cc has_unchecked_erasures",
+     .bug = "erased records stay in compressed segments",
+     .killers = {killers::kErasedOnDisk}},
 }};
 
 }  // namespace lignum

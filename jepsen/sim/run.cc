@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "jepsen/sim/checker/final_check.h"
+#include "jepsen/sim/checker/replica_log.h"
 #include "jepsen/sim/checker/safety_checks.h"
 #include "jepsen/sim/env/sim_client.h"
 #include "jepsen/sim/env/sim_network.h"
@@ -311,7 +312,9 @@ class Run final : public NodeObserver {
                            replica->group().value());
       }
       for (const auto& file : node->disk().files()) {
-        if (!workload_->has_erased_record(node->disk().contents(file.path))) continue;
+        if (!workload_->has_erased_record(node->disk().contents(file.path)) &&
+            !workload_->has_erased_record(decompressed_segment(node->disk(), file.path)))
+          continue;
         return fmt::format("node {}: {} still has an erased record", node->number(), file.path);
       }
     }

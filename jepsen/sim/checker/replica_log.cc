@@ -24,6 +24,7 @@
 #include "server/group/host/group_files.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/shard_state_codec.h"
+#include "storage/columns/column_file.h"
 #include "storage/format/compacted_chunk.h"
 #include "storage/format/feature_level.h"
 #include "storage/format/offset_set.h"
@@ -32,6 +33,7 @@
 #include "storage/io/data_layout.h"
 #include "storage/io/file.h"
 #include "storage/log/log.h"
+#include "storage/log/segment.h"
 #include "storage/log/segmented_log.h"
 #include "storage/node/hard_state_file.h"
 #include "storage/node/identity_file.h"
@@ -157,6 +159,24 @@ bool durably_holds(SimDisk& disk, const server::SegmentStoreOptions& limits, Gro
   const auto opened = open_offline(disk, limits, group);
   if (!opened) return false;
   return opened->log->first_index() > id.index || opened->log->id_at(id.index) == id;
+}
+
+std::vector<std::byte> decompressed_segment(const SimDisk& disk, std::string_view path) {
+  if (!path.ends_with(".seg")) return {};
+  const auto copy = disk.clone();
+  std::unique_ptr<storage::Directory> directory = copy->root();
+  for (std::size_t slash = path.find('/'); slash != std::string_view::npos;
+       slash = path.find('/')) {
+    auto child = directory->open_directory(path.substr(0, slash));
+    if (!child) return {};
+    directory = *std::move(child);
+    path.remove_prefix(slash + 1);
+  }
+  const auto file = storage::open_segment(*directory, path, nullptr);
+  if (!file || dynamic_cast<const columns::ColumnFile*>(file->get()) == nullptr) return {};
+  std::vector<std::byte> bytes((*file)->size().value_or(0));
+  bytes.resize((*file)->read_at(0, bytes).value_or(0));
+  return bytes;
 }
 
 Result<raft::HardState> durable_hard_state(SimDisk& disk, GroupId group) {

@@ -9,6 +9,8 @@
 #include <string>
 #include <vector>
 
+#include <cstddef>
+#include <string_view>
 #include "jepsen/check/history.h"
 #include "jepsen/sim/env/sim_disk.h"
 #include "raft/base/error.h"
@@ -70,6 +72,11 @@ struct ShardExtent {
 // parsed, and with the errors of the log.
 [[nodiscard]] Result<std::vector<Value>> read_replica_shard(
     SimDisk& disk, const server::SegmentStoreOptions& limits, const ShardExtent& extent);
+
+// Returns the original bytes of the compressed segment at `path`, such as "groups/1/NAME". Empty
+// for any other file, and if it cannot be read.
+[[nodiscard]] std::vector<std::byte> decompressed_segment(const SimDisk& disk,
+                                                          std::string_view path);
 
 struct RestoredShard {
   // Those of its compacted log first.

@@ -313,10 +313,17 @@ bool DeletionWorkload::has_erased_record(Bytes file) const {
   // A record begins with the number of its client (record_registry.h).
   std::array<std::byte, sizeof(writer_)> start{};
   store_le<std::uint32_t>(start, 0, writer_);
+  const bool has_templates =
+      std::string_view(reinterpret_cast<const char*>(file.data()), file.size()).starts_with("LCOL");
   while (!erased_.empty()) {
     file = Bytes(std::ranges::search(file, start).begin(), file.end());
     if (file.size() < kValueBytesMin) break;
-    if (erased_.contains(value_of(file.first(kValueBytesMin)))) return true;
+    // The templates of a column file have a byte from 1 to 7 in place of each variable. That of
+    // record 48, whose number is the digit '0', therefore equals record 1.
+    const Value value = value_of(file.first(kValueBytesMin));
+    const auto low_byte = std::to_integer<unsigned>(file[sizeof(writer_)]);
+    const bool may_be_template = has_templates && low_byte >= 1 && low_byte <= 7;
+    if (erased_.contains(value) && !may_be_template) return true;
     file = file.subspan(1);
   }
   return false;
