@@ -719,7 +719,7 @@ void FileSet::tell_if_foreign(const FollowedFile& file) {
     case FileContent::kJournal:
       return tell_unread(
           fmt::format("'{}' is a systemd journal and was skipped; read its directory with: "
-                      "--journal-directory '{}'",
+                      "--journal-dir '{}'",
                       path, fs::path(path).parent_path().native()));
     case FileContent::kCompressed:
       return tell_unread(

@@ -132,7 +132,7 @@ Result<void> check_journal(const FollowOptions& options) {
   if (!directory.empty() && candidates.empty()) {
     if (fs::exists(directory, ignored)) {
       return fail(Errc::kInvalidArgument,
-                  fmt::format("--journal-directory takes a directory, but '{}' is a file; use '{}'",
+                  fmt::format("--journal-dir takes a directory, but '{}' is a file; use '{}'",
                               directory, fs::absolute(directory).parent_path().native()));
     }
     return fail(Errc::kNotFound, fmt::format("directory '{}' does not exist", directory));
@@ -152,7 +152,7 @@ Result<void> check_journal(const FollowOptions& options) {
   }
   return fail(Errc::kNotFound,
               fmt::format("this machine has no journal in {} or {}; in a container, mount the "
-                          "host's journal and specify it with --journal-directory",
+                          "host's journal and specify it with --journal-dir",
                           kDirectories[0], kDirectories[1]));
 }
 

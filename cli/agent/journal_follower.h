@@ -30,7 +30,7 @@
 namespace lignum::cli {
 
 // Checks that there is a journal to read; `options.journal` must be set. Returns kNotFound or
-// kPermissionDenied with advice for the user. A directory given with --journal-directory may be
+// kPermissionDenied with advice for the user. A directory given with --journal-dir may be
 // empty if the agent waits for files to appear.
 [[nodiscard]] Result<void> check_journal(const FollowOptions& options);
 

@@ -94,7 +94,7 @@ void FollowArguments::declare(CLI::App& app) {
   for (const char* flag : kOnlyForAppend) command->remove_option(command->get_option(flag));
   append.join.declare(*command, "auto");
   command->add_flag("--journal", from_journal, "Also read the systemd journal; files are optional");
-  command->add_option("--journal-directory", journal.directory,
+  command->add_option("--journal-dir", journal.directory,
                       "Read the journal in this directory and its subdirectories [system journal]");
   command
       ->add_option("-u,--unit", journal.units,

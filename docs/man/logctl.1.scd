@@ -185,7 +185,7 @@ stream is missing or denied waits without delaying the others.
 	time and message, and fields such as *host*, *unit*, *syslog_identifier* and *pid*. Only root and
 	members of the group systemd-journal can read the entire journal. *--multiline* and
 	*--record-starts* also apply to lines that a service wrote to its standard output.
-*--journal-directory* _DIR_
+*--journal-dir* _DIR_
 	Read the journal files in this directory and its immediate subdirectories, such as
 	/var/log/journal/remote, instead of the local journal.
 *-u*, *--unit* _NAME_

@@ -44,6 +44,7 @@ WITHOUT_CASE = {
         "append", "init_producer", "POST /v1/producers", 0, 22, 11, 12, 13, 14, 68],
     "is recorded best effort, and group_reader_test.py counts its events": [
         "consumers.commit", "POST /v1/consumers/*/commit"],
+    "needs a newer release, so tests/compatibility/upgrade_test.py checks its event": ["finalize"],
     "is sent by nodes, for the audit log itself or as a step of 'move shard'": ["audit", "section.command"],
     "needs a provider, so sso_test.py counts its events": ["POST /v1/sso/*/code", "POST /v1/sso/*/token"],
 }

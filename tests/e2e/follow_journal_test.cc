@@ -106,8 +106,8 @@ class Journal : public testing::Test {
   }
 
   [[nodiscard]] std::vector<std::string> agent(std::vector<std::string> flags) const {
-    std::vector<std::string> arguments = {"follow", "--journal-directory", directory_,
-                                          "app",    "--state-file",        state_};
+    std::vector<std::string> arguments = {"follow", "--journal-dir", directory_,
+                                          "app",    "--state-file",  state_};
     arguments.insert(arguments.end(), flags.begin(), flags.end());
     return arguments;
   }
@@ -321,7 +321,7 @@ TEST_F(Journal, ReportsFileDeletedBeforeRead) {
 }
 
 TEST_F(Journal, ExplainsWhyJournalIsUnreadable) {
-  const auto missing = node_.logctl({"follow", "--journal-directory", "/nonexistent", "app"});
+  const auto missing = node_.logctl({"follow", "--journal-dir", "/nonexistent", "app"});
   EXPECT_EQ(missing.exit_code, 3);
   EXPECT_THAT(missing.err, HasSubstr("directory '/nonexistent' does not exist"));
   const auto empty = follow();
@@ -330,11 +330,11 @@ TEST_F(Journal, ExplainsWhyJournalIsUnreadable) {
   write("a.journal", message("one"));
   const std::string file = directory_ / "a.journal";
   const std::string advice = "use '" + directory_.string() + "'";
-  EXPECT_THAT(node_.logctl({"follow", "--journal-directory", file, "app"}).err, HasSubstr(advice));
+  EXPECT_THAT(node_.logctl({"follow", "--journal-dir", file, "app"}).err, HasSubstr(advice));
   // A journal that is passed as a log file must not be read as text.
   const auto as_text = node_.logctl({"follow", file, "app", "--once", "--state-file", state_});
   EXPECT_EQ(as_text.exit_code, 7);
-  EXPECT_THAT(as_text.err, HasSubstr("--journal-directory '" + directory_.string() + "'"));
+  EXPECT_THAT(as_text.err, HasSubstr("--journal-dir '" + directory_.string() + "'"));
   EXPECT_EQ(records(), "");
   if (::geteuid() != 0) GTEST_SKIP() << "only root can drop privileges";
   write("system.journal", message("one"));

@@ -101,7 +101,7 @@ class Masking(NodeCase):
         (self.root / "journal").mkdir()
         subprocess.run([JOURNAL_WRITER, f"--output={self.root}/journal/system.journal", "-"],
                        input=export, text=True, capture_output=True, check=True)
-        self.follow("--journal-directory", self.root / "journal", "--json", "--all-fields", self.stream)
+        self.follow("--journal-dir", self.root / "journal", "--json", "--all-fields", self.stream)
         self.assertEqual(self.messages(), ["login password=***", "password=***", "PASSWORD=***"])
         self.assertEqual(self.records()[0]["fields"]["cmdline"], "db password=***")
 

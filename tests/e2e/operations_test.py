@@ -394,12 +394,12 @@ class FollowAfterLoss(ClusterCase):
                 [JOURNAL_WRITER, f"--output={journal / 'system.journal'}", "-"],
                 text=f"__REALTIME_TIMESTAMP={1_700_000_000_000_000 + number}\n"
                      f"__MONOTONIC_TIMESTAMP=5\n_BOOT_ID={'1' * 32}\nMESSAGE=entry {number}\n\n")
-            self.follow_once("--journal-directory", journal)
+            self.follow_once("--journal-dir", journal)
             if number == 0:
                 self.back_up()
         self.kill(1)
         self.restore()
-        self.follow_once("--journal-directory", journal)
+        self.follow_once("--journal-dir", journal)
         self.assertEqual(self.records(), self.lines)
 
 

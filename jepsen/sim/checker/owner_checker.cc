@@ -39,7 +39,7 @@ void OwnerChecker::end_commit(CommitId commit, Outcome outcome) {
 }
 
 void OwnerChecker::on_fetched(const Fetched& fetched) {
-  // Of the commits that were acknowledged before the request, the one that was sent last.
+  // The commit that was sent last, among those acknowledged before the request.
   const Commit* latest = nullptr;
   for (const CommitId id : partitions_[fetched.partition].acknowledged) {
     const Commit& each = commits_.at(id);

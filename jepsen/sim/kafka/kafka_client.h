@@ -187,7 +187,7 @@ class SimKafkaClient final : public StreamHandler {
   Options options_;
   Random random_;
   bool stopped_ = false;
-  // Of the latest request.
+  // The correlation ID of the latest request.
   std::int32_t correlation_ = 0;
   std::map<StreamNumber, Connection> connections_;
   std::map<Target, StreamNumber> streams_;

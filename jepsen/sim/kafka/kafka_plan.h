@@ -24,7 +24,7 @@ struct KafkaPlan {
   Duration session_timeout = 2 * kSecond;
   // Limit for the pause between two bursts of a producer.
   Duration pause_max = 500 * kMillisecond;
-  // Of a million requests, this many stall their connection.
+  // The number of requests per million that stall their connection.
   std::uint32_t stall_rate = 0;
   // True if shards may forget producers, which limits idempotence (docs/kafka.md, Limits).
   bool evicts_producers = false;

@@ -45,8 +45,10 @@ constexpr std::size_t kSealBytes = kSealStart.size() + kSignatureBytes + kHashBy
 // Distinguishes these errors from others with the code kUnsupported. read_bundle() uses it too.
 constexpr std::string_view kFromNewerVersion = "was written by a newer version of Lignum";
 
-std::unexpected<Error> from_newer_version(std::string_view path) {
-  return fail(Errc::kUnsupported, fmt::format("{} {}; upgrade to use it", path, kFromNewerVersion));
+std::unexpected<Error> from_newer_version(std::string_view path, std::string_view version = {}) {
+  const std::string target = version.empty() ? "" : fmt::format(" to {} or later", version);
+  return fail(Errc::kUnsupported,
+              fmt::format("{} {}; upgrade{} to use it", path, kFromNewerVersion, target));
 }
 
 std::string hash_of(Bytes bytes) {
@@ -259,7 +261,7 @@ Result<schema::BackupRecord> BackupRepository::backup(const std::string& name) {
   TRY_ASSIGN(record, unchecked_backup(name));
   const auto checked = check_record(record);
   if (checked || checked.error().code() != Errc::kUnsupported) return record;
-  return from_newer_version(path_of(Part::kBackups) + "/" + name);
+  return from_newer_version(path_of(Part::kBackups) + "/" + name, record.min_version());
 }
 
 Result<schema::BackupRecord> BackupRepository::unchecked_backup(const std::string& name) {
@@ -273,7 +275,8 @@ Result<schema::BackupRecord> BackupRepository::unchecked_backup(const std::strin
              }));
   // The hash rules out corruption, so a newer format is recognized even if its seal is not.
   const auto unsealed = decode<schema::BackupRecord>(bytes, path);
-  if (unsealed && unsealed->format() > kBackupFormat) return from_newer_version(path);
+  if (unsealed && unsealed->format() > kBackupFormat)
+    return from_newer_version(path, unsealed->min_version());
   TRY_ASSIGN(backup,
              decode_sealed<schema::BackupRecord>(bytes, path, path_of(Part::kBackups), keys_));
   if (name != backup_time(backup_name_time(backup)) + "-" + hash) {

@@ -662,10 +662,9 @@ TEST_F(FollowTest, ReportsAndSkipsBinaryFiles) {
   write(directory_ + "/c.log", "text\n");
   start({.patterns = {directory_ + "/*.log"}, .once = true});
   EXPECT_THAT(read(), ElementsAre("text"));
-  EXPECT_THAT(
-      warnings_,
-      UnorderedElementsAre(HasSubstr("read its directory with: --journal-directory '" + directory_),
-                           HasSubstr("b.log' is compressed")));
+  EXPECT_THAT(warnings_, UnorderedElementsAre(
+                             HasSubstr("read its directory with: --journal-dir '" + directory_),
+                             HasSubstr("b.log' is compressed")));
   EXPECT_TRUE(files_->has_unread());
 }
 

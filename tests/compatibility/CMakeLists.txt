@@ -1,0 +1,10 @@
+# Tests of the promise in docs/operating/upgrading.md.
+if(NOT TARGET logd OR NOT TARGET logctl)
+  return()
+endif()
+
+# A stand-in for the next release: logd with support for one more feature level.
+add_executable(logd_next ${PROJECT_SOURCE_DIR}/server/main.cc)
+target_link_libraries(logd_next PRIVATE lignum_app)
+target_compile_definitions(logd_next PRIVATE LIGNUM_TEST_FEATURE_LEVEL)
+target_compile_options(logd_next PRIVATE ${lignum_front_end_options})
