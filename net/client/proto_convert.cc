@@ -156,7 +156,7 @@ NodeStat stat_of(const wire::StatReply& reply) {
   }
   if (reply.has_backup()) {
     const wire::BackupStatus& backup = reply.backup();
-    stat.backup = {.to = backup.url(),
+    stat.backup = {.to = backup.to(),
                    .every = std::chrono::milliseconds(backup.every_ms()),
                    .exists = backup.exists(),
                    .age = std::chrono::milliseconds(backup.age_ms()),

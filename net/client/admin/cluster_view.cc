@@ -536,7 +536,7 @@ json::object json_certificate(const NodeCertificateStat& certificate) {
 }
 
 json::object json_backup(const NodeBackupStat& backup) {
-  json::object out = {{"url", backup.url},
+  json::object out = {{"url", backup.to},
                       {"interval_ms", backup.every.count()},
                       {"exists", backup.exists},
                       {"age_ms", backup.age.count()}};
