@@ -25,7 +25,7 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *verify* [*--map*] _DIR_++
 *logctl* *verify* *--cluster*++
 *logctl* *bench* *append*|*baseline*|*read*++
-*logctl* *cluster* *status*|*watch*|*certificate*|*key*|*create-token*++
+*logctl* *cluster* *status*|*watch*|*finalize*|*certificate*|*key*|*create-token*++
 *logctl* *nodes* *drain*|*undrain*|*rm* _NODE_++
 *logctl* *nodes* *log-level* _LEVEL_++
 *logctl* *groups* *add* _COUNT_++
@@ -540,6 +540,13 @@ a log. *bench baseline* measures only the baseline. *bench read* measures read t
 	List unresponsive nodes, then print one line per change until interrupted: a node joined, was
 	removed, stopped responding or recovered; a group changed its leader; a stream was created or
 	deleted. Supports *-o* *json*.
+*cluster finalize* [*--dry-run*] [*-y*, *--yes*]
+	Complete an upgrade: raise the cluster's feature level to the highest one that its nodes
+	support, which enables the new formats and the features that need them. This cannot be undone:
+	older versions then refuse the data directories and later backups. It requires the admin
+	permission, and asks for confirmation unless *--yes* is given. *--dry-run* only prints what
+	would be done. The exit status is 5 if a node is not responding or not upgraded, and 0 if
+	there is nothing to finalize. See docs/operating/upgrading.md.
 
 *--token-file* _FILE_ *cluster certificate*
 	Print the CA certificate that clients must trust, as in *curl --cacert ca.pem*. It is derived

@@ -92,8 +92,7 @@ rejected.
 	Build search indexes while a core is idle, to speed up searches and counts. Default: true.
 
 *--compress-segments*=_BOOL_ (*LOGD_COMPRESS_SEGMENTS*, _compress_segments_)
-	Compress sealed segments while a core is idle. Once a segment is compressed, versions without
-	this feature refuse the data directory. Default: true.
+	Compress sealed segments while a core is idle. Default: true.
 
 *--seal-after* _DURATION_ (*LOGD_SEAL_AFTER*, _seal_after_)
 	End a segment that is not full, so that it can be compressed: after this long without records,
@@ -271,6 +270,13 @@ procedure. If a restore is interrupted, run it again.
 *--dry-run*
 	Print the selected backup and the disk space that it needs.
 
+# UPGRADING
+
+*logd* reads the data directories and backups of every earlier release since 1.0. It writes only
+the formats of the cluster's feature level, so a node can go back to its previous version until
+*logctl cluster finalize* raises that level. A version that does not support the level refuses
+the data directory, and changes nothing. docs/operating/upgrading.md describes the procedure.
+
 # ENVIRONMENT
 
 Each setting has a *LOGD\_\** variable; see *SETTINGS*.
@@ -316,7 +322,8 @@ Each setting has a *LOGD\_\** variable; see *SETTINGS*.
 	full, or file descriptors, threads or memory are exhausted.
 *7*
 	The data directory is in use, not a directory, corrupt or unreadable, or was removed or moved
-	while the node was running; or a write to it failed.
+	while the node was running; a write to it failed; or this version does not support the
+	feature level of the directory or the cluster.
 
 # EXAMPLE
 
