@@ -1,6 +1,6 @@
 # Alerts for the metrics of logd (docs/operating/metrics.md). The name of the scrape job must begin
 # with "lignum".
-# Check changes with: promtool test rules alerts_test.yml
+# Check changes with: promtool test rules *_test.yml
 #
 # Some nodes may not be scraped: no alert treats their absence as a fault.
 #
@@ -80,6 +80,19 @@ groups:
             The TLS certificate of {{ $labels.instance }} has expired or is not valid yet, so HTTPS and Kafka clients
             cannot connect. Replace the files of tls.cert_file and tls.key_file.
           runbook: docs/operating/access.md#certificate-expiry
+
+      # The window bridges the restart of a single node, which would otherwise restart the week.
+      - alert: LignumUpgradeNotFinalized
+        expr: >-
+          min without (instance) (last_over_time(lignum_max_feature_level[1h]))
+          > max without (instance) (last_over_time(lignum_feature_level[1h]))
+        for: 7d
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The nodes have supported feature level {{ $value }} for a week, but the cluster does not use it. Run
+            "logctl cluster finalize", unless you may still roll back.
+          runbook: docs/operating/upgrading.md#upgrading-a-cluster
 
       - alert: LignumRecordsRejected
         expr: increase(lignum_http_rejected_records_total[15m]) > 0
