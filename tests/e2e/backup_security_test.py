@@ -116,7 +116,7 @@ class Backups(BackupCase):
         files = sorted(store.glob("*/*/*"))
         why = "was written by a newer version of Lignum; upgrade"
         for command, code in ("ls", 0), ("verify", 7):
-            done = self.run_logctl("backup", command, store)
+            done = self.run_logctl("backups", command, store)
             self.expect(done, code, "UNSUPPORTED")
             self.assertIn(why, done.stdout)
             self.assertNotIn("corrupt", done.stdout.lower())
