@@ -107,18 +107,18 @@ Result<void> set_levels(const Request& request, ingest::InputOptions& options) {
                       *level));
     }
   }
-  if (const auto scale = request.parameter("levels")) {
+  if (const auto scale = request.parameter("level_scale")) {
     options.scale = storage::scale_from_name(*scale);
     if (!options.scale) {
-      return fail(Errc::kInvalidArgument,
-                  fmt::format("levels: '{}' is unknown; use {}", *scale, storage::kScaleNames));
+      return fail(Errc::kInvalidArgument, fmt::format("level_scale: '{}' is unknown; use {}",
+                                                      *scale, storage::kScaleNames));
     }
   }
   return {};
 }
 
 Result<ingest::InputOptions> input_options(const Request& request) {
-  TRY(request.check_parameters({"level", "levels", "key", "key_field", "message_field",
+  TRY(request.check_parameters({"level", "level_scale", "key", "key_field", "message_field",
                                 "level_field", "time_field", "field", "create", "producer",
                                 "sequence"}));
   ingest::InputOptions options;

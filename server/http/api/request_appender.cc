@@ -101,7 +101,7 @@ Reply failed_append(const Error& error, std::uint64_t appended) {
   if (appended == 0) return reply;
   // Strip the closing brace and the newline.
   reply.body.resize(reply.body.size() - 2);
-  reply.body += fmt::format(",\"appended\":{}}}\n", appended);
+  reply.body += fmt::format(",\"appended_records\":{}}}\n", appended);
   return reply;
 }
 

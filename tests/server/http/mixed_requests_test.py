@@ -101,7 +101,7 @@ class Http(MixedCase):
                     self.assertEqual(stream.encode() in reply.body, not is_mine(stream), reply.body)
                 self.assertEqual(self.metric(counter) - before, order.count("f"))
                 if name.startswith("loki"):
-                    self.assertEqual((reply.status, json.loads(reply.body)["appended"]), (400, order.count("m")))
+                    self.assertEqual((reply.status, json.loads(reply.body)["appended_records"]), (400, order.count("m")))
                     continue
                 rejected = (json.loads(reply.body)["partialSuccess"]["rejectedLogRecords"] if headers == JSON
                             else fields_of(fields_of(reply.body)[1])[1])

@@ -82,6 +82,12 @@ class Push(HttpCase):
             self.assertEqual(self.call(path, body, headers, self.admin).status, 415, headers)
         self.assertEqual(self.records("damaged"), [])
 
+    def test_level_scale_selects_the_meaning_of_a_numeric_level(self):
+        for scale in "pino", "python":
+            self.call(f"/v1/streams/scaled/records?level_scale={scale}", b'{"level":40,"msg":"m"}',
+                      {"Content-Type": "application/json"}, self.admin)
+        self.assertCountEqual([record["level"] for record in self.records("scaled")], ["warn", "error"])
+
     def test_size_limit_applies_to_the_sum_of_the_members(self):
         body = gzip.compress(bytes(1 << 20)) * 65
         reply = self.call("/v1/streams/bomb/records", body, {"Content-Encoding": "gzip"}, self.admin)
