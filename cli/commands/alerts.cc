@@ -223,7 +223,7 @@ std::string rules_table(const json::array& rules, bool metric, Zone zone) {
     table.add({cell_in(rule, "name"), rule_state_text(rule),
                metric ? std::to_string(array_in(status, "series").size()) : rule_condition(rule),
                cell_in(rule, "streams"), cell_in(rule, "notify"), cell_in(rule, "owner"),
-               cell_in(status, "late"), time_in(status, "last_evaluation", zone)});
+               cell_in(status, "late_records"), time_in(status, "last_evaluation", zone)});
   }
   return table.text();
 }
@@ -242,7 +242,8 @@ std::string rule_details(const json::value& rule, bool metric, Zone zone) {
   }
   for (const char* name : {"last_evaluation", "muted_until"})
     add(name, time_in(status, name, zone));
-  for (const char* name : {"late", "error", "delivery_error"}) add(name, cell_in(status, name));
+  for (const char* name : {"late_records", "error", "delivery_error"})
+    add(name, cell_in(status, name));
   if (array_in(status, "series").empty()) return settings.text();
   Table series(metric ? std::vector<std::string>{"VALUE", "LABELS"}
                       : std::vector<std::string>{"STATE", "SINCE", "VALUE", "LABELS"});
@@ -348,13 +349,13 @@ Outcome run_backtest(Session& session, const AlertsOptions& options) {
       "from {} to {}, the rule would have fired {} {}{}{}", time_in(result, "from", zone),
       time_in(result, "to", zone), firing.size(), firing.size() == 1 ? "time" : "times",
       omitted == "0" ? "" : " (and " + omitted + " earlier)", backtest_range_text(result)));
-  if (const std::string late = cell_in(result, "late", "0"); late != "0") {
+  if (const std::string late = cell_in(result, "late_records", "0"); late != "0") {
     terminal.status(
         fmt::format("records that arrived too late to count: {}; see --max-delay", late));
   }
   if (member_in(result, "error").is_null()) return ExitCode::kOk;
-  terminal.error(fmt::format("{} evaluations failed; the last error: {}", cell_in(result, "failed"),
-                             cell_in(result, "error")));
+  terminal.error(fmt::format("{} evaluations failed; the last error: {}",
+                             cell_in(result, "failed_evaluations"), cell_in(result, "error")));
   return ExitCode::kFailed;
 }
 

@@ -304,9 +304,9 @@ json::object status_json(const schema::AlertRule& rule, const EvaluatorStatus& s
           {"error", text_or_null(rule.paused() ? "" : error)},
           {"delivery_error",
            text_or_null(delivery == status.delivery_errors.end() ? "" : delivery->second)},
-          {"late", state.late()},
-          {"firing", firing},
-          {"pending", pending},
+          {"late_records", state.late()},
+          {"firing_count", firing},
+          {"pending_count", pending},
           {"series", series_json(state, series_max)}};
 }
 
@@ -468,8 +468,8 @@ std::string backtest_json(const Backtest& result, const RulePlan& plan) {
                    {"series_omitted", result.series_omitted},
                    {"firing", std::move(firing)},
                    {"firing_omitted", result.firing_omitted},
-                   {"late", result.late},
-                   {"failed", result.failed},
+                   {"late_records", result.late},
+                   {"failed_evaluations", result.failed},
                    {"error", text_or_null(result.error ? visible(result.error->message()) : "")}});
 }
 

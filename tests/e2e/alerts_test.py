@@ -131,7 +131,7 @@ class Rules(AlertsCase):
         self.append("agent", {"msg": "started"})
         self.logctl("alerts", "add", "backlog", "agent", "failed", "--every", "1s", "--window", "10s")
         self.append("agent", *({"msg": "failed", "time": "2026-01-01T10:00:00Z"} for _ in range(50)))
-        self.wait_until(lambda: self.status("backlog")["late"] == 50, "the records are seen")
+        self.wait_until(lambda: self.status("backlog")["late_records"] == 50, "the records are seen")
         self.assertEqual(self.status("backlog")["state"], "ok")
 
     def test_http_api_manages_rules(self):
@@ -139,7 +139,7 @@ class Rules(AlertsCase):
         rule = {"name": "quiet", "streams": ["web"], "query": "done", "absent": True, "every": "1s"}
         self.assertEqual(self.http("POST", "/v1/alerts", rule)[0], 200)
         self.assertEqual(self.http("POST", "/v1/alerts", rule)[0], 409)
-        self.wait_until(lambda: self.http("GET", "/v1/alerts/quiet")[1]["status"]["firing"], "it fires")
+        self.wait_until(lambda: self.http("GET", "/v1/alerts/quiet")[1]["status"]["firing_count"], "it fires")
         whole = self.http("GET", "/v1/alerts/quiet")[1]
         self.assertEqual(self.http("PATCH", "/v1/alerts/quiet", whole)[1] | {"status": 0}, whole | {"status": 0})
         self.assertTrue(self.http("PATCH", "/v1/alerts/quiet", {"mute": "2h"})[1]["status"]["muted_until"])
@@ -206,7 +206,7 @@ class Permissions(AlertsCase):
         self.logctl("alerts", "add", "mine", "*", "| stats count() by _stream", "--every", "1s",
                     "--notify", "hook", login=bob)
         self.logctl("metrics", "add", "lines", "shop", "--every", "1s")
-        self.wait_until(lambda: self.status("mine")["firing"], "it fires")
+        self.wait_until(lambda: self.status("mine")["firing_count"], "it fires")
         self.assertEqual([each["labels"] for each in self.status("mine")["series"]], [{"_stream": "shop"}])
         self.assertEqual(self.logctl_json("alerts", "ls", login=eve), [])
         for words in (["describe"], ["history"], ["test"], ["rm", "--yes"], ["pause"], ["set", "--above", "1"]):
@@ -231,7 +231,7 @@ class Permissions(AlertsCase):
         self.assertEqual(alert["labels"]["lignum_rule"], "mine")
         self.assertEqual([each["status"] for each in self.receiver.alerts("/hook", "mine")], ["firing"])
         self.logctl("alerts", "set", "mine", "--owner", "ada")
-        self.wait_until(lambda: self.status("mine")["firing"] == 3, "the rule works again")
+        self.wait_until(lambda: self.status("mine")["firing_count"] == 3, "the rule works again")
         self.logctl("users", "add", "bob")
 
     def test_audit_log_has_changes_and_backtests_without_their_queries(self):

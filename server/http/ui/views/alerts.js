@@ -39,7 +39,7 @@ const labelChips = labels =>
   chips(Object.entries(labels || {}).map(([name, value]) => code(`${name}=${value}`)));
 
 function ruleBadges(rule) {
-  const {state, firing, delivery_error: undelivered} = rule.status;
+  const {state, firing_count: firing, delivery_error: undelivered} = rule.status;
   return chips(
     badge(state === 'firing' && firing > 1 ? `${firing} firing` : state, kStateTones[state]),
     isMuted(rule) && badge('muted'),
@@ -175,7 +175,8 @@ function ruleSummary(rule, refresh) {
     status.delivery_error &&
       notice(`A notification is not delivered: ${status.delivery_error}`, 'bad'),
     isMuted(rule) && notice(`Muted until ${fullTime(Date.parse(status.muted_until))}.`, ''),
-    status.late > 0 && notice(`${plural(status.late, 'record')} arrived too late to be counted.`),
+    status.late_records > 0 &&
+      notice(`${plural(status.late_records, 'record')} arrived too late to be counted.`),
     card(
       'Rule',
       make(
@@ -261,7 +262,8 @@ function showRule(element, signal, name) {
       const rule = await getJson(pathTo('alerts', name), request);
       if (rest.hidden) backtest.run(definitionOf(rule));
       rest.hidden = false;
-      const {state, firing, pending, muted_until: muted, delivery_error: error} = rule.status;
+      const {state, muted_until: muted, delivery_error: error} = rule.status;
+      const {firing_count: firing, pending_count: pending} = rule.status;
       const summary = String([state, firing, pending, muted, error]);
       if (shown && shown !== summary) refreshHistory();
       shown = summary;

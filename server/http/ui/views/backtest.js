@@ -69,9 +69,10 @@ export function makeBacktest(signal) {
     const bands = firingRanges(result);
     updateChildren(verdict, [
       make('p', {}, verdictOf(result, bands)),
-      result.failed > 0 &&
-        notice(`${plural(result.failed, 'evaluation')} failed: ${result.error}`, 'bad'),
-      result.late > 0 && notice(`${plural(result.late, 'record')} arrived too late to be counted.`),
+      result.failed_evaluations > 0 &&
+        notice(`${plural(result.failed_evaluations, 'evaluation')} failed: ${result.error}`, 'bad'),
+      result.late_records > 0 &&
+        notice(`${plural(result.late_records, 'record')} arrived too late to be counted.`),
     ]);
     const series = result.series
       .slice(0, kSeriesMax)
