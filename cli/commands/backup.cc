@@ -167,20 +167,21 @@ Result<net::BackupKeys> keys_for_reading(const GlobalOptions& global, const Back
 }
 
 json::object to_json(const std::string& name, const schema::BackupRecord& backup) {
-  return {{"cluster", net::cluster_name(backup.cluster_id())},
-          {"name", name},
-          {"time", rfc3339(wall_time(backup.cutoff_us()), Zone::kUtc)},
-          {"stream_count", backup.streams()},
-          {"records", backup.records()},
-          {"bytes", backup.bytes()},
-          {"complete", net::is_complete(backup)},
-          {"missing", net::missing_in(backup)},
-          {"cluster_key", backup.cluster_key()},
-          {"key_id", backup.key_id().empty() ? json::value() : json::value(backup.key_id())},
-          {"locked_until",
-           backup.locked_until_us() == 0
-               ? json::value()
-               : json::value(rfc3339(wall_time(backup.locked_until_us()), Zone::kUtc))}};
+  return {
+      {"cluster", net::cluster_name(backup.cluster_id())},
+      {"name", name},
+      {"time", rfc3339(wall_time(backup.cutoff_us()), Zone::kUtc)},
+      {"stream_count", backup.streams()},
+      {"records", backup.records()},
+      {"bytes", backup.bytes()},
+      {"complete", net::is_complete(backup)},
+      {"missing", net::is_complete(backup) ? json::value() : json::value(net::missing_in(backup))},
+      {"cluster_key", backup.cluster_key()},
+      {"key_id", backup.key_id().empty() ? json::value() : json::value(backup.key_id())},
+      {"locked_until",
+       backup.locked_until_us() == 0
+           ? json::value()
+           : json::value(rfc3339(wall_time(backup.locked_until_us()), Zone::kUtc))}};
 }
 
 void print_outcome(Terminal& terminal, const GlobalOptions& global, ListFormat format,

@@ -172,8 +172,9 @@ json::object json_stat(const NodeStat& stat) {
   out["disk_full"] = stat.disk_full;
   if (stat.disk_limit) {
     out["disk_limit"] = {{"limit_bytes", stat.disk_limit->limit_bytes},
-                         {"used_bytes", stat.disk_limit->used_bytes},
-                         {"warning", stat.disk_limit->warning}};
+                         {"used_bytes", stat.disk_limit->used_bytes}};
+    if (!stat.disk_limit->warning.empty())
+      out["disk_limit"].as_object()["warning"] = stat.disk_limit->warning;
   }
   out["evicted_records"] = stat.evicted_records;
   out["resident_bytes"] = stat.resident_bytes;

@@ -49,9 +49,8 @@ void add_node_resources(const std::vector<NodeView>& nodes, const std::vector<Gr
     for (const NodeGroupStat& group : node.stat->groups) disk_bytes += group.disk_bytes;
     row["disk_bytes"] = disk_bytes;
     if (const auto& limit = node.stat->disk_limit) {
-      row["disk_limit"] = {{"limit_bytes", limit->limit_bytes},
-                           {"used_bytes", limit->used_bytes},
-                           {"warning", limit->warning}};
+      row["disk_limit"] = {{"limit_bytes", limit->limit_bytes}, {"used_bytes", limit->used_bytes}};
+      if (!limit->warning.empty()) row["disk_limit"].as_object()["warning"] = limit->warning;
     }
     row["resident_bytes"] = node.stat->resident_bytes;
     row["cpu_ms"] = to_millis(node.stat->cpu);

@@ -75,6 +75,7 @@ class Backups(BackupCase):
         store = store or self.new_directory()
         # An administrator has no token: the node signs.
         self.made, = self.logctl_json("backups", "create", store, *flags, login=self.login)
+        self.assertIsNone(self.made["missing"])
         return store
 
     def run_on(self, node, *words):

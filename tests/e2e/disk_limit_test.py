@@ -76,6 +76,7 @@ class Limit(NodeCase):
         log = self.directory / "log"
         self.wait_until(lambda: "nothing more can be evicted" in log.read_text(), "the node warns")
         self.assertIn("WARNING: the logs take", self.logctl("stat"))
+        self.assertIn("the logs take", self.logctl_json("stat")[0]["disk_limit"]["warning"])
         self.assertIn("\nlignum_disk_limit_blocked 1\n", self.node.request("/metrics"))
 
         self.logctl("streams", "set", "orders", "--evict", "after:0s")
@@ -83,6 +84,7 @@ class Limit(NodeCase):
         self.assertIn("\nlignum_disk_limit_blocked 0\n", self.node.request("/metrics"))
         stat = self.logctl_json("stat")[0]
         self.assertLessEqual(stat["disk_limit"]["used_bytes"], 16 << 20)
+        self.assertNotIn("warning", stat["disk_limit"])
         self.assertGreater(stat["evicted_records"], 0)
 
     def test_invalid_limits_are_refused(self):
