@@ -123,9 +123,6 @@ unsigned status_of(const Error& error) {
 }
 
 std::string json_error_code(Errc code) {
-  if (code == Errc::kOtherHistory) return "history_diverged";
-  if (code == Errc::kSkew) return "clock_skew";
-  if (code == Errc::kCancelled) return "canceled";
   std::string name(errc_name(code));
   std::ranges::replace(name, '-', '_');
   return name;

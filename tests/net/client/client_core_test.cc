@@ -301,7 +301,7 @@ TEST(ClientCoreTest, StopDistinguishesUnsentFromSentCalls) {
   wire.collect();
   wire.core.stop(Error(Errc::kCancelled, "closed"));
   wire.collect();
-  EXPECT_EQ(wire.code(), "cancelled");
+  EXPECT_EQ(wire.code(), "canceled");
   Wire sent;
   sent.core.call(making_a_stream(sent), sent.now);
   sent.collect();
@@ -699,10 +699,10 @@ TEST(ClientCoreTest, StopEndsEveryCall) {
   wire.call(Retry::kIdempotent);
   wire.core.stop(Error(Errc::kCancelled, "closed"));
   wire.collect();
-  EXPECT_EQ(wire.code(0), "cancelled");
-  EXPECT_EQ(wire.code(1), "cancelled");
+  EXPECT_EQ(wire.code(0), "canceled");
+  EXPECT_EQ(wire.code(1), "canceled");
   wire.call(Retry::kIdempotent);
-  EXPECT_EQ(wire.code(2), "cancelled");
+  EXPECT_EQ(wire.code(2), "canceled");
 }
 
 TEST(ConnectionCoreTest, RefusesRequestsBeyondOutstandingLimit) {

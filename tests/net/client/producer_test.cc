@@ -632,11 +632,11 @@ TEST(ProducerTest, StopAtFailureCancelsLaterAppends) {
   bench.turn();
   EXPECT_EQ(bench.code("a"), "ok");
   EXPECT_EQ(bench.code("b"), "invalid-argument");
-  EXPECT_EQ(bench.code("c"), "cancelled");
-  EXPECT_EQ(bench.code("d"), "cancelled");
+  EXPECT_EQ(bench.code("c"), "canceled");
+  EXPECT_EQ(bench.code("d"), "canceled");
   bench.append("e");
   bench.turn();
-  EXPECT_EQ(bench.code("e"), "cancelled");
+  EXPECT_EQ(bench.code("e"), "canceled");
   while (!bench.sends.empty()) bench.serve();
   EXPECT_THAT(bench.log(), ElementsAre("a"));
 }
@@ -678,7 +678,7 @@ TEST(ProducerTest, RejectedBatchFailsDefinitelyAfterStopRetrying) {
 
     bench.producer.stop();
     bench.turn();
-    EXPECT_EQ(bench.code("a"), "cancelled");
+    EXPECT_EQ(bench.code("a"), "canceled");
   }
 }
 
@@ -834,7 +834,7 @@ TEST(ProducerTest, StopCompletesAllAppends) {
   bench.producer.stop();
   bench.turn();
   EXPECT_EQ(bench.code("a"), "unknown-outcome");
-  EXPECT_EQ(bench.code("c"), "cancelled");
+  EXPECT_EQ(bench.code("c"), "canceled");
   EXPECT_TRUE(bench.producer.idle());
 }
 
