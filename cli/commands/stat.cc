@@ -141,7 +141,7 @@ json::object json_pool_with_accounts(const NodePoolStat& pool) {
 
 std::string pool_table(const NodeStat& stat) {
   constexpr std::size_t kAccountsMax = 3;
-  Table table({"POOL", "SIZE", "USED", "WAITING", "WAITS", "REFUSALS", "LARGEST ACCOUNTS"});
+  Table table({"POOL", "CAPACITY", "USED", "WAITING", "WAITS", "REFUSALS", "LARGEST ACCOUNTS"});
   for (const NodePoolStat& pool : stat.pools) {
     const auto amount = [&pool](std::uint64_t units) {
       return pool.in_bytes ? human_bytes(units) : std::to_string(units);

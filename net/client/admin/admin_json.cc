@@ -123,8 +123,8 @@ json::array json_seek_offsets(const ConsumerGroup& before, const std::string& st
 json::object json_pool(const NodePoolStat& pool) {
   json::object out;
   out["name"] = pool.name;
-  out["unit"] = pool.in_bytes ? "bytes" : "count";
-  out["size"] = pool.size;
+  out["unit"] = pool.in_bytes ? "bytes" : "slots";
+  out["capacity"] = pool.size;
   out["used"] = pool.used;
   out["waiting"] = pool.waiting;
   out["waits"] = pool.waits;

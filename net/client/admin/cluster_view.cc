@@ -561,7 +561,7 @@ json::object json_node(const NodeView& node, const std::vector<NodeView>& nodes,
     if (const auto percent = percent_rebuilt(node, nodes)) row["percent_rebuilt"] = *percent;
     row["disk_free_bytes"] = node.stat->disk_free_bytes;
     row["disk_full"] = node.stat->disk_full;
-    if (const auto ahead = node.stat->clock_ahead) row["clock_ahead_ms"] = to_millis(*ahead);
+    if (const auto ahead = node.stat->clock_ahead) row["clock_offset_ms"] = to_millis(*ahead);
     row["insecure"] = node.stat->insecure;
     row["unauthenticated_connections"] = node.stat->connections_without_login;
     row["uptime_ms"] = node.stat->uptime.count();

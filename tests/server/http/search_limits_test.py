@@ -174,7 +174,7 @@ class WithUsers(SearchCase):
                 count.kill()
 
     def test_user_gets_half_of_the_pool(self):
-        size = self.pool()["size"]
+        size = self.pool()["capacity"]
         greedy = [self.begin(path_of("/v1/streams/slow/counts", query=SLOW), self.ben) for _ in range(size // 2 + 2)]
         pool = wait_until(lambda: (now := self.pool())["waiting"] >= 2 and now, "searches to wait")
         self.assertEqual((pool["used"], pool["largest"][0]["account"]), (size // 2, "ben"))
@@ -185,7 +185,7 @@ class WithUsers(SearchCase):
         wait_until(lambda: self.pool()["used"] == 0, "the searches to stop")
 
     def test_logql_stages_get_half_of_the_pool(self):
-        size = self.pool()["size"]
+        size = self.pool()["capacity"]
         path = path_of("/loki/api/v1/query_range", query=SLOW_STAGES, limit=1000)
         greedy = [self.begin(path, self.ben) for _ in range(size // 2 + 2)]
         started = self.cpu()

@@ -23,7 +23,7 @@ export function clusterHealth({nodes, groups, failure_tolerance: spare}) {
   const all = plural(nodes.length, 'node');
   const unreachable = nodes.filter(node => !node.reachable).length;
   const leaderless = groups.filter(group => !group.leader && !group.starting).length;
-  const wrongClock = nodes.find(node => Math.abs(node.clock_ahead_ms) >= 1000);
+  const wrongClock = nodes.find(node => Math.abs(node.clock_offset_ms) >= 1000);
   const full = nodes.find(node => node.disk_full);
   const renewal = nodes.find(node => node.certificate?.error);
   const rebuilding = nodes.some(node => node.percent_rebuilt !== undefined);
@@ -33,7 +33,7 @@ export function clusterHealth({nodes, groups, failure_tolerance: spare}) {
   if (full) return ['bad', `the disk of node ${full.node} is full`];
   if (unreachable) return ['warn', `${unreachable} of ${all} unreachable · ${loses}`];
   if (wrongClock) {
-    const off = duration(Math.round(Math.abs(wrongClock.clock_ahead_ms) / second) * second);
+    const off = duration(Math.round(Math.abs(wrongClock.clock_offset_ms) / second) * second);
     return ['warn', `the clock of node ${wrongClock.node} is off by ${off}`];
   }
   if (renewal) return ['warn', `node ${renewal.node} needs a new TLS certificate`];

@@ -44,17 +44,17 @@ function diskUsage({disk_bytes: used, disk_free_bytes: free, disk_limit: limit})
   return usage('Disk', `${bytes(used)} used, ${bytes(free)} free`, used / (used + free));
 }
 
-function poolUsage({name, unit, size, used, waiting, refusals}) {
+function poolUsage({name, unit, capacity, used, waiting, refusals}) {
   const format = unit === 'bytes' ? bytes : formatCount;
   const notes = [
-    `${format(used)} of ${format(size)}`,
+    `${format(used)} of ${format(capacity)}`,
     waiting && `${formatCount(waiting)} waiting`,
     refusals && `${formatCount(refusals)} refused`,
   ];
   return usage(
     kPoolLabels[name] || name,
     notes.filter(Boolean).join(', '),
-    used / size,
+    used / capacity,
     waiting ? 'warn' : undefined,
   );
 }
