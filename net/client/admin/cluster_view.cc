@@ -551,7 +551,7 @@ json::object json_node(const NodeView& node, const std::vector<NodeView>& nodes,
   json::object row;
   row["node"] = node.member.node.value();
   row["address"] = node.member.address;
-  row["zone"] = node.member.zone;
+  if (!node.member.zone.empty()) row["zone"] = node.member.zone;
   row["draining"] = node.member.draining;
   row["reachable"] = node.stat.has_value();
   if (node.stat) {

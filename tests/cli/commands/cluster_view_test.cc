@@ -159,6 +159,13 @@ TEST(ClusterView, IdentityCheckComparesClusterAndNode) {
   EXPECT_EQ(other.error().message(), "n1:7400 is answered by node 2 instead");
 }
 
+TEST(ClusterView, JsonOmitsAnEmptyZone) {
+  std::vector<NodeView> nodes = {node(1, {})};
+  nodes[0].member.zone.clear();
+  const boost::json::object out = json_cluster(nodes, {});
+  EXPECT_FALSE(out.at("nodes").at(0).as_object().contains("zone"));
+}
+
 TEST(ClusterView, JsonOmitsEmptyBackupMessages) {
   std::vector<NodeView> nodes = {node(1, {})};
   NodeBackupStat backup;
