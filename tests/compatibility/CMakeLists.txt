@@ -8,3 +8,10 @@ add_executable(logd_next ${PROJECT_SOURCE_DIR}/server/main.cc)
 target_link_libraries(logd_next PRIVATE lignum_app)
 target_compile_definitions(logd_next PRIVATE LIGNUM_TEST_FEATURE_LEVEL)
 target_compile_options(logd_next PRIVATE ${lignum_front_end_options})
+
+find_program(PYTHON3 python3)
+if(PYTHON3)
+  add_test(NAME interface COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/interface_test.py
+    ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+  set_tests_properties(interface PROPERTIES LABELS e2e TIMEOUT 180)
+endif()

@@ -1,0 +1,166 @@
+"""Lists the public interface of a build and its sources, one item per line.
+
+An item begins with its kind, and states one fact. Additions to the interface therefore only add
+items, and an item that disappears is an incompatible change.
+"""
+
+import concurrent.futures
+import json
+import pathlib
+import re
+import subprocess
+import typing
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+
+# docs/http.md marks these as unstable: they exist for the web UI.
+UNSTABLE = {"http-route GET /v1/streams/*/hint", "http-route GET /ui/*/*"}
+UNSTABLE_PARAMETERS = {"names", "only", "resources"}
+# The values of other labels are the names or numbers of objects.
+ENUMERATED_LABELS = {"pool", "protocol", "reason"}
+JSON_TYPES = {dict: "object", list: "array", str: "string", bool: "boolean", int: "number", float: "number"}
+# The members of these objects are named by the user.
+USER_OBJECTS = {"labels", "annotations", "fields", "values"}
+
+
+def source(path):
+    return (ROOT / path).read_text()
+
+
+def output_of(*words):
+    return subprocess.run(words, capture_output=True, text=True, timeout=60, check=True).stdout
+
+
+def commands(program, *words):
+    """Lists a command, its flags, the variables that its help names, and the same for its subcommands."""
+    text = output_of(program, *words, "--help")
+    sections = dict(re.findall(r"^(\w+):\n((?:  .*\n)+)", text, re.M))
+    name = " ".join([program.name, *words])
+    yield f"command {name}"
+    for flags in re.findall(r"^  (-\S+)", sections["Options"], re.M):
+        yield from (f"flag {name} {flag}" for flag in flags.split(",") if flag not in ("-h", "--help"))
+    yield from (f"variable {each}" for each in re.findall(r"\bLOG(?:D|CTL)_[A-Z_]+", text))
+    subcommands = re.findall(r"^  (\S+)", sections.get("Subcommands", ""), re.M)
+    with concurrent.futures.ThreadPoolExecutor(max_workers=4) as pool:
+        for items in pool.map(lambda each: list(commands(program, *words, each)), subcommands):
+            yield from items
+
+
+def settings(logd):
+    section = ""
+    for header, name in re.findall(r"^(?:\[(\w+)\]|(\w+) =)", output_of(logd, "--print-config"), re.M):
+        if header:
+            section = header + "."
+        else:
+            yield f"setting {section}{name}"
+
+
+def metrics(exposition):
+    types = dict(re.findall(r"^# TYPE (\w+) (\w+)", exposition, re.M))
+    yield from (f"metric {name} {kind}" for name, kind in types.items())
+    for name, labels in re.findall(r"^(\w+)\{(.*)\}", exposition, re.M):
+        for label, value in re.findall(r'(\w+)="([^"]*)"', labels):
+            yield f"metric {name} label {label}"
+            if label in ENUMERATED_LABELS:
+                yield f"metric-label-value {label} {value}"
+
+
+def http_routes():
+    routes = re.findall(r'route\(\s*"(\w+)",\s*"([^"]+)"', source("server/http/routes.cc"))
+    return {f"http-route {method} {path}" for method, path in routes} - UNSTABLE
+
+
+def http_parameters(route, refusal):
+    """`refusal` is the error message for an unknown parameter, which lists the known ones."""
+    names = re.fullmatch(r"unknown parameter '\w+'; use (.*)", refusal)[1].split(", ")
+    return {f"http-parameter {route} {name}" for name in set(names) - UNSTABLE_PARAMETERS}
+
+
+def errors():
+    """Lists each Errc by its number, with its code and its status in HTTP."""
+    numbers = dict(re.findall(r"^  (k\w+) = (\d+),", source("raft/base/error.h"), re.M))
+    names = re.findall(r'"(.*?)"', re.search(r"kNames = \{(.*?)\}", source("raft/base/error.cc"), re.S)[1])
+    exchange = source("server/http/exchange.cc")
+    statuses = {errc: status for cases, status in re.findall(r"((?:case Errc::\w+:\s*)+)return (\d+);", exchange)
+                for errc in re.findall(r"Errc::(\w+)", cases)}
+    for errc, number in numbers.items():
+        name = names[int(number)]
+        yield f"errc {number} {name}"
+        yield f"http-error {statuses[errc]} {name.replace('-', '_')}"
+
+
+def helm_values():
+    def walk(schema, prefix):
+        for name, value in schema.get("properties", {}).items():
+            yield f"helm {prefix}{name}"
+            yield from walk(value, f"{prefix}{name}.")
+
+    return walk(json.loads(source("server/deploy/helm/values.schema.json")), "")
+
+
+def data_files(directory):
+    """Replaces each number in a name with N. The files in state/ are LevelDB's."""
+    # These include the files that a single, new node does not have.
+    yield from (f"file {name}" for name in re.findall(r'Name = "(.*)";', source("storage/io/data_layout.h")))
+    for suffix in re.findall(r'Suffix = "(.*)";', source("storage/log/manifest.h")):
+        yield f"file groups/N/N{suffix}"
+    for path in directory.rglob("*"):
+        name = path.relative_to(directory).as_posix()
+        if not name.startswith("state/") and path.suffix != ".tmp":
+            yield "file " + re.sub(r"\b[0-9][0-9a-f]*\b", "N", name)
+
+
+def json_keys(origin, value, path=""):
+    """Skips null, which means the same as an absent member, and warnings, which depend on timing."""
+    if value is None or path.endswith(".warnings[]"):
+        return
+    if path:
+        yield f"json {origin} {path} {JSON_TYPES[type(value)]}"
+    if isinstance(value, list):
+        for element in value:
+            yield from json_keys(origin, element, path + "[]")
+    elif isinstance(value, dict):
+        for key, member in value.items():
+            name = "*" if path.rpartition(".")[2] in USER_OBJECTS else key
+            yield from json_keys(origin, member, f"{path}.{name}")
+
+
+class ProtoField(typing.NamedTuple):
+    """A field or an enum value. Its item omits the name, which is not encoded and may change."""
+
+    item: str
+    file: str
+    line: int
+    name: str
+    # From the comment "Since feature level N" on it or on a block around it; 0 without one.
+    level: int
+
+
+def proto_fields(path):
+    """Parses a file that has one declaration per line, and fails on any line that it cannot parse."""
+    blocks, comment = [], ""
+    for number, line in enumerate(path.read_text().splitlines(), 1):
+        code, _, remark = (part.strip() for part in line.partition("//"))
+        # A comment belongs to the code on its line, or else to the code directly below it.
+        comment = f"{comment} {remark}" if code or remark else ""
+        if not code:
+            continue
+        since = re.search(r"Since feature level (\d+)", comment)
+        level = int(since[1]) if since else blocks[-1][2] if blocks else 0
+        comment = ""
+        scope = ".".join(name for kind, name, _ in blocks if kind != "oneof")
+        if block := re.fullmatch(r"(message|enum|oneof) (\w+) \{", code):
+            blocks.append((block[1], block[2], level))
+        elif code == "}":
+            blocks.pop()
+        elif field := re.fullmatch(r"(?:(optional|repeated) )?(?:([\w.]+) )?(\w+) = (\d+);", code):
+            label, kind, name, tag = field.groups()
+            label = label or {"message": "singular", "oneof": "oneof", "enum": "enum"}[blocks[-1][0]]
+            yield ProtoField(f"proto {path.name} {scope} {tag} {label} {kind or 'value'}", path.name, number,
+                             f"{scope}.{name}", level)
+        elif not re.fullmatch(r"(syntax|package|import|option|reserved) .*;|message \w+ \{\}", code):
+            raise ValueError(f"{path}:{number}: cannot parse '{code}'")
+
+
+def all_proto_fields():
+    return [field for path in sorted((ROOT / "net/proto").glob("*.proto")) for field in proto_fields(path)]
