@@ -4,7 +4,7 @@
 // convert settings into the options of each component.
 //
 // The state store is the LevelDB database with the checkpoints of all Raft groups on the node. The
-// `identity` file holds the ids of the cluster and the node, and the directory's format version.
+// `identity` file holds the ids of the cluster and the node, and the directory's feature level.
 // The token is the cluster's shared secret. A hello is the first message on a connection.
 
 #include <cstdint>

@@ -133,7 +133,7 @@ class HardStateVerifier {
 };
 
 // Checks the file `identity`, which must exist. Returns nothing if the identity is lost.
-// kUnsupported for another format version.
+// kUnsupported for an unsupported feature level.
 Result<std::optional<NodeIdentity>> verify_identity(ByteAccounting& accounting, Directory& root) {
   const auto bytes = begin_file(accounting, root, kIdentityFileName, kIdentityFileName);
   if (!bytes) return std::nullopt;

@@ -27,7 +27,7 @@ struct VerifierOptions {
 
 // Checks the directory and reports the results to `visitor`. Corruption is a finding, not an error.
 // kLocked if a server uses the directory; kNotFound if it is not a data directory; kUnsupported if
-// it has another format version; kIo if a directory cannot be read.
+// it has an unsupported feature level; kIo if a directory cannot be read.
 [[nodiscard]] Result<VerifyTotals> verify_data_directory(Directory& root,
                                                          const VerifierOptions& options,
                                                          VerifyVisitor& visitor);

@@ -1,4 +1,4 @@
-// Tests the node identity file under crashes, corruption and format version changes.
+// Tests the node identity file under crashes, corruption and changes of the feature level.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
