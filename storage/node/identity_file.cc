@@ -26,7 +26,7 @@ namespace {
 
 // "LGID" in the file.
 constexpr std::uint32_t kIdentityMagic = 0x4449474C;
-// Lower numbers belong to builds from before version 1.0. Later versions keep this number, the
+// Lower numbers belong to builds from before version 1.0. Later layouts keep this field, the
 // feature level, its version and the CRC in place, so that every build can explain a refusal.
 constexpr std::uint32_t kIdentityLayout = 16;
 constexpr std::size_t kClusterAt = 8;
@@ -68,14 +68,19 @@ bool is_intact_identity(Bytes block) {
 // Fails if `block` is an intact copy that this build must not interpret.
 Result<void> check_supported(Bytes block, const std::string& directory, FeatureLevel supported) {
   if (!is_intact_identity(block)) return {};
-  if (load_le<std::uint32_t>(block, 4) < kIdentityLayout) {
+  const auto layout = load_le<std::uint32_t>(block, 4);
+  if (layout < kIdentityLayout) {
     return fail(Errc::kUnsupported,
                 fmt::format("the data directory {} is from before version 1.0; make a backup with "
                             "the build that wrote it, and restore that with 'logd restore'",
                             directory));
   }
   const FeatureLevel level(load_le<std::uint32_t>(block, kFeatureLevelAt));
-  if (level <= supported) return {};
+  if (level <= supported) {
+    if (layout == kIdentityLayout) return {};
+    return fail(Errc::kUnsupported, fmt::format("{}/{} has the unknown layout {}; upgrade Lignum",
+                                                directory, kIdentityFileName, layout));
+  }
   const std::string_view padded(reinterpret_cast<const char*>(block.data()) + kVersionTextAt,
                                 kVersionTextBytes);
   return std::unexpected(feature_level_error("the data directory " + directory, level,

@@ -194,10 +194,10 @@ TEST(Identity, RaisingFeatureLevelLosesNothingInACrash) {
   }
 }
 
-TEST(Identity, RefusesPreReleaseLayoutsAndContradictions) {
+TEST(Identity, RefusesOtherLayoutsAndContradictions) {
   SimDisk disk;
   ASSERT_TRUE(store_identity(*disk.root(), sample()));
-  for (const std::uint32_t version : {2U, 15U}) {
+  for (const std::uint32_t version : {2U, 15U, 17U}) {
     auto other = disk.contents(kIdentityFileName);
     for (const std::size_t copy : {std::size_t{0}, kBlockBytes}) {
       store_le<std::uint32_t>(other, copy + 4, version);
@@ -206,7 +206,8 @@ TEST(Identity, RefusesPreReleaseLayoutsAndContradictions) {
     disk.put(kIdentityFileName, other);
     const auto loaded = load_identity(*disk.root());
     ASSERT_EQ(errc_of(loaded), Errc::kUnsupported);
-    EXPECT_THAT(loaded.error().message(), testing::HasSubstr("from before version 1.0"));
+    EXPECT_THAT(loaded.error().message(),
+                testing::HasSubstr(version < 16 ? "from before version 1.0" : "unknown layout"));
   }
 
   SimDisk two;
