@@ -14,4 +14,9 @@ if(PYTHON3)
   add_test(NAME interface COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/interface_test.py
     ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
   set_tests_properties(interface PROPERTIES LABELS e2e TIMEOUT 180)
+  add_test(NAME golden COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/golden_test.py
+    ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+  add_test(NAME upgrade COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/upgrade_test.py
+    ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} --new-logd logd_next)
+  set_tests_properties(golden upgrade PROPERTIES LABELS e2e TIMEOUT 400)
 endif()
