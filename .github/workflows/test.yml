@@ -38,7 +38,12 @@ jobs:
     env:
       CCACHE_DIR: /ccache
     steps:
+      # test-upgrade builds a release from the history. Without Git, checkout downloads an archive.
+      - run: apt-get update && apt-get install --yes --no-install-recommends git ca-certificates
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/cache@v4
         with:
           path: /ccache
@@ -47,6 +52,7 @@ jobs:
       - run: ./dev setup --dev
       - run: ./dev demo --fast
       - run: ./dev test
+      - run: ./dev test-upgrade
 
   dist:
     strategy:
