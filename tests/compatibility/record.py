@@ -234,6 +234,10 @@ def fill(cluster):
         node.restart()
     cluster.wait_ready()
     append(cluster, "app", range(2000, 3500))
+    # This seals the active segment of both groups, which has up to 1 MiB.
+    cluster.logctl("streams", "create", "filler", "--shards", "2")
+    cluster.logctl("append", "filler", "--records", "--keep-shards", "--batch-size", "64KiB",
+                   stdin="".join(json.dumps({"shard": n % 2, "msg": "x" * 50_000}) + "\n" for n in range(44)))
     wait_for_segments(cluster, lambda group: any(group.glob("*.index")), "search indexes")
     return {"producer": add_clients(cluster), **save_cursors(cluster), **observe(cluster)}
 
