@@ -139,7 +139,8 @@ Result<void> store_contexts(const std::optional<std::string>& path, const Contex
     return fail(Errc::kNotFound, "the configuration file has no path: set HOME or LOGCTL_CONFIG");
   }
   std::error_code error;
-  std::filesystem::create_directories(std::filesystem::path(*path).parent_path(), error);
+  const std::filesystem::path directory = std::filesystem::path(*path).parent_path();
+  if (!directory.empty()) std::filesystem::create_directories(directory, error);
   if (error) {
     return fail(Errc::kIo,
                 fmt::format("cannot create the directory of '{}': {}", *path, error.message()));

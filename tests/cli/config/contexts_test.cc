@@ -210,6 +210,12 @@ TEST_F(Files, ConfigWithKeysIsReadableOnlyByOwner) {
   ASSERT_TRUE(store_contexts(path, contexts));
   EXPECT_FALSE(is_readable_by_others(path));
   EXPECT_EQ(load_contexts(path)->by_name.at("a").login->user, "ada");
+
+  // A relative path may have no directory.
+  const std::filesystem::path before = std::filesystem::current_path();
+  std::filesystem::current_path(std::filesystem::path(path).parent_path());
+  EXPECT_TRUE(store_contexts("relative.toml", contexts));
+  std::filesystem::current_path(before);
 }
 
 }  // namespace
