@@ -48,13 +48,17 @@ void ClockOffsetMonitor::observe(NodeId from, const net::ClockReading& reading, 
   const Duration least = reading.wall - now.wall;
   const Duration most = least + round_trip;
   peer.ahead = std::clamp(Duration::zero(), least, most);
+  peer.measured = now;
 }
 
 ClockOffsetMonitor::Comparison ClockOffsetMonitor::compare(const Now& now) const {
   Comparison clocks{.to_self = {{.node = self_}}};
   for (const auto& [node, peer] : peers_) {
     if (!peer.ahead || now.monotonic - peer.received > kFresh) continue;
-    clocks.to_self.push_back({.node = node, .ahead = *peer.ahead});
+    // This node's own clock may have been set since the measurement.
+    const Duration step =
+        (now.wall - peer.measured.wall) - (now.monotonic - peer.measured.monotonic);
+    clocks.to_self.push_back({.node = node, .ahead = *peer.ahead - step});
   }
   std::vector<Duration> sorted;
   sorted.reserve(clocks.to_self.size());

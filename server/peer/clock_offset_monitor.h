@@ -67,6 +67,8 @@ class ClockOffsetMonitor {
     MonotonicTime received;
     // How far the clock is ahead of this node's, at least; empty before the first round trip.
     std::optional<Duration> ahead;
+    // This node's clocks when `ahead` was measured.
+    Now measured{};
   };
 
   // This node first, then those with a recent reading.

@@ -84,6 +84,16 @@ TEST_F(Clocks, AllNodesIdentifyWrongClock) {
   EXPECT_EQ(watches_[1]->own_error(now(1)), std::nullopt);
 }
 
+TEST_F(Clocks, CorrectedClockIsNotCorrectedAgainByOldReadings) {
+  make({-3 * kHour, Duration::zero(), Duration::zero()});
+  exchange();
+  exchange();
+  EXPECT_NE(lines(0), "");
+  ahead_[0] = Duration::zero();
+  EXPECT_EQ(lines(0), "the clock of this node agrees with those of the other nodes again\n");
+  EXPECT_EQ(watches_[0]->own_error(now(0)), std::nullopt);
+}
+
 TEST_F(Clocks, ReportsOffsetAboveOneSecond) {
   make({Duration::zero(), Duration::zero(), -kSecond - 100 * kMillisecond});
   exchange();
