@@ -49,9 +49,12 @@ lignum_library(lignum_live
   SOURCES live/admin_operations.cc live/corruption.cc live/fault.cc live/fault_plan.cc
     live/live_nemesis.cc live/live_run.cc live/disk_and_network.cc live/logctl_append_client.cc live/reader.cc
     live/recorder.cc live/sandbox.cc live/live_cluster.cc live/workload.cc
-    live/live_command.cc
+    live/live_command.cc live/final_reads.cc live/operator.cc
+    live/features/feature.cc live/features/alerts.cc live/features/backups.cc
+    live/features/compaction.cc live/features/erasure.cc live/features/kafka.cc
+    live/features/users.cc live/features/webhook_receiver.cc
   PUBLIC lignum_processes lignum_check lignum_client lignum_routing
-  PRIVATE lignum_live_report lignum_simulator lignum_text CLI11::CLI11 fmt::fmt)
+  PRIVATE lignum_live_report lignum_simulator lignum_files lignum_log lignum_text CLI11::CLI11 fmt::fmt)
 
 # Preloaded into logd, so it must not depend on the other libraries.
 add_library(lignum_faults SHARED live/fault_shim.cc)

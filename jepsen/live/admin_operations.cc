@@ -28,6 +28,7 @@ constexpr int kRecords = 100;
 
 std::unique_ptr<Client> connect(const LiveCluster& live_cluster) {
   auto client = Client::connect({.endpoints = live_cluster.endpoints(),
+                                 .token = live_cluster.token(),
                                  .insecure = true,
                                  .name = "operator",
                                  .request_timeout = kOperatorTimeout,

@@ -66,8 +66,10 @@ using LogEnds = std::map<GroupId, Index>;
 
 // Raises the ends to those that the node reports. Returns false if it does not reply, or if a group
 // is corrupt or still being copied.
-bool raise(const std::string& endpoint, LogEnds& last, LogEnds& committed) {
+bool raise(const std::string& endpoint, const std::string& token, LogEnds& last,
+           LogEnds& committed) {
   const auto client = Client::connect({.endpoints = {endpoint},
+                                       .token = token,
                                        .insecure = true,
                                        .name = "damage",
                                        .connect_timeout = kStatTimeout,
@@ -97,7 +99,8 @@ bool CorruptionInjector::others_intact(std::uint32_t node) const {
     bool complete = true;
     const auto endpoints = cluster_.endpoints();
     for (std::uint32_t other = 1; other <= cluster_.size(); ++other) {
-      if (other != node) complete = complete && raise(endpoints[other - 1], last, committed);
+      if (other == node) continue;
+      complete = complete && raise(endpoints[other - 1], cluster_.token(), last, committed);
     }
     if (complete && !wanted) wanted = last;
     if (complete && std::ranges::all_of(*wanted, [&](const auto& group) {

@@ -104,10 +104,14 @@ void Disk::lose_power() {
   constexpr int kTries = 600;
   StopSignal never;
   for (int tries = 0; tries < kTries; ++tries) {
-    if (::umount2(mount_point_.c_str(), 0) != 0) fail_at("cannot unmount " + mount_point_.string());
-    mount();
-    const cluster::Handle root(::open(mount_point_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-    if (::fsync(root.get()) == 0) return;
+    if (::umount2(mount_point_.c_str(), 0) == 0) {
+      mount();
+      const cluster::Handle root(::open(mount_point_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+      if (::fsync(root.get()) == 0) return;
+    } else if (errno != EBUSY) {
+      // EBUSY is transient: a child of another thread shares our descriptors until its exec.
+      fail_at("cannot unmount " + mount_point_.string());
+    }
     static_cast<void>(never.wait_for(std::chrono::milliseconds(100)));
   }
   fail_at("the disk stays without power: " + mount_point_.string());
@@ -156,7 +160,7 @@ std::vector<std::string> Network::inside(std::uint32_t node) {
 Network::Network(std::uint32_t nodes) {
   run_tool("ip link set lo up");
   run_tool("ip link add nodes type bridge");
-  run_tool("ip addr add 10.77.0.254/24 dev nodes");
+  run_tool(fmt::format("ip addr add {}/24 dev nodes", kBridgeAddress));
   run_tool("ip link set nodes up");
   for (std::uint32_t node = 1; node <= nodes; ++node) {
     const std::string name = space(node);

@@ -53,6 +53,9 @@ class Disk {
 // Not thread-safe. The kernel removes everything with the sandbox.
 class Network {
  public:
+  // The address of the harness and its clients.
+  static constexpr const char* kBridgeAddress = "10.77.0.254";
+
   // Nodes are numbered from 1.
   explicit Network(std::uint32_t nodes);
 

@@ -41,6 +41,8 @@ constexpr std::size_t kLogBytes = 2000;
 // logd failed to start for a possibly transient reason, such as an unreachable cluster.
 constexpr int kTryAgain = 5;
 
+std::string cluster_token() { return std::string(64, 'a'); }
+
 FaultShimControl* map_page(const std::filesystem::path& path) {
   cluster::write_file(path, std::string(sizeof(FaultShimControl), '\0'));
   const cluster::Handle file(::open(path.c_str(), O_RDWR | O_CLOEXEC));
@@ -52,10 +54,12 @@ FaultShimControl* map_page(const std::filesystem::path& path) {
 
 }  // namespace
 
-LiveCluster::LiveCluster(const Sandbox& sandbox, std::uint32_t nodes) : sandbox_(sandbox) {
+LiveCluster::LiveCluster(const Sandbox& sandbox, const Options& options)
+    : sandbox_(sandbox), options_(options) {
+  const std::uint32_t nodes = options.nodes;
   if (sandbox.kind != Sandbox::Kind::kPlain) network_ = std::make_unique<Network>(nodes);
   // Nodes on different addresses use it to authenticate each other.
-  cluster::write_file(sandbox.directory / "token", std::string(64, 'a') + "\n");
+  cluster::write_file(token_file(), cluster_token() + "\n");
   slots_.reserve(nodes);
   for (std::uint32_t number = 1; number <= nodes; ++number) slots_.push_back(make_slot(number));
 }
@@ -67,6 +71,7 @@ LiveCluster::NodeSlot LiveCluster::make_slot(std::uint32_t number) {
   slot.page = map_page(page);
   if (sandbox_.disks()) slot.disk = std::make_unique<Disk>(sandbox_.disk_directory, directory);
   cluster::Node::Options options{.data = directory / "data"};
+  if (secure()) options.logctl_flags = {"--token-file", token_file()};
   if (network_) {
     options.under = Network::inside(number);
     options.host = Network::address(number);
@@ -81,8 +86,9 @@ LiveCluster::NodeSlot LiveCluster::make_slot(std::uint32_t number) {
 }
 
 std::vector<std::string> LiveCluster::flags(std::optional<std::uint32_t> join) const {
-  std::vector<std::string> flags = {"--token-file", sandbox_.directory / "token"};
-  if (network_) flags.emplace_back("--insecure");
+  std::vector<std::string> flags = {"--token-file", token_file()};
+  if (network_ && !secure()) flags.emplace_back("--insecure");
+  if (options_.webhooks) flags.insert(flags.end(), {"--outbound-allow", harness_address()});
   // Ignored by a node that has its data.
   if (join) flags.insert(flags.end(), {"--join", slots_.at(*join - 1).node->endpoint()});
   return flags;
@@ -112,6 +118,12 @@ std::vector<std::string> LiveCluster::endpoints() const {
   for (const NodeSlot& slot : slots_) endpoints.push_back(slot.node->endpoint());
   return endpoints;
 }
+
+std::string LiveCluster::harness_address() const {
+  return network_ ? Network::kBridgeAddress : "127.0.0.1";
+}
+
+std::string LiveCluster::token() const { return secure() ? cluster_token() : ""; }
 
 void LiveCluster::record_node_error(std::uint32_t number, std::string_view what) {
   const std::string log = node(number).errors();

@@ -6,6 +6,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <filesystem>
 #include <memory>
 #include <optional>
 #include <set>
@@ -29,7 +30,14 @@ using Nodes = std::set<std::uint32_t>;
 // threads.
 class LiveCluster {
  public:
-  LiveCluster(const Sandbox& sandbox, std::uint32_t nodes);
+  struct Options {
+    std::uint32_t nodes = 3;
+    // The nodes run without --insecure, so clients on other addresses need TLS and credentials.
+    bool secure = false;
+    // The nodes may send notifications to harness_address().
+    bool webhooks = false;
+  };
+  LiveCluster(const Sandbox& sandbox, const Options& options);
 
   // Starts all nodes as one new cluster, and waits until the cluster can tolerate the loss of a
   // node.
@@ -48,6 +56,12 @@ class LiveCluster {
   // the node's clock and delays or fails its writes and syncs.
   [[nodiscard]] FaultShimControl& page(std::uint32_t number) { return *slots_.at(number - 1).page; }
   [[nodiscard]] std::vector<std::string> endpoints() const;
+  // The address at which the nodes reach this process.
+  [[nodiscard]] std::string harness_address() const;
+  [[nodiscard]] bool secure() const { return options_.secure; }
+  // ClientOptions::token for the clients that act as the operator. Empty unless secure().
+  [[nodiscard]] std::string token() const;
+  [[nodiscard]] std::filesystem::path token_file() const { return sandbox_.directory / "token"; }
 
   // Sends SIGKILL to all given nodes at once.
   void kill(const Nodes& nodes);
@@ -84,6 +98,7 @@ class LiveCluster {
   void record_node_error(std::uint32_t number, std::string_view what);
 
   const Sandbox sandbox_;
+  const Options options_;
   std::unique_ptr<Network> network_;
   std::vector<NodeSlot> slots_;
   std::vector<std::string> node_errors_;

@@ -20,6 +20,7 @@
 #include <fmt/format.h>
 #include "jepsen/live/fault.h"
 #include "jepsen/live/fault_plan.h"
+#include "jepsen/live/features/feature.h"
 #include "jepsen/live/live_run.h"
 #include "jepsen/live/process.h"
 #include "jepsen/live/sandbox.h"
@@ -36,6 +37,7 @@ struct Words {
   std::uint32_t nodes = 3;
   std::string time = "1m";
   std::vector<std::string> faults;
+  std::vector<std::string> features;
   std::optional<std::uint64_t> seed;
   std::string script;
   std::string report = "report.html";
@@ -74,10 +76,26 @@ void remove_unsupported(std::vector<PlannedFault>& plan, const Sandbox& sandbox,
              fmt::join(left_out, ", "));
 }
 
+std::vector<const FeatureKind*> chosen_features(const std::vector<std::string>& names) {
+  std::vector<const FeatureKind*> chosen;
+  for (const FeatureKind& kind : feature_kinds()) {
+    const auto selects = [&](const std::string& name) {
+      return name == "all" || name == kind.name;
+    };
+    if (std::ranges::any_of(names, selects)) chosen.push_back(&kind);
+  }
+  return chosen;
+}
+
 int run(const Words& words, std::string command) {
   for (const std::string& name : words.faults) {
     if (find_fault(name) == nullptr) {
       return refuse(fmt::format("unknown fault '{}'; see 'jepsen live --help'", name));
+    }
+  }
+  for (const std::string& name : words.features) {
+    if (chosen_features({name}).empty()) {
+      return refuse(fmt::format("unknown feature '{}'; see 'jepsen live --help'", name));
     }
   }
   const auto time = parse_wait(words.time);
@@ -90,6 +108,7 @@ int run(const Words& words, std::string command) {
                       .seed = seed,
                       .nodes = words.nodes,
                       .seconds = seconds,
+                      .features = chosen_features(words.features),
                       .evidence = std::filesystem::absolute(fmt::format("jepsen-live-{}", seed)),
                       .keep = words.keep};
   if (words.script.empty()) {
@@ -110,17 +129,22 @@ int run(const Words& words, std::string command) {
   });
 }
 
-// The kinds of faults and some examples.
+// The kinds of faults, the features and some examples.
 std::string footer() {
   std::string text = "\nFaults:\n";
   for (const FaultKind& kind : fault_kinds()) {
     text += fmt::format("  {:<16} nodes are {}\n", kind.name, kind.begins);
+  }
+  text += "\nFeatures:\n";
+  for (const FeatureKind& kind : feature_kinds()) {
+    text += fmt::format("  {:<16} {}\n", kind.name, kind.description);
   }
   text += R"(
 Examples:
   jepsen live                                # a minute with all kinds of faults
   jepsen live --nodes 5 --time 2h --report night.html
   jepsen live --faults kill,partition --time 5m
+  jepsen live --features all --time 1h       # also users, Kafka clients, backups and more
   jepsen live --seed 7 --keep                # repeat a run and keep the nodes' data
   jepsen live --script faults                # one fault per line: '12.5 kill leader for 4'
 
@@ -129,7 +153,8 @@ separate namespaces and exits with this program. When run as root, each node als
 If the run fails, the nodes' logs and data, the fault script and the history are saved in the
 directory jepsen-live-SEED.
 Exit status: 0 clean, 1 setup failed, 2 usage, 3 a guarantee was violated, 4 the cluster did not
-recover, 5 a node exited unexpectedly, 7 the report could not be written, 130 interrupted.
+recover or a feature did no work, 5 a node exited unexpectedly, 7 the report could not be written,
+130 interrupted.
 )";
   return text;
 }
@@ -151,6 +176,9 @@ std::function<int()> add_live_command(CLI::App& app, const std::string& command)
   live->add_option("--faults", words->faults, "Inject only these kinds of faults")
       ->delimiter(',')
       ->option_text("KIND,...");
+  live->add_option("--features", words->features, "Also use and check these features, or 'all'")
+      ->delimiter(',')
+      ->option_text("NAME,...");
   live->add_option("--seed", words->seed, "Seed for the fault schedule")->option_text("N");
   live->add_option("--script", words->script, "Inject the faults that are listed in this file")
       ->option_text("FILE");

@@ -40,10 +40,11 @@ constexpr double kStall = 1.25;
 
 }  // namespace
 
-Observer::Observer(const std::vector<std::string>& endpoints, const Recorder& recorder)
+Observer::Observer(const LiveCluster& live_cluster, const Recorder& recorder)
     : recorder_(recorder) {
-  for (const std::string& endpoint : endpoints) {
+  for (const std::string& endpoint : live_cluster.endpoints()) {
     auto client = Client::connect({.endpoints = {endpoint},
+                                   .token = live_cluster.token(),
                                    .insecure = true,
                                    .name = "observer",
                                    .connect_timeout = kObserverTimeout,

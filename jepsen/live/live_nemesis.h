@@ -29,7 +29,7 @@ namespace lignum::jepsen::live {
 // Thread-safe.
 class Observer {
  public:
-  Observer(const std::vector<std::string>& endpoints, const Recorder& recorder);
+  Observer(const LiveCluster& live_cluster, const Recorder& recorder);
   Observer(const Observer&) = delete;
   Observer& operator=(const Observer&) = delete;
   Observer(Observer&&) = delete;

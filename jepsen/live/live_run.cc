@@ -2,40 +2,35 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <chrono>
-#include <cstddef>
 #include <cstdint>
 #include <cstdio>
 #include <filesystem>
 #include <fstream>
-#include <map>
-#include <memory>
-#include <optional>
 #include <string>
+#include <string_view>
 #include <system_error>
-#include <utility>
-#include <variant>
 #include <vector>
 
 #include "jepsen/check/history.h"
 #include "jepsen/check/history_text.h"
 #include "jepsen/check/linearizability_checker.h"
 #include "jepsen/check/violation.h"
-#include "jepsen/live/disk_and_network.h"
 #include "jepsen/live/fault_plan.h"
+#include "jepsen/live/features/feature.h"
+#include "jepsen/live/final_reads.h"
 #include "jepsen/live/live_cluster.h"
 #include "jepsen/live/live_nemesis.h"
-#include "jepsen/live/logctl_append_client.h"
 #include "jepsen/live/logd_process.h"
+#include "jepsen/live/operator.h"
 #include "jepsen/live/process.h"
 #include "jepsen/live/recorder.h"
 #include "jepsen/live/report.h"
 #include "jepsen/live/sandbox.h"
 #include "jepsen/live/timeline.h"
 #include "jepsen/live/workload.h"
-#include "net/client/client.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
 
 namespace lignum::jepsen::live {
 
@@ -75,114 +70,15 @@ void save_run(LiveCluster& live_cluster, const std::vector<PlannedFault>& plan,
   }
 }
 
-using std::chrono::milliseconds;
-
-constexpr milliseconds kAgreementTimeout{60000};
-constexpr milliseconds kAgreementPause{100};
-constexpr milliseconds kFinalReadTimeout{10000};
-
-using Ends = std::map<ShardNumber, Offset>;
-
-// Returns the node's end offset for each shard, or nullopt if any is unavailable.
-std::optional<Ends> ends_of(Client& node, const AuditedStream& stream) {
-  const auto described = node.describe_stream(stream.name);
-  if (!described) return std::nullopt;
-  Ends ends;
-  for (const StreamDescription::Shard& shard : described->shards) {
-    if (shard.elsewhere) continue;
-    if (shard.unavailable) return std::nullopt;
-    ends[shard.number] = shard.next;
-  }
-  return ends;
-}
-
-struct AuditedNode {
-  std::uint32_t number = 0;
-  std::unique_ptr<Client> client;
-};
-
-// Indexed by node. Returns nullopt if the nodes disagree on the end of a shard, or one does not
-// reply.
-std::optional<std::vector<Ends>> agreed_ends(const std::vector<AuditedNode>& nodes,
-                                             const AuditedStream& stream) {
-  std::vector<Ends> all;
-  Ends common;
-  for (const AuditedNode& node : nodes) {
-    const auto ends = ends_of(*node.client, stream);
-    if (!ends) return std::nullopt;
-    for (const auto& [shard, end] : *ends) {
-      if (common.try_emplace(shard, end).first->second != end) return std::nullopt;
-    }
-    all.push_back(*ends);
-  }
-  return common.size() == stream.shards ? std::optional(std::move(all)) : std::nullopt;
-}
-
-struct RetainedLog {
-  Offset start;
-  std::vector<Value> values;
-};
-
-// Trims leave records in each shard, so the first record tells where the log starts.
-Result<RetainedLog> read_log(Client& node, const AuditedStream& stream, ShardNumber shard) {
-  TRY_ASSIGN(tail, node.tail({.streams = {stream.name},
-                              .shard = shard,
-                              .start = {.kind = TailStart::Kind::kEarliest}}));
-  RetainedLog log;
-  while (true) {
-    TRY_ASSIGN(item, tail->next(kFinalReadTimeout));
-    if (std::holds_alternative<::lignum::Tail::End>(item)) return log;
-    if (const auto* const record = std::get_if<ReadRecord>(&item)) {
-      if (log.values.empty()) log.start = record->offset;
-      const bool next = record->offset == log.start + log.values.size();
-      log.values.push_back(next ? value_in(record->value) : Value::unreadable());
-    }
-  }
-}
-
-// Waits until all nodes have the same end for each shard, then reads each node's local log and adds
-// it to the history. Nodes that did not start are skipped. Fails with kTimeout if the nodes do not
-// converge or a log cannot be read, which means that the cluster has not recovered. No append may
-// be in progress.
+// Adds each node's local log to the history.
 Result<void> read_final_logs(const LiveCluster& live_cluster, const AuditedStream& stream,
                              Recorder& recorder) {
-  std::vector<AuditedNode> nodes;
-  for (std::uint32_t number = 1; number <= live_cluster.size(); ++number) {
-    if (live_cluster.failed(number)) continue;
-    TRY_ASSIGN(client, Client::connect({.endpoints = {live_cluster.node(number).endpoint()},
-                                        .insecure = true,
-                                        .name = "judge",
-                                        .only_endpoints = true,
-                                        .connect_later = true}));
-    nodes.push_back({.number = number, .client = std::move(client)});
-  }
-  const auto deadline = std::chrono::steady_clock::now() + kAgreementTimeout;
-  StopSignal never;
-  auto ends = agreed_ends(nodes, stream);
-  while (!ends) {
-    if (std::chrono::steady_clock::now() > deadline) {
-      return fail(Errc::kTimeout, "the nodes do not have the same records after a minute of rest");
-    }
-    static_cast<void>(never.wait_for(kAgreementPause));
-    ends = agreed_ends(nodes, stream);
-  }
-  for (std::size_t i = 0; i < nodes.size(); ++i) {
-    for (const auto& [shard, end] : (*ends)[i]) {
-      auto log = read_log(*nodes[i].client, stream, shard);
-      // A read may detect corruption, which the node then repairs.
-      while (!log && std::chrono::steady_clock::now() < deadline) {
-        static_cast<void>(never.wait_for(kAgreementPause));
-        log = read_log(*nodes[i].client, stream, shard);
-      }
-      if (!log) {
-        return fail(log.error().code(), fmt::format("the log of node {} cannot be read: {}",
-                                                    nodes[i].number, log.error().describe()));
-      }
-      recorder.add_log({.stream = stream.id, .shard = shard},
-                       {.replica = nodes[i].number, .start = log->start}, log->values);
-    }
-  }
-  return {};
+  return read_replicas(live_cluster, stream, [&](const Replica& replica) -> Result<void> {
+    TRY_ASSIGN(log, read_log(replica.client, stream, replica.shard));
+    recorder.add_log({.stream = stream.id, .shard = replica.shard},
+                     {.replica = replica.node, .start = log.start}, log.values);
+    return {};
+  });
 }
 
 using std::chrono::milliseconds;
@@ -195,27 +91,48 @@ constexpr std::uint32_t kShards = 4;
 // After all faults have ended.
 constexpr milliseconds kRecovery{10000};
 
+bool uses(const LiveOptions& options, std::string_view feature) {
+  return std::ranges::count(options.features, feature, &FeatureKind::name) > 0;
+}
+
 // One run, from the start of the nodes to the verdict.
 class Run {
  public:
   Run(const LiveOptions& options, const Sandbox& sandbox)
-      : options_(options), cluster_(sandbox, options.nodes) {}
+      : options_(options),
+        sandbox_(sandbox),
+        cluster_(sandbox, {.nodes = options.nodes,
+                           .secure = uses(options, "users"),
+                           .webhooks = uses(options, "alerts")}) {}
 
   int run() {
     cluster_.begin();
-    const Workload::Options work{.endpoints = cluster_.endpoints(),
-                                 .stream = create_stream("audited", kShards),
-                                 .piped = create_stream("piped", 1),
-                                 .seed = options_.seed};
+    const Operator admin(cluster_);
+    const Workload::Options work{
+        .endpoints = cluster_.endpoints(),
+        .login = admin.add_user("workload", {"--write", "audited,piped", "--read", "audited"}),
+        .stream = admin.create_stream("audited", kShards),
+        .piped = admin.create_stream("piped", 1),
+        .seed = options_.seed};
+    FeatureRunner features(options_.features, {.live_cluster = cluster_,
+                                               .admin = admin,
+                                               .recorder = recorder_,
+                                               .work = work,
+                                               .sandbox = sandbox_,
+                                               .directory = sandbox_.directory / "features"});
     Workload workload(work, recorder_);
     workload.start();
+    features.start();
     int code = break_cluster(work);
     if (code != 0) save_state(cluster_, options_.evidence);
     if (code == 0) print_result("every shard takes appends again; the clients finish");
     workload.stop();
-    if (code == 0) code = verify(work);
+    features.stop();
+    if (code == 0) code = verify(work, features);
+    timeline_.features = features.summaries();
     if (code != 0 || options_.keep) {
       save_run(cluster_, options_.plan, recorder_.history(), options_.evidence);
+      features.save(options_.evidence);
       fmt::print("logs, data and history are in {}\n", options_.evidence.string());
     }
     return report(code);
@@ -226,7 +143,7 @@ class Run {
 
   // Returns 0 if every shard takes appends again after the last fault.
   int break_cluster(const Workload::Options& work) {
-    const Observer observer(cluster_.endpoints(), recorder_);
+    const Observer observer(cluster_, recorder_);
     print_result(fmt::format("{} nodes serve; the faults begin", cluster_.size()));
     LiveNemesis nemesis(cluster_, recorder_, observer, options_.seed);
     nemesis.inject(options_.plan, options_.seconds);
@@ -249,16 +166,6 @@ class Run {
     return conclude(kNotRecovered, "a shard takes no appends 10 s after the last fault");
   }
 
-  AuditedStream create_stream(const std::string& name, std::uint32_t shards) {
-    auto client =
-        Client::connect({.endpoints = cluster_.endpoints(), .insecure = true, .name = "jepsen"});
-    if (!client) give_up(client.error().describe());
-    const auto stream =
-        (*client)->create_stream(name, {.shards = shards, .retention = milliseconds(-1)});
-    if (!stream) give_up(stream.error().describe());
-    return {.name = name, .id = stream->id, .shards = shards};
-  }
-
   // Checks that the nodes themselves consider their replicas equal.
   void verify_copies() {
     const cluster::RunResult verified = cluster_.node(1).logctl({"verify", "--cluster"});
@@ -266,20 +173,24 @@ class Run {
     timeline_.violations.push_back("logctl verify --cluster: " + verified.out + verified.err);
   }
 
-  int verify(const Workload::Options& work) {
+  int verify(const Workload::Options& work, FeatureRunner& features) {
     for (const AuditedStream& stream : {work.stream, work.piped}) {
       const auto read = read_final_logs(cluster_, stream, recorder_);
       if (!read) return conclude(kNotRecovered, read.error().describe());
     }
+    const std::vector<std::string> not_working = features.verify();
     const CheckReport checked = check_history(recorder_.history());
     timeline_.violations = recorder_.violations();
     for (const Violation& violation : checked.violations.kept()) {
       timeline_.violations.push_back(violation.describe());
     }
     if (options_.nodes > 1 && cluster_.node_errors().empty()) verify_copies();
-    if (!timeline_.violations.empty()) return conclude(kBroken, "a guarantee was broken");
+    const bool broken = !timeline_.violations.empty();
+    timeline_.violations.insert(timeline_.violations.end(), not_working.begin(), not_working.end());
+    if (broken) return conclude(kBroken, "a guarantee was broken");
     if (!cluster_.node_errors().empty())
       return conclude(kCrashed, "a node failed; no record is lost");
+    if (!not_working.empty()) return conclude(kNotRecovered, "a feature does not work");
     return conclude(
         0, fmt::format("no record is lost, duplicated, changed or out of order; {} checked",
                        checked.records));
@@ -301,6 +212,9 @@ class Run {
     recorder_.report(timeline_);
     const auto written = write_report(timeline_, options_.report);
     if (!written) fmt::print(stderr, "jepsen live: {}\n", written.error().message());
+    for (const FeatureSummary& feature : timeline_.features) {
+      fmt::print("{}: {}\n", feature.name, feature.counts);
+    }
     fmt::print("seed {}: {}; {} records acknowledged, {} faults in {:.0f} s; see {}\n",
                options_.seed, timeline_.verdict, recorder_.acked(), timeline_.faults.size(),
                timeline_.duration, options_.report.string());
@@ -308,6 +222,7 @@ class Run {
   }
 
   const LiveOptions& options_;
+  const Sandbox& sandbox_;
   Recorder recorder_;
   LiveCluster cluster_;
   Timeline timeline_;

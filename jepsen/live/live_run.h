@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "jepsen/live/fault_plan.h"
+#include "jepsen/live/features/feature.h"
 #include "jepsen/live/sandbox.h"
 
 namespace lignum::jepsen::live {
@@ -22,6 +23,8 @@ struct LiveOptions {
   // The length of the phase in which faults are injected.
   double seconds = 60;
   std::vector<PlannedFault> plan;
+  // In the order of feature_kinds().
+  std::vector<const FeatureKind*> features;
   // The directory that receives the nodes' logs and data and the history, if the run fails or
   // `keep` is set.
   std::filesystem::path evidence;

@@ -52,7 +52,8 @@ Pipe::Pipe(const Workload::Options& options, Recorder& recorder)
       number_(recorder.new_client()),
       logctl_({.command = {"logctl", "--quiet", "--insecure", "--endpoints",
                            fmt::format("{}", fmt::join(options.endpoints, ",")), "append",
-                           options.piped.name, "-o", "json"}}) {}
+                           options.piped.name, "-o", "json"},
+               .environment = {"LOGCTL_LOGIN=" + options.login}}) {}
 
 void Pipe::write_line() {
   const std::string line = fmt::format("{}{} {}\n", kLineStart, number_, lines_.size());

@@ -122,6 +122,7 @@ std::optional<std::uint64_t> Node::resident_bytes() const {
 }
 
 RunResult Node::logctl(std::vector<std::string> arguments, std::string_view input) const {
+  arguments.insert(arguments.begin(), options_.logctl_flags.begin(), options_.logctl_flags.end());
   arguments.insert(arguments.begin(), {"logctl", "--endpoints", endpoint()});
   // The user's own logctl context must not redirect the test.
   std::vector<std::string> environment = {"HOME=" + scratch_.path().string(),

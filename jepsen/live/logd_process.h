@@ -30,6 +30,8 @@ class Node {
     std::string host = "127.0.0.1";
     // 0: any free one.
     std::uint16_t port = 0;
+    // Global flags for logctl(), such as credentials.
+    std::vector<std::string> logctl_flags;
   };
   explicit Node(Options options);
   Node() : Node(Options{}) {}

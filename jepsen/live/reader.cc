@@ -39,6 +39,7 @@ constexpr std::size_t kRunMax = 256;
 
 std::unique_ptr<Client> connect(const Workload::Options& options, const std::string& name) {
   auto client = Client::connect({.endpoints = options.endpoints,
+                                 .login = options.login,
                                  .insecure = true,
                                  .name = name,
                                  .request_timeout = kReadTimeout,

@@ -184,6 +184,15 @@ std::string summary(const Timeline& timeline) {
          recovery(timeline) + "</dl>\n";
 }
 
+std::string features(const Timeline& timeline) {
+  if (timeline.features.empty()) return "";
+  std::string html = "<h2>Features</h2>\n<ul>\n";
+  for (const FeatureSummary& feature : timeline.features) {
+    html += fmt::format("<li><b>{}</b>: {}</li>\n", escaped(feature.name), escaped(feature.counts));
+  }
+  return html + "</ul>\n";
+}
+
 std::string header(const Timeline& timeline) {
   return fmt::format(
       R"(<h1><svg viewBox="0 0 44 44"><circle cx="22" cy="22" r="22"/><path d="{}"/></svg>{}</h1>)"
@@ -257,12 +266,12 @@ std::string page(const Timeline& timeline) {
       "<!DOCTYPE html>\n<html lang=\"en\"{}>\n<meta charset=\"utf-8\">\n"
       "<meta name=\"viewport\" content=\"width=device-width\">\n"
       "<title>{}: seed {}</title>\n<style>{}</style>\n"
-      "{}<div class=\"card\">{}</div>\n{}{}"
+      "{}<div class=\"card\">{}</div>\n{}{}{}"
       "<div id=\"hair\" hidden></div><div id=\"name\" hidden></div>\n"
       "<script>{}</script>\n</html>\n",
       timeline.clean ? "" : " class=\"failed\"", timeline.clean ? "Clean" : "Failed", timeline.seed,
       kReportStyle, header(timeline), draw_timeline(timeline), violations(timeline),
-      fault_table(timeline), kReportScript);
+      features(timeline), fault_table(timeline), kReportScript);
 }
 
 }  // namespace

@@ -46,6 +46,12 @@ struct Pause {
   double to = 0;
 };
 
+// The work of one feature (features/feature.h), such as "backups" and "12 complete, 3 failed".
+struct FeatureSummary {
+  std::string name;
+  std::string counts;
+};
+
 struct Timeline {
   // The command line that repeats the run.
   std::string command;
@@ -65,6 +71,7 @@ struct Timeline {
   std::vector<FaultInterval> faults;
   std::vector<LeaderSpan> leaders;
   std::vector<Pause> pauses;
+  std::vector<FeatureSummary> features;
   // One message for each failed check or node error.
   std::vector<std::string> violations;
 };

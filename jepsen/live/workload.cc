@@ -83,6 +83,7 @@ void Writer::renew(milliseconds append_deadline) {
   number_ = recorder_.new_client();
   sequence_ = 0;
   auto client = Client::connect({.endpoints = options_.endpoints,
+                                 .login = options_.login,
                                  .insecure = true,
                                  .name = fmt::format("writer {}", number_),
                                  .append_deadline = append_deadline,

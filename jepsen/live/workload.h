@@ -38,6 +38,8 @@ class Workload {
   struct Options {
     // The addresses of the nodes.
     std::vector<std::string> endpoints;
+    // The connection string of the clients. Empty if the cluster has no users.
+    std::string login;
     AuditedStream stream;
     // A second stream, with one shard, that is written by piping lines into `logctl append`.
     AuditedStream piped;

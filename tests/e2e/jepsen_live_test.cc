@@ -61,6 +61,21 @@ TEST_F(Live, ClusterSurvivesEachKindOfFault) {
   EXPECT_TRUE(std::filesystem::exists(directory.path() / "report.html"));
 }
 
+TEST_F(Live, FeaturesWorkDuringFaults) {
+  const bool has_kcat = run({.command = {"/usr/bin/env", "kcat", "-V"}}).exit_code == 0;
+  const TemporaryDirectory directory;
+  Process run(live(directory, {"--script", script("features"), "--seed", "1", "--features",
+                               has_kcat ? "all" : "users,compaction,erasure,backups,alerts"}));
+  run.exchange({}, kRunPatience);
+  const auto ending = run.wait();
+  ASSERT_TRUE(ending) << run.output();
+  EXPECT_EQ(ending->exit_code, 0) << run.output() << read_file(directory.path() / "errors");
+  for (const std::string feature : {"users", "compaction", "erasure", "backups", "alerts"}) {
+    EXPECT_THAT(run.output(), HasSubstr("\n" + feature + ": "));
+  }
+  EXPECT_EQ(run.output().contains("\nkafka: "), has_kcat);
+}
+
 TEST_F(Live, DetectsLostRecords) {
   // Occasionally the nodes detect the corruption. They then repair it from the third node, or halt
   // their groups, which ends the run with code 4 before the check. Neither tests the checker.

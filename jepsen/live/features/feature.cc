@@ -1,0 +1,103 @@
+#include "jepsen/live/features/feature.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <array>
+#include <chrono>
+#include <filesystem>
+#include <functional>
+#include <span>
+#include <string>
+#include <system_error>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "jepsen/live/live_nemesis.h"
+#include "jepsen/live/process.h"
+#include "jepsen/live/timeline.h"
+
+namespace lignum::jepsen::live {
+
+std::span<const FeatureKind> feature_kinds() {
+  static constexpr auto kFeatures = std::to_array<FeatureKind>({
+      {"users", "all clients log in over TLS; intruders; the audit log", make_users},
+      {"kafka", "an idempotent producer and a consumer group; needs kcat", make_kafka},
+      {"compaction", "updates and tombstones in a compacted stream", make_compaction},
+      {"erasure", "erased records leave all reads and files", make_erasure},
+      {"backups", "encrypted incremental backups, which are restored", make_backups},
+      // Last, because its check may change the nodes' clocks.
+      {"alerts", "a rule that notifies a webhook", make_alerts},
+  });
+  return kFeatures;
+}
+
+FeatureRunner::FeatureRunner(const std::vector<const FeatureKind*>& kinds, FeatureContext context)
+    : context_(std::move(context)) {
+  if (!kinds.empty()) std::filesystem::create_directory(context_.directory);
+  for (const FeatureKind* const kind : kinds) {
+    features_.push_back({.name = kind->name, .feature = kind->make(context_)});
+  }
+}
+
+void FeatureRunner::start() {
+  for (const Running& each : features_) {
+    threads_.emplace_back([this, &each] { each.feature->run_until(stop_); });
+  }
+}
+
+void FeatureRunner::stop() {
+  stop_.stop();
+  for (std::thread& thread : threads_) thread.join();
+  threads_.clear();
+}
+
+std::vector<std::string> FeatureRunner::verify() {
+  std::vector<std::string> errors;
+  for (const auto& [name, feature] : features_) {
+    print_progress(context_.recorder.seconds(), fmt::format("checking {}", name));
+    if (const auto verified = feature->verify(); !verified) {
+      errors.push_back(fmt::format("{}: {}", name, verified.error().message()));
+      continue;
+    }
+    for (const Feature::Count& count : feature->counts()) {
+      if (!count.required || count.value > 0) continue;
+      errors.push_back(fmt::format("{}: nothing to check, with 0 {}", name, count.what));
+    }
+  }
+  return errors;
+}
+
+std::vector<FeatureSummary> FeatureRunner::summaries() const {
+  std::vector<FeatureSummary> all;
+  for (const auto& [name, feature] : features_) {
+    std::vector<std::string> parts;
+    for (const Feature::Count& count : feature->counts()) {
+      parts.push_back(fmt::format("{} {}", count.value, count.what));
+    }
+    all.push_back({.name = std::string(name), .counts = fmt::format("{}", fmt::join(parts, ", "))});
+  }
+  return all;
+}
+
+void FeatureRunner::save(const std::filesystem::path& directory) const {
+  using std::filesystem::copy_options;
+  std::error_code ignored;
+  std::filesystem::copy(context_.directory, directory / "features",
+                        copy_options::recursive | copy_options::overwrite_existing, ignored);
+}
+
+bool eventually(std::chrono::milliseconds timeout, const std::function<bool()>& condition) {
+  constexpr std::chrono::milliseconds kPause{250};
+  const auto deadline = std::chrono::steady_clock::now() + timeout;
+  StopSignal never;
+  while (true) {
+    const bool last = std::chrono::steady_clock::now() > deadline;
+    if (condition()) return true;
+    if (last) return false;
+    static_cast<void>(never.wait_for(kPause));
+  }
+}
+
+}  // namespace lignum::jepsen::live
