@@ -294,6 +294,7 @@ lignum_library(lignum_process FRONT_END
     settings/command_line.cc
     process/internal_client.cc
     process/asio_env.cc
+    process/node_clock.cc
     process/logging.cc
     process/work_pool.cc
   PUBLIC lignum_options Boost::headers Threads::Threads

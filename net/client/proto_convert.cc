@@ -126,9 +126,7 @@ NodeStat stat_of(const wire::StatReply& reply) {
   stat.uptime = std::chrono::milliseconds(reply.uptime_ms());
   stat.data_directory = reply.data_directory();
   stat.disk_free_bytes = reply.disk_free_bytes();
-  if (reply.has_clock_ahead_us()) {
-    stat.clock_ahead = Duration(reply.clock_ahead_us());
-  }
+  if (reply.has_clock_ahead_us()) stat.clock_ahead = Duration(reply.clock_ahead_us());
   stat.disk_full = reply.disk_full();
   if (reply.has_disk_limit()) {
     stat.disk_limit = {.limit_bytes = reply.disk_limit().limit_bytes(),

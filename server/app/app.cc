@@ -55,6 +55,7 @@
 #include "server/process/credentials.h"
 #include "server/process/latencies.h"
 #include "server/process/logging.h"
+#include "server/process/node_clock.h"
 #include "server/process/outbound_http.h"
 #include "server/process/resource_limits.h"
 #include "server/process/supervisor_interface.h"
@@ -477,7 +478,7 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
       .hello = options.session.hello,
       .report = [this](const std::string& text) { logging_.write(Severity::kWarn, text); },
       .clock = read_clocks,
-      .correct_clock = [this](std::optional<Duration> ahead) { clock_.correct(ahead); },
+      .correct_clock = [this](const ClockCheck& check) { clock_.on_check(check); },
       .outdated = [this](const Error& why) { end(why); }});
   return {};
 }

@@ -93,6 +93,13 @@ std::optional<Duration> ClockOffsetMonitor::own_error(const Now& now) const {
   return clocks.to_consensus.front().ahead;
 }
 
+bool ClockOffsetMonitor::is_confirmed(const Now& now) const {
+  const MutexLock lock(mutex_);
+  const Comparison clocks = compare(now);
+  return clocks.certain && clocks.to_consensus.size() > 1 &&
+         std::chrono::abs(clocks.to_consensus.front().ahead) < kWrong;
+}
+
 std::vector<std::string> ClockOffsetMonitor::changes(const Now& now) {
   const MutexLock lock(mutex_);
   const Comparison clocks = compare(now);

@@ -59,6 +59,8 @@ class ClockOffsetMonitor {
   // Returns how far this node's clock is ahead of the reference time. Empty if it counted as
   // correct at the last call of changes(), or if no majority agrees on the time.
   [[nodiscard]] std::optional<Duration> own_error(const Now& now) const EXCLUDES(mutex_);
+  // True if this node's clock agrees with a majority of the compared clocks, and with another one.
+  [[nodiscard]] bool is_confirmed(const Now& now) const EXCLUDES(mutex_);
 
  private:
   struct Peer {

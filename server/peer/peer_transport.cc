@@ -26,6 +26,7 @@
 #include "server/peer/address_book.h"
 #include "server/peer/inbound_session.h"
 #include "server/peer/peer_link.h"
+#include "server/process/node_clock.h"
 
 namespace lignum::server {
 
@@ -246,8 +247,19 @@ void PeerTransport::on_tick() {
   }
   if (ticks_ > kTicksPerGossip && ticks_ % kTicksPerGossip != 0) return;
   for (const NodeId node : others()) peers_.greet(node);
-  for (std::string& line : clocks_.changes(clock_())) report_(std::move(line));
-  correct_clock_(clocks_.own_error(clock_()));
+  check_clock();
+}
+
+void PeerTransport::check_clock() {
+  using Verdict = ClockCheck::Verdict;
+  const Now now = clock_();
+  for (std::string& line : clocks_.changes(now)) report_(std::move(line));
+  if (others().empty()) return correct_clock_({.at = now, .verdict = Verdict::kAlone});
+  if (const auto ahead = clocks_.own_error(now)) {
+    return correct_clock_({.at = now, .verdict = Verdict::kWrong, .ahead = *ahead});
+  }
+  correct_clock_(
+      {.at = now, .verdict = clocks_.is_confirmed(now) ? Verdict::kCorrect : Verdict::kUnknown});
 }
 
 void PeerTransport::report_silence() {

@@ -37,6 +37,7 @@
 #include "server/peer/inbound_session.h"
 #include "server/peer/join.h"
 #include "server/peer/peer_link.h"
+#include "server/process/node_clock.h"
 
 namespace lignum::server {
 
@@ -75,10 +76,8 @@ class PeerTransport {
     std::function<void(std::string)> report;
     // Reads the machine's wall clock and monotonic clock.
     std::function<Now()> clock;
-    // Called periodically with how far this node's wall clock is ahead of the cluster's time, which
-    // is derived from the gossiped clock readings. The argument is nullopt if the clock is correct
-    // or its error is unknown.
-    std::function<void(std::optional<Duration>)> correct_clock;
+    // Called periodically with the result of comparing that wall clock with the gossiped readings.
+    std::function<void(const ClockCheck&)> correct_clock;
     // Called if this node runs on a stale copy of its data directory and must exit.
     std::function<void(const Error&)> outdated;
   };
@@ -129,6 +128,7 @@ class PeerTransport {
   // The members except this one, as far as they are known.
   [[nodiscard]] std::vector<NodeId> others() const;
   void store_addresses();
+  void check_clock();
   // Logs that no other node is reachable, after ten seconds and then every minute.
   void report_silence();
   // Returns true if this reason for refusing a node should be logged; see refusals_.
@@ -153,7 +153,7 @@ class PeerTransport {
   std::vector<NodeId> initial_peers_;
   AddressTable address_table_;
   const std::function<Now()> clock_;
-  const std::function<void(std::optional<Duration>)> correct_clock_;
+  const std::function<void(const ClockCheck&)> correct_clock_;
   ClockOffsetMonitor clocks_;
   const MonotonicTime created_at_ = clock_().monotonic;
   int ticks_ = 0;

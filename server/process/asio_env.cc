@@ -9,7 +9,6 @@
 #include <functional>
 #include <memory>
 #include <new>
-#include <optional>
 #include <string>
 #include <utility>
 
@@ -19,15 +18,10 @@
 #include "raft/base/time.h"
 #include "server/base/env.h"
 #include "server/process/logging.h"
+#include "server/process/node_clock.h"
 #include "server/process/work_pool.h"
 
 namespace lignum::server {
-
-Now read_clocks() {
-  return {.wall = std::chrono::time_point_cast<Duration>(std::chrono::system_clock::now()),
-          .monotonic = MonotonicTime(std::chrono::duration_cast<Duration>(
-              std::chrono::steady_clock::now().time_since_epoch()))};
-}
 
 namespace {
 
@@ -43,21 +37,6 @@ Result<void> run_work(Pool pool, Work& work) {
 }
 
 }  // namespace
-
-Now NodeClock::now() const {
-  Now now = read_clocks();
-  const Duration corrected = corrected_.load();
-  if (corrected != Duration::zero())
-    now.wall = WallTime(now.monotonic.time_since_epoch() + corrected);
-  return now;
-}
-
-void NodeClock::correct(std::optional<Duration> ahead) {
-  const Now now = read_clocks();
-  // The distance between the epochs of the two clocks.
-  corrected_ = ahead ? (now.wall - *ahead).time_since_epoch() - now.monotonic.time_since_epoch()
-                     : Duration::zero();
-}
 
 AsioEnv::AsioEnv(boost::asio::io_context& reactor, const Pools& pools, const NodeClock& clock,
                  Logging& logging, std::function<void(net::PeerMessage&)> send)

@@ -5,13 +5,11 @@
 // Env is the interface through which a replica of a Raft group reaches clocks, timers, threads and
 // the network, so that simulations can replace them. A reactor is an event loop thread.
 
-#include <atomic>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <optional>
 #include <string>
 
 #include "net/peer/peer_message.h"
@@ -19,6 +17,7 @@
 #include "server/base/env.h"
 #include "server/process/latencies.h"
 #include "server/process/logging.h"
+#include "server/process/node_clock.h"
 #include "server/process/work_pool.h"
 
 namespace lignum::server {
@@ -39,24 +38,6 @@ struct Pools {
   WorkPool* search = nullptr;
   // Records the duration of every flush.
   Histogram* flush_times = nullptr;
-};
-
-// Reads the wall clock and the monotonic clock.
-[[nodiscard]] Now read_clocks();
-
-// The clocks that a node's groups use. A wrong wall clock can be replaced by the time of the other
-// nodes, advanced by the monotonic clock, so fixing the system clock later causes no second jump.
-//
-// Owned by App. Thread-safe.
-class NodeClock {
- public:
-  [[nodiscard]] Now now() const;
-  // Sets how far the wall clock is ahead of the correct time. Empty: it is correct, or unknown.
-  void correct(std::optional<Duration> ahead);
-
- private:
-  // The correct time minus the monotonic time; 0: use the wall clock.
-  std::atomic<Duration> corrected_{Duration::zero()};
 };
 
 // Implements Env with an Asio reactor, thread pools and the system clocks.

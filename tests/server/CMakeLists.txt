@@ -27,7 +27,8 @@ lignum_test(server_replica_tests
 lignum_test(server_peer_tests
   SOURCES peer/clock_offset_monitor_test.cc group/membership_reconciler_test.cc
     peer/peer_link_test.cc peer/peer_test.cc group/cluster_bootstrap_test.cc
-  LIBRARIES lignum_peers lignum_raw_client lignum_formats lignum_sim
+    process/node_clock_test.cc
+  LIBRARIES lignum_process lignum_peers lignum_raw_client lignum_formats lignum_sim
   LABELS unit)
 lignum_test(server_node_tests
   SOURCES service/authorization_test.cc service/bulk_test.cc service/count_read_test.cc
