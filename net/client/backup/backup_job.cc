@@ -195,7 +195,9 @@ Result<void> BackupJob::put_open(const std::string& name, schema::OpenBackup ope
 
 Result<void> BackupJob::find_unfinished() {
   TRY_ASSIGN(open, repository_.objects(Part::kOpen));
-  TRY(repository_.check_open_versions(open));
+  // Only the newest file is checked. Every failed attempt leaves some, and each further read would
+  // make the next attempt more likely to fail.
+  if (!open.empty()) TRY(repository_.check_open_versions({*open.rbegin()}));
   for (const auto& [name, object] : open) {
     if (object.written + storage::kUnfinishedExpiry < wall_time(outcome_.backup.started_us()))
       superseded_.insert(name);
