@@ -186,7 +186,7 @@ lignum_library(lignum_backup_runner FRONT_END
 # lignumConfig.cmake names the same libraries.
 include(CMakePackageConfigHelpers)
 write_basic_package_version_file(${PROJECT_BINARY_DIR}/lignumConfigVersion.cmake
-  COMPATIBILITY SameMinorVersion)
+  COMPATIBILITY SameMajorVersion)
 install(TARGETS lignum_client lignum_routing lignum_wire lignum_wire_schema lignum_tls lignum_formats
                 lignum_base
   ARCHIVE DESTINATION lib/lignum COMPONENT client)

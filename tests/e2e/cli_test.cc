@@ -555,7 +555,7 @@ TEST_F(Cli, CompletionAndVersionNeedNoServer) {
   for (const std::string shell : {"bash", "zsh", "fish"}) {
     EXPECT_THAT(output({"completion", shell}), HasSubstr("logctl"));
   }
-  EXPECT_THAT(logctl({"version"}).out, HasSubstr("logctl 0."));
+  EXPECT_THAT(logctl({"version"}).out, HasSubstr("logctl 1."));
 }
 
 // If the tests inherited a terminal, a command that prompts would wait for input.

@@ -45,7 +45,7 @@ RunResult logd(std::vector<std::string> arguments, std::vector<std::string> envi
 TEST(Daemon, PrintsVersion) {
   const auto result = logd({"--version"});
   EXPECT_EQ(result.exit_code, 0);
-  EXPECT_THAT(result.out, StartsWith("logd 0."));
+  EXPECT_THAT(result.out, StartsWith("logd 1."));
 }
 
 TEST(Daemon, HelpNamesFlagsVariablesAndExitCodes) {

@@ -242,7 +242,7 @@ class Rotation(Case):
 
     def test_anonymous_join_does_not_reveal_the_token(self):
         node = self.start()
-        response, _ = node.native().ask({JOIN: b"\x0912345678" + encode({41: 99})})
+        response, _ = node.native().ask({JOIN: b"\x0912345678" + encode({3: 99})})
         self.assertIn(JOIN, decode(response))
         self.assertNotIn(node.token.read_bytes(), response)
 

@@ -116,7 +116,7 @@ TEST(SnapshotFile, WriteIsAtomicAndDurableAcrossCrashes) {
       ASSERT_TRUE(names);
       std::uint64_t newest = 0;
       for (const std::string& name : *names) {
-        const std::uint64_t index = std::stoull(name.substr(6));
+        const std::uint64_t index = std::stoull(name.substr(name.find('-') + 1));
         ASSERT_EQ(read(*other, name), pairs_of(index)) << name << ", crash at call " << at;
         newest = std::max(newest, index);
       }

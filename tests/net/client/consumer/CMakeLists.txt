@@ -1,7 +1,7 @@
 # An external project that uses only what find_package(lignum) provides.
 cmake_minimum_required(VERSION 3.25)
 project(consumer LANGUAGES CXX)
-find_package(lignum 0.1 REQUIRED)
+find_package(lignum 1.0 REQUIRED)
 add_executable(consumer main.cc)
 target_link_libraries(consumer PRIVATE lignum::client)
 
