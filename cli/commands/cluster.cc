@@ -337,7 +337,12 @@ ExitCode show_status(const Session& session, const std::vector<ClusterMember>& m
   const bool all_valid = std::ranges::all_of(nodes, [](const NodeView& node) {
     return certificate_of(node) == nullptr || certificate_of(node)->valid;
   });
-  const bool healthy = all_led && all_up && all_valid && spare >= 0 && foreign.empty();
+  const bool same_level =
+      std::ranges::all_of(nodes, [level = feature_levels(nodes).current](const NodeView& node) {
+        return !node.stat || node.stat->feature_level == level;
+      });
+  const bool healthy =
+      all_led && all_up && all_valid && same_level && spare >= 0 && foreign.empty();
   return healthy ? ExitCode::kOk : ExitCode::kUnhealthy;
 }
 

@@ -36,12 +36,23 @@ Result<void> check_all_support(const std::vector<NodeView>& nodes, FeatureLevel 
                               node.member.node.value(), node.member.address));
     }
     if (node.stat->max_feature_level >= level) continue;
-    return fail(Errc::kUnavailable,
+    return fail(Errc::kConflict,
                 fmt::format("node {} runs version {}, which does not support feature level {}; "
                             "upgrade it first. Nothing was changed",
                             node.member.node.value(), node.stat->version, level.value()));
   }
   return {};
+}
+
+void warn_of_lagging_nodes(Terminal& terminal, const std::vector<NodeView>& nodes,
+                           FeatureLevel level) {
+  for (const NodeView& node : nodes) {
+    if (uses_level(node, level)) continue;
+    terminal.status(fmt::format("warning: node {} {}", node.member.node.value(),
+                                node.stat
+                                    ? "has not stored the level yet; check its log"
+                                    : "does not respond; it adopts the level when it is back"));
+  }
 }
 
 }  // namespace
@@ -61,6 +72,7 @@ Outcome run_cluster_finalize(Session& session, const FinalizeOptions& options) {
     terminal.status(fmt::format(
         "nothing to finalize: the cluster has feature level {}, the highest that its nodes support",
         level.value()));
+    warn_of_lagging_nodes(terminal, nodes, level);
     return ExitCode::kOk;
   }
   const std::string what = fmt::format(
@@ -82,11 +94,7 @@ Outcome run_cluster_finalize(Session& session, const FinalizeOptions& options) {
     interruptible_sleep(kLevelPollInterval);
   }
   terminal.status(fmt::format("the cluster has feature level {} now", level.value()));
-  for (const NodeView& node : nodes) {
-    if (adopted(node)) continue;
-    terminal.status(fmt::format("warning: node {} has not stored the level yet; check its log",
-                                node.member.node.value()));
-  }
+  warn_of_lagging_nodes(terminal, nodes, level);
   return ExitCode::kOk;
 }
 

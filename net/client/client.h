@@ -451,7 +451,7 @@ class Client {
   virtual Result<std::uint32_t> add_groups(std::uint32_t count) = 0;
   // Raises the cluster's feature level, after which its nodes cannot go back to a version that
   // lacks it (docs/operating/upgrading.md). Does nothing if the level is as high already. Fails
-  // with kUnsupported if a node does not support it, and at the deadline if one does not respond.
+  // with kConflict if a node does not support it, and at the deadline if one does not respond.
   virtual Result<void> finalize(FeatureLevel level) = 0;
   // Returns the load of every shard of a stream. If `stream` is empty, returns the shards with
   // recent appends in all streams on which the user has a permission.

@@ -304,6 +304,12 @@ FeatureLevels feature_levels(const std::vector<NodeView>& nodes) {
 
 std::string upgrade_notice(const std::vector<NodeView>& nodes) {
   const FeatureLevels levels = feature_levels(nodes);
+  for (const NodeView& node : nodes) {
+    if (!node.stat || node.stat->feature_level == levels.current) continue;
+    return fmt::format(
+        "node {} has not stored feature level {}, and ignores the nodes that have; check its log",
+        node.member.node.value(), levels.current.value());
+  }
   if (levels.current >= levels.highest_supported) return {};
   std::vector<std::uint32_t> older;
   for (const NodeView& node : nodes) {
@@ -311,8 +317,9 @@ std::string upgrade_notice(const std::vector<NodeView>& nodes) {
     older.push_back(node.member.node.value());
   }
   if (!older.empty()) {
-    return fmt::format("an upgrade is in progress: node{} {} must still run the new version",
-                       older.size() == 1 ? "" : "s", fmt::join(older, ", "));
+    return fmt::format("an upgrade is in progress: node{} {} {} not upgraded, or down",
+                       older.size() == 1 ? "" : "s", fmt::join(older, ", "),
+                       older.size() == 1 ? "is" : "are");
   }
   return fmt::format(
       "the upgrade can still be rolled back; 'logctl cluster finalize' raises the feature level "

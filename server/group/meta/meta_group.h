@@ -221,7 +221,7 @@ class MetaGroup final : public Group {
   void complete_bootstrap();
   // Adds data groups. Replies with the new number of data groups.
   void add_groups(std::uint32_t count, MonotonicTime deadline, Reply<std::uint32_t> reply);
-  // Raises the cluster's feature level, unless it is as high already. Fails with kUnsupported if a
+  // Raises the cluster's feature level, unless it is as high already. Fails with kConflict if a
   // member does not support `level`, and with kUnavailable if one does not respond.
   void finalize(FeatureLevel level, MonotonicTime deadline, Reply<Done> reply);
   // Handles a hello, the handshake message in which a connecting node describes itself. If the node

@@ -33,7 +33,7 @@ std::unexpected<Error> no_member(NodeId node) {
 
 Result<void> check_node_supports(const net::NodeRoute& node, FeatureLevel level) {
   if (node.max_feature_level >= level) return {};
-  return fail(Errc::kUnsupported,
+  return fail(Errc::kConflict,
               fmt::format("node {} does not support feature level {}; upgrade it first",
                           node.replica.node.value(), level.value()));
 }

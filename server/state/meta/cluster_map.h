@@ -28,7 +28,7 @@
 
 namespace lignum::server {
 
-// Fails with kUnsupported if the node has not reported that it supports `level`.
+// Fails with kConflict if the node has not reported that it supports `level`.
 [[nodiscard]] Result<void> check_node_supports(const net::NodeRoute& node, FeatureLevel level);
 
 // Returns the kUnavailable error of a new cluster that is waiting for `founders` to join.

@@ -155,7 +155,7 @@ inline constexpr std::size_t kPlacementsPerCommandMax = 1000;
 // token cannot become current again.
 [[nodiscard]] Payload encode_set_token(std::string_view cluster_key);
 // Raises the cluster's feature level, unless it is as high already. The command fails with
-// kUnsupported unless the last recorded hello of every member supports the level.
+// kConflict unless the last recorded hello of every member supports the level.
 [[nodiscard]] Payload encode_raise_feature_level(FeatureLevel level);
 
 // Serializes a command as the payload of a log entry.

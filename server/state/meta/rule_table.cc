@@ -146,7 +146,7 @@ Result<void> RuleTable::remove_receiver(const std::string& name) {
   for (const auto& [rule_name, rule] : set_.rules) {
     if (std::ranges::count(rule->receivers(), name) == 0) continue;
     return fail(
-        Errc::kInvalidArgument,
+        Errc::kConflict,
         fmt::format("rule '{}' notifies '{}'; change or delete that rule first", rule_name, name));
   }
   set_.receivers.erase(name);

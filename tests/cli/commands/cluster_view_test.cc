@@ -16,6 +16,7 @@
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::cli {
 namespace {
@@ -205,6 +206,19 @@ TEST(ClusterView, WarnsAboutInsecureNodes) {
   nodes[2].stat->connections_without_login = 4;
   EXPECT_EQ(insecure_nodes_warning(nodes),
             "nodes 2, 3 serve unauthenticated clients (--insecure); 5 connections without a login");
+}
+
+TEST(ClusterView, DescribesEachStageOfAnUpgrade) {
+  std::vector<NodeView> nodes = {node(1, {}), node(2, {})};
+  EXPECT_EQ(upgrade_notice(nodes), "");
+  nodes[0].stat->max_feature_level = kTestFeatureLevel;
+  EXPECT_EQ(upgrade_notice(nodes), "an upgrade is in progress: node 2 is not upgraded, or down");
+  nodes[1].stat->max_feature_level = kTestFeatureLevel;
+  EXPECT_TRUE(upgrade_notice(nodes).starts_with("the upgrade can still be rolled back"));
+  nodes[0].stat->feature_level = kTestFeatureLevel;
+  EXPECT_TRUE(upgrade_notice(nodes).starts_with("node 2 has not stored feature level 2"));
+  nodes[1].stat->feature_level = kTestFeatureLevel;
+  EXPECT_EQ(upgrade_notice(nodes), "");
 }
 
 TEST(ClusterView, PrefersLeaderWithHighestTerm) {
