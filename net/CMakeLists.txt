@@ -214,6 +214,7 @@ foreach(header
     raft/base/payload.h
     raft/base/time.h
     raft/base/types.h
+    storage/format/feature_level.h
     storage/format/level.h
     storage/format/decoded_record.h
     storage/query/count_types.h)
