@@ -28,6 +28,9 @@
 #include "server/process/supervisor_interface.h"
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"
+#ifdef LIGNUM_TEST_FEATURE_LEVEL
+#include "storage/format/feature_level.h"
+#endif
 
 namespace {
 

@@ -97,10 +97,10 @@ class AlertsFeature final : public Feature {
   }
 
   [[nodiscard]] std::vector<Count> counts() const override {
-    return {{acknowledged_, "triggers", true},
-            {ahead_, "of them with an append time in the future"},
-            {fired_during_faults_, "fired", true},
-            {resolved_during_faults_, "resolved", true}};
+    return {{.value = acknowledged_, .what = "triggers", .required = true},
+            {.value = ahead_, .what = "of them with an append time in the future"},
+            {.value = fired_during_faults_, .what = "fired", .required = true},
+            {.value = resolved_during_faults_, .what = "resolved", .required = true}};
   }
 
  private:
@@ -115,9 +115,10 @@ class AlertsFeature final : public Feature {
   // Returns how far the record's append time is ahead of the true time.
   Result<Duration> trigger() {
     const std::string number = std::to_string(++triggers_);
-    const auto ack = client_->append_wait(
-        stream_.name,
-        {.key = to_bytes(number), .value = to_bytes("trigger"), .fields = {{"trigger", number}}});
+    const auto ack =
+        client_->append_wait(stream_.name, {.key = to_bytes(number),
+                                            .value = to_bytes("trigger"),
+                                            .fields = {{.name = "trigger", .value = number}}});
     if (ack || ack.error().outcome_unknown()) appended_.insert(number);
     TRY(ack);
     return std::chrono::duration_cast<Duration>(

@@ -74,10 +74,10 @@ class BackupsFeature final : public Feature {
   }
 
   [[nodiscard]] std::vector<Count> counts() const override {
-    return {{complete_, "complete", true},
-            {incomplete_, "incomplete"},
-            {failed_, "failed"},
-            {compared_, "restored records compared", true}};
+    return {{.value = complete_, .what = "complete", .required = true},
+            {.value = incomplete_, .what = "incomplete"},
+            {.value = failed_, .what = "failed"},
+            {.value = compared_, .what = "restored records compared", .required = true}};
   }
 
  private:

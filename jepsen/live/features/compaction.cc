@@ -71,10 +71,10 @@ class CompactionFeature final : public Feature {
   }
 
   [[nodiscard]] std::vector<Count> counts() const override {
-    return {{updates_, "updates", true},
-            {tombstones_, "tombstones", true},
-            {unknown_, "with unknown outcome"},
-            {removed_, "records removed by compaction", true}};
+    return {{.value = updates_, .what = "updates", .required = true},
+            {.value = tombstones_, .what = "tombstones", .required = true},
+            {.value = unknown_, .what = "with unknown outcome"},
+            {.value = removed_, .what = "records removed by compaction", .required = true}};
   }
 
  private:

@@ -91,10 +91,10 @@ class ErasureFeature final : public Feature {
   }
 
   [[nodiscard]] std::vector<Count> counts() const override {
-    return {{erased_.size(), "records erased", true},
-            {kept_.size(), "kept", true},
-            {reads_, "reads", true},
-            {stale_reads_, "from a node that was behind"}};
+    return {{.value = erased_.size(), .what = "records erased", .required = true},
+            {.value = kept_.size(), .what = "kept", .required = true},
+            {.value = reads_, .what = "reads", .required = true},
+            {.value = stale_reads_, .what = "from a node that was behind"}};
   }
 
  private:

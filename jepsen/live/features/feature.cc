@@ -22,13 +22,23 @@ namespace lignum::jepsen::live {
 
 std::span<const FeatureKind> feature_kinds() {
   static constexpr auto kFeatures = std::to_array<FeatureKind>({
-      {"users", "all clients log in over TLS; intruders; the audit log", make_users},
-      {"kafka", "an idempotent producer and a consumer group; needs kcat", make_kafka},
-      {"compaction", "updates and tombstones in a compacted stream", make_compaction},
-      {"erasure", "erased records leave all reads and files", make_erasure},
-      {"backups", "encrypted incremental backups, which are restored", make_backups},
+      {.name = "users",
+       .description = "all clients log in over TLS; intruders; the audit log",
+       .make = make_users},
+      {.name = "kafka",
+       .description = "an idempotent producer and a consumer group; needs kcat",
+       .make = make_kafka},
+      {.name = "compaction",
+       .description = "updates and tombstones in a compacted stream",
+       .make = make_compaction},
+      {.name = "erasure",
+       .description = "erased records leave all reads and files",
+       .make = make_erasure},
+      {.name = "backups",
+       .description = "encrypted incremental backups, which are restored",
+       .make = make_backups},
       // Last, because its check may change the nodes' clocks.
-      {"alerts", "a rule that notifies a webhook", make_alerts},
+      {.name = "alerts", .description = "a rule that notifies a webhook", .make = make_alerts},
   });
   return kFeatures;
 }

@@ -81,10 +81,11 @@ class KafkaFeature final : public Feature {
   }
 
   [[nodiscard]] std::vector<Count> counts() const override {
-    return {{successes_ * kRunRecords, "records of successful runs", true},
-            {runs_.size() - successes_, "failed runs"},
-            {consumed_during_faults_, "records consumed", true},
-            {repeated_, "consumed again"}};
+    return {
+        {.value = successes_ * kRunRecords, .what = "records of successful runs", .required = true},
+        {.value = runs_.size() - successes_, .what = "failed runs"},
+        {.value = consumed_during_faults_, .what = "records consumed", .required = true},
+        {.value = repeated_, .what = "consumed again"}};
   }
 
  private:

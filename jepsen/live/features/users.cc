@@ -13,6 +13,7 @@
 
 #include "jepsen/live/disk_and_network.h"
 #include "jepsen/live/features/feature.h"
+#include "jepsen/live/operator.h"
 #include "jepsen/live/process.h"
 #include "net/client/client.h"
 #include "net/client/connection_string.h"
@@ -28,15 +29,17 @@ class UsersFeature final : public Feature {
   explicit UsersFeature(const FeatureContext& context)
       : context_(context), random_(context.work.seed, "users") {
     const Operator& admin = context.admin;
-    const Intruder removed{"a removed user", admin.add_user("removed", {"--admin"})};
+    const Intruder removed{.description = "a removed user",
+                           .login = admin.add_user("removed", {"--admin"})};
     const std::string stranger = admin.add_user("stranger", {"--read", "x*", "--write", "x*"});
     ConnectionString forged = parse_connection_string(stranger).value();
     forged.user = "workload";
     admin.set_up({"users", "rm", "removed", "--yes"});
     intruders_ = {removed,
-                  {"a user without permission", stranger},
-                  {"a client with another user's key", format_connection_string(forged)},
-                  {"a client without credentials", ""}};
+                  {.description = "a user without permission", .login = stranger},
+                  {.description = "a client with another user's key",
+                   .login = format_connection_string(forged)},
+                  {.description = "a client without credentials", .login = ""}};
     // A node that a fault isolates before it knows of the removal may still accept the key.
     for (const std::string& endpoint : admin.endpoints()) {
       if (!eventually(cluster::kPatience, [&] { return is_refusal(read(removed, endpoint)); })) {
@@ -79,7 +82,8 @@ class UsersFeature final : public Feature {
   }
 
   [[nodiscard]] std::vector<Count> counts() const override {
-    return {{refused_, "requests refused", true}, {changes_.size(), "audited changes", true}};
+    return {{.value = refused_, .what = "requests refused", .required = true},
+            {.value = changes_.size(), .what = "audited changes", .required = true}};
   }
 
  private:

@@ -15,6 +15,7 @@
 #include <string>
 #include <string_view>
 
+#include <unistd.h>
 #include "jepsen/live/process.h"
 #include "raft/base/check.h"
 

@@ -78,6 +78,10 @@ MetaOutcome outcome_or_error(const Result<void>& applied, MetaOutcome outcome) {
   return applied ? std::move(outcome) : MetaOutcome(applied.error());
 }
 
+Result<void> apply_draining(const schema::SetDraining& command, ClusterMap& map) {
+  return map.set_draining(NodeId(command.node()), command.draining());
+}
+
 MetaOutcome apply_growth(const schema::GrowStream& command, MetaState& state) {
   const AnnouncedShards announced = decode_announced(command.announced());
   return outcome_or_error(state.note_growth(StreamId(command.stream()), announced), MapChanged{});
@@ -188,8 +192,7 @@ MetaOutcome MetaState::execute(const schema::MetaCommand& command, WallTime now)
     case schema::MetaCommand::kSetAddress:
       return map_changed(map_.set_address(node_from_command(command.set_address())));
     case schema::MetaCommand::kSetDraining:
-      return map_changed(map_.set_draining(NodeId(command.set_draining().node()),
-                                           command.set_draining().draining()));
+      return map_changed(apply_draining(command.set_draining(), map_));
     case schema::MetaCommand::kSetReplicas:
       return set_replicas(command.set_replicas());
     case schema::MetaCommand::kAddGroups:

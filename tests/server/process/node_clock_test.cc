@@ -4,8 +4,6 @@
 
 #include <gtest/gtest.h>
 
-#include <chrono>
-
 #include "raft/base/time.h"
 #include "server/base/env.h"
 
@@ -15,7 +13,7 @@ namespace {
 class ClockSteps : public testing::Test {
  protected:
   using Verdict = ClockCheck::Verdict;
-  static constexpr Duration kYear = std::chrono::days(365);
+  static constexpr Duration kYear = 365 * kDay;
 
   static Now reading(Duration ahead) {
     return {.wall = wall_time(1'700'000'000'000'000) + ahead, .monotonic = MonotonicTime(kMinute)};
