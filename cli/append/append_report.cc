@@ -68,7 +68,7 @@ void AppendStats::withdraw(std::uint64_t tag) {
   free_tags_.push_back(tag);
 }
 
-bool AppendStats::finish(std::span<const std::uint64_t> tags, const Result<AppendAck>& outcome) {
+void AppendStats::finish(std::span<const std::uint64_t> tags, const Result<AppendAck>& outcome) {
   const MutexLock lock(mutex_);
   finished_ += tags.size();
   free_tags_.insert(free_tags_.end(), tags.begin(), tags.end());
@@ -89,7 +89,6 @@ bool AppendStats::finish(std::span<const std::uint64_t> tags, const Result<Appen
     if (!counts_.first_error) counts_.first_error = outcome.error();
   }
   changed_.notify_all();
-  return finished_ == started_;
 }
 
 AppendStats::Counts AppendStats::counts() {

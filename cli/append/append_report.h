@@ -79,8 +79,8 @@ class AppendStats {
   // Removes the item that was started last: the client did not accept it, so it will have no
   // outcome.
   void withdraw(std::uint64_t tag) EXCLUDES(mutex_);
-  // Counts the outcome of one batch. Returns true if all started records now have an outcome.
-  [[nodiscard]] bool finish(std::span<const std::uint64_t> tags, const Result<AppendAck>& outcome)
+  // Counts the outcome of one batch.
+  void finish(std::span<const std::uint64_t> tags, const Result<AppendAck>& outcome)
       EXCLUDES(mutex_);
 
   [[nodiscard]] Counts counts() EXCLUDES(mutex_);

@@ -715,7 +715,7 @@ class Appender final : AppendListener {
     const bool refused = queued.error().code() != Errc::kCancelled;
     if (refused && options_.from_pipe) {
       // Only this record is lost, not the rest of the pipe.
-      static_cast<void>(stats_.finish({&tag, 1}, std::unexpected(queued.error())));
+      stats_.finish({&tag, 1}, std::unexpected(queued.error()));
       return {};
     }
     stats_.withdraw(tag);
@@ -730,12 +730,12 @@ class Appender final : AppendListener {
         output_.data(ack_json(options_.stream, ack, stats_.item(tag).item));
         ack.offset = ack.offset + 1;
       }
+      // The writer of the input may wait for these lines.
+      output_.flush();
     }
-    // Signals before finish(), because this object may be destroyed after the last outcome.
     if (!first) failure_.ring();
-    const bool idle = stats_.finish(tags, first);
-    // All records have an outcome, and the writer of the input may wait for these lines.
-    if (idle && options_.json_acks) output_.flush();
+    // This object may be destroyed after the last outcome, so nothing may follow.
+    stats_.finish(tags, first);
   }
 
   Session& session_;

@@ -92,6 +92,18 @@ TEST_F(Pipe, ContinuesAfterInvalidLines) {
               HasSubstr("1 line with text that is not UTF-8, stored unchanged; first: line 5"));
 }
 
+TEST_F(Pipe, PrintsAcknowledgementsWhileOtherRecordsArePending) {
+  Process process(append({"--batch-size", "1KiB", "--linger", "1h"}));
+  // The first line fills a batch. The second lingers until the end of the input.
+  const std::string first = std::string(2000, 'x') + "\n";
+  ASSERT_TRUE(process.write(first + "second\n"));
+  ASSERT_TRUE(process.read_until(ack(1)));
+  EXPECT_EQ(records(), first);
+  process.exchange("");
+  EXPECT_EQ(process.wait()->exit_code, 0);
+  EXPECT_EQ(records(), first + "second\n");
+}
+
 TEST_F(Pipe, WaitsForNodeAtStartup) {
   node_.kill();
   Process process(append());
