@@ -237,7 +237,7 @@ std::string ready_line(const Options& options, const BootReport& report, const R
       "ready: listening on {}, HTTP {}, data directory {}{}, {} groups ({} halted), {} of log, "
       "started in {} ms, open file limit {}",
       info.listening, info.http.empty() ? "is off (see --http)" : "on " + info.http, options.data,
-      report.made ? " (new)" : "", report.groups, report.halted, exact_size(report.log_bytes),
+      report.made ? " (new)" : "", report.groups, report.halted, human_bytes(report.log_bytes),
       info.start_time.count(), info.files_max);
 }
 
