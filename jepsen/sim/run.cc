@@ -312,8 +312,13 @@ class Run final : public NodeObserver {
                            replica->group().value());
       }
       for (const auto& file : node->disk().files()) {
+        const auto decompressed = decompressed_segment(node->disk(), file.path);
+        if (!decompressed) {
+          return fmt::format("node {}: {} cannot be searched for erased records: {}",
+                             node->number(), file.path, decompressed.error().message());
+        }
         if (!workload_->has_erased_record(node->disk().contents(file.path)) &&
-            !workload_->has_erased_record(decompressed_segment(node->disk(), file.path)))
+            !workload_->has_erased_record(*decompressed))
           continue;
         return fmt::format("node {}: {} still has an erased record", node->number(), file.path);
       }

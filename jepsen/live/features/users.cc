@@ -31,12 +31,12 @@ class UsersFeature final : public Feature {
     const Operator& admin = context.admin;
     const Intruder removed{.description = "a removed user",
                            .login = admin.add_user("removed", {"--admin"})};
-    const std::string stranger = admin.add_user("stranger", {"--read", "x*", "--write", "x*"});
-    ConnectionString forged = parse_connection_string(stranger).value();
+    const std::string restricted = admin.add_user("restricted", {"--read", "x*", "--write", "x*"});
+    ConnectionString forged = parse_connection_string(restricted).value();
     forged.user = "workload";
     admin.set_up({"users", "rm", "removed", "--yes"});
     intruders_ = {removed,
-                  {.description = "a user without permission", .login = stranger},
+                  {.description = "a user without permission", .login = restricted},
                   {.description = "a client with another user's key",
                    .login = format_connection_string(forged)},
                   {.description = "a client without credentials", .login = ""}};

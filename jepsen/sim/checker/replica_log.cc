@@ -161,21 +161,23 @@ bool durably_holds(SimDisk& disk, const server::SegmentStoreOptions& limits, Gro
   return opened->log->first_index() > id.index || opened->log->id_at(id.index) == id;
 }
 
-std::vector<std::byte> decompressed_segment(const SimDisk& disk, std::string_view path) {
+Result<std::vector<std::byte>> decompressed_segment(const SimDisk& disk, std::string_view path) {
   if (!path.ends_with(".seg")) return {};
+  const WithoutBuggify plain;
   const auto copy = disk.clone();
   std::unique_ptr<storage::Directory> directory = copy->root();
   for (std::size_t slash = path.find('/'); slash != std::string_view::npos;
        slash = path.find('/')) {
-    auto child = directory->open_directory(path.substr(0, slash));
-    if (!child) return {};
-    directory = *std::move(child);
+    TRY_ASSIGN(child, directory->open_directory(path.substr(0, slash)));
+    directory = std::move(child);
     path.remove_prefix(slash + 1);
   }
-  const auto file = storage::open_segment(*directory, path, nullptr);
-  if (!file || dynamic_cast<const columns::ColumnFile*>(file->get()) == nullptr) return {};
-  std::vector<std::byte> bytes((*file)->size().value_or(0));
-  bytes.resize((*file)->read_at(0, bytes).value_or(0));
+  TRY_ASSIGN(file, storage::open_segment(*directory, path, nullptr));
+  if (dynamic_cast<const columns::ColumnFile*>(file.get()) == nullptr) return {};
+  TRY_ASSIGN(size, file->size());
+  std::vector<std::byte> bytes(size);
+  TRY_ASSIGN(read, file->read_at(0, bytes));
+  if (read != size) return fail(Errc::kCorrupt, fmt::format("only {} of {} bytes", read, size));
   return bytes;
 }
 

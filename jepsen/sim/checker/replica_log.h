@@ -74,9 +74,9 @@ struct ShardExtent {
     SimDisk& disk, const server::SegmentStoreOptions& limits, const ShardExtent& extent);
 
 // Returns the original bytes of the compressed segment at `path`, such as "groups/1/NAME". Empty
-// for any other file, and if it cannot be read.
-[[nodiscard]] std::vector<std::byte> decompressed_segment(const SimDisk& disk,
-                                                          std::string_view path);
+// for any other file. Fails if the segment cannot be read completely.
+[[nodiscard]] Result<std::vector<std::byte>> decompressed_segment(const SimDisk& disk,
+                                                                  std::string_view path);
 
 struct RestoredShard {
   // Those of its compacted log first.
