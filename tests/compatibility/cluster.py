@@ -1,12 +1,17 @@
 """Clusters of real nodes for the scripts in this directory, which mix the programs of several builds."""
 
+import atexit
 import contextlib
 import json
 import os
 import pathlib
+import platform
+import shlex
+import shutil
 import ssl
 import subprocess
 import sys
+import tempfile
 import time
 import urllib.request
 
@@ -18,6 +23,26 @@ from node import Node  # noqa: E402
 GOLDEN = HERE / "golden"
 # The agent stores the absolute path of each file. This one is valid in any working directory.
 FOLLOWED_FILE = "/proc/self/cwd/followed.log"
+# Debian's and the kernel's names of each architecture, by the e_machine of an ELF header.
+ARCHITECTURES = {62: ("amd64", "x86_64"), 183: ("arm64", "aarch64")}
+
+
+def architecture_of(programs):
+    with (programs / "logd").open("rb") as program:
+        return ARCHITECTURES[int.from_bytes(program.read(20)[18:], "little")]
+
+
+def runnable(programs):
+    """Returns `programs`, or for another architecture a directory of scripts that run them under qemu."""
+    _, cpu = architecture_of(programs)
+    if cpu == platform.machine():
+        return programs
+    scripts = pathlib.Path(tempfile.mkdtemp())
+    atexit.register(shutil.rmtree, scripts)
+    for name in "logd", "logctl":
+        (scripts / name).touch(0o755)
+        (scripts / name).write_text(f'#!/bin/sh\nexec qemu-{cpu}-static {shlex.quote(str(programs / name))} "$@"\n')
+    return scripts
 
 
 def wait_until(condition, what):

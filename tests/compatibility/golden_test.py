@@ -1,5 +1,7 @@
 #!/usr/bin/env -S python3 -B
-"""Checks that this build reads what every release has written. record.py describes the files.
+"""Checks that this build reads what every release has written, on each architecture.
+
+record.py describes the files.
 
     tests/compatibility/golden_test.py build/dev/bin [-k 1.0.0]
 """
@@ -11,9 +13,9 @@ import sys
 import tempfile
 import unittest
 
-from cluster import FOLLOWED_FILE, GOLDEN, Cluster, contents_of, json_lines, output_of, run
+from cluster import FOLLOWED_FILE, GOLDEN, Cluster, contents_of, json_lines, output_of, run, runnable
 
-PROGRAMS = pathlib.Path(sys.argv.pop(1)).resolve()
+PROGRAMS = runnable(pathlib.Path(sys.argv.pop(1)).resolve())
 LOGIN = ["--login-file", "login"]
 
 
@@ -28,13 +30,13 @@ def recorded_part(actual, recorded):
 
 
 class Backups:
-    """The tests of the directory `golden` that also apply to the one from before version 1.0."""
+    """The tests of the archive `golden` that also apply to the one from before version 1.0."""
 
     golden = None
 
     def setUp(self):
         self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        output_of(run("tar", "--no-same-owner", "-xf", self.golden / "files.tar.xz", "-C", self.directory))
+        output_of(run("tar", "--no-same-owner", "-xf", self.golden, "-C", self.directory))
         self.expected = json.loads((self.directory / "expected.json").read_bytes())
 
     def start(self, count, *flags):
@@ -162,10 +164,12 @@ class Release(Backups):
 
 
 def load_tests(loader, suite, _):
-    for golden in sorted(GOLDEN.iterdir()):
-        tests = Prerelease if golden.name == "pre-1.0" else Release
+    for golden in sorted(GOLDEN.glob("*/*.tar.xz")):
+        version = golden.parent.name
+        tests = Prerelease if version == "pre-1.0" else Release
+        name = f"{version}-{golden.name.removesuffix('.tar.xz')}"
         suite.addTests(loader.loadTestsFromTestCase(
-            type(golden.name, (tests, unittest.TestCase), {"golden": golden, "maxDiff": None})))
+            type(name, (tests, unittest.TestCase), {"golden": golden, "maxDiff": None})))
     return suite
 
 

@@ -3,7 +3,7 @@
 
     tests/compatibility/record.py build/dev/bin [--force]
 
-It writes golden/VERSION/files.tar.xz, which contains:
+It writes golden/VERSION/ARCHITECTURE.tar.xz, which contains:
 
     node1, node2, node3   the data directories of a cluster that was killed under load
     plain, encrypted      two backups from just before that load, and backup.key
@@ -24,7 +24,7 @@ import tarfile
 import tempfile
 import threading
 
-from cluster import FOLLOWED_FILE, GOLDEN, Cluster, json_lines, output_of, run, wait_until
+from cluster import FOLLOWED_FILE, GOLDEN, Cluster, architecture_of, json_lines, output_of, run, runnable, wait_until
 
 SETTINGS = """\
 groups = 2
@@ -274,8 +274,9 @@ def main():
     parser.add_argument("programs", type=pathlib.Path, help="the directory of logd and logctl")
     parser.add_argument("--force", action="store_true", help="replace the files of this version")
     arguments = parser.parse_args()
-    programs = arguments.programs.resolve()
-    target = GOLDEN / output_of(run(programs / "logd", "--version")).split()[1] / "files.tar.xz"
+    architecture, _ = architecture_of(arguments.programs)
+    programs = runnable(arguments.programs.resolve())
+    target = GOLDEN / output_of(run(programs / "logd", "--version")).split()[1] / f"{architecture}.tar.xz"
     if target.exists() and not arguments.force:
         sys.exit(f"{target} exists; --force replaces it, but never do that for a published release")
     with tempfile.TemporaryDirectory() as temporary:

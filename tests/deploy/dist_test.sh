@@ -155,6 +155,10 @@ test_no_library_was_opened() {
   ! grep -E '\.so[".]|openssl\.cnf' <<<"$accesses" || die "the programs opened the files above"
 }
 
+test_programs_read_the_golden_files_of_every_architecture() {
+  quietly tests/compatibility/golden_test.py "$PROGRAMS"
+}
+
 # ---------------------------------------------------------------- the .deb and the .rpm
 
 # Without a shell, the packages' scripts cannot run.
