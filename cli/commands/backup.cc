@@ -464,8 +464,9 @@ Result<ExitCode> run_backup_verify(Terminal& terminal, const GlobalOptions& glob
   }
   if (!found->corruption.empty()) {
     terminal.status(
-        "delete the corrupt files, except archived ones, and create a new backup; it copies the "
-        "records again if the cluster still has them");
+        "if a file may be forged, keep a copy as evidence. Delete the corrupt files, except "
+        "archived ones, and create a new backup; it copies the records again if the cluster still "
+        "has them");
   }
   if (!found->corruption.empty() || !found->unverified.empty() || !found->unsupported.empty()) {
     return ExitCode::kLocal;

@@ -110,7 +110,7 @@ void tell_drained(Terminal& terminal, std::vector<ClusterMember> members, NodeId
         fmt::format("node {} now has the only copy of the records", members.front().node.value()));
   }
   terminal.status(
-      fmt::format("node {0} is drained: stop it, then 'logctl nodes rm {0}'", node.value()));
+      fmt::format("node {0} is drained: stop it, then run 'logctl nodes rm {0}'", node.value()));
 }
 
 Outcome wait_until_drained(Session& session, NodeId node) {

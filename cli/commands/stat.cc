@@ -106,8 +106,8 @@ std::string disk_line(const NodeStat& stat) {
         fmt::format("; compression saves {} of {}", human_bytes(saved), human_bytes(all.log_bytes));
   }
   if (all.waiting_segments > 0) {
-    line += fmt::format("; {} segment{} for an idle CPU", all.waiting_segments,
-                        all.waiting_segments == 1 ? " waits" : "s wait");
+    line += fmt::format("; {} segment{} for an idle CPU to be indexed or compressed",
+                        all.waiting_segments, all.waiting_segments == 1 ? " waits" : "s wait");
   }
   if (all.unpurged_segments > 0) {
     line += fmt::format("; {} segment{} may still hold erased or deleted records",

@@ -1,5 +1,7 @@
 #include "server/http/http_service.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
@@ -186,10 +188,13 @@ class HttpService::Impl final : public Application {
   }
 
   Reply quota_exceeded_reply(RateLimits::Flow flow, Duration wait) {
-    if (flow == RateLimits::Flow::kWrite) ++rejections_.rate_limited_requests;
+    const bool writes = flow == RateLimits::Flow::kWrite;
+    if (writes) ++rejections_.rate_limited_requests;
     const std::int64_t seconds = std::chrono::ceil<std::chrono::seconds>(wait).count();
-    Reply reply = reply_to(
-        Error(Errc::kOverloaded, "the user has exceeded its quota on this node; retry later"));
+    Reply reply =
+        reply_to(Error(Errc::kOverloaded,
+                       fmt::format("the user has exceeded its {} quota on this node; retry in {} s",
+                                   writes ? "write" : "read", seconds)));
     reply.headers = {{"Retry-After", std::to_string(seconds)}};
     return reply;
   }

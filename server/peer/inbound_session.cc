@@ -169,8 +169,10 @@ void InboundSession::abort_session(const Error& why) {
   // Omit the port, which differs for each connection.
   const std::string host = info_.peer.substr(0, info_.peer.rfind(':'));
   const std::string who = from_ ? fmt::format("node {}", from_->node.value()) : "a node";
+  // A node on this machine tries plain text until it knows of users, and then retries with TLS.
+  const bool retries = why.code() == Errc::kUnauthenticated && info_.local && !info_.encrypted;
   // A misdirected node is not logged; it is sent the correct addresses instead.
-  if (why.code() != Errc::kNotFound) {
+  if (why.code() != Errc::kNotFound && !retries) {
     shared_.report(fmt::format("{} at {} was refused: {}", who, host, why.message()));
   }
   // The peer expects a reply only to its hello.

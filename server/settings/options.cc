@@ -376,7 +376,8 @@ std::vector<Setting> top_level_settings() {
        "off)"},
       {"purge_interval",
        value_or("off", &Options::purge_interval, parse_maintenance_period, exact_period),
-       "remove deleted records from the disk at most this long after their deletion (or off)"},
+       "start to remove deleted records from the disk at most this long after their deletion (or "
+       "off)"},
       {"port_file", text(&Options::port_file),
        "write the bound port to this file once the node is ready"},
   };

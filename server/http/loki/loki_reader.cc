@@ -184,7 +184,7 @@ Result<void> LokiReader::each_count(const LokiQuery& query, const TimestampRange
 Reply LokiReader::reply(Result<std::string> body) {
   if (body) return {.body = loki_with_warnings(*std::move(body), warnings_)};
   Reply failure = reply_to(body.error());
-  failure.body = loki_error(body.error());
+  failure.body = loki_error(json_error_code(body.error().code()), body.error().message());
   return failure;
 }
 

@@ -377,14 +377,14 @@ std::string loki_with_warnings(std::string reply, const std::set<std::string>& w
   return std::move(reply) + '}';
 }
 
-std::string loki_error(const Error& error) {
+std::string loki_error(std::string_view type, std::string_view message) {
   std::string out;
   {
     JsonWriter object(out, '{');
     object.add("status", "error");
-    object.add("errorType", errc_name(error.code()));
-    object.add("error", error.message());
-    object.add("message", error.message());
+    object.add("errorType", type);
+    object.add("error", message);
+    object.add("message", message);
   }
   return out;
 }

@@ -117,6 +117,6 @@ struct LokiStats {
 [[nodiscard]] std::string loki_with_warnings(std::string reply,
                                              const std::set<std::string>& warnings);
 // The body of any reply with an error. Grafana shows the message.
-[[nodiscard]] std::string loki_error(const Error& error);
+[[nodiscard]] std::string loki_error(std::string_view type, std::string_view message);
 
 }  // namespace lignum::server::http

@@ -137,8 +137,8 @@ TEST(LokiReplies, EncodesStatsBuildInfoAndErrors) {
   EXPECT_EQ(info.at("version"), "3.0.0");
   EXPECT_EQ(info.at("data").at("version"), "3.0.0");
   expect_json(
-      loki_error({Errc::kNotFound, "no \"x\""}),
-      R"({"status":"error","errorType":"not-found","error":"no \"x\"","message":"no \"x\""})");
+      loki_error("not_found", "no \"x\""),
+      R"({"status":"error","errorType":"not_found","error":"no \"x\"","message":"no \"x\""})");
 }
 
 }  // namespace
