@@ -55,6 +55,7 @@ lignum_test(server_erase_tests
   LABELS server)
 lignum_test(server_compaction_tests
   SOURCES state/compaction_test.cc
+  SEPARATE group/compacted_log_reader_test.cc
   LIBRARIES lignum_group
   LABELS unit)
 lignum_test(server_eviction_tests

@@ -33,27 +33,38 @@ storage::SearchResult::Last last_batch(const Entry& batch) {
 struct TimeBisection {
   ShardRead read;
   ReadRequest request;
-  WallTime at{};
+  std::optional<WallTime> at;
   // The batches below `found.offset` are earlier than `at`. The first batch with a record at or
-  // after `high` is not, and has `found.time`.
+  // after `high` is not; it has `found.time`, and begins at `later_from`.
   TimePosition found;
   Offset high;
   Reply<TimePosition> reply;
+  Offset later_from{};
+  // The append time of the batch that ends at `found.offset`.
+  WallTime earlier{};
+
+  [[nodiscard]] TimePosition result() const {
+    if (!at || later_from <= found.offset) return found;
+    // A replica that has not applied this compaction yet still serves the records in between.
+    return {.offset = found.offset, .time = earlier + Duration(1)};
+  }
 
   void narrow(const std::vector<Entry>& batches) {
     for (const Entry& batch : batches) {
-      if (batch.header.append_time >= at) {
+      if (!at || batch.header.append_time >= *at) {
         found.time = batch.header.append_time;
+        later_from = batch.header.base_offset;
         high = request.from;
         return;
       }
       found.offset = offsets_of(batch.header).to;
+      earlier = batch.header.append_time;
     }
   }
 };
 
 void bisect_time(const std::shared_ptr<TimeBisection>& search) {
-  if (search->found.offset >= search->high) return search->reply(search->found);
+  if (search->found.offset >= search->high) return search->reply(search->result());
   search->request.from = search->found.offset + (search->high - search->found.offset) / 2;
   search->read(search->request, [search](const std::expected<ReadOutcome, Refusal>& outcome) {
     if (!outcome) return search->reply(std::unexpected(outcome.error()));
@@ -167,7 +178,7 @@ void find_compacted(ShardRead read, const OffsetsRequest& request, const ShardBo
                     .request = {.shard = request.shard,
                                 .bytes_max = ChunkBuilder::kBytesTarget,
                                 .confirm_by = request.confirm_by},
-                    .at = request.at.value_or(WallTime::min()),
+                    .at = request.at,
                     .found = {.offset = from},
                     .high = request.at ? bounds.dirty_from() : from.next(),
                     .reply = std::move(reply)}));

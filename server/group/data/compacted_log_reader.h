@@ -62,7 +62,8 @@ class CompactedRead {
 // not.
 struct TimePosition {
   Offset offset;
-  // The append time of the first of those others, if it is known.
+  // The append time of the first of those others, if it is known. If a search by time ends at a
+  // removed record, this is only a lower bound, so that it holds on every replica.
   std::optional<WallTime> time = std::nullopt;
 };
 
