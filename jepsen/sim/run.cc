@@ -52,6 +52,9 @@ namespace {
 // Clients have timed out by then, so no request is in flight.
 constexpr Duration kDrainMax = 60 * kSecond;
 constexpr Duration kSetupMax = 60 * kSecond;
+// A backup that is in progress prolongs the faults, but the load by no more than this. Otherwise
+// the logs could grow beyond what a new replica can copy within the plan's recovery time.
+constexpr Duration kLoadOverrunMax = 30 * kSecond;
 // The time to request, read, send and store one snapshot chunk, without faults.
 constexpr Duration kChunkRoundTripMax = 10 * kMillisecond;
 
@@ -221,6 +224,7 @@ class Run final : public NodeObserver {
     if (upgrades_) upgrades_->begin();
     if (compaction_) compaction_->begin();
     if (plan_.backups) {
+      world_.queue.after(plan_.fault_duration + kLoadOverrunMax, [this] { stop_load(); });
       BackupWorkload(world_, all_nodes(), *workload_, plan_.moves > Duration::zero(),
                      compaction_.get())
           .make_until(world_.now() + plan_.fault_duration);
@@ -231,11 +235,16 @@ class Run final : public NodeObserver {
     recover();
   }
 
+  void stop_load() {
+    if (std::exchange(load_stopped_, true)) return;
+    workload_->quiet();
+    if (compaction_) compaction_->quiet();
+  }
+
   // Ends the faults, and checks that the cluster recovers.
   void recover() {
     phase(3, "calm");
-    workload_->quiet();
-    if (compaction_) compaction_->quiet();
+    stop_load();
     buggify_plan_.end();
     clocks_->end();
     promotions_->end();
@@ -589,6 +598,7 @@ class Run final : public NodeObserver {
   std::unique_ptr<ShardMoveWorkload> moves_;
   std::unique_ptr<UpgradeWorkload> upgrades_;
   std::unique_ptr<SimInternalClient> internal_client_;
+  bool load_stopped_ = false;
 };
 
 }  // namespace

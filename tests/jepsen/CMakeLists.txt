@@ -33,6 +33,9 @@ lignum_test(simulator_tests
 add_test(NAME Simulator.Corpus
   COMMAND jepsen sim --corpus ${CMAKE_CURRENT_SOURCE_DIR}/sim/corpus.txt)
 set_tests_properties(Simulator.Corpus PROPERTIES LABELS sim TIMEOUT 900 COST 300)
+if(LIGNUM_SANITIZE)
+  set_tests_properties(Simulator.Corpus PROPERTIES TIMEOUT 3600)
+endif()
 
 # Sends SIGINT, after enough time to start, to a run that would take days.
 add_test(NAME Simulator.Interrupted
