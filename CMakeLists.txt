@@ -185,8 +185,12 @@ function(lignum_test name)
   if(LIGNUM_PCH)
     target_precompile_headers(${name} REUSE_FROM lignum_${kind}_pch)
   endif()
+  set(seconds 300)
+  if(LIGNUM_SANITIZE)
+    set(seconds 1200)
+  endif()
   gtest_discover_tests(${name} DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
-    PROPERTIES TIMEOUT 300)
+    PROPERTIES TIMEOUT ${seconds})
   # gtest_discover_tests would keep only the first of several labels.
   set(labels ${CMAKE_CURRENT_BINARY_DIR}/${name}_labels.cmake)
   file(CONFIGURE OUTPUT ${labels} @ONLY CONTENT

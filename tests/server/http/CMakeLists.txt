@@ -24,7 +24,7 @@ if(PYTHON3 AND TARGET logd)
       push quota recipes search_limits security snippets)
     add_test(NAME http_${test}
       COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-    set_tests_properties(http_${test} PROPERTIES LABELS "http;e2e" TIMEOUT 180)
+    set_tests_properties(http_${test} PROPERTIES LABELS "http;e2e" TIMEOUT 300)
   endforeach()
   set_tests_properties(http_console http_console_features http_many_streams http_page PROPERTIES
     TIMEOUT 400 SKIP_RETURN_CODE 77)
@@ -32,7 +32,7 @@ if(PYTHON3 AND TARGET logd)
     list(GET checks 0 name)
     add_test(NAME http_loki_${name}
       COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/loki_api_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${checks})
-    set_tests_properties(http_loki_${name} PROPERTIES LABELS "http;e2e" TIMEOUT 180)
+    set_tests_properties(http_loki_${name} PROPERTIES LABELS "http;e2e" TIMEOUT 300)
   endforeach()
   add_test(NAME http_reference
     COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/reference_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})

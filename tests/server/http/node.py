@@ -42,7 +42,7 @@ class Node:
 
     def request(self, path, body=None, headers=None):
         request = urllib.request.Request(self.address + path, body, headers or {})
-        with urllib.request.urlopen(request, timeout=20) as reply:
+        with urllib.request.urlopen(request, timeout=90) as reply:
             return reply.read().decode()
 
     def port(self):

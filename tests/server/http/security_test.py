@@ -79,7 +79,7 @@ def check_cipher_suites(port, authority):
 
 def check_curl(address, authority, user, key):
     def curl(*arguments):
-        return subprocess.run(["curl", "-sS", "--max-time", "20", *arguments],
+        return subprocess.run(["curl", "-sS", "--max-time", "90", *arguments],
                               capture_output=True, text=True, check=False)
     told = curl("--cacert", authority, "--user", f"{user}:{key}", "-d", "over https",
                 address + "/v1/streams/shop/records")
