@@ -16,6 +16,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <thread>
 #include <utility>
 #include <vector>
 
@@ -145,7 +146,13 @@ TEST_F(Follow, DeliversExactlyOnceAcrossKillsAndRotations) {
     agent->send_signal(SIGKILL);
     ASSERT_TRUE(agent->wait());
     // Rotates while no agent is running.
-    if (round % 3 == 0) rename();
+    if (round % 3 == 0) {
+      // Missed files are ordered by their modification times, which are coarse. Without a later
+      // write, this file could have the same time as its copy.
+      std::this_thread::sleep_for(std::chrono::milliseconds(20));
+      write(1);
+      rename();
+    }
     write(10);
   }
   const auto agent = start_agent();
