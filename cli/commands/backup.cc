@@ -308,6 +308,12 @@ Result<void> list_corrupt(net::BackupRepository& repository, const std::string& 
   return {};
 }
 
+// Returns true if a cluster of the listing was restored in place of the one that made `backup`.
+bool is_replaced(const Listing& listing, const schema::BackupRecord& backup) {
+  return std::ranges::any_of(
+      listing.ids, [&](const std::string& id) { return net::replaces(id, backup.cluster_id()); });
+}
+
 Result<void> list_cluster(net::BackupRepository& repository, Zone zone, Listing& listing) {
   TRY_ASSIGN(files, repository.objects(net::BackupRepository::Part::kBackups));
   std::optional<RestoreSpeed> speed;
@@ -323,8 +329,8 @@ Result<void> list_cluster(net::BackupRepository& repository, Zone zone, Listing&
       continue;
     }
     const Result<void> present = backup ? presence.check(*backup) : std::unexpected(backup.error());
+    if (!present && !net::is_corruption(present.error())) return present;
     if (!present) {
-      if (!net::is_corruption(present.error())) return present;
       TRY(list_corrupt(repository, name, file, present.error().message(), listing));
       continue;
     }
@@ -334,9 +340,7 @@ Result<void> list_cluster(net::BackupRepository& repository, Zone zone, Listing&
       listing.warnings += fmt::format("INCOMPLETE: the newest backup of cluster {} lacks records\n",
                                       repository.cluster());
     }
-    const bool replaced = std::ranges::any_of(listing.ids, [&](const std::string& id) {
-      return net::replaces(id, backup->cluster_id());
-    });
+    const bool replaced = is_replaced(listing, *backup);
     listing.table.add(
         {rfc3339(wall_time(backup->cutoff_us()), zone), grouped(backup->streams()),
          grouped(backup->records()), human_bytes(backup->bytes()), "~" + human_duration(time),
