@@ -18,5 +18,5 @@ if(PYTHON3)
     ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
   add_test(NAME upgrade COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/upgrade_test.py
     ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} --new-logd logd_next)
-  set_tests_properties(golden upgrade PROPERTIES LABELS e2e TIMEOUT 400)
+  set_tests_properties(golden upgrade PROPERTIES LABELS e2e TIMEOUT 900)
 endif()

@@ -16,7 +16,6 @@
 #include <memory>
 #include <string>
 #include <string_view>
-#include <thread>
 #include <utility>
 #include <vector>
 
@@ -149,8 +148,8 @@ TEST_F(Follow, DeliversExactlyOnceAcrossKillsAndRotations) {
     if (round % 3 == 0) {
       // Missed files are ordered by their modification times, which are coarse. Without a later
       // write, this file could have the same time as its copy.
-      std::this_thread::sleep_for(std::chrono::milliseconds(20));
-      write(1);
+      const auto modified = fs::last_write_time(log_);
+      while (fs::last_write_time(log_) == modified) write(1);
       rename();
     }
     write(10);
