@@ -314,6 +314,13 @@ bool is_replaced(const Listing& listing, const schema::BackupRecord& backup) {
       listing.ids, [&](const std::string& id) { return net::replaces(id, backup.cluster_id()); });
 }
 
+void warn_if_incomplete(const net::BackupRepository& repository, const schema::BackupRecord& newest,
+                        Listing& listing) {
+  if (net::is_complete(newest)) return;
+  listing.warnings += fmt::format("INCOMPLETE: the newest backup of cluster {} lacks records\n",
+                                  repository.cluster());
+}
+
 Result<void> list_cluster(net::BackupRepository& repository, Zone zone, Listing& listing) {
   TRY_ASSIGN(files, repository.objects(net::BackupRepository::Part::kBackups));
   std::optional<RestoreSpeed> speed;
@@ -329,17 +336,14 @@ Result<void> list_cluster(net::BackupRepository& repository, Zone zone, Listing&
       continue;
     }
     const Result<void> present = backup ? presence.check(*backup) : std::unexpected(backup.error());
-    if (!present && !net::is_corruption(present.error())) return present;
     if (!present) {
+      if (!net::is_corruption(present.error())) return present;
       TRY(list_corrupt(repository, name, file, present.error().message(), listing));
       continue;
     }
     if (!speed) speed.emplace(repository, *backup);
     const std::chrono::seconds time = speed->time_for(*backup);
-    if (name == files.rbegin()->first && !net::is_complete(*backup)) {
-      listing.warnings += fmt::format("INCOMPLETE: the newest backup of cluster {} lacks records\n",
-                                      repository.cluster());
-    }
+    if (name == files.rbegin()->first) warn_if_incomplete(repository, *backup, listing);
     const bool replaced = is_replaced(listing, *backup);
     listing.table.add(
         {rfc3339(wall_time(backup->cutoff_us()), zone), grouped(backup->streams()),

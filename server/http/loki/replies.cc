@@ -92,6 +92,16 @@ std::size_t reply_memory(const LokiSeries& series) {
   return bytes;
 }
 
+namespace {
+
+Result<void> add_value(DetectedField& field, const LokiLabel& label, net::MemoryMeter& memory) {
+  if (field.values.empty()) TRY(memory.add(3 * sizeof field + reply_memory(label.name)));
+  if (field.values.insert(label.value).second) TRY(memory.add(reply_memory(label.value)));
+  return {};
+}
+
+}  // namespace
+
 Result<std::vector<DetectedField>> detected_fields(std::span<const LokiRow> rows,
                                                    net::MemoryMeter& memory) {
   const auto json = json_stage({});
@@ -105,8 +115,7 @@ Result<std::vector<DetectedField>> detected_fields(std::span<const LokiRow> rows
       const bool parsed = label.origin == LokiLabel::Origin::kParsed;
       if (label.origin == LokiLabel::Origin::kStream || (parsed && failed)) continue;
       DetectedField& field = fields[label.name];
-      if (field.values.empty()) TRY(memory.add(3 * sizeof field + reply_memory(label.name)));
-      if (field.values.insert(label.value).second) TRY(memory.add(reply_memory(label.value)));
+      TRY(add_value(field, label, memory));
       if (parsed) field.parser = is_json ? "json" : "logfmt";
     }
   }

@@ -13,6 +13,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/group/requests.h"
+#include "server/state/shard/compaction_state.h"
 
 namespace lignum::server {
 namespace {

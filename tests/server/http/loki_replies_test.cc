@@ -14,7 +14,6 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/logql/labels.h"
 #include "storage/format/level.h"
