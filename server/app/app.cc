@@ -654,6 +654,7 @@ bool App::Impl::stop() {
                         deadline - std::chrono::steady_clock::now()));
   };
   bool in_time = true;
+  if (idle_pool_) idle_pool_->leave_idle_priority();
   port_file_.remove();
   if (backups_) backups_->stop();
   if (alerts_) alerts_->begin_stop();

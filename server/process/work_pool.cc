@@ -58,6 +58,13 @@ bool WorkPool::submit(Item& item) {
   return true;
 }
 
+void WorkPool::leave_idle_priority() {
+  const sched_param none{};
+  for (std::thread& thread : threads_) {
+    ::pthread_setschedparam(thread.native_handle(), SCHED_OTHER, &none);
+  }
+}
+
 void WorkPool::run_thread() {
   while (true) {
     Item item;

@@ -52,6 +52,11 @@ class WorkPool {
   // Returns false and leaves `item` unchanged if the queue is full.
   [[nodiscard]] bool submit(Item& item) EXCLUDES(mutex_);
 
+  // Lets idle threads compete for the CPU again. Call when the process is about to exit: the kernel
+  // frees its memory and closes its files on the last thread to end, which on a busy machine is an
+  // idle one. Does nothing without CAP_SYS_NICE or an RLIMIT_NICE of 20 (see sched(7)).
+  void leave_idle_priority();
+
  private:
   void run_thread() EXCLUDES(mutex_);
   void stop() EXCLUDES(mutex_);
