@@ -234,11 +234,11 @@ std::string print_address(const HostPort& address, std::uint16_t port) {
 
 std::string ready_line(const Options& options, const BootReport& report, const ReadyInfo& info) {
   return fmt::format(
-      "ready: listening on {}, HTTP {}, data directory {}{}, {} groups ({} halted), {} of log, "
+      "ready: listening on {}, HTTP {}, data directory {}{}, {} group{} ({} halted), {} of log, "
       "started in {} ms, open file limit {}",
       info.listening, info.http.empty() ? "is off (see --http)" : "on " + info.http, options.data,
-      report.made ? " (new)" : "", report.groups, report.halted, human_bytes(report.log_bytes),
-      info.start_time.count(), info.files_max);
+      report.made ? " (new)" : "", report.groups, report.groups == 1 ? "" : "s", report.halted,
+      human_bytes(report.log_bytes), info.start_time.count(), info.files_max);
 }
 
 std::string first_user_line(const Options& options, std::uint16_t port) {

@@ -356,6 +356,20 @@ TEST(InboundSession, RejectsMessagesBeforeAcceptedHello) {
   EXPECT_EQ(here.received, 1);
 }
 
+TEST(InboundSession, LocalAttemptInPlainTextIsRejectedWithoutWarning) {
+  Listener here;
+  here.locked = true;
+  InboundSession plain(here.shared, {.peer = "here:1", .local = true});
+  Listener::feed(plain, hello_to(kTwo.node));
+  EXPECT_TRUE(plain.broken());
+  EXPECT_EQ(here.report, "");
+
+  InboundSession retry(here.shared, {.peer = "here:2", .local = true, .encrypted = true});
+  Listener::feed(retry, hello_to(kTwo.node));
+  EXPECT_TRUE(retry.broken());
+  EXPECT_TRUE(here.report.contains("was refused")) << here.report;
+}
+
 // On this notification, a node that has just created a cluster exits.
 TEST(InboundSession, OnlyAuthenticatedPeerTriggersWrongCluster) {
   Listener here;
