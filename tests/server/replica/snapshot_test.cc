@@ -196,6 +196,27 @@ TEST(SnapshotTest, LaggingFollowerCatchesUp) {
   EXPECT_EQ(trial.sent(), 1U);
 }
 
+// No entry follows the snapshot, so only the snapshot tells the new leader how far time has got.
+TEST(SnapshotTest, AppendTimesContinueAfterInstalledSnapshot) {
+  SnapshotScenario trial;
+  ASSERT_NO_FATAL_FAILURE(trial.prepare());
+  SimCluster& cluster = trial.cluster;
+  const auto replica_of = [&cluster](std::size_t node) {
+    const auto replicas = cluster.node(node).host().replicas();
+    return *std::ranges::find(replicas, kData, &Replica::group);
+  };
+  ASSERT_TRUE(cluster.start(trial.away));
+  cluster.node(trial.away).world.now.wall -= kHour;
+  ASSERT_TRUE(cluster.wait([&] { return trial.converged(kData); }));
+  const WallTime before = replica_of(trial.away)->closed_time();
+
+  ASSERT_TRUE(replica_of(trial.leader)->transfer_leadership(cluster.cell(trial.away).self));
+  ASSERT_TRUE(cluster.wait([&] { return cluster.leader(kData) == trial.away; }));
+  ASSERT_TRUE(trial.append(0, 10));
+  EXPECT_GT(replica_of(trial.away)->closed_time(), before);
+  ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
+}
+
 TEST(SnapshotTest, ToleratesLostDuplicatedAndDelayedChunks) {
   SnapshotScenario trial;
   ASSERT_NO_FATAL_FAILURE(trial.prepare());
