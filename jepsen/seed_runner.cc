@@ -19,6 +19,7 @@
 #include <iterator>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -295,7 +296,7 @@ int kill_mutants(std::vector<std::uint64_t> seeds, const SeedRunnerOptions& opti
   std::erase_if(seeds, std::not_fn(is_quick));
   seeds.insert(seeds.end(), slow.begin(), slow.end());
   std::size_t shown = 0;
-  std::size_t used = 0;
+  std::set<std::uint64_t> detecting;
   fmt::print("{:<33} {:>7} {:>6} {:>8}  {:<{}}  {}\n", "bug", "seeds", "s", "at seed",
              "detected by", kKillerColumns, "expected: one of");
   for (const MutantDescription& line : kMutantList) {
@@ -306,7 +307,9 @@ int kill_mutants(std::vector<std::uint64_t> seeds, const SeedRunnerOptions& opti
     one.mutant = line.mutant;
     one.last = shows;
     one.quiet = true;
-    MutantResult run_mutant{.report = run_seeds(seeds, one)};
+    std::vector<std::uint64_t> candidates = seeds;
+    if (line.seed != 0) candidates.insert(candidates.begin(), line.seed);
+    MutantResult run_mutant{.report = run_seeds(candidates, one)};
     if (run_mutant.report.interrupted) return report_interruption(shown);
     for (const FailedSeed& failed : run_mutant.report.failed) {
       const FailedSeed*& first = shows(failed) ? run_mutant.shown : run_mutant.other;
@@ -316,14 +319,12 @@ int kill_mutants(std::vector<std::uint64_t> seeds, const SeedRunnerOptions& opti
     print_row(line, run_mutant);
     if (run_mutant.shown != nullptr) {
       ++shown;
-      used = std::max(used, static_cast<std::size_t>(run_mutant.report.seeds));
+      detecting.insert(run_mutant.shown->seed);
     }
   }
-  const std::vector<std::uint64_t> same(seeds.begin(),
-                                        seeds.begin() + static_cast<std::ptrdiff_t>(used));
   SeedRunnerOptions clean = options;
   clean.seconds_max = 0;
-  const SeedRunnerReport control = run_seeds(same, clean);
+  const SeedRunnerReport control = run_seeds({detecting.begin(), detecting.end()}, clean);
   if (control.interrupted) return report_interruption(shown);
   const std::size_t survived = kMutantList.size() - shown;
   fmt::print("{} of {} mutants killed, {} survive; without a mutant {} of {} seeds fail\n", shown,

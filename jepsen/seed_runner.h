@@ -48,8 +48,8 @@ struct SeedRunnerOptions {
 // does not show that the check works.
 [[nodiscard]] std::string_view detected_by(const MutantDescription& line, const FailedSeed& failed);
 
-// For each mutant, runs the seeds in order until one of its expected checks fails or
-// `options.seconds_max` has passed. Then runs the same seeds without a mutant, which must be clean.
+// For each mutant, runs its listed seed and then `seeds` until one of its expected checks fails or
+// `options.seconds_max` has passed. Then runs the detecting seeds without a mutant; they must pass.
 // Prints a table. Returns 0 if every mutant was killed (detected) and the control runs are clean;
 // otherwise kInterrupted or a Verdict exit code.
 [[nodiscard]] int kill_mutants(std::vector<std::uint64_t> seeds, const SeedRunnerOptions& options);

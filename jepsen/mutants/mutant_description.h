@@ -6,6 +6,7 @@
 // fragment of its failure message.
 
 #include <array>
+#include <cstdint>
 #include <string_view>
 
 #include "jepsen/mutants/mutant.h"
@@ -20,6 +21,9 @@ struct MutantDescription {
   std::string_view bug;    // what it does wrong
   // The checks that detect it; any of them may fail first. Unused elements are empty.
   std::array<std::string_view, 3> killers;
+  // A seed that has detected it, or 0. It is tried first; a change to the simulation may outdate
+  // it.
+  std::uint64_t seed = 0;
 };
 
 // Each constant is a substring of a failure message, with "#" in place of each number.
