@@ -20,6 +20,10 @@
 #include <variant>
 #include <vector>
 
+#include <boost/asio/steady_timer.hpp>
+#include <boost/system/system_error.hpp>
+#include <cerrno>
+#include <system_error>
 #include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/client_core.h"
@@ -97,7 +101,6 @@ AsioClient::AsioClient(ClientOptions options, std::string own_name)
       access_(read_access(options_)),
       io_(std::make_shared<boost::asio::io_context>(1)),
       work_(boost::asio::make_work_guard(*io_)),
-      timer_(*io_),
       core_(core_options(options_, access_.value_or(ClientAccess{.endpoints = {""}}), own_name_)),
       next_tail_seed_(random_seed()),
       producer_(producer_options(options_)) {}
@@ -122,12 +125,32 @@ void AsioClient::close() {
   thread_.join();
 }
 
+Result<void> AsioClient::start_thread() {
+  try {
+    timer_ = std::make_unique<boost::asio::steady_timer>(*io_);
+    thread_ = std::thread([this] {
+      ::pthread_setname_np(::pthread_self(), "lignum-client");
+      io_->run();
+    });
+  } catch (const boost::system::system_error& error) {
+    const bool no_files = error.code().value() == EMFILE || error.code().value() == ENFILE;
+    if (!no_files) {
+      return fail(Errc::kOverloaded, "cannot start a client: " + error.code().message());
+    }
+    return fail(Errc::kTooManyFiles,
+                "cannot start a client: too many open files; raise LimitNOFILE= of the service, or "
+                "'ulimit -n'");
+  } catch (const std::system_error&) {
+    return fail(Errc::kOverloaded,
+                "cannot start a client: too many threads; raise TasksMax= of the service, or "
+                "'ulimit -u'");
+  }
+  return {};
+}
+
 Result<void> AsioClient::start() {
   if (!access_) return std::unexpected(access_.error());
-  thread_ = std::thread([this] {
-    ::pthread_setname_np(::pthread_self(), "lignum-client");
-    io_->run();
-  });
+  TRY(start_thread());
   if (options_.connect_later) {
     // The caller does not wait for this connection, but it discovers the other nodes of the
     // cluster.
@@ -178,7 +201,7 @@ void AsioClient::shut_down() {
   for (const auto& [connection, socket] : sockets_) {
     socket->close();
   }
-  timer_.cancel();
+  timer_->cancel();
   // Queued tasks must not run any more, because they use the client.
   io_->stop();
 }
@@ -441,8 +464,8 @@ void AsioClient::arm_timer() {
     return;
   }
   timer_at_ = at;
-  timer_.expires_at(std::chrono::steady_clock::time_point(at.time_since_epoch()));
-  timer_.async_wait([this](boost::system::error_code error) {
+  timer_->expires_at(std::chrono::steady_clock::time_point(at.time_since_epoch()));
+  timer_->async_wait([this](boost::system::error_code error) {
     if (!error) {
       timer_at_.reset();
       turn();

@@ -56,7 +56,9 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
   AsioClient(const AsioClient&) = delete;
   AsioClient& operator=(const AsioClient&) = delete;
 
-  // Starts the client's thread and connects to the cluster.
+  // Starts the client's thread and connects to the cluster. Fails with kTooManyFiles or kOverloaded
+  // if the process has no file descriptor or thread to spare. A client that failed to start can
+  // only be destroyed.
   [[nodiscard]] Result<void> start();
 
   // The overridden methods are documented in client.h.
@@ -103,6 +105,7 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
   };
 
   // ---- Called by the application's threads.
+  [[nodiscard]] Result<void> start_thread();
   // Passes one record to the producer.
   [[nodiscard]] Result<void> add(std::string_view stream, const BorrowedRecord& record,
                                  AppendWaiter waiter);
@@ -144,7 +147,8 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
   // Shared with every tail, so that a tail may outlive the client.
   const std::shared_ptr<boost::asio::io_context> io_;
   boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work_;
-  boost::asio::steady_timer timer_;
+  // Created by start(), because the first timer of an io_context opens file descriptors.
+  std::unique_ptr<boost::asio::steady_timer> timer_;
   std::thread thread_;
   ClientCore core_;
   std::map<ClientCore::ConnectionId, std::shared_ptr<ClientSocket>> sockets_;

@@ -171,7 +171,7 @@ Result<void> ClusterRecords::read_records(const SharedScan& shared, RuleScanner&
       .on_memory = [memory](std::size_t bytes) { return memory->charge.set(bytes); },
       .while_opening = check};
   // The tail must not outlive the client.
-  const std::shared_ptr<net::AsioClient> client = clients_.now();
+  TRY_ASSIGN(client, clients_.now());
   TRY_ASSIGN(tail, client->tail_for(user, std::move(options), user));
   while (true) {
     TRY_ASSIGN(item, tail->next(kCheckScanEvery));
@@ -203,7 +203,10 @@ std::set<GroupId> ClusterRecords::groups_of(const std::vector<std::string>& stre
 Result<void> ClusterRecords::close(const std::set<GroupId>& groups, WallTime until,
                                    const Check& check) {
   std::map<GroupId, std::shared_future<net::CallResult>> closings;
-  for (const GroupId group : groups) closings.emplace(group, begin_closing(group, until));
+  for (const GroupId group : groups) {
+    TRY_ASSIGN(closing, begin_closing(group, until));
+    closings.emplace(group, std::move(closing));
+  }
   for (const auto& [group, closing] : closings) {
     while (closing.wait_for(kCheckScanEvery) != std::future_status::ready) TRY(check());
     const net::CallResult& result = closing.get();
@@ -223,11 +226,12 @@ Result<void> ClusterRecords::close(const std::set<GroupId>& groups, WallTime unt
   return {};
 }
 
-std::shared_future<net::CallResult> ClusterRecords::begin_closing(GroupId group, WallTime until) {
+Result<std::shared_future<net::CallResult>> ClusterRecords::begin_closing(GroupId group,
+                                                                          WallTime until) {
   // A failure is reused for a moment, so that many scans do not each wait for the same group.
   constexpr Duration kReuseFailureFor = 12 * kSecond;
   const MonotonicTime now = node_.router.now().monotonic;
-  const std::shared_ptr<net::AsioClient> client = clients_.now();
+  TRY_ASSIGN(client, clients_.now());
   const MutexLock lock(mutex_);
   Closing& closing = closings_[group];
   if (closing.result.valid()) {

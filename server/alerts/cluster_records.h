@@ -81,7 +81,8 @@ class ClusterRecords {
   [[nodiscard]] std::set<GroupId> groups_of(const std::vector<std::string>& streams) const;
   [[nodiscard]] Result<void> close(const std::set<GroupId>& groups, WallTime until,
                                    const Check& check) EXCLUDES(mutex_);
-  [[nodiscard]] std::shared_future<net::CallResult> begin_closing(GroupId group, WallTime until)
+  [[nodiscard]] Result<std::shared_future<net::CallResult>> begin_closing(GroupId group,
+                                                                          WallTime until)
       EXCLUDES(mutex_);
 
   const ServiceContext& node_;

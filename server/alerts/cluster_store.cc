@@ -19,7 +19,6 @@
 #include "net/proto/alert_log.pb.h"
 #include "net/proto/commands.pb.h"
 #include "net/proto/rules.pb.h"
-#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/function_ref.h"
 #include "raft/base/mutex.h"
@@ -95,7 +94,7 @@ Result<void> ClusterStore::propose(schema::RuleCommand command,
   });
 }
 
-std::shared_ptr<net::AsioClient> ClusterStore::own_client() {
+Result<std::shared_ptr<net::AsioClient>> ClusterStore::own_client() {
   ClientOptions options = clients_.options();
   options.append_deadline = kStoreTimeout;
   // Destroyed after the lock is released.
@@ -103,10 +102,10 @@ std::shared_ptr<net::AsioClient> ClusterStore::own_client() {
   const MutexLock lock(mutex_);
   // Once the cluster has a user, the client needs the token.
   if (client_ && options.token == client_token_) return client_;
+  auto client = std::make_shared<net::AsioClient>(options);
+  TRY(client->start());
   client_token_ = options.token;
-  former = std::exchange(client_, std::make_shared<net::AsioClient>(std::move(options)));
-  // Cannot fail: start() does not wait for a node, and the token has been validated.
-  CHECK(client_->start().has_value());
+  former = std::exchange(client_, std::move(client));
   if (canceled_) client_->cancel();
   return client_;
 }
@@ -133,7 +132,8 @@ Result<AlertStore::Bounds> ClusterStore::open() {
                          });
     }));
   }
-  TRY_ASSIGN(stream, own_client()->describe_stream(kAlertsStream));
+  TRY_ASSIGN(client, own_client());
+  TRY_ASSIGN(stream, client->describe_stream(kAlertsStream));
   const StreamDescription::Shard& shard = stream.shards.at(0);
   if (shard.unavailable) return std::unexpected(*shard.unavailable);
   TRY(confirm_metadata());
@@ -141,7 +141,7 @@ Result<AlertStore::Bounds> ClusterStore::open() {
 }
 
 Result<void> ClusterStore::read(Bounds bounds, FunctionRef<void(std::string_view)> visit) {
-  const std::shared_ptr<net::AsioClient> client = own_client();
+  TRY_ASSIGN(client, own_client());
   TRY_ASSIGN(tail,
              client->tail({.streams = {std::string(kAlertsStream)},
                            .shard = ShardNumber(0),
@@ -165,7 +165,8 @@ Result<void> ClusterStore::append(Offset expected, std::vector<Record> records) 
     if (record.rule.empty()) continue;
     added.fields.push_back({.name = std::string(kRuleField), .value = std::move(record.rule)});
   }
-  TRY(own_client()->append_expecting(kAlertsStream, ShardNumber(0), expected, std::move(batch)));
+  TRY_ASSIGN(client, own_client());
+  TRY(client->append_expecting(kAlertsStream, ShardNumber(0), expected, std::move(batch)));
   return {};
 }
 
@@ -185,7 +186,7 @@ Result<std::vector<schema::AlertEvent>> ClusterStore::history(
                       .filter = is_of_rule,
                       .query = std::string(kRuleField) + "=" + query::quoted(rule.name()),
                       .while_opening = check};
-  const std::shared_ptr<net::AsioClient> client = clients_.now();
+  TRY_ASSIGN(client, clients_.now());
   TRY_ASSIGN(tail, client->tail_for(Caller::kNode, std::move(options)));
   while (true) {
     TRY(check());

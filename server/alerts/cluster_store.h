@@ -69,7 +69,7 @@ class ClusterStore final : public AlertStore {
 
   // Runs `call` on the reactor of the metadata group, and waits for its reply.
   [[nodiscard]] Result<void> call_meta(MetaCall call);
-  [[nodiscard]] std::shared_ptr<net::AsioClient> own_client() EXCLUDES(mutex_);
+  [[nodiscard]] Result<std::shared_ptr<net::AsioClient>> own_client() EXCLUDES(mutex_);
 
   const ServiceContext& node_;
   InternalClients& clients_;

@@ -79,7 +79,9 @@ void FrontEnds::set_endpoint(std::string endpoint) {
 }
 
 void FrontEnds::call_cluster(net::Call call, Duration time_limit) {
-  clients_->now()->start_call(std::move(call), time_limit);
+  const auto client = clients_->now();
+  if (!client) return call.done({.error = client.error(), .response = {}, .payload = {}});
+  (*client)->start_call(std::move(call), time_limit);
 }
 
 void FrontEnds::cancel_clients() {

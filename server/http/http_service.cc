@@ -233,12 +233,14 @@ class HttpService::Impl final : public Application {
     const UnauthenticatedClients::ActiveRequest visit(deps_.unauthenticated,
                                                       login ? "" : exchange.caller().address);
     if (!is_within_rate(exchange)) return;
+    const auto internal = clients_.now();
+    if (!internal) return exchange.reply(reply_to(internal.error()));
     const net::Budget& pool = deps_.node.budgets.memory;
     net::MemoryMeter memory(exchange.memory(), {.used = received_bytes(exchange.request()),
                                                 .limit = rounded_limit(pool)});
     const auto deadline = std::chrono::steady_clock::now() + HttpServer::kWaitMax;
     QueryWatchdog watchdog(deps_.node, exchange, deps_.query_timeout);
-    AuthorizedClient client(clients_.now(), authenticator_, exchange.caller(), memory, watchdog);
+    AuthorizedClient client(*internal, authenticator_, exchange.caller(), memory, watchdog);
     http::serve(
         {.client = client,
          .streams = streams_,

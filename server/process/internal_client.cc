@@ -8,7 +8,7 @@
 #include "net/client/asio_client.h"
 #include "net/client/client.h"
 #include "net/wire/rpc_session.h"
-#include "raft/base/check.h"
+#include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "server/access/caller.h"
 
@@ -26,16 +26,16 @@ ClientOptions InternalClients::options() const {
           .connect_later = true};
 }
 
-std::shared_ptr<net::AsioClient> InternalClients::now() {
+Result<std::shared_ptr<net::AsioClient>> InternalClients::now() {
   ClientOptions wanted = options();
   const bool acts = !wanted.token.empty();
   const MutexLock lock(mutex_);
   if (client_ == nullptr || acts != acts_) {
+    auto client = std::make_shared<net::AsioClient>(std::move(wanted), acts ? Caller::kNode : "");
+    TRY(client->start());
     if (client_) former_.push_back(client_);
-    client_ = std::make_shared<net::AsioClient>(std::move(wanted), acts ? Caller::kNode : "");
+    client_ = std::move(client);
     acts_ = acts;
-    // Cannot fail: start() does not wait for a node, and the token has been validated.
-    CHECK(client_->start().has_value());
     if (cancelled_) client_->cancel();
   }
   return client_;

@@ -12,6 +12,7 @@
 
 #include "net/client/asio_client.h"
 #include "net/client/client.h"
+#include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "server/service/dispatch.h"
 
@@ -28,8 +29,9 @@ class InternalClients {
   InternalClients(const ServiceContext& node, std::string endpoint)
       : node_(node), endpoint_(std::move(endpoint)) {}
 
-  // Returns the client to use for a request that arrives now.
-  [[nodiscard]] std::shared_ptr<net::AsioClient> now() EXCLUDES(mutex_);
+  // Returns the client to use for a request that arrives now. Fails like AsioClient::start() if a
+  // new client is needed; the next call tries again.
+  [[nodiscard]] Result<std::shared_ptr<net::AsioClient>> now() EXCLUDES(mutex_);
   // Returns the options with which the client connects to the nodes.
   [[nodiscard]] ClientOptions options() const;
   // Closes replaced clients that are no longer in use. Must not be called on a client's thread.

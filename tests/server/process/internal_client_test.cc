@@ -8,8 +8,11 @@
 #include <string>
 #include <utility>
 
+#include <sys/resource.h>
 #include "net/client/asio_client.h"
 #include "net/client/call.h"
+#include "net/client/client.h"
+#include "raft/base/error.h"
 #include "server/group/router.h"
 #include "server/process/internal_client.h"
 #include "server/service/dispatch.h"
@@ -25,21 +28,40 @@ TEST(InternalClients, AClientMayBeReplacedFromItsOwnThread) {
   std::latch released(1);
   std::latch replaced(1);
   InternalClients clients(node, "127.0.0.1:1");
-  const std::weak_ptr<net::AsioClient> first = clients.now();
+  const std::weak_ptr<net::AsioClient> first = clients.now().value();
   net::Call call;
   call.request.mutable_stat();
   call.done = [&](const net::CallResult&) {
     released.wait();
     router.set_cluster_token(std::string(64, 'b'));
-    EXPECT_NE(clients.now(), nullptr);
+    EXPECT_TRUE(clients.now());
     EXPECT_FALSE(first.expired());
     replaced.count_down();
   };
-  clients.now()->start_call(std::move(call), std::chrono::milliseconds(1));
+  clients.now().value()->start_call(std::move(call), std::chrono::milliseconds(1));
   released.count_down();
   replaced.wait();
   clients.on_tick();
   EXPECT_TRUE(first.expired());
+}
+
+// Asio reports this with an exception, which used to end the process.
+TEST(InternalClients, FailsWithoutFileDescriptorsAndRecovers) {
+  Router router;
+  const ServiceContext node{.router = router, .access = {.reachable = true}};
+  InternalClients clients(node, "127.0.0.1:1");
+  rlimit before{};
+  ASSERT_EQ(::getrlimit(RLIMIT_NOFILE, &before), 0);
+  const rlimit none{.rlim_cur = 0, .rlim_max = before.rlim_max};
+  ASSERT_EQ(::setrlimit(RLIMIT_NOFILE, &none), 0);
+  const auto internal = clients.now();
+  const auto external = Client::connect({.endpoints = {"127.0.0.1:1"}});
+  ASSERT_EQ(::setrlimit(RLIMIT_NOFILE, &before), 0);
+  ASSERT_FALSE(internal);
+  EXPECT_EQ(internal.error().code(), Errc::kTooManyFiles);
+  ASSERT_FALSE(external);
+  EXPECT_EQ(external.error().code(), Errc::kTooManyFiles);
+  EXPECT_TRUE(clients.now());
 }
 
 }  // namespace
