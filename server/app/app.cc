@@ -511,6 +511,11 @@ Result<void> App::Impl::start_groups() {
   // Check again: the rotation may be in the log after the checkpoint.
   TRY(check_token());
   TRY(token_file_->store(token_file_->token()));
+  // A node with a full disk must still start.
+  if (const auto copied = token_file_->synchronize_copy(); !copied) {
+    logging_.write(Severity::kWarn, "the token has no second copy until the next start: " +
+                                        copied.error().message());
+  }
   refresh_users(host_->router());
   front_ends_->handler().open();
   return {};

@@ -305,6 +305,12 @@ Result<Joined> find_cluster(storage::Directory& root, const Options& options, To
                             Logging& logging, const PrepareDiscovery& prepare) {
   TRY(check_not_restoring(root));
   TRY(token.load(options.token_file));
+  if (token.corrupt()) {
+    logging.write(Severity::kWarn,
+                  fmt::format("{}/{} is corrupt; restoring it from {}, from which it differs in a "
+                              "few bytes. To rotate the token, generate an entirely new one",
+                              options.data, storage::kTokenFileName, storage::kTokenCopyName));
+  }
   TRY_ASSIGN(exists, root.exists(storage::kIdentityFileName));
   Joined joined{.bootstrap = generate_identity(options.groups), .addresses = {}};
   joined.bootstrap.founders = peer_addresses(options);

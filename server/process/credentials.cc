@@ -18,6 +18,7 @@
 #include <utility>
 #include <vector>
 
+#include <cstddef>
 #include "net/proto/cluster.pb.h"
 #include "net/tls/cluster_keys.h"
 #include "net/tls/tls_server.h"
@@ -30,6 +31,7 @@
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"
 #include "server/state/meta/cluster_map.h"
+#include "storage/format/checksums.h"
 #include "storage/io/data_layout.h"
 #include "storage/io/file.h"
 #include "storage/node/identity_file.h"
@@ -40,12 +42,33 @@ namespace lignum::server {
 namespace {
 
 constexpr const char* kTokenTemporaryName = "token.tmp";
+constexpr std::size_t kTokenLength = 64;
+// Two random tokens differ in about 60 digits.
+constexpr std::size_t kCorruptBytesMax = 4;
+
+std::string without_trailing_space(std::string text) {
+  text.erase(text.find_last_not_of(" \t\r\n") + 1);
+  return text;
+}
+
+// The content of `token.copy`.
+std::string with_checksum(const std::string& token) {
+  return fmt::format("{} {:08x}\n", token, crc32c(std::as_bytes(std::span(token))));
+}
+
+bool is_corrupt_copy(const std::string& text, const std::string& token) {
+  std::size_t differing = 0;
+  for (std::size_t i = 0; i < std::max(text.size(), token.size()); ++i) {
+    if (i >= text.size() || i >= token.size() || text[i] != token[i]) ++differing;
+  }
+  return differing > 0 && differing <= kCorruptBytesMax;
+}
 
 }  // namespace
 
 Result<std::string> read_token(const std::string& file) {
   TRY_ASSIGN(text, read_small_file(file, "token file"));
-  text.erase(text.find_last_not_of(" \t\r\n") + 1);
+  text = without_trailing_space(std::move(text));
   if (is_cluster_token(text)) return text;
   return fail(Errc::kInvalidArgument,
               fmt::format("the token file '{}' must contain 64 lowercase hexadecimal digits: copy "
@@ -57,7 +80,11 @@ Result<void> TokenFile::load(const std::string& given) {
   TRY_ASSIGN(exists, root_.exists(storage::kTokenFileName));
   TRY_ASSIGN(member, root_.exists(storage::kIdentityFileName));
   if (exists && (member || given.empty())) {
-    auto token = read_token(path_ + "/" + storage::kTokenFileName);
+    const std::string file = path_ + "/" + storage::kTokenFileName;
+    const std::string copy = read_copy();
+    const auto text = read_small_file(file, "token file");
+    corrupt_ = text && !copy.empty() && is_corrupt_copy(without_trailing_space(*text), copy);
+    auto token = corrupt_ ? Result<std::string>(copy) : read_token(file);
     if (!token) {
       // The operator may have installed a file that another user owns.
       const std::string& why = token.error().message();
@@ -79,6 +106,26 @@ Result<void> TokenFile::load(const std::string& given) {
 
 Result<void> TokenFile::store(const std::string& token) {
   if (token.empty() || stored_) return {};
+  TRY(write(storage::kTokenFileName, token));
+  token_ = token;
+  stored_ = true;
+  return {};
+}
+
+Result<void> TokenFile::synchronize_copy() {
+  if (corrupt_) return write(storage::kTokenFileName, token_);
+  if (read_copy() == token_) return {};
+  return write(storage::kTokenCopyName, with_checksum(token_));
+}
+
+std::string TokenFile::read_copy() const {
+  const auto text = read_small_file(path_ + "/" + storage::kTokenCopyName, "copy of the token");
+  if (!text) return {};
+  const std::string token = text->substr(0, kTokenLength);
+  return is_cluster_token(token) && *text == with_checksum(token) ? token : "";
+}
+
+Result<void> TokenFile::write(const char* name, const std::string& content) {
   TRY_ASSIGN(leftover, root_.exists(kTokenTemporaryName));
   if (leftover) TRY(root_.remove(kTokenTemporaryName));
   TRY_ASSIGN(file, root_.open(kTokenTemporaryName, storage::OpenMode::kCreate));
@@ -88,13 +135,10 @@ Result<void> TokenFile::store(const std::string& token) {
   std::filesystem::permissions(path_ + "/" + kTokenTemporaryName,
                                perms::owner_read | perms::owner_write, error);
   if (error) return fail(Errc::kIo, fmt::format("{}: {}", path_, error.message()));
-  TRY(file->write_at(0, std::as_bytes(std::span(token))));
+  TRY(file->write_at(0, std::as_bytes(std::span(content))));
   TRY(file->sync());
-  TRY(root_.rename(kTokenTemporaryName, storage::kTokenFileName));
-  TRY(root_.sync());
-  token_ = token;
-  stored_ = true;
-  return {};
+  TRY(root_.rename(kTokenTemporaryName, name));
+  return root_.sync();
 }
 
 void NodeKeys::learn(const std::string& token) {

@@ -35,6 +35,10 @@ namespace lignum::server {
 //
 // Nodes with different tokens do not communicate. To rotate the token, the operator replaces the
 // file on every machine, so a node never overwrites it with a token received from a peer.
+//
+// That file has no checksum, so a flipped bit would look like a rotation. The node therefore keeps
+// a copy with a checksum in `token.copy`. A `token` that differs from the copy in only a few bytes
+// is corrupt, because a new token differs in almost all of them.
 class TokenFile {
  public:
   // `root` is the data directory, and `path` is its path. `root` must outlive this object.
@@ -47,17 +51,28 @@ class TokenFile {
   // Writes `token` to the data directory, unless load() has used the file there or an earlier call
   // has written it. An empty token is not written.
   [[nodiscard]] Result<void> store(const std::string& token);
+  // Updates `token.copy`, and rewrites `token` if it is corrupt. Call it once the node is a member
+  // and the token is stored.
+  [[nodiscard]] Result<void> synchronize_copy();
 
+  // True if load() found `token` corrupt and used the copy.
+  [[nodiscard]] bool corrupt() const { return corrupt_; }
   // The token from the data directory or --token-file; empty if there is neither.
   [[nodiscard]] const std::string& token() const { return token_; }
   // True if --token-file holds a different token, which was ignored.
   [[nodiscard]] bool given_differs() const { return given_differs_; }
 
  private:
+  // Returns the token in `token.copy`, or an empty string if that file is missing or corrupt.
+  [[nodiscard]] std::string read_copy() const;
+  // Replaces the file `name` atomically, with owner-only access.
+  [[nodiscard]] Result<void> write(const char* name, const std::string& content);
+
   storage::Directory& root_;
   const std::string path_;
   std::string token_;
   bool stored_ = false;
+  bool corrupt_ = false;
   bool given_differs_ = false;
 };
 

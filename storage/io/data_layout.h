@@ -17,8 +17,9 @@ inline constexpr const char* kRestoringFileName = "restoring";
 // How often the node has started, and a second copy of that number.
 inline constexpr const char* kStartsFileName = "starts";
 inline constexpr const char* kStartsCopyName = "starts.copy";
-// The secret by which the nodes of the cluster authenticate each other.
+// The secret by which the nodes of the cluster authenticate each other, and a copy with a checksum.
 inline constexpr const char* kTokenFileName = "token";
+inline constexpr const char* kTokenCopyName = "token.copy";
 // The list of the Raft groups on this node, and a second copy of it.
 inline constexpr const char* kReplicasFileName = "replicas";
 inline constexpr const char* kReplicasCopyName = "replicas.copy";

@@ -392,9 +392,10 @@ class DirectoryVerifier {
         name == kHardStateTemporaryName) {
       list_orphan(accounting_, root_, name, name);
     } else {
-      constexpr std::array<std::string_view, 8> kNotPartOfLog = {
-          kLockFileName,     kReserveFileName,  kStartsFileName, kStartsCopyName,
-          kReplicasFileName, kReplicasCopyName, kTokenFileName,  kAddressesFileName};
+      constexpr std::array<std::string_view, 9> kNotPartOfLog = {
+          kLockFileName,   kReserveFileName,  kStartsFileName,
+          kStartsCopyName, kReplicasFileName, kReplicasCopyName,
+          kTokenFileName,  kTokenCopyName,    kAddressesFileName};
       const bool known = std::ranges::find(kNotPartOfLog, name) != kNotPartOfLog.end();
       account_unread_file(accounting_, root_, name, name, ByteUse::kUnused,
                           known ? "" : kUnknownName);

@@ -225,6 +225,43 @@ TEST_F(AppTest, KeepsTokenReplacedByOperator) {
   EXPECT_NE(renewed, before);
 }
 
+TEST_F(AppTest, RestoresTokenAfterAFlippedBit) {
+  const std::string file = settings.options.data + "/token";
+  const std::string token(64, '4');
+  serve();
+  // The copy follows a rotation.
+  std::ofstream(file) << token << "\n";
+  serve();
+  using std::filesystem::perms;
+  EXPECT_EQ(std::filesystem::status(file + ".copy").permissions(),
+            perms::owner_read | perms::owner_write);
+  // Another digit, no digit, white space, and a changed newline.
+  for (const std::string& damaged :
+       {"5" + token.substr(1), "$" + token.substr(1), token.substr(1) + "\t", token + "*"}) {
+    std::ofstream(file) << damaged;
+    serve();
+    EXPECT_EQ(token_of(settings), token);
+  }
+  // A corrupt copy is replaced, and is never mistaken for the token.
+  std::fstream(file + ".copy") << "5";
+  serve();
+  EXPECT_EQ(token_of(settings), token);
+  std::fstream(file) << "5";
+  serve();
+  EXPECT_EQ(token_of(settings), token);
+}
+
+// Otherwise the operator would believe that a leaked token has been rotated.
+TEST_F(AppTest, RefusesMalformedNewTokenInsteadOfRestoringTheOldOne) {
+  serve();
+  for (const std::string& malformed : {std::string(64, 'F'), std::string()}) {
+    std::ofstream(settings.options.data + "/token") << malformed;
+    const auto started = App(settings).start();
+    ASSERT_FALSE(started);
+    EXPECT_THAT(started.error().message(), HasSubstr("64 lowercase hexadecimal digits"));
+  }
+}
+
 TEST_F(AppTest, RefusesASecondProcessAndATakenPort) {
   auto app = serve();
   App second(settings);
