@@ -123,13 +123,6 @@ std::string name_of(const Nodes& nodes) {
   return fmt::format("{} {}", nodes.size() == 1 ? "node" : "nodes", fmt::join(nodes, " and "));
 }
 
-void wait_until(const Recorder& recorder, double time) {
-  const double left = time - recorder.seconds();
-  StopSignal never;
-  static_cast<void>(
-      never.wait_for(std::chrono::milliseconds(static_cast<std::int64_t>(left * 1000))));
-}
-
 void report_event(const Recorder& recorder, const Nodes& nodes, std::string_view what) {
   print_progress(recorder.seconds(),
                  fmt::format("{} {} {}", name_of(nodes), nodes.size() == 1 ? "is" : "are", what));
@@ -160,12 +153,17 @@ void LiveNemesis::note(const PlannedFault& fault, const Nodes& nodes, double fro
                      .to = recorder_.seconds()});
 }
 
+bool LiveNemesis::wait_until(double time) {
+  const double left = time - recorder_.seconds();
+  return node_failed_.wait_for(milliseconds(static_cast<std::int64_t>(left * 1000)));
+}
+
 void LiveNemesis::run_track(const std::vector<PlannedFault>& track, double begun) {
   Random random(seed_, track.front().kind->name);
   FaultContext fault_context{
       .live_cluster = cluster_, .corruption = corruption_, .random = random, .recorder = recorder_};
   for (const PlannedFault& fault : track) {
-    wait_until(recorder_, begun + fault.at);
+    if (!wait_until(begun + fault.at)) return;
     const double from = recorder_.seconds();
     const Nodes nodes = fault.kind->begin(fault_context, resolve(fault.target));
     if (nodes.empty()) {
@@ -174,8 +172,14 @@ void LiveNemesis::run_track(const std::vector<PlannedFault>& track, double begun
     } else {
       report_event(recorder_, nodes, fault.kind->begins);
     }
-    wait_until(recorder_, begun + fault.at + fault.length);
+    wait_until(begun + fault.at + fault.length);
     fault.kind->end(fault_context, nodes);
+    // Only this track controls the processes. The run has failed, and more faults would only bury
+    // the evidence.
+    if (fault.kind->track == FaultKind::Track::kProcess && !cluster_.node_errors().empty()) {
+      print_progress(recorder_.seconds(), "a node has failed; the faults end early");
+      node_failed_.stop();
+    }
     if (nodes.empty()) continue;
     report_event(recorder_, nodes, fault.kind->ends);
     note(fault, nodes, from);
@@ -192,7 +196,7 @@ void LiveNemesis::inject(const std::vector<PlannedFault>& plan, double seconds) 
     threads.emplace_back([this, &track, begun] { run_track(track, begun); });
   }
   for (std::thread& thread : threads) thread.join();
-  wait_until(recorder_, begun + seconds);
+  wait_until(begun + seconds);
   cluster_.start();
 }
 

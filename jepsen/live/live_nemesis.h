@@ -80,12 +80,15 @@ class LiveNemesis {
         corruption_(live_cluster),
         seed_(seed) {}
 
-  // Returns after `seconds`, when all faults have ended and all nodes run.
+  // Returns after `seconds`, when all faults have ended and all nodes run. Returns earlier if a
+  // node has crashed or failed to start.
   void inject(const std::vector<PlannedFault>& plan, double seconds);
   // Returns the faults that were injected, with their times, for the report.
   [[nodiscard]] const std::vector<FaultInterval>& faults() const { return faults_; }
 
  private:
+  // Waits until `time` seconds into the run. Returns false as soon as a node has failed.
+  bool wait_until(double time);
   void run_track(const std::vector<PlannedFault>& track, double begun);
   [[nodiscard]] Nodes resolve(const std::string& target) const;
   void note(const PlannedFault& fault, const Nodes& nodes, double from) EXCLUDES(mutex_);
@@ -95,6 +98,7 @@ class LiveNemesis {
   const Observer& observer_;
   CorruptionInjector corruption_;
   const std::uint64_t seed_;
+  StopSignal node_failed_;
   Mutex mutex_;
   std::vector<FaultInterval> faults_;
 };
