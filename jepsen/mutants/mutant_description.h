@@ -21,8 +21,8 @@ struct MutantDescription {
   std::string_view bug;    // what it does wrong
   // The checks that detect it; any of them may fail first. Unused elements are empty.
   std::array<std::string_view, 3> killers;
-  // A seed that has detected it, or 0. It is tried first; a change to the simulation may outdate
-  // it.
+  // A seed that has detected it, or 0. It is tried first, but may fail to detect it once the
+  // simulation has changed.
   std::uint64_t seed = 0;
 };
 

@@ -196,7 +196,7 @@ TEST(SnapshotTest, LaggingFollowerCatchesUp) {
   EXPECT_EQ(trial.sent(), 1U);
 }
 
-// No entry follows the snapshot, so only the snapshot tells the new leader how far time has got.
+// No entry follows the snapshot, so only the snapshot tells the new leader the latest append time.
 TEST(SnapshotTest, AppendTimesContinueAfterInstalledSnapshot) {
   SnapshotScenario trial;
   ASSERT_NO_FATAL_FAILURE(trial.prepare());
