@@ -88,6 +88,7 @@ lignum_library(lignum_log
     log/corruption_map.cc
     log/segment.cc
     log/segment_preallocator.cc
+    log/segment_remover.cc
     log/segment_writer.cc
     log/segmented_log.cc
     log/segment_frame_scanner.cc

@@ -342,7 +342,8 @@ class Log {
   virtual void purge_dead() {}
   // What the requests are waiting for.
   struct PurgeBacklog {
-    // The segments that have not been checked or rewritten yet, the active one included.
+    // The segments that have not been checked or rewritten yet, the active one included, and those
+    // whose files could not be removed.
     std::uint64_t segments = 0;
     // True if the active segment is one of them. It must be sealed first: see request_roll().
     bool in_active = false;
@@ -350,6 +351,9 @@ class Log {
     Index snapshot_file{};
   };
   [[nodiscard]] virtual PurgeBacklog purge_backlog() const { return {}; }
+  // If the files of a former segment could not be removed, tries again in the background and
+  // returns the last error. Call it periodically.
+  virtual std::optional<Error> retry_removals() { return std::nullopt; }
   // Starts preallocating a segment. Once it is ready, the next append() or stage_sync_marker()
   // seals the active segment.
   virtual void request_roll() {}

@@ -33,6 +33,7 @@
 #include "storage/log/segment.h"
 #include "storage/log/segment_index.h"
 #include "storage/log/segment_preallocator.h"
+#include "storage/log/segment_remover.h"
 
 namespace lignum::storage {
 
@@ -288,11 +289,11 @@ class CopyAllowance {
 
 class CleanJob final : public FlushJob {
  public:
-  CleanJob(Directory& directory, std::shared_ptr<ManifestFile> manifest,
-           SegmentedLogOptions options, std::map<ShardKey, Offset> starts, ErasedOffsets erased)
-      : directory_(directory),
-        manifest_(std::move(manifest)),
-        options_(std::move(options)),
+  CleanJob(const LogFiles& files, std::map<ShardKey, Offset> starts, ErasedOffsets erased)
+      : directory_(files.directory),
+        manifest_(files.manifest),
+        remover_(files.remover),
+        options_(files.options),
         starts_(std::move(starts)),
         erased_(std::move(erased)) {}
 
@@ -365,7 +366,7 @@ class CleanJob final : public FlushJob {
                                         .node = options_.node});
     if (written) written = directory_.sync();
     if (!written) {
-      (void)directory_.remove(name);
+      remover_->remove(id);
       return written;
     }
     auto made = std::make_shared<Segment>(source.owner(), copier.record(), directory_);
@@ -386,9 +387,7 @@ class CleanJob final : public FlushJob {
   }
 
   void remove_copies() const {
-    for (const auto& [replaced, made] : copies) {
-      (void)directory_.remove(segment_file_name(made->id()));
-    }
+    for (const auto& [replaced, made] : copies) remover_->remove(made->id());
   }
 
   void change(Manifest& manifest) const {
@@ -409,6 +408,7 @@ class CleanJob final : public FlushJob {
 
   Directory& directory_;
   std::shared_ptr<ManifestFile> manifest_;
+  std::shared_ptr<SegmentRemover> remover_;
   const SegmentedLogOptions options_;
   const std::map<ShardKey, Offset> starts_;
   const ErasedOffsets erased_;
@@ -483,7 +483,8 @@ bool LogCleaner::active_needs_purge() const {
 }
 
 Log::PurgeBacklog LogCleaner::purge_backlog() const {
-  Log::PurgeBacklog backlog{.in_active = active_needs_purge()};
+  Log::PurgeBacklog backlog{.segments = files_.remover->failed(),
+                            .in_active = active_needs_purge()};
   if (backlog.in_active) ++backlog.segments;
   for (const SegmentPtr& segment : contents_.segments) {
     if (!segment->record().sealed) break;
@@ -494,6 +495,19 @@ Log::PurgeBacklog LogCleaner::purge_backlog() const {
                                       dead ? purge_starts_at_ : Index()});
   }
   return backlog;
+}
+
+std::optional<Error> LogCleaner::retry_removals() {
+  std::optional<Error> error = files_.remover->error();
+  if (!error || *retrying_removals_) return error;
+  *retrying_removals_ = true;
+  files_.options.background(
+      [remover = files_.remover]() -> Result<void> {
+        remover->retry();
+        return {};
+      },
+      [retrying = retrying_removals_](const Result<void>&) { *retrying = false; });
+  return error;
 }
 
 void LogCleaner::forget_purged() {
@@ -549,8 +563,7 @@ std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_snapshot_file) {
     Offset& known = snapshot_starts_[update.shard];
     known = std::max(known, update.start);
   }
-  auto job = std::make_unique<CleanJob>(files_.directory, files_.manifest, files_.options,
-                                        snapshot_starts_, erased_);
+  auto job = std::make_unique<CleanJob>(files_, snapshot_starts_, erased_);
   std::size_t purges = 0;
   CopyAllowance allowance(files_, contents_);
   for (const SegmentPtr& segment : contents_.segments) {

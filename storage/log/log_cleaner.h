@@ -13,6 +13,7 @@
 #include <optional>
 #include <set>
 
+#include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/format/offset_set.h"
 #include "storage/log/log.h"
@@ -39,6 +40,7 @@ class LogCleaner {
   void set_erased(ShardKey shard, const OffsetSet& erased);
   void purge_dead();
   [[nodiscard]] Log::PurgeBacklog purge_backlog() const;
+  std::optional<Error> retry_removals();
   // Returns a job that deletes and rewrites segments on any thread, or null if there is nothing to
   // do. `durable_snapshot_file` is the index of a state machine snapshot on disk; only segments and
   // trims up to that index are considered.
@@ -120,6 +122,8 @@ class LogCleaner {
   // earlier attempt to append the same records.
   std::set<SegmentId> truncated_;
   bool clean_in_flight_ = false;
+  // Shared with the background job, which may outlive the log.
+  std::shared_ptr<bool> retrying_removals_ = std::make_shared<bool>(false);
 };
 
 }  // namespace lignum::storage

@@ -24,6 +24,7 @@
 #include "storage/log/log_position.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment_preallocator.h"
+#include "storage/log/segment_remover.h"
 #include "storage/log/segmented_log.h"
 #include "storage/log/staged_log.h"
 
@@ -80,7 +81,10 @@ SegmentId LogRepair::take_number() {
 }
 
 void LogRepair::begin_stage(const LogPosition& after) {
+  // No one retries its failures: the log is opened again after the repair.
+  auto remover = std::make_shared<SegmentRemover>(directory_);
   stage_ = std::make_unique<StagedLog>(StagedLog::Deps{.directory = directory_,
+                                                       .remover = std::move(remover),
                                                        .group = options_.group,
                                                        .incarnation = options_.incarnation,
                                                        .node = options_.node,

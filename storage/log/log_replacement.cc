@@ -163,7 +163,7 @@ Result<void> SegmentedLog::truncate_after(Index last_kept) {
                           : sealed_cut_point(*contents_.footers, *std::prev(gone), last_kept));
     point = std::move(found);
   }
-  staged_ = std::make_unique<LogFlush>(files_.directory, files_.manifest);
+  staged_ = std::make_unique<LogFlush>(files_.directory, files_.manifest, files_.remover);
   contents_.cache.clear();
   contents_.durable = std::min(contents_.durable, last_kept);
   ++truncation_;
@@ -203,6 +203,7 @@ Result<void> SegmentedLog::truncate_after(Index last_kept) {
 
 std::unique_ptr<StagedLog> SegmentedLog::begin_stage(const LogPosition& after) {
   return std::make_unique<StagedLog>(StagedLog::Deps{.directory = files_.directory,
+                                                     .remover = files_.remover,
                                                      .group = files_.options.group,
                                                      .incarnation = files_.options.incarnation,
                                                      .node = files_.options.node,

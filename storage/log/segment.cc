@@ -128,14 +128,6 @@ Result<void> Segment::hold_open() {
   return {};
 }
 
-void remove_segment_file(Directory& directory, const SegmentPtr& segment) {
-  // The search index contains record values in plain text.
-  (void)directory.remove(search_index_file_name(segment->id()));
-  // Only an owner can copy the pointer, so a use count of 1 cannot increase concurrently.
-  if (segment.use_count() > 1 && !segment->hold_open()) return;
-  (void)directory.remove(segment_file_name(segment->id()));
-}
-
 bool Segment::index_resident() const {
   const MutexLock lock(mutex_);
   return resident_ != nullptr;

@@ -207,11 +207,6 @@ class Segment {
 
 using SegmentPtr = std::shared_ptr<Segment>;
 
-// Removes the files of a segment that neither the manifest nor the log references. Remaining
-// readers keep the file open. Files that cannot be removed now are removed as orphans at the next
-// startup. Thread-safe.
-void remove_segment_file(Directory& directory, const SegmentPtr& segment);
-
 // An LRU cache of segment indexes (decoded footers), shared by the ReadPlans of one log. Keyed by
 // segment id and the Raft index of the segment's last entry, so that a truncation of the log
 // invalidates the cached value. Thread-safe.

@@ -169,8 +169,8 @@ std::size_t LogFiles::segment_bytes_max() const {
 void LogFiles::discard(std::vector<SegmentPtr> segments) const {
   if (segments.empty()) return;
   options.background(
-      [&from = directory, removed = std::move(segments)]() -> Result<void> {
-        for (const SegmentPtr& segment : removed) remove_segment_file(from, segment);
+      [from = remover, removed = std::move(segments)]() -> Result<void> {
+        for (const SegmentPtr& segment : removed) from->remove(segment);
         return {};
       },
       [](const Result<void>&) {});

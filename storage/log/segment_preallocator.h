@@ -25,6 +25,7 @@
 #include "storage/log/log.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
+#include "storage/log/segment_remover.h"
 
 namespace lignum::columns {
 class ColumnCache;
@@ -94,6 +95,7 @@ struct LogFiles {
   Directory& directory;
   const SegmentedLogOptions options;
   const std::shared_ptr<ManifestFile> manifest;
+  const std::shared_ptr<SegmentRemover> remover = std::make_shared<SegmentRemover>(directory);
   // Set if the node has a disk limit. For the reactor thread only.
   std::optional<DiskLimitPolicy> disk_limit{};
 

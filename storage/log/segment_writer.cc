@@ -78,7 +78,7 @@ Result<void> LogFlush::run_step(Step& step) {
     return manifest_->edit(*change);
   }
   if (auto* removal = std::get_if<RemoveFile>(&step)) {
-    remove_segment_file(directory_, removal->segment);
+    remover_->remove(removal->segment);
     return {};
   }
   return directory_.sync();

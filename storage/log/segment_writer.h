@@ -25,6 +25,7 @@
 #include "storage/log/log.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
+#include "storage/log/segment_remover.h"
 
 namespace lignum::storage {
 
@@ -73,14 +74,15 @@ class SegmentWriter {
 // One flush of a SegmentedLog: a list of steps, built on the reactor thread and run on any thread.
 class LogFlush final : public FlushJob {
  public:
-  LogFlush(Directory& directory, std::shared_ptr<ManifestFile> manifest)
-      : directory_(directory), manifest_(std::move(manifest)) {}
+  LogFlush(Directory& directory, std::shared_ptr<ManifestFile> manifest,
+           std::shared_ptr<SegmentRemover> remover)
+      : directory_(directory), manifest_(std::move(manifest)), remover_(std::move(remover)) {}
 
   // Each of these five methods adds a step; run() performs the steps in order.
   void write(BlockWrite write) { steps_.emplace_back(std::move(write)); }
   void sync(std::shared_ptr<File> file) { steps_.emplace_back(SyncFile{std::move(file)}); }
   void sync_directory() { steps_.emplace_back(SyncDirectory{}); }
-  // If the removal fails, the file is removed as an orphan at the next startup.
+  // A failed removal does not fail the flush.
   void remove(SegmentPtr segment) { steps_.emplace_back(RemoveFile{std::move(segment)}); }
   // Changes the manifest, the log's list of segments.
   void edit(std::function<void(Manifest&)> change) { steps_.emplace_back(std::move(change)); }
@@ -112,6 +114,7 @@ class LogFlush final : public FlushJob {
 
   Directory& directory_;
   std::shared_ptr<ManifestFile> manifest_;
+  std::shared_ptr<SegmentRemover> remover_;
   std::vector<Step> steps_;
   // The first step that has not completed.
   std::size_t next_ = 0;

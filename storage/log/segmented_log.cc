@@ -277,7 +277,8 @@ void SegmentedLog::roll() {
 }
 
 SegmentRecord SegmentedLog::seal_active(std::uint64_t frames_end) {
-  if (staged_ == nullptr) staged_ = std::make_unique<LogFlush>(files_.directory, files_.manifest);
+  if (staged_ == nullptr)
+    staged_ = std::make_unique<LogFlush>(files_.directory, files_.manifest, files_.remover);
   const SegmentPtr sealed = contents_.active();
   SegmentRecord record = sealed->record();
   auto index = std::make_shared<const SegmentIndex>(std::exchange(contents_.active_index, {}));
@@ -355,8 +356,9 @@ std::unique_ptr<FlushJob> SegmentedLog::take_flush() {
   const bool early = writer_->pending() >= files_.options.early_flush_bytes ||
                      buggify(Buggify::kStorageEarlyFlush);
   if (flushes_in_flight_ != 0 && !early) return nullptr;
-  auto job = staged_ != nullptr ? std::move(staged_)
-                                : std::make_unique<LogFlush>(files_.directory, files_.manifest);
+  auto job = staged_ != nullptr
+                 ? std::move(staged_)
+                 : std::make_unique<LogFlush>(files_.directory, files_.manifest, files_.remover);
   flush_bytes_ += writer_->pending() / kFlushAverage;
   flush_bytes_ -= flush_bytes_ / kFlushAverage;
   if (writer_->dirty()) {

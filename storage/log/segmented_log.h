@@ -227,6 +227,7 @@ class SegmentedLog final : public Log {
   }
   void purge_dead() override { cleaner_.purge_dead(); }
   [[nodiscard]] PurgeBacklog purge_backlog() const override { return cleaner_.purge_backlog(); }
+  std::optional<Error> retry_removals() override { return cleaner_.retry_removals(); }
   void request_roll() override;
   [[nodiscard]] bool roll_if_stale(WallTime now) override;
   [[nodiscard]] Usage usage() const override;

@@ -142,10 +142,8 @@ Result<void> StagedLog::finish() {
 
 void StagedLog::discard() {
   const bool open = std::exchange(file_, nullptr) != nullptr;
-  if (open) (void)deps_.directory.remove(segment_file_name(record_.id));
-  for (const SegmentRecord& record : std::exchange(records_, {})) {
-    (void)deps_.directory.remove(segment_file_name(record.id));
-  }
+  if (open) deps_.remover->remove(record_.id);
+  for (const SegmentRecord& record : std::exchange(records_, {})) deps_.remover->remove(record.id);
 }
 
 }  // namespace lignum::storage

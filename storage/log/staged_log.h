@@ -30,6 +30,7 @@
 #include "storage/log/log_position.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment_index.h"
+#include "storage/log/segment_remover.h"
 
 namespace lignum::storage {
 
@@ -38,6 +39,7 @@ class StagedLog {
   struct Deps {
     // Must outlive the stage.
     Directory& directory;
+    std::shared_ptr<SegmentRemover> remover;
     GroupId group;
     // Written into the files: IDs that distinguish the group, and the data directory, from earlier
     // ones with the same number.
