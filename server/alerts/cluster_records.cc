@@ -19,7 +19,6 @@
 #include <variant>
 #include <vector>
 
-#include "net/client/asio_client.h"
 #include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"

@@ -14,7 +14,7 @@
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/app/service_handler.h"
-#include "server/audit/audit_log.h"
+#include "server/audit/audit_log.h"  // IWYU pragma: keep
 #include "server/base/env.h"
 #include "server/group/router.h"
 #include "server/kafka/kafka_session.h"

@@ -28,6 +28,7 @@
 #include "storage/log/frame_codec.h"
 #include "storage/log/idle_jobs.h"
 #include "storage/log/log.h"
+#include "storage/log/log_read_path.h"
 #include "storage/log/manifest.h"
 #include "storage/log/retained_entry_reader.h"
 #include "storage/log/segment.h"
@@ -254,6 +255,19 @@ std::uint64_t disk_share(const Segment& segment, std::uint64_t bytes) {
 std::uint64_t disk_bytes_after_cleaning(const Segment& segment, std::uint64_t live) {
   const bool cleaned = live == 0 || is_sparse(segment, live, kSparsePercentAboveLimit);
   return cleaned ? disk_share(segment, live) : segment.disk_bytes();
+}
+
+// False for a segment whose footer is still being flushed: the manifest does not list it as sealed
+// yet, even if all its entries are durable.
+bool is_cleanable(const Segment& segment, Index durable_snapshot_file) {
+  return segment.record().sealed && !segment.index_resident() &&
+         segment.record().after.id.index <= durable_snapshot_file;
+}
+
+// Returns the disk space that a copy of `live` bytes must leave free under a disk limit. A copy
+// that is larger than the original frees nothing unless there is room to compress it.
+std::uint64_t compression_room(const LogFiles& files, const Segment& segment, std::uint64_t live) {
+  return files.disk_limit && live > segment.disk_bytes() ? segment.disk_bytes() : 0;
 }
 
 // Bounds the disk space that the copies of sparse segments take under a disk limit. An original
@@ -567,22 +581,13 @@ std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_snapshot_file) {
   std::size_t purges = 0;
   CopyAllowance allowance(files_, contents_);
   for (const SegmentPtr& segment : contents_.segments) {
-    const SegmentRecord& record = segment->record();
-    // Stop at a segment whose footer is still being flushed: the manifest does not list it as
-    // sealed yet, even if all its entries are durable.
-    if (!record.sealed || segment->index_resident() ||
-        record.after.id.index > durable_snapshot_file) {
-      break;
-    }
+    if (!is_cleanable(*segment, durable_snapshot_file)) break;
     const std::uint64_t live = live_bytes(*segment, snapshot_starts_);
-    const bool expands = files_.disk_limit && live > segment->disk_bytes();
+    const std::uint64_t room = compression_room(files_, *segment, live);
     if (live == 0) {
       job->targets.push_back({.segment = segment, .copy = std::nullopt});
-    } else if (is_sparse(*segment, live, sparse_percent()) && allowance.take(expands)) {
-      // A larger copy frees nothing unless there is room to compress it.
-      job->targets.push_back({.segment = segment,
-                              .copy = spares_.take_id(),
-                              .spare_bytes = expands ? segment->disk_bytes() : 0});
+    } else if (is_sparse(*segment, live, sparse_percent()) && allowance.take(room > 0)) {
+      job->targets.push_back({.segment = segment, .copy = spares_.take_id(), .spare_bytes = room});
     } else if (purges < kPurgesPerJobMax) {
       const bool purge = needs_copy(*segment, durable_snapshot_file);
       if (!purge && !has_unchecked_erasures(*segment)) continue;

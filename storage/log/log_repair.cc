@@ -270,32 +270,39 @@ bool LogRepair::continues(const LogPosition& at, const Entry& entry) const {
          payload_intact(header, entry.payload.bytes());
 }
 
+namespace {
+
+bool is_after(const LogPosition& to, const LogPosition& at) {
+  return to.id.index > at.id.index && to.id.term >= at.id.term && to.append_time >= at.append_time;
+}
+
+}  // namespace
+
 Result<LogRepair::Added> LogRepair::add(std::span<const RetainedItem> items) {
   CHECK(wanted_.has_value());
   std::vector<RetainedItem> taken;
   LogPosition at = stage_->position();
   for (const RetainedItem& item : items) {
     if (wanted_->end && at.id.index >= wanted_->end->index) break;
+    const bool follows = item.skip_to ? is_after(*item.skip_to, at) : continues(at, item.entry);
+    if (!follows) return Added::kForeign;
     if (item.skip_to) {
-      const bool forward = item.skip_to->id.index > at.id.index &&
-                           item.skip_to->id.term >= at.id.term &&
-                           item.skip_to->append_time >= at.append_time;
-      if (!forward) return Added::kForeign;
       const auto hole = clipped(*item.skip_to);
       if (!hole) return Added::kHole;
       at = *hole;
       taken.push_back({.skip_to = hole, .entry = {}});
     } else {
-      if (!continues(at, item.entry)) return Added::kForeign;
       // A rewritten entry cannot be applied, so it is no better than a hole (invariant E2).
       const EntryHeader& header = item.entry.header;
       if (header.original && header.index > contained()) return Added::kHole;
       at = position_after(item.entry.header);
       taken.push_back(item);
     }
-    if (wanted_->end && at.id.index == wanted_->end->index && at.chain != wanted_->end->chain) {
-      return Added::kForeign;
-    }
+  }
+  // The loop stops at the end, if it reaches it.
+  if (!taken.empty() && wanted_->end && at.id.index == wanted_->end->index &&
+      at.chain != wanted_->end->chain) {
+    return Added::kForeign;
   }
   TRY(put(taken));
   return Added::kTaken;

@@ -14,7 +14,6 @@
 #include "raft/base/payload.h"
 #include "storage/io/file.h"
 #include "storage/log/manifest.h"
-#include "storage/log/segment.h"
 
 namespace lignum::storage {
 
