@@ -14,6 +14,7 @@
 #include <variant>
 #include <vector>
 
+#include <cstddef>
 #include "net/peer/peer_message.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
@@ -232,7 +233,8 @@ void DataGroup::append(AppendRequest request, Reply<AppendOutcome> reply) {
   if (!delayed_.empty()) release_delayed(env_.now().monotonic);
   enqueue({.request = std::move(request), .reply = std::move(reply)});
   if (!is_first) return;
-  if (buggify(Buggify::kServerAppendQueued)) {
+  // A halted replica may be replaced before its timer fires.
+  if (buggify(Buggify::kServerAppendQueued) && !replica_.halted()) {
     return replica_.wake_by(env_.now().monotonic + kSpacePoll);
   }
   drain_queue();
