@@ -148,7 +148,9 @@ void GroupBackupReader::close(const GroupBatchesRequest& request, Reply<GroupBat
     return reply(
         std::unexpected(Refusal{.error = replica_.refusal(), .leader = replica_.other_leader()}));
   }
-  if (request.until > closed_time_request_max(replica_, env_.now())) {
+  // Any entry gets at least this time, even if the group's times are ahead of every clock.
+  const WallTime next_append_time = replica_.last_append_time() + Duration(1);
+  if (request.until > std::max(closed_time_request_max(replica_, env_.now()), next_append_time)) {
     return reply(
         refuse(Errc::kSkew, "the requested backup time is ahead of every clock in the cluster"));
   }

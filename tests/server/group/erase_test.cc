@@ -36,7 +36,9 @@
 namespace lignum::server::testing {
 namespace {
 
+using ::testing::Contains;
 using ::testing::ElementsAre;
+using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 
 constexpr GroupId kGroup(1);
@@ -255,6 +257,40 @@ TEST_F(EraseTest, NodeThatWasDownPurgesItsOwnCopyInAnIdleGroup) {
   advance(kPurge);
   expect_purged("word1");
   EXPECT_THAT(values(away), ElementsAre("word0", "word2"));
+}
+
+TEST_F(EraseTest, FollowerPurgesWhenTheAppendTimesAreAheadOfEveryClock) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  append(3, "word");
+  const std::size_t away = follower();
+  cluster.kill(away);
+  erase(1);
+  advance(kPurge);
+  for (std::size_t node = 0; node < cluster.size(); ++node) {
+    if (node != away) cluster.node(node).world.now.wall -= 24 * kHour;
+  }
+  start(away);
+  cluster.node(away).world.now.wall = cluster.node(leader()).world.now.wall;
+  advance(kPurge);
+  expect_purged("word1");
+}
+
+TEST_F(EraseTest, FailedRemovalIsReportedOnceAndRetried) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  append(3, "word");
+  const std::size_t node = follower();
+  jepsen::SimDisk& disk = *cluster.cell(node).disk;
+  disk.fail({.op = jepsen::DiskOp::kRemove,
+             .span = jepsen::FaultSpan::kUntilCleared,
+             .path_part = ".seg"});
+  erase(1);
+  advance(kPurge);
+  EXPECT_THAT(cluster.node(node).world.reports,
+              Contains(HasSubstr("group 1: an old segment cannot be removed")).Times(1));
+  EXPECT_GT(cluster.status_of(node, kGroup).usage.unpurged_segments, 0U);
+  disk.clear_faults();
+  advance(3 * kSecond);
+  expect_purged("word1");
 }
 
 TEST_F(EraseTest, PurgeResumesAfterACrashAtAnyTime) {
