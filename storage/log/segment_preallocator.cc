@@ -168,12 +168,17 @@ std::size_t LogFiles::segment_bytes_max() const {
 
 void LogFiles::discard(std::vector<SegmentPtr> segments) const {
   if (segments.empty()) return;
+  const auto pending = std::make_shared<std::vector<SegmentPtr>>(std::move(segments));
   options.background(
-      [from = remover, removed = std::move(segments)]() -> Result<void> {
-        for (const SegmentPtr& segment : removed) from->remove(segment);
+      [from = remover, pending]() -> Result<void> {
+        // Release them on this thread: closing a removed file frees its blocks.
+        for (const SegmentPtr& segment : std::exchange(*pending, {})) from->remove(segment);
         return {};
       },
-      [](const Result<void>&) {});
+      [from = remover, pending](const Result<void>& queued) {
+        if (queued) return;
+        for (const SegmentPtr& segment : *pending) from->postpone(segment, queued.error());
+      });
 }
 
 SegmentId SpareSegments::take_id() {

@@ -18,6 +18,11 @@ void SegmentRemover::remove(const SegmentPtr& segment) { attempt(segment->id(), 
 
 void SegmentRemover::remove(SegmentId id) { attempt(id, nullptr); }
 
+void SegmentRemover::postpone(const SegmentPtr& segment, const Error& reason) {
+  const MutexLock lock(mutex_);
+  failures_.insert_or_assign(segment->id(), Failure{.segment = segment, .error = reason});
+}
+
 void SegmentRemover::retry() {
   std::vector<std::pair<SegmentId, SegmentPtr>> pending;
   {

@@ -1,9 +1,10 @@
 #include "server/group/data/log_purger.h"
 
+#include <fmt/format.h>
+
+#include <optional>
 #include <utility>
 
-#include <fmt/format.h>
-#include <optional>
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"

@@ -5,10 +5,10 @@
 #include <cstddef>
 #include <cstdint>
 #include <limits>
-#include <string>
-
 #include <memory>
+#include <string>
 #include <utility>
+
 #include "jepsen/sim/env/sim_disk.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
@@ -27,6 +27,9 @@ constexpr std::size_t kFilesMax = 5;
 class LogFiles : public ::testing::Test {
  protected:
   void SetUp() override {
+    world_.options.background = [this](auto work, auto done) {
+      done(queue_full_ ? Result<void>(fail(Errc::kOverloaded, "the queue is full")) : work());
+    };
     ASSERT_TRUE(world_.create());
     ASSERT_TRUE(world_.open());
   }
@@ -53,6 +56,8 @@ class LogFiles : public ::testing::Test {
   [[nodiscard]] bool exists(const std::string& name) { return *disk_.root()->exists(name); }
 
   jepsen::SimDisk disk_;
+  // Set to make the log's thread pool refuse work.
+  bool queue_full_ = false;
   LogFixture world_{disk_.root(), 1};
   std::unique_ptr<FlushJob> cleaned_;
 };
@@ -97,6 +102,19 @@ TEST_F(LogFiles, FailedRemovalIsReportedAndRetried) {
   for (const auto name : {segment_file_name, search_index_file_name, unfinished_file_name}) {
     EXPECT_FALSE(exists(name(SegmentId(1))));
   }
+}
+
+TEST_F(LogFiles, RemovalThatThePoolRefusesIsRetried) {
+  ASSERT_NO_FATAL_FAILURE(fill(4));
+  ASSERT_NO_FATAL_FAILURE(begin_cleaning());
+  queue_full_ = true;
+  finish_cleaning();
+  EXPECT_TRUE(world_.log().retry_removals());
+  EXPECT_EQ(world_.log().usage().unpurged_segments, 3U);
+  queue_full_ = false;
+  world_.log().retry_removals();
+  EXPECT_EQ(world_.log().usage().unpurged_segments, 0U);
+  EXPECT_FALSE(exists(segment_file_name(SegmentId(1))));
 }
 
 TEST_F(LogFiles, RemovalWaitsForADescriptorIfTheSegmentHasAReader) {
