@@ -148,7 +148,7 @@ check() { # stream
     cat "$work_dir/$1.out" >&2
     die "$1: not all of its $written records were acknowledged"
   }
-  logctl read "$1" -o json | sed -n 's/.*"line":"\([0-9]*\)".*/\1/p' |
+  logctl read "$1" -o json | grep -o '"line":"[0-9]*"' | tr -dc '0-9\n' |
     awk -v stream="$1" -v written="$written" '
       { if (seen[$1]++) duplicated++; else if ($1 < last) reordered++; last = $1 }
       END {
