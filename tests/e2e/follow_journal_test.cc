@@ -210,7 +210,8 @@ TEST_F(Journal, ReadsRunningJournaldExactlyOnce) {
                        "--kill-child", "--mount-proc", "bash", "-c", kJournald, "-",
                        program_directory() / "logctl", state_},
            .environment = {"LOGCTL_CONFIG=/nonexistent", "LOGCTL_ENDPOINTS=" + node_.endpoint()}});
-  if (result.exit_code == 77 || result.err.contains("unshare failed")) {
+  // unshare fails in a container without privileges, and in a chroot.
+  if (result.exit_code == 77 || result.err.starts_with("unshare: ")) {
     GTEST_SKIP() << "journald cannot run here: " << result.err;
   }
   ASSERT_EQ(result.exit_code, 0) << result.err;
