@@ -38,7 +38,7 @@ set -e
 [ -s /etc/machine-id ] && mount -t tmpfs tmpfs /run && mount -t tmpfs tmpfs /var/log || exit 77
 mkdir -p /run/systemd/journal /run/log/journal
 /lib/systemd/systemd-journald 2>/dev/null &
-until journalctl --sync 2>/dev/null; do sleep 0.1; done
+until journalctl --sync 2>/dev/null; do kill -0 $! && sleep 0.1 || exit 77; done
 logctl=$1 state=$2
 agent() { "$logctl" follow --journal app --state-file "$state" & }
 write() {
