@@ -4,7 +4,10 @@
 
 #include <algorithm>
 #include <boost/asio/post.hpp>
+#include <boost/asio/steady_timer.hpp>
 #include <boost/system/error_code.hpp>
+#include <boost/system/system_error.hpp>
+#include <cerrno>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -15,15 +18,12 @@
 #include <optional>
 #include <random>
 #include <string>
+#include <system_error>
 #include <thread>
 #include <utility>
 #include <variant>
 #include <vector>
 
-#include <boost/asio/steady_timer.hpp>
-#include <boost/system/system_error.hpp>
-#include <cerrno>
-#include <system_error>
 #include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/client_core.h"
