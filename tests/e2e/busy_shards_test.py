@@ -27,8 +27,8 @@ class BusyShardsCase(NodeCase):
 
     def append_to_all_shards(self):
         for stream, shards in self.streams.items():
-            self.logctl("append", stream, "--records",
-                        stdin="".join(f'{{"msg":"m","key":"{key}"}}\n' for key in range(20 * shards)))
+            self.logctl("append", stream, "--records", "--keep-shards",
+                        stdin="".join(f'{{"msg":"m","shard":{shard}}}\n' for shard in range(shards)))
 
     def wait_for_listing(self, is_expected):
         """A shard is listed for ten seconds after an append, so a slow run appends again."""
