@@ -18,6 +18,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
+#include "server/replica/repair/repair_source.h"
 #include "storage/log/log_position.h"
 #include "storage/log/log_repair.h"
 #include "storage/node/snapshot_file_transfer.h"
@@ -333,7 +334,7 @@ void LogRepairer::on_request(const net::RepairRequest& request) {
       lifetime_.guard([this, reply](const Result<void>& outcome) {
         serving_ = false;
         if (!outcome) return;
-        if (!reply->items.empty()) reply->status = RepairStatus::kItems;
+        finish_repair_reply(*reply);
         if (!finished_) send(std::move(*reply));
       }));
 }

@@ -68,6 +68,14 @@ Result<void> read_snapshot_file(const RepairSource::Deps& deps,
 
 }  // namespace
 
+void finish_repair_reply(net::RepairReply& reply) {
+  if (reply.items.empty()) return;
+  const storage::RetainedItem& first = reply.items.front();
+  const Term term = first.skip_to ? first.skip_to->id.term : first.entry.header.term;
+  if (term < reply.after.id.term) return reply.items.clear();
+  reply.status = RepairStatus::kItems;
+}
+
 RepairSource::RepairSource(Deps deps) : deps_(std::move(deps)) {}
 
 template <class Reply>
@@ -164,7 +172,7 @@ void RepairSource::read(net::RepairReply reply,
         }
         // Do not reply after a read error, which does not mean that the entries are absent.
         if (!ran || !*outcome) return;
-        if (!out->items.empty()) out->status = RepairStatus::kItems;
+        finish_repair_reply(*out);
         send(std::move(*out));
       }));
 }

@@ -22,6 +22,11 @@
 
 namespace lignum::server {
 
+// Sets the status of a reply to kItems if its items can be sent. Items with a lower term than
+// `reply.after` are removed: the requester is on another history, and its decoder would reject the
+// message, so that it would never learn that this member cannot help.
+void finish_repair_reply(net::RepairReply& reply);
+
 // Sends entries from a healthy replica's log, or its newest snapshot file, to a member with a
 // corrupt log.
 //

@@ -664,6 +664,51 @@ TEST_F(RepairTest, RebuildsDivergedLogFromSnapshot) {
   for (std::size_t i = 0; i < 3; ++i) expect_all(i);
 }
 
+// As in figure 8 of the Raft paper, one member has an uncommitted entry with a higher term than the
+// committed entries at and after its index. The repair copies it, and cannot continue from there.
+TEST_F(RepairTest, RebuildsAfterCopyingUncommittedEntryOfHigherTerm) {
+  fill(3);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t victim = *leader();
+  const Index common = cluster.status_of(victim, kGroup).log_last;
+  cluster.on_deliver([](const net::PeerMessage& message) {
+    const auto* const raft = std::get_if<raft::Message>(&message.body);
+    return raft == nullptr || message.group != kGroup ||
+           !std::holds_alternative<raft::AppendEntries>(raft->body);
+  });
+  for (int i = 0; i < 3; ++i) {
+    auto request = append_request(stream, 0);
+    request.set_deadline_ms(1);
+    (void)cluster.call(victim, request, make_batch(1, {}, text_of(appended++)));
+  }
+  ASSERT_EQ(cluster.status_of(victim, kGroup).durable, Index(common.value() + 3));
+  cluster.kill(victim);
+
+  // The next leader stores only its no-op entry, and only on its own disk.
+  std::size_t stale = victim;
+  ASSERT_TRUE(cluster.wait([&] {
+    stale = (stale + 1) % 3;
+    return stale != victim && cluster.status_of(stale, kGroup).durable > common;
+  }));
+  const std::size_t other = 3 - victim - stale;
+  cluster.kill(stale);
+  cluster.on_deliver([](const net::PeerMessage&) { return true; });
+  ASSERT_TRUE(cluster.start(victim));
+  fill(20);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+
+  cluster.kill(victim);
+  cluster.kill(other);
+  cluster.cell(victim).disk->erase(segment(victim, "1", false));
+  ASSERT_TRUE(cluster.start(stale));
+  ASSERT_TRUE(cluster.start(victim));
+  ASSERT_TRUE(cluster.wait([&] { return reported(victim, "no other member has log entries"); }));
+  ASSERT_TRUE(cluster.start(other));
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  EXPECT_TRUE(reported(victim, "is rebuilt from another member's snapshot file"));
+  for (std::size_t i = 0; i < 3; ++i) expect_all(i);
+}
+
 // No replica has an intact copy, so the logs stay unchanged and the error is reported.
 TEST_F(RepairTest, GroupStaysHaltedWithoutIntactCopy) {
   fill(30);
