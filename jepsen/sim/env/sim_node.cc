@@ -506,7 +506,11 @@ void SimNode::on_message(std::vector<std::byte> bytes) {
       return;
     }
     auto message = net::decode_peer_message((*received)->header, (*received)->payload);
-    if (message) life_->host->receive(std::move(*message));
+    if (message) return life_->host->receive(std::move(*message));
+    // A flipped bit in the payload fails a checksum. Any other error is a bug in the sender.
+    if (message.error().code() == Errc::kCorrupt) return;
+    world_.violate(Verdict::kSafety, fmt::format("node {} cannot decode a peer's message: {}",
+                                                 number_, message.error().describe()));
   });
 }
 
