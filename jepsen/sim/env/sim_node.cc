@@ -252,24 +252,7 @@ void SimNode::boot() {
   life.host->router().set_internal_client(internal_client_);
   const auto opened = life.host->open();
   if (disk_->crashed()) return;  // settle() sees it
-  if (!opened) {
-    const std::string why = opened.error().describe();
-    if (opened.error().code() == Errc::kIo && disk_->faults_injected() > 0) return disk_failed(why);
-    end_process(Death::kReset);
-    disk_->restart();
-    // A new disk that is full has no space for the directory, so the start is retried.
-    const Errc want = opened.error().code();
-    const bool too_old = want == Errc::kUnsupported && max_feature_level_ < kTestFeatureLevel;
-    if (too_old) {
-      ++world_.faults["older version refuses to start"];
-      install_version(kTestFeatureLevel);
-    }
-    if (too_old || want == Errc::kTooManyFiles || (!made_ && want == Errc::kNoSpace)) {
-      return watcher_.on_down(*this);
-    }
-    watcher_.on_refused(*this, why);
-    return;
-  }
+  if (!opened) return on_boot_failed(opened.error());
   made_ = true;
   world_.trace_event(TraceKind::kBoot, number_, opened->groups, opened->halted, [&opened] {
     return fmt::format("{} groups, {} halted, {} bytes of log{}", opened->groups, opened->halted,
@@ -296,6 +279,24 @@ void SimNode::boot() {
   // A node whose cluster metadata needs repair talks to its peers before it serves clients.
   if (opened->repairing > 0) network_.join(number_, *this);
   life.host->start([this] { serve(); });
+}
+
+void SimNode::on_boot_failed(const Error& error) {
+  const std::string why = error.describe();
+  const Errc code = error.code();
+  if (code == Errc::kIo && disk_->faults_injected() > 0) return disk_failed(why);
+  end_process(Death::kReset);
+  disk_->restart();
+  const bool too_old = code == Errc::kUnsupported && max_feature_level_ < kTestFeatureLevel;
+  if (too_old) {
+    ++world_.faults["older version refuses to start"];
+    install_version(kTestFeatureLevel);
+  }
+  // A new disk that is full has no space for the directory, so the start is retried.
+  if (too_old || code == Errc::kTooManyFiles || (!made_ && code == Errc::kNoSpace)) {
+    return watcher_.on_down(*this);
+  }
+  watcher_.on_refused(*this, why);
 }
 
 const server::ServiceContext& SimNode::services() const { return *life_->services; }

@@ -27,6 +27,7 @@
 #include "net/peer/peer_message.h"
 #include "net/peer/snapshot_messages.h"
 #include "net/wire/message_framing.h"
+#include "raft/base/error.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -254,6 +255,7 @@ class SimNode final : public StreamHandler {
   struct Life;
 
   void boot();
+  void on_boot_failed(const Error& error);
   void serve();
   // Runs an action of this life now, or when the node resumes.
   void run(EventQueue::Action action);
