@@ -132,4 +132,17 @@ void Housekeeper::clean() {
       }));
 }
 
+std::optional<MonotonicTime> Housekeeper::retry_removals(MonotonicTime now) {
+  if (stopping_ || halted_) return std::nullopt;
+  if (next_removal_ && now < *next_removal_) return next_removal_;
+  const std::optional<Error> error = log_.retry_removals();
+  if (error && !next_removal_) {
+    env_.report(Severity::kWarn,
+                fmt::format("group {}: an old segment cannot be removed; retrying every second: {}",
+                            group_.value(), error->describe()));
+  }
+  next_removal_ = error ? std::optional(now + kRemovalRetry) : std::nullopt;
+  return next_removal_;
+}
+
 }  // namespace lignum::server

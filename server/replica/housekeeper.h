@@ -52,6 +52,8 @@ class Housekeeper {
   static constexpr int kCheckpointsPerSnapshotFileMax = 32;
   // The pause before a failed checkpoint is retried.
   static constexpr Duration kCheckpointRetry = kSecond;
+  // The pause between attempts to remove the files of a former segment.
+  static constexpr Duration kRemovalRetry = kSecond;
 
   struct Deps {
     GroupId group;
@@ -89,6 +91,9 @@ class Housekeeper {
   void restored();
   // Starts cleaning the log, unless a cleaning is already running.
   void clean();
+  // Has the log retry the removals that have failed, and reports a new failure. Call it
+  // periodically. Returns the time of the next attempt, or nullopt if no removal has failed.
+  std::optional<MonotonicTime> retry_removals(MonotonicTime now);
   // Starts no further cleaning. Checkpoints are still made.
   void stop() { stopping_ = true; }
   // Starts no further checkpoint or cleaning, because the replica has stopped for good.
@@ -131,6 +136,8 @@ class Housekeeper {
   int checkpoints_without_snapshot_file_ = 0;
   std::optional<Error> error_;
   MonotonicTime next_try_;
+  // Set while the files of a former segment cannot be removed.
+  std::optional<MonotonicTime> next_removal_;
   // Set while a cleaning is running.
   std::unique_ptr<storage::FlushJob> clean_job_;
   bool stopping_ = false;

@@ -540,12 +540,13 @@ void Replica::on_timer() {
     wake_by(housekeeper_.force_checkpoint());
   const auto preparation_wake_at =
       stopping_ || halted() ? std::nullopt : space_guard_.retry_preparation(now);
+  const auto removal_wake_at = housekeeper_.retry_removals(now.monotonic);
   const auto commit_updates_wake_at = send_commit_updates(now);
   const auto owner_wake_at = owner_.on_timer(now);
   const auto successor_wake_at = leadership_.on_timer(now);
-  for (const auto& deadline :
-       {waiters_.earliest_deadline(), reads_.earliest_deadline(), tick_at_, writer_wake_at,
-        preparation_wake_at, commit_updates_wake_at, owner_wake_at, successor_wake_at}) {
+  for (const auto& deadline : {waiters_.earliest_deadline(), reads_.earliest_deadline(), tick_at_,
+                               writer_wake_at, preparation_wake_at, removal_wake_at,
+                               commit_updates_wake_at, owner_wake_at, successor_wake_at}) {
     if (deadline) wake_by(*deadline);
   }
   if (space_guard_.waiting()) wake_by(now.monotonic + DiskSpaceGuard::kIncomingPoll);

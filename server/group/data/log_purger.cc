@@ -1,13 +1,9 @@
 #include "server/group/data/log_purger.h"
 
-#include <fmt/format.h>
-
-#include <optional>
 #include <utility>
 
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
-#include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -49,7 +45,6 @@ void LogPurger::on_tick(const Now& now) {
   Replica& replica = deps_.replica;
   if (stopped_ || replica.halted() || now.monotonic < next_step_) return;
   next_step_ = now.monotonic + kStep;
-  retry_removals();
   if (deletions_due_ && *deletions_due_ <= now.monotonic) {
     deletions_due_.reset();
     replica.log().purge_dead();
@@ -67,15 +62,6 @@ void LogPurger::on_tick(const Now& now) {
     next_clean_ = now.monotonic + kRetry;
     replica.clean();
   }
-}
-
-void LogPurger::retry_removals() {
-  const std::optional<Error> error = deps_.replica.log().retry_removals();
-  if (std::exchange(removal_failed_, error.has_value()) || !error) return;
-  deps_.env.report(
-      Severity::kWarn,
-      fmt::format("group {}: an old segment cannot be removed; retrying every second: {}",
-                  deps_.replica.group().value(), error->describe()));
 }
 
 void LogPurger::write_snapshot_file(const Now& now) {

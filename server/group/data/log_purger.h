@@ -60,8 +60,6 @@ class LogPurger {
 
  private:
   void wake();
-  // Has the log remove the files that it has failed to remove, and reports a new failure.
-  void retry_removals();
   // Has the leader commit an entry without content.
   void request_entry();
 
@@ -70,7 +68,6 @@ class LogPurger {
   bool has_work_ = false;
   bool starts_known_ = false;
   bool stopped_ = false;
-  bool removal_failed_ = false;
   // When the deleted records are purged next; nullopt if none was deleted since the last time.
   std::optional<MonotonicTime> deletions_due_;
   MonotonicTime next_step_;

@@ -293,6 +293,34 @@ TEST_F(EraseTest, FailedRemovalIsReportedOnceAndRetried) {
   expect_purged("word1");
 }
 
+TEST_F(EraseTest, MetadataGroupRetriesAFailedRemoval) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  const std::size_t node = leader(kMetaGroup);
+  const auto replicas = cluster.node(node).host().replicas();
+  const auto found = std::ranges::find(replicas, kMetaGroup, &Replica::group);
+  ASSERT_NE(found, replicas.end());
+  Replica& replica = **found;
+  jepsen::SimDisk& disk = *cluster.cell(node).disk;
+  disk.fail({.op = jepsen::DiskOp::kRemove,
+             .span = jepsen::FaultSpan::kUntilCleared,
+             .path_part = ".seg"});
+  // A sealed segment is removed once two snapshot files are newer.
+  for (int i = 0; i < 4; ++i) {
+    replica.seal_segment();
+    advance(kSecond);
+    ASSERT_TRUE(
+        clients->call(node, create_request(fmt::format("more{}", i))).response.has_create_stream());
+    replica.checkpoint();
+    advance(kSecond);
+  }
+  ASSERT_GT(replica.log().purge_backlog().segments, 0U);
+  EXPECT_THAT(cluster.node(node).world.reports,
+              Contains(HasSubstr("group 0: an old segment cannot be removed")).Times(1));
+  disk.clear_faults();
+  advance(3 * kSecond);
+  EXPECT_EQ(replica.log().purge_backlog().segments, 0U);
+}
+
 TEST_F(EraseTest, PurgeResumesAfterACrashAtAnyTime) {
   ASSERT_NO_FATAL_FAILURE(serve());
   for (std::uint64_t round = 0; round < 8; ++round) {
