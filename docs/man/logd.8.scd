@@ -89,10 +89,10 @@ rejected.
 	Number of data groups in a new data directory. Ignored for an existing one. Default: 8.
 
 *--search-index*=_BOOL_ (*LOGD_SEARCH_INDEX*, _search_index_)
-	Build search indexes while a core is idle, to speed up searches and counts. Default: true.
+	Build search indexes in the background, to speed up searches and counts. Default: true.
 
 *--compress-segments*=_BOOL_ (*LOGD_COMPRESS_SEGMENTS*, _compress_segments_)
-	Compress sealed segments while a core is idle. Default: true.
+	Compress sealed segments in the background. Default: true.
 
 *--seal-after* _DURATION_ (*LOGD_SEAL_AFTER*, _seal_after_)
 	End a segment that is not full, so that it can be compressed: after this long without records,

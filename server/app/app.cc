@@ -368,10 +368,10 @@ Result<void> App::Impl::open_groups(const Joined& joined) {
   // One thread each: the files of a group are renamed and removed in the order of the requests.
   background_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1});
   prepare_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1});
-  // Under a disk limit, a busy CPU must not stop compression, or records would be evicted instead.
-  idle_pool_ = std::make_unique<WorkPool>(
-      options.disk_max ? WorkPoolOptions{.threads = 1, .nice = kRequestThreadNice}
-                       : WorkPoolOptions{.threads = 1, .idle = true});
+  // The cleaner and the disk limit wait for compression, so a busy CPU may slow this thread down,
+  // but must not stop it as it would under SCHED_IDLE.
+  idle_pool_ =
+      std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1, .nice = kRequestThreadNice});
   search_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{
       .threads = resources_->budgets().searches.options().units, .nice = kRequestThreadNice});
   // Leave one core for the flush threads and the kernel.
@@ -659,7 +659,6 @@ bool App::Impl::stop() {
                         deadline - std::chrono::steady_clock::now()));
   };
   bool in_time = true;
-  if (idle_pool_) idle_pool_->leave_idle_priority();
   port_file_.remove();
   if (backups_) backups_->stop();
   if (alerts_) alerts_->begin_stop();

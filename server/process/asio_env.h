@@ -32,7 +32,7 @@ struct Pools {
   WorkPool* background = nullptr;
   // Zero-fills future log segments.
   WorkPool* prepare = nullptr;
-  // Builds search indexes and compresses, only on otherwise idle CPU time.
+  // Builds search indexes and compresses segments, at a low priority.
   WorkPool* idle = nullptr;
   // Runs searches.
   WorkPool* search = nullptr;

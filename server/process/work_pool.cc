@@ -1,7 +1,5 @@
 #include "server/process/work_pool.h"
 
-#include <pthread.h>
-#include <sched.h>
 #include <unistd.h>
 
 #include <cstddef>
@@ -26,9 +24,6 @@ WorkPool::WorkPool(const WorkPoolOptions& options) : queue_max_(options.queue_ma
         if (nice != 0) lower_thread_priority(nice);
         run_thread();
       });
-      const sched_param none{};
-      // If this is not permitted, the work runs at normal priority.
-      if (options.idle) ::pthread_setschedparam(threads_.back().native_handle(), SCHED_IDLE, &none);
     }
   } catch (...) {
     // Destroying a joinable thread would terminate the process.
@@ -56,13 +51,6 @@ bool WorkPool::submit(Item& item) {
   }
   changed_.notify_one();
   return true;
-}
-
-void WorkPool::leave_idle_priority() {
-  const sched_param none{};
-  for (std::thread& thread : threads_) {
-    ::pthread_setschedparam(thread.native_handle(), SCHED_OTHER, &none);
-  }
 }
 
 void WorkPool::run_thread() {

@@ -21,8 +21,6 @@ struct WorkPoolOptions {
   std::size_t threads = 1;
   // Maximum number of queued items. Further ones are refused.
   std::size_t queue_max = 4096;
-  // The threads run only on otherwise idle CPU time (SCHED_IDLE).
-  bool idle = false;
   // Added to the nice value of each thread.
   int nice = 0;
 };
@@ -51,11 +49,6 @@ class WorkPool {
 
   // Returns false and leaves `item` unchanged if the queue is full.
   [[nodiscard]] bool submit(Item& item) EXCLUDES(mutex_);
-
-  // Lets idle threads compete for the CPU again. Call when the process is about to exit: the kernel
-  // frees its memory and closes its files on the last thread to end, which on a busy machine is an
-  // idle one. Does nothing without CAP_SYS_NICE or an RLIMIT_NICE of 20 (see sched(7)).
-  void leave_idle_priority();
 
  private:
   void run_thread() EXCLUDES(mutex_);

@@ -22,7 +22,7 @@ namespace {
 namespace fs = std::filesystem;
 using testing::HasSubstr;
 
-// Sleeps between polls, because idle jobs run only on idle CPUs.
+// Sleeps between polls, because compression runs at a low priority.
 bool eventually(Node& node, const std::function<bool()>& condition) {
   const auto end = std::chrono::steady_clock::now() + 4 * kPatience;
   while (!condition()) {

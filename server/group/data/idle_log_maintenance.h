@@ -16,8 +16,8 @@ namespace lignum::server {
 // Runs the idle jobs of a group's log (storage/log/idle_jobs.h) one at a time. The work runs on
 // Pool::kIdle, and the short step that publishes its result on Pool::kBackground.
 //
-// A busy machine may starve the idle thread of CPU time, so nothing ever waits for a job, not even
-// stop(). Owned by a DataGroup; called on its reactor (event-loop thread). The references must
+// A job can take many seconds on a busy machine, so stop() does not wait for it.
+// Owned by a DataGroup; called on its reactor (event-loop thread). The references must
 // outlive this object.
 class IdleLogMaintenance {
  public:

@@ -3,7 +3,6 @@
 #include "server/process/work_pool.h"
 
 #include <gtest/gtest.h>
-#include <sched.h>
 #include <sys/resource.h>
 #include <unistd.h>
 #include <cstddef>
@@ -34,25 +33,6 @@ TEST(WorkPool, DrainsQueueOnDestruction) {
     for (int i = 0; i < 100; ++i) submit(pool, [&ran] { ++ran; });
   }
   EXPECT_EQ(ran, 100);
-}
-
-TEST(WorkPool, IdleThreadReturnsToNormalPriority) {
-  WorkPool pool({.threads = 1, .idle = true});
-  const auto policy = [&pool] {
-    std::promise<int> answer;
-    auto future = answer.get_future();
-    submit(pool, [answer = std::move(answer)] mutable { answer.set_value(sched_getscheduler(0)); });
-    return future.get();
-  };
-  ASSERT_EQ(policy(), SCHED_IDLE);
-  bool permitted = false;
-  std::thread([&permitted] {
-    const sched_param none{};
-    permitted = sched_setscheduler(0, SCHED_IDLE, &none) == 0 &&
-                sched_setscheduler(0, SCHED_OTHER, &none) == 0;
-  }).join();
-  pool.leave_idle_priority();
-  EXPECT_EQ(policy(), permitted ? SCHED_OTHER : SCHED_IDLE);
 }
 
 TEST(WorkPool, RejectsWorkWhenQueueIsFull) {
