@@ -52,13 +52,13 @@ void DiskLimit::set(const Size& size) {
   is_set_ = true;
 }
 
-storage::DiskLimitPolicy DiskLimit::report_usage(GroupId group, std::uint64_t bytes,
+storage::DiskLimitPolicy DiskLimit::report_usage(GroupId group, const Usage& usage,
                                                  std::size_t groups, MonotonicTime now) {
   constexpr std::uint64_t kMiB = std::uint64_t{1} << 20;
   const MutexLock lock(mutex_);
   Report& report = reports_[group];
-  used_ = used_ - report.bytes + bytes;
-  report.bytes = bytes;
+  used_ = used_ - report.usage.bytes + usage.bytes;
+  report.usage = usage;
   report.at = now;
   const bool above = used_ > size_.limit;
   if (!above) {
@@ -80,7 +80,7 @@ void DiskLimit::forget(GroupId group) {
   const MutexLock lock(mutex_);
   const auto report = reports_.extract(group);
   if (report.empty()) return;
-  used_ -= report.mapped().bytes;
+  used_ -= report.mapped().usage.bytes;
   plan_ = {};
 }
 
@@ -90,7 +90,7 @@ std::optional<WallTime> DiskLimit::horizon(GroupId group) const {
   return found == plan_.horizons.end() ? std::nullopt : std::optional(found->second);
 }
 
-// Compression may not keep up with the appends, so it gets only a part of the remaining space.
+// The warning must come before the backlog has filled the disk.
 std::uint64_t DiskLimit::compression_allowance() const {
   if (size_.capacity == 0) return size_.limit / 8;
   const std::uint64_t usable = usable_disk_bytes(size_.capacity);
@@ -100,25 +100,23 @@ std::uint64_t DiskLimit::compression_allowance() const {
 DiskLimit::Plan DiskLimit::make_plan(MonotonicTime now) const {
   Plan plan;
   std::uint64_t expected = 0;
-  std::uint64_t compressible = 0;
   std::vector<std::pair<storage::SpaceForecast::Step, GroupId>> steps;
   for (const auto& [group, report] : reports_) {
     const bool silent = report.at + kSilent < now;
     if (!report.forecast) {
       if (!silent) return {};
-      expected += report.bytes;
+      expected += report.usage.bytes - report.usage.backlog_bytes;
       continue;
     }
     const storage::SpaceForecast& forecast = *report.forecast;
-    expected += forecast.disk_bytes - forecast.reclaimable_bytes;
-    compressible += forecast.compressible_bytes;
+    expected += forecast.disk_bytes - forecast.reclaimable_bytes - forecast.backlog_bytes;
+    plan.backlog_bytes += forecast.backlog_bytes;
     plan.protected_bytes += forecast.protected_bytes;
     plan.young_bytes += forecast.young_bytes;
     if (silent) continue;
     for (const auto& step : forecast.steps) steps.emplace_back(step, group);
   }
-  expected -= std::min({expected, compressible, compression_allowance()});
-  if (expected <= size_.limit) return {};
+  if (expected <= size_.limit) return plan;
   std::ranges::sort(steps, {},
                     [](const auto& each) { return std::pair(each.first.horizon, each.second); });
   const std::uint64_t target = size_.limit - size_.limit / 100 * kSlackPercent;
@@ -132,7 +130,14 @@ DiskLimit::Plan DiskLimit::make_plan(MonotonicTime now) const {
 }
 
 std::string DiskLimit::warning() const {
-  if (!plan_.blocked) return "";
+  if (!plan_.blocked && !backlog_overdue_) return "";
+  if (!plan_.blocked) {
+    return fmt::format(
+        "the logs take {}, above the limit of {} (limits.disk), because {} are not compressed yet, "
+        "and nothing is evicted for those. Appends continue until the disk is full; write more "
+        "slowly, or give the node more CPU time or disk space",
+        human_bytes(used_), human_bytes(size_.limit), human_bytes(plan_.backlog_bytes));
+  }
   return fmt::format(
       "the logs take {}, above the limit of {} (limits.disk), and nothing more can be evicted: {} "
       "are in streams with --evict never, and {} are below their minimum age. Appends continue "
@@ -152,7 +157,11 @@ void DiskLimit::log_warning(Env& env) {
   std::string text;
   {
     const MutexLock lock(mutex_);
-    if (plan_.blocked) {
+    backlogged_since_ = plan_.backlog_bytes > compression_allowance()
+                            ? std::optional(backlogged_since_.value_or(now))
+                            : std::nullopt;
+    backlog_overdue_ = backlogged_since_ && now >= *backlogged_since_ + kBacklogDelay;
+    if (plan_.blocked || backlog_overdue_) {
       const MonotonicTime since = blocked_since_.value_or(now);
       blocked_since_ = since;
       if (now < std::max(since + kWarningDelay, next_warning_)) return;

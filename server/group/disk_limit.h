@@ -6,7 +6,8 @@
 // Only the logs of the node's data groups count toward the limit, so the files of other programs
 // never cause an eviction. A data group is a Raft group that stores shards of many streams. A
 // group's horizon is the append time up to which its records are to be evicted. The cleaner frees
-// the disk space of deleted records some time after their deletion.
+// the disk space of deleted records some time after their deletion. The backlog is the segments
+// that compression has yet to process; it never causes an eviction (invariant E5).
 
 #include <atomic>
 #include <cstddef>
@@ -44,6 +45,8 @@ class DiskLimit {
   // A warning is logged once it has lasted for kWarningDelay, and at most once per interval.
   static constexpr Duration kWarningDelay = 5 * kSecond;
   static constexpr Duration kWarningInterval = 10 * kMinute;
+  // A large backlog is normal after a burst or a snapshot, and is reported only after this time.
+  static constexpr Duration kBacklogDelay = kMinute;
 
   // Returns the highest limit that leaves a node room to work on a file system of this size.
   [[nodiscard]] static std::uint64_t highest_for(std::uint64_t capacity);
@@ -57,9 +60,14 @@ class DiskLimit {
   void set(const Size& size) EXCLUDES(mutex_);
   [[nodiscard]] bool is_set() const { return is_set_; }
 
+  struct Usage {
+    std::uint64_t bytes = 0;
+    // The part of `bytes` that compression has yet to process.
+    std::uint64_t backlog_bytes = 0;
+  };
   // Records the usage of a group. Returns the policy for its log; `groups` is the number of data
   // groups on the node.
-  [[nodiscard]] storage::DiskLimitPolicy report_usage(GroupId group, std::uint64_t bytes,
+  [[nodiscard]] storage::DiskLimitPolicy report_usage(GroupId group, const Usage& usage,
                                                       std::size_t groups, MonotonicTime now)
       EXCLUDES(mutex_);
   // Records the forecast of a group that has reported its usage. It is discarded when the group
@@ -87,7 +95,7 @@ class DiskLimit {
 
  private:
   struct Report {
-    std::uint64_t bytes = 0;
+    Usage usage{};
     MonotonicTime at{};
     std::optional<storage::SpaceForecast> forecast{};
   };
@@ -98,11 +106,12 @@ class DiskLimit {
     bool blocked = false;
     std::uint64_t protected_bytes = 0;
     std::uint64_t young_bytes = 0;
+    std::uint64_t backlog_bytes = 0;
   };
 
   // Returns an empty plan until every group that is not silent has a forecast.
   [[nodiscard]] Plan make_plan(MonotonicTime now) const REQUIRES(mutex_);
-  // Returns by how much the usage may exceed the limit because compression is about to reduce it.
+  // Returns the size up to which the backlog is no reason for a warning.
   [[nodiscard]] std::uint64_t compression_allowance() const REQUIRES(mutex_);
   [[nodiscard]] std::string warning() const REQUIRES(mutex_);
 
@@ -114,7 +123,10 @@ class DiskLimit {
   // The sum of the reports.
   std::uint64_t used_ GUARDED_BY(mutex_) = 0;
   Plan plan_ GUARDED_BY(mutex_);
-  // Since when the plan is blocked, when the warning may be logged next, and whether its end has
+  // Since when the backlog has exceeded its allowance, and whether that has lasted kBacklogDelay.
+  std::optional<MonotonicTime> backlogged_since_ GUARDED_BY(mutex_);
+  bool backlog_overdue_ GUARDED_BY(mutex_) = false;
+  // Since when there is a warning, when the warning may be logged next, and whether its end has
   // yet to be logged.
   std::optional<MonotonicTime> blocked_since_ GUARDED_BY(mutex_);
   MonotonicTime next_warning_ GUARDED_BY(mutex_);

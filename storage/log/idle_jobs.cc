@@ -41,6 +41,17 @@ namespace {
 constexpr std::size_t kStepBytes = std::size_t{1} << 20;
 constexpr std::size_t kInMemoryIndexesFew = 64;
 
+// A segment stays plain unless compression saves a fifth of it.
+std::uint64_t compressed_bytes_max(std::uint64_t plain_bytes) {
+  return plain_bytes - plain_bytes / 5;
+}
+
+// The disk space that compression must leave free. Appends are refused before it is reached, so
+// segments that have filled the disk can still be compressed.
+std::uint64_t compression_margin(const SegmentedLogOptions& options) {
+  return options.free_bytes_min / 2;
+}
+
 // Estimates the size of the file after compression with zstd, from samples.
 Result<std::uint64_t> estimate_compressed_bytes(const File& file, std::uint64_t size) {
   constexpr std::uint64_t kSampleBytes = std::uint64_t{64} << 10;
@@ -80,10 +91,6 @@ class SegmentJob : public IdleJob {
   SegmentJob(const LogFiles& files, const Segment& segment)
       : directory_(files.directory),
         options_(files.options),
-        // Appends have priority: they are refused once only free_bytes_min remain. But under a disk
-        // limit, the cleaner waits until its copies are compressed.
-        free_bytes_min_(files.disk_limit && segment.record().holes ? options_.free_bytes_min / 2
-                                                                   : options_.free_bytes_min * 2),
         segment_(std::make_shared<Segment>(segment.owner(), segment.record(), files.directory)) {}
 
   [[nodiscard]] const SegmentPtr& segment() const { return segment_; }
@@ -124,11 +131,11 @@ class SegmentJob : public IdleJob {
   }
 
   // Creates the temporary file of about `bytes` that publish() will rename, and calls `fill` to
-  // write it. Removes the file on error.
-  Result<void> write_unfinished(std::uint64_t bytes,
+  // write it. Fails with kNoSpace unless `margin` bytes would stay free. Removes the file on error.
+  Result<void> write_unfinished(std::uint64_t bytes, std::uint64_t margin,
                                 const std::function<Result<void>(File&)>& fill) const {
     TRY_ASSIGN(free, directory_.free_bytes());
-    if (free < bytes + free_bytes_min_) {
+    if (free < bytes + margin) {
       return fail(Errc::kNoSpace, fmt::format("{}: the disk is nearly full", directory_.path()));
     }
     auto file = directory_.open(unfinished_name(), OpenMode::kCreate);
@@ -149,8 +156,6 @@ class SegmentJob : public IdleJob {
 
   Directory& directory_;
   const SegmentedLogOptions options_;
-  // The disk space that the job must leave free.
-  const std::uint64_t free_bytes_min_;
   const SegmentPtr segment_;
 };
 
@@ -167,7 +172,9 @@ class SearchIndexJob final : public SegmentJob {
     TRY_ASSIGN(search_index, build_search_index(
                                  batches_by_shard(*index, 0, segment_->record().frames_end), key_));
     bytes_ = search_index.size();
-    return write_unfinished(bytes_, [&](File& file) { return file.write_at(0, search_index); });
+    // An index frees nothing, so it must not take the space that appends need.
+    return write_unfinished(bytes_, options_.free_bytes_min * 2,
+                            [&](File& file) { return file.write_at(0, search_index); });
   }
   Result<void> publish() override {
     return rename_unfinished({}, search_index_file_name(segment_->id()));
@@ -217,10 +224,10 @@ class CompressJob final : public SegmentJob {
     TRY(check_cancelled());
     TRY_ASSIGN(source, segment_->open());
     TRY_ASSIGN(size, source->size());
-    const std::uint64_t bytes_max = size - size / 5;
+    const std::uint64_t bytes_max = compressed_bytes_max(size);
     TRY_ASSIGN(estimate, estimate_compressed_bytes(*source, size));
     if (estimate > bytes_max) return {};
-    TRY(write_unfinished(estimate, [&](File& file) -> Result<void> {
+    TRY(write_unfinished(estimate, compression_margin(options_), [&](File& file) -> Result<void> {
       TRY_ASSIGN(bytes, write_columns(*source, file));
       if (bytes > bytes_max) return {};
       TRY(file.sync());
@@ -275,6 +282,13 @@ class CompressJob final : public SegmentJob {
   std::optional<std::uint64_t> compressed_bytes_;
 };
 
+// True if the segment should be compressed, and no job has done that or found it pointless.
+bool is_untried(const Segment& segment, const SegmentedLogOptions& options) {
+  const Segment::Extras& extras = segment.extras();
+  return (options.compress || extras.was_compressed) && segment.record().sealed &&
+         !extras.incompressible && !extras.compressed_bytes;
+}
+
 // The manifest lists it as sealed, and no truncation can reach it.
 bool is_settled(const Segment& segment, Index applied) {
   return segment.record().sealed && segment.record().after.id.index <= applied &&
@@ -283,10 +297,18 @@ bool is_settled(const Segment& segment, Index applied) {
 
 }  // namespace
 
+bool is_backlog(const Segment& segment, const SegmentedLogOptions& options) {
+  // Only a segment that has stayed plain gets a separate search index. Unlike the flag, that file
+  // survives a restart, after which it would take long to try all of a large log again.
+  return is_untried(segment, options) && segment.extras().search_index_bytes == 0;
+}
+
 bool awaits_compression(const Segment& segment, const SegmentedLogOptions& options) {
-  const Segment::Extras& extras = segment.extras();
-  return options.compress && segment.record().sealed && !extras.job_failed &&
-         !extras.incompressible && !extras.compressed_bytes;
+  return is_untried(segment, options) && !segment.extras().job_failed;
+}
+
+std::uint64_t space_to_compress(std::uint64_t bytes, const SegmentedLogOptions& options) {
+  return compressed_bytes_max(bytes) + compression_margin(options);
 }
 
 bool IdleJobs::wants_search_index(const Segment& segment) const {
@@ -296,21 +318,34 @@ bool IdleJobs::wants_search_index(const Segment& segment) const {
 }
 
 bool IdleJobs::wants_compression(const Segment& segment) const {
+  if (awaits_compression(segment, files_.options)) return true;
   const Segment::Extras& extras = segment.extras();
   const bool outdated = files_.options.search_keys.extract && !segment.has_search_index();
-  return files_.options.compress && segment.record().sealed && !extras.job_failed &&
-         !extras.incompressible && (!extras.compressed_bytes || outdated);
+  return files_.options.compress && extras.compressed_bytes && outdated && !extras.job_failed &&
+         !extras.incompressible;
+}
+
+// The cleaner waits for its copies, and new segments fill the disk, so the two take turns. A
+// segment that lacked space goes last, because compressing a smaller one may make room for it.
+const Segment* IdleJobs::next_to_compress(Index applied) const {
+  const auto rank = [this](const Segment& segment) {
+    return std::pair(segment.extras().postponements,
+                     segment.extras().was_compressed == picked_copy_);
+  };
+  const Segment* best = nullptr;
+  for (const SegmentPtr& segment : std::views::reverse(contents_.segments)) {
+    if (!awaits_compression(*segment, files_.options) || !is_settled(*segment, applied)) continue;
+    if (best == nullptr || rank(*segment) < rank(*best)) best = segment.get();
+  }
+  return best;
 }
 
 std::unique_ptr<IdleJob> IdleJobs::take_idle(Index applied) {
-  if (files_.disk_limit) {
-    // The cleaner waits until its copies are compressed.
-    for (const SegmentPtr& segment : contents_.segments) {
-      if (segment->record().holes && awaits_compression(*segment, files_.options) &&
-          is_settled(*segment, applied)) {
-        return std::make_unique<CompressJob>(files_, *segment);
-      }
-    }
+  // The disk limit counts a segment only after compression has tried it. A search index must not
+  // come first, because on a full disk it fails, and eviction would never begin.
+  if (const Segment* const segment = next_to_compress(applied)) {
+    picked_copy_ = segment->extras().was_compressed;
+    return std::make_unique<CompressJob>(files_, *segment);
   }
   for (const SegmentPtr& segment : std::views::reverse(contents_.segments)) {
     if (wants_compression(*segment) && is_settled(*segment, applied)) {
@@ -360,28 +395,15 @@ Result<void> IdleJobs::complete_idle(IdleJob& job, const Result<void>& outcome) 
                                               files_.directory)});
   } else if (outcome) {
     done.complete(**found);
-  } else if (!is_shortage(outcome.error())) {
+    // The shortage may be over. A segment must not stay behind all new ones because of it.
+    for (const SegmentPtr& segment : contents_.segments) segment->extras().postponements = 0;
+  } else if (is_shortage(outcome.error())) {
+    ++(*found)->extras().postponements;
+  } else {
     (*found)->extras().job_failed = true;
     return outcome;
   }
   return {};
-}
-
-double IdleJobs::expected_compression_saving() const {
-  constexpr std::size_t kSamplesMax = 8;
-  if (!files_.options.compress) return 0;
-  std::size_t samples = 0;
-  std::uint64_t plain = 0;
-  std::uint64_t saved = 0;
-  for (const SegmentPtr& segment : std::views::reverse(contents_.segments)) {
-    const Segment::Extras& extras = segment->extras();
-    if (!extras.compressed_bytes && !extras.incompressible) continue;
-    const std::uint64_t bytes = segment->record().file_bytes;
-    plain += bytes;
-    saved += bytes - std::min(bytes, extras.compressed_bytes.value_or(bytes));
-    if (++samples == kSamplesMax) break;
-  }
-  return plain == 0 ? 1 : static_cast<double>(saved) / static_cast<double>(plain);
 }
 
 void IdleJobs::add_to(Log::Usage& usage) const {

@@ -177,7 +177,7 @@ class IdleJob {
 }
 
 // How a log behaves on a node that has a disk limit (docs/design/0040-disk-limit.md). The log then
-// keeps enough of the disk free to rewrite a segment, and rewrites only a few at a time.
+// keeps enough of the disk free to rewrite a segment.
 struct DiskLimitPolicy {
   // The size to which new segments may grow; a multiple of 4 KiB.
   std::size_t segment_bytes_max = 0;
@@ -196,9 +196,11 @@ struct SpaceForecast {
   // What the cleaner frees because of past trims, once take_clean() is given `snapshot_file`.
   std::uint64_t reclaimable_bytes = 0;
   Index snapshot_file{};
-  // What compression then frees, judging by the latest segments that it has tried.
-  std::uint64_t compressible_bytes = 0;
+  // The part of the rest that compression has yet to process. Its final size is unknown, and may be
+  // a hundredth of this, so it must not cause an eviction.
+  std::uint64_t backlog_bytes = 0;
   // Evicting the records up to the append time `horizon` frees `bytes` more than the previous step.
+  // `bytes` is 0 for a segment of the backlog.
   struct Step {
     WallTime horizon{};
     std::uint64_t bytes = 0;
@@ -321,12 +323,17 @@ class Log {
   [[nodiscard]] virtual std::unique_ptr<FlushJob> take_clean(Index durable_snapshot_file) = 0;
   // Called on the reactor thread after `job` ran. If it failed, the log is unchanged.
   virtual void complete_clean(std::unique_ptr<FlushJob> job, bool ok) = 0;
+  // True if the last take_clean() or its job left work undone that compression has since made room
+  // for. The caller should check this after each IdleJob, and then clean again.
+  [[nodiscard]] virtual bool cleaner_can_resume() const { return false; }
 
   // ---- The disk limit of the node. The policy is not stored.
 
   virtual void set_disk_limit_policy(const DiskLimitPolicy& /*policy*/) {}
   // Returns Usage::disk_bytes plus the preallocated next segment. Reads no file.
   [[nodiscard]] virtual std::uint64_t disk_bytes() const { return 0; }
+  // Returns the part of disk_bytes() that compression has yet to process. Reads no file.
+  [[nodiscard]] virtual std::uint64_t backlog_bytes() const { return 0; }
   // Takes about as long as usage().
   [[nodiscard]] virtual SpaceForecast forecast(const EvictableUntil& /*evictable_until*/) const {
     return {};

@@ -44,7 +44,7 @@ namespace {
 struct Target {
   SegmentPtr segment;
   // Number of the copy. Empty if the segment has no live entries.
-  std::optional<SegmentId> copy;
+  std::optional<SegmentId> copy{};
   // Why it is copied.
   enum class Reason : std::uint8_t {
     kSparse,
@@ -52,16 +52,22 @@ struct Target {
     kErasures,  // only if an erased record is not a placeholder yet
   };
   Reason reason = Reason::kSparse;
-  // Further disk space that the copy must leave free.
-  std::uint64_t spare_bytes = 0;
+  // The size of the live entries, which the copy has at least.
+  std::uint64_t live_bytes = 0;
+  // True if the copy is larger than the original, which is compressed.
+  bool expands = false;
+  // True if the segment may hold erased records, whatever the reason for its copy.
+  bool urgent = false;
 };
 
 using ErasedOffsets = std::map<ShardKey, OffsetSet>;
 using ErasedCounts = std::map<ShardKey, std::uint64_t>;
 
-// Segments that one job purges at most. The copies need disk space until the job ends, and
-// checkpoints wait for it.
-constexpr std::size_t kPurgesPerJobMax = 4;
+// One job tries at most this many sparse segments, and as many purges. The originals keep their
+// disk space until the job ends, and checkpoints wait for it.
+constexpr std::size_t kCopiesPerJobMax = 4;
+// The copies in one log that may await compression at a time.
+constexpr std::size_t kPlainCopiesMax = 2;
 
 // Returns how many of the segment's offsets are erased, for each shard that has some.
 ErasedCounts count_erased(const Segment& segment, const ErasedOffsets& erased) {
@@ -264,43 +270,17 @@ bool is_cleanable(const Segment& segment, Index durable_snapshot_file) {
          segment.record().after.id.index <= durable_snapshot_file;
 }
 
-// Returns the disk space that a copy of `live` bytes must leave free under a disk limit. A copy
-// that is larger than the original frees nothing unless there is room to compress it.
-std::uint64_t compression_room(const LogFiles& files, const Segment& segment, std::uint64_t live) {
-  return files.disk_limit && live > segment.disk_bytes() ? segment.disk_bytes() : 0;
+// Returns how many more copies of compressed segments may be made now. Copies whose compression has
+// failed still count, or a persistent failure would let the cleaner expand the whole log.
+std::size_t expansions_allowed(const LogFiles& files, const LogContents& contents) {
+  const auto plain_copies = std::ranges::count_if(contents.segments, [&](const SegmentPtr& each) {
+    return each->extras().was_compressed && is_backlog(*each, files.options);
+  });
+  return kPlainCopiesMax - std::min(kPlainCopiesMax, static_cast<std::size_t>(plain_copies));
 }
 
-// Bounds the disk space that the copies of sparse segments take under a disk limit. An original
-// stays until its job ends, and the copy of a compressed segment is plain, so it may be much larger
-// than the original until it is compressed in turn.
-class CopyAllowance {
- public:
-  CopyAllowance(const LogFiles& files, const LogContents& contents)
-      : limited_(files.disk_limit.has_value()) {
-    if (!limited_) return;
-    for (const SegmentPtr& segment : contents.segments) {
-      if (segment->record().holes && awaits_compression(*segment, files.options)) ++plain_copies_;
-    }
-  }
-
-  // Returns true, and counts the copy, if the job may include it.
-  bool take(bool expands) {
-    if (!limited_) return true;
-    if (copies_ == kCopiesPerJobMax || (expands && plain_copies_ >= kPlainCopiesMax)) return false;
-    ++copies_;
-    if (expands) ++plain_copies_;
-    return true;
-  }
-
- private:
-  static constexpr std::size_t kCopiesPerJobMax = 4;
-  static constexpr std::size_t kPlainCopiesMax = 2;
-
-  const bool limited_;
-  std::size_t copies_ = 0;
-  std::size_t plain_copies_ = 0;
-};
-
+// The job is given every segment that is due, and applies the bounds as it goes. If they were
+// applied beforehand, a few segments that do not fit on the disk would block all the others.
 class CleanJob final : public FlushJob {
  public:
   CleanJob(const LogFiles& files, std::map<ShardKey, Offset> starts, ErasedOffsets erased)
@@ -311,6 +291,8 @@ class CleanJob final : public FlushJob {
         starts_(std::move(starts)),
         erased_(std::move(erased)) {}
 
+  // How many more copies may be larger than their originals.
+  std::size_t expansions_left = 0;
   // After run(): only the segments that were deleted or replaced.
   std::vector<Target> targets;
   // The copies that run() made, by the id of the segment that they replace.
@@ -324,13 +306,17 @@ class CleanJob final : public FlushJob {
     // If a segment cannot be copied, it stays as it is and the others are still cleaned. The error
     // is returned only if no other target is left.
     Result<void> error;
-    std::erase_if(targets, [&](const Target& target) {
-      if (!target.copy) return false;
-      auto copied = copy_if_needed(target, *target.copy);
-      if (copied) return !*copied;
-      error = std::unexpected(std::move(copied).error());
-      return true;
+    std::ranges::sort(targets, {}, [](const Target& target) {
+      return std::pair(!target.urgent, target.segment->record().after.id.index);
     });
+    for (Target& target : std::exchange(targets, {})) {
+      auto cleaned = target.copy ? copy_if_needed(target, *target.copy) : true;
+      if (!cleaned) {
+        error = std::unexpected(std::move(cleaned).error());
+      } else if (*cleaned) {
+        targets.push_back(std::move(target));
+      }
+    }
     if (targets.empty()) return error;
     reserved = false;
     if (auto listed = manifest_->edit([this](Manifest& manifest) { change(manifest); }); !listed) {
@@ -346,32 +332,39 @@ class CleanJob final : public FlushJob {
   }
 
  private:
-  // Returns false if the segment can stay.
+  // Returns false if the segment can stay, or is left to a later job.
   Result<bool> copy_if_needed(const Target& target, SegmentId id) {
     const Segment& source = *target.segment;
+    std::size_t& tried = target.reason == Target::Reason::kSparse ? sparse_tried_ : purges_tried_;
+    if (tried == kCopiesPerJobMax || (target.expands && expansions_left == 0)) return false;
     if (target.reason == Target::Reason::kErasures) {
+      ++tried;
       TRY_ASSIGN(needed, holds_erased_records(source, erased_));
       if (!needed) {
         checked.emplace(source.id(), count_erased(source, erased_));
         return false;
       }
+      TRY(copy(target, id));
+    } else {
+      // A copy that does not fit is not a try, so that a job on a nearly full disk finds those that
+      // do. The first check spares it reading the footers of most of the others.
+      TRY(check_space(target, target.live_bytes));
+      const Result<void> copied = copy(target, id);
+      if (copied || copied.error().code() != Errc::kNoSpace) ++tried;
+      if (!copied) return std::unexpected(copied.error());
     }
-    // A sparse segment's copy soon frees more space than it takes, so it may use half of the space
-    // that segment preparation leaves free. Other copies must not make appends fail.
-    const std::uint64_t free_bytes_min = target.reason == Target::Reason::kSparse
-                                             ? options_.free_bytes_min / 2
-                                             : options_.free_bytes_min * 2;
-    TRY(copy(source, id, free_bytes_min + target.spare_bytes));
+    if (target.expands) --expansions_left;
     return true;
   }
 
-  Result<void> copy(const Segment& source, SegmentId id, std::uint64_t free_bytes_min) {
+  Result<void> copy(const Target& target, SegmentId id) {
+    const Segment& source = *target.segment;
     // Opening a compressed segment again for each hole would be slow.
     TRY_ASSIGN(opened, source.open());
     const Segment open_source(source.owner(), source.record(), directory_, std::move(opened));
     Copier copier(open_source, id, starts_, erased_, options_.node);
     TRY_ASSIGN(bytes, copier.plan());
-    TRY(check_space(bytes, free_bytes_min));
+    TRY(check_space(target, bytes));
     const std::string name = segment_file_name(id);
     TRY_ASSIGN(file, directory_.open(name, OpenMode::kCreate));
     auto written = copier.write(*file, {.group = options_.group,
@@ -391,7 +384,14 @@ class CleanJob final : public FlushJob {
     return {};
   }
 
-  Result<void> check_space(std::uint64_t bytes, std::uint64_t left) const {
+  // Fails unless there is room for a copy of the target that has `bytes`.
+  Result<void> check_space(const Target& target, std::uint64_t bytes) const {
+    // A sparse segment's copy soon frees more space than it takes, so it may use half of the space
+    // that segment preparation leaves free. Other copies must not make appends fail.
+    std::uint64_t left = target.reason == Target::Reason::kSparse ? options_.free_bytes_min / 2
+                                                                  : options_.free_bytes_min * 2;
+    // Without room to compress it, a copy that expands would keep the disk full for good.
+    if (target.expands) left = std::max(left, space_to_compress(bytes, options_));
     TRY_ASSIGN(free, directory_.free_bytes());
     if (free >= bytes + left) return {};
     return fail(Errc::kNoSpace,
@@ -426,6 +426,8 @@ class CleanJob final : public FlushJob {
   const SegmentedLogOptions options_;
   const std::map<ShardKey, Offset> starts_;
   const ErasedOffsets erased_;
+  std::size_t sparse_tried_ = 0;
+  std::size_t purges_tried_ = 0;
 };
 
 }  // namespace
@@ -578,25 +580,32 @@ std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_snapshot_file) {
     known = std::max(known, update.start);
   }
   auto job = std::make_unique<CleanJob>(files_, snapshot_starts_, erased_);
-  std::size_t purges = 0;
-  CopyAllowance allowance(files_, contents_);
+  job->expansions_left = expansions_allowed(files_, contents_);
+  deferred_ = false;
+  failed_during_backlog_ = false;
   for (const SegmentPtr& segment : contents_.segments) {
     if (!is_cleanable(*segment, durable_snapshot_file)) break;
     const std::uint64_t live = live_bytes(*segment, snapshot_starts_);
-    const std::uint64_t room = compression_room(files_, *segment, live);
     if (live == 0) {
       job->targets.push_back({.segment = segment, .copy = std::nullopt});
-    } else if (is_sparse(*segment, live, sparse_percent()) && allowance.take(room > 0)) {
-      job->targets.push_back({.segment = segment, .copy = spares_.take_id(), .spare_bytes = room});
-    } else if (purges < kPurgesPerJobMax) {
-      const bool purge = needs_copy(*segment, durable_snapshot_file);
-      if (!purge && !has_unchecked_erasures(*segment)) continue;
-      job->targets.push_back(
-          {.segment = segment,
-           .copy = spares_.take_id(),
-           .reason = purge ? Target::Reason::kPurge : Target::Reason::kErasures});
-      ++purges;
+      continue;
     }
+    Target target{.segment = segment,
+                  .live_bytes = live,
+                  .expands = live > segment->disk_bytes(),
+                  .urgent = has_unchecked_erasures(*segment)};
+    if (!is_sparse(*segment, live, sparse_percent())) {
+      const bool purge = needs_copy(*segment, durable_snapshot_file);
+      if (!purge && !target.urgent) continue;
+      target.reason = purge ? Target::Reason::kPurge : Target::Reason::kErasures;
+    }
+    // A job that does nothing would succeed, and be followed by another at once.
+    if (target.expands && job->expansions_left == 0) {
+      deferred_ = true;
+      continue;
+    }
+    target.copy = spares_.take_id();
+    job->targets.push_back(std::move(target));
   }
   if (job->targets.empty()) return nullptr;
   clean_in_flight_ = true;
@@ -614,6 +623,7 @@ void LogCleaner::complete_clean(std::unique_ptr<FlushJob> job, bool ok) {
   for (auto& [id, counts] : clean.checked) {
     if (!counts.empty()) checked_.insert_or_assign(id, std::move(counts));
   }
+  failed_during_backlog_ = !ok && compression_is_pending();
   if (!ok) return forget_purged();
   std::vector<SegmentPtr> dropped;
   for (Target& target : clean.targets) {
@@ -623,6 +633,8 @@ void LogCleaner::complete_clean(std::unique_ptr<FlushJob> job, bool ok) {
     if (made == clean.copies.end()) {
       contents_.segments.erase(at);
     } else {
+      const Segment::Extras& original = target.segment->extras();
+      made->second->extras().was_compressed = original.compressed_bytes || original.was_compressed;
       *at = made->second;
     }
     dropped.push_back(std::move(target.segment));
@@ -631,6 +643,17 @@ void LogCleaner::complete_clean(std::unique_ptr<FlushJob> job, bool ok) {
   files_.discard(std::move(dropped));
   forget_dropped_shards();
   forget_purged();
+}
+
+bool LogCleaner::compression_is_pending() const {
+  return std::ranges::any_of(contents_.segments, [this](const SegmentPtr& segment) {
+    return awaits_compression(*segment, files_.options);
+  });
+}
+
+bool LogCleaner::can_resume() const {
+  return (deferred_ && expansions_allowed(files_, contents_) > 0) ||
+         (failed_during_backlog_ && !compression_is_pending());
 }
 
 void LogCleaner::forget_dropped_shards() {
@@ -693,8 +716,7 @@ LogCleaner::LiveBytes LogCleaner::classify(const Segment& segment,
   return live;
 }
 
-SpaceForecast LogCleaner::forecast(const EvictableUntil& evictable_until,
-                                   double compression_saving) const {
+SpaceForecast LogCleaner::forecast(const EvictableUntil& evictable_until) const {
   SpaceForecast forecast;
   for (const SegmentPtr& segment : contents_.segments) {
     if (!segment->record().sealed) break;
@@ -709,13 +731,13 @@ SpaceForecast LogCleaner::forecast(const EvictableUntil& evictable_until,
       const Index last_trim = start_updates_.empty() ? Index() : start_updates_.back().at;
       forecast.snapshot_file = std::max(segment->record().after.id.index, last_trim);
     }
-    if (awaits_compression(*segment, files_.options)) {
-      forecast.compressible_bytes +=
-          static_cast<std::uint64_t>(static_cast<double>(cleaned) * compression_saving);
-    }
+    const bool backlog = is_backlog(*segment, files_.options);
+    if (backlog) forecast.backlog_bytes += cleaned;
     const std::uint64_t evicted = disk_bytes_after_cleaning(*segment, kept);
     if (evicted < cleaned) {
-      forecast.steps.push_back({.horizon = live.horizon, .bytes = cleaned - evicted});
+      // A segment that does not count toward the limit still has a step. Otherwise another group
+      // could lose records that are newer than its own.
+      forecast.steps.push_back({.horizon = live.horizon, .bytes = backlog ? 0 : cleaned - evicted});
     }
   }
   return forecast;

@@ -27,6 +27,9 @@ namespace lignum::storage {
 // that have none, and rewrites those that are less than half live or must be purged. While the node
 // is above its disk limit, it rewrites those that are less than 90% live.
 //
+// The copy of a compressed segment is plain, and often ten times larger than the original until it
+// is compressed in turn. The cleaner therefore pauses while two such copies await compression.
+//
 // Part of SegmentedLog; used only on the log's reactor (event loop) thread. log.h has the full
 // contracts of the methods. The constructor's arguments must outlive this object.
 class LogCleaner {
@@ -48,16 +51,16 @@ class LogCleaner {
   // Applies the result of the job. If it failed (`ok` is false), the log is unchanged.
   void complete_clean(std::unique_ptr<FlushJob> job, bool ok);
   [[nodiscard]] Log::Usage usage() const;
-  // Fills in everything but `disk_bytes`. `compression_saving` is the share that compression is
-  // expected to save of a segment that awaits it.
-  [[nodiscard]] SpaceForecast forecast(const EvictableUntil& evictable_until,
-                                       double compression_saving) const;
+  // Fills in everything that concerns sealed segments; `disk_bytes` stays 0.
+  [[nodiscard]] SpaceForecast forecast(const EvictableUntil& evictable_until) const;
   // Returns how many bytes a trim of the shard to `offset` would free, or nothing if the index of a
   // segment cannot be read.
   [[nodiscard]] std::optional<std::uint64_t> shard_bytes_below(ShardKey shard, Offset offset) const;
 
   // True while a cleaning job is outstanding.
   [[nodiscard]] bool busy() const { return clean_in_flight_; }
+  // See Log::cleaner_can_resume().
+  [[nodiscard]] bool can_resume() const;
   // Number of tracked shard start offsets. Those of a dropped shard are discarded soon after its
   // last entry is.
   [[nodiscard]] std::size_t starts_known() const {
@@ -95,6 +98,7 @@ class LogCleaner {
   // True if a sealed segment must be purged whether or not it has erased records.
   [[nodiscard]] bool needs_copy(const Segment& segment, Index durable_snapshot_file) const;
   [[nodiscard]] bool active_needs_purge() const;
+  [[nodiscard]] bool compression_is_pending() const;
   void note_truncated_segments();
   // Discards what is known about segments that have left the log, and a finished purge_dead().
   void forget_purged();
@@ -122,6 +126,10 @@ class LogCleaner {
   // earlier attempt to append the same records.
   std::set<SegmentId> truncated_;
   bool clean_in_flight_ = false;
+  // The last take_clean() has left out segments because too many copies were still plain.
+  bool deferred_ = false;
+  // The last job has failed, probably for lack of the space that compression is about to free.
+  bool failed_during_backlog_ = false;
   // Shared with the background job, which may outlive the log.
   std::shared_ptr<bool> retrying_removals_ = std::make_shared<bool>(false);
 };

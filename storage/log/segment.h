@@ -82,6 +82,12 @@ class Segment {
     std::optional<std::uint64_t> compressed_bytes{};
     // True if compression was tried, and would not save enough.
     bool incompressible = false;
+    // True if this is the cleaner's copy of a compressed segment. It is compressed even if
+    // compression has been turned off since, because a rewrite must not expand the log.
+    bool was_compressed = false;
+    // How often a job for this segment has failed for lack of a resource, such as disk space, since
+    // any job of the log last succeeded.
+    std::uint32_t postponements = 0;
     // The size of the separate search index file; 0 if there is none.
     std::uint64_t search_index_bytes = 0;
     // Until the on-disk index exists: in-memory search indexes, in log order, for the entries up to

@@ -23,6 +23,7 @@
 #include "raft/entry.h"
 #include "storage/io/file.h"
 #include "storage/log/frame_codec.h"
+#include "storage/log/idle_jobs.h"
 #include "storage/log/log.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
@@ -120,9 +121,27 @@ std::uint64_t SegmentedLog::disk_bytes() const {
   return bytes;
 }
 
+// These two files may have been created before a disk limit was set, and be larger than all of it.
+// They shrink once they are sealed and compressed, so their excess is part of the backlog.
+std::uint64_t SegmentedLog::oversized_bytes() const {
+  if (!files_.options.compress) return 0;
+  const std::uint64_t allowed = files_.segment_bytes_max();
+  const auto excess = [allowed](std::uint64_t bytes) { return bytes - std::min(bytes, allowed); };
+  return excess(contents_.active()->disk_bytes()) + excess(spares_.ready_bytes());
+}
+
+std::uint64_t SegmentedLog::backlog_bytes() const {
+  std::uint64_t bytes = oversized_bytes();
+  for (const SegmentPtr& segment : contents_.segments) {
+    if (is_backlog(*segment, files_.options)) bytes += segment->disk_bytes();
+  }
+  return bytes;
+}
+
 SpaceForecast SegmentedLog::forecast(const EvictableUntil& evictable_until) const {
-  SpaceForecast forecast = cleaner_.forecast(evictable_until, idle_.expected_compression_saving());
+  SpaceForecast forecast = cleaner_.forecast(evictable_until);
   forecast.disk_bytes = disk_bytes();
+  forecast.backlog_bytes += oversized_bytes();
   return forecast;
 }
 

@@ -219,8 +219,10 @@ class SegmentedLog final : public Log {
   void complete_clean(std::unique_ptr<FlushJob> job, bool ok) override {
     cleaner_.complete_clean(std::move(job), ok);
   }
+  [[nodiscard]] bool cleaner_can_resume() const override { return cleaner_.can_resume(); }
   void set_disk_limit_policy(const DiskLimitPolicy& policy) override { files_.disk_limit = policy; }
   [[nodiscard]] std::uint64_t disk_bytes() const override;
+  [[nodiscard]] std::uint64_t backlog_bytes() const override;
   [[nodiscard]] SpaceForecast forecast(const EvictableUntil& evictable_until) const override;
   void set_erased(ShardKey shard, const OffsetSet& erased) override {
     cleaner_.set_erased(shard, erased);
@@ -259,6 +261,8 @@ class SegmentedLog final : public Log {
   // Bytes still available for entries in the active segment, if `reserve` bytes are kept free for
   // entries that must not fail.
   [[nodiscard]] std::size_t active_space(std::size_t reserve) const;
+  // Returns by how much the active segment and the spare exceed the current size for segments.
+  [[nodiscard]] std::uint64_t oversized_bytes() const;
   [[nodiscard]] bool fits(std::size_t frame) const;
   void append_one(const Entry& entry);
   // Returns the unreplicated part of the next frame: its position, and how far the log is flushed.

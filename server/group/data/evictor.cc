@@ -15,6 +15,7 @@
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/group/data/retention_manager.h"
+#include "server/group/disk_limit.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/log/log.h"
@@ -25,7 +26,7 @@ Evictor::Evictor(Deps deps) : deps_(std::move(deps)) {}
 
 void Evictor::start() {
   // The size is reported later: until the log knows of past trims, it would count deleted records.
-  if (deps_.limit.is_set()) report_usage(0, deps_.env.now().monotonic);
+  if (deps_.limit.is_set()) report_usage({}, deps_.env.now().monotonic);
 }
 
 std::optional<MonotonicTime> Evictor::on_timer(const Now& now, bool starts_known) {
@@ -37,16 +38,17 @@ std::optional<MonotonicTime> Evictor::on_timer(const Now& now, bool starts_known
   return next_tick_;
 }
 
-bool Evictor::report_usage(std::uint64_t bytes, MonotonicTime now) {
+bool Evictor::report_usage(const DiskLimit::Usage& usage, MonotonicTime now) {
   const storage::DiskLimitPolicy policy = deps_.limit.report_usage(
-      deps_.replica.group(), bytes, deps_.router.hosted_groups()->size(), now);
+      deps_.replica.group(), usage, deps_.router.hosted_groups()->size(), now);
   deps_.replica.log().set_disk_limit_policy(policy);
   return policy.above_limit;
 }
 
 void Evictor::watch_limit(const Now& now) {
-  const std::uint64_t bytes = deps_.replica.log().disk_bytes();
-  if (report_usage(bytes, now.monotonic)) {
+  const storage::Log& log = deps_.replica.log();
+  const std::uint64_t bytes = log.disk_bytes();
+  if (report_usage({.bytes = bytes, .backlog_bytes = log.backlog_bytes()}, now.monotonic)) {
     if (now.monotonic >= next_forecast_) update_forecast(now);
     if (const auto horizon = deps_.limit.horizon(deps_.replica.group())) {
       request_eviction(*horizon, now.monotonic);
@@ -95,7 +97,7 @@ void Evictor::hurry_cleaner(std::uint64_t disk_bytes, const Now& now) {
   // Each checkpoint starts the cleaner, too.
   const bool covered = replica.checkpoints().durable_snapshot_file() >= snapshot_file_needed_;
   if (!covered && !replica.checkpoint_failed()) return deps_.purger.write_snapshot_file(now);
-  // A checkpoint has failed, the threshold has changed, or compression allows more copies.
+  // A checkpoint has failed, the threshold has changed, or freed space allows more copies.
   if (now.monotonic < cleaned_at_ + (disk_bytes == cleaned_bytes_ ? kCleanRetry : kRepeat)) return;
   cleaned_at_ = now.monotonic;
   cleaned_bytes_ = disk_bytes;

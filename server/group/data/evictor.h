@@ -91,7 +91,7 @@ class Evictor {
   };
 
   // Gives the log its policy. Returns true if the node is above its limit.
-  bool report_usage(std::uint64_t bytes, MonotonicTime now);
+  bool report_usage(const DiskLimit::Usage& usage, MonotonicTime now);
   void watch_limit(const Now& now);
   void update_forecast(const Now& now);
   void request_eviction(WallTime horizon, MonotonicTime now);

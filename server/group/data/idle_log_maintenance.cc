@@ -54,7 +54,9 @@ void IdleLogMaintenance::publish() {
 
 void IdleLogMaintenance::complete(const Result<void>& outcome) {
   const auto kept = replica_.log().complete_idle(*std::exchange(job_, nullptr), outcome);
-  if (outcome) return run_next();
+  if (replica_.log().cleaner_can_resume()) replica_.clean();
+  // A job also fails if the cleaner has removed its segment, which is no reason to back off.
+  if (outcome || (kept && !is_shortage(outcome.error()))) return run_next();
   next_poll_ = env_.now().monotonic + kPause;
   if (kept) return;
   env_.report(

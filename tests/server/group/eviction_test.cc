@@ -18,6 +18,7 @@
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
+#include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
@@ -26,7 +27,9 @@
 #include "server/group/host/group_files.h"
 #include "server/service/call.h"
 #include "server/state/meta/stream_config.h"
+#include "storage/columns/search/filter_keys.h"
 #include "storage/io/file.h"
+#include "storage/log/log.h"
 #include "tests/server/batches.h"
 #include "tests/server/move_fixture.h"
 #include "tests/server/sim_cluster.h"
@@ -58,6 +61,13 @@ class EvictionTest : public ::testing::Test {
     clients = std::make_unique<InternalClients>(*cluster);
   }
   void enable_compression() { store.compress = true; }
+  // The node comes back with the current `store`.
+  void restart(std::size_t node = 0) {
+    if (cluster->up(node)) cluster->kill(node);
+    cluster->cell(node).logs.open = open_segmented_log(store);
+    ASSERT_TRUE(cluster->start(node));
+    clients = std::make_unique<InternalClients>(*cluster);
+  }
   void advance(Duration duration) { clients->advance(duration); }
   std::size_t leader(GroupId group = kGroup) { return cluster->leader(group).value_or(0); }
   DiskLimit& limit(std::size_t node = 0) { return cluster->node(node).host().disk_limit(); }
@@ -90,11 +100,45 @@ class EvictionTest : public ::testing::Test {
                          std::move(payload));
   }
   Errc try_append(const std::string& name, std::uint32_t shard = 0) {
+    std::string text(record_bytes, 'x');
+    for (std::size_t i = 0; i < random_bytes; ++i) text[i] = static_cast<char>(random.below(256));
     return code_of(ask_shard(name, shard, append_request(route(name).id.value(), shard),
-                             make_batch(1, std::nullopt, std::string(record_bytes, 'x'))));
+                             make_batch(1, std::nullopt, text)));
   }
   void append(const std::string& name, int records, std::uint32_t shard = 0) {
     for (int i = 0; i < records; ++i) ASSERT_EQ(try_append(name, shard), Errc{});
+  }
+  // Appends to the two streams in turn, so that they share every segment.
+  void interleave(const std::string& name, int records, const std::string& other, int others) {
+    for (int i = 0; i < 1200; i += records + others) {
+      append(name, records);
+      append(other, others);
+    }
+    advance(kRound);
+  }
+  void trim(const std::string& name, std::uint64_t before) {
+    wire::Request request;
+    request.mutable_trim()->set_stream(route(name).id.value());
+    request.mutable_trim()->set_before_offset(before);
+    ASSERT_TRUE(ask_shard(name, 0, request).response.has_trim());
+  }
+  void erase(const std::string& name, std::uint64_t offset) {
+    const ServiceReply reply = ask_shard(name, 0, erase_request(route(name).id.value(), offset, 1));
+    ASSERT_TRUE(reply.response.has_erase());
+  }
+  storage::Log::Usage usage(std::size_t node = 0) { return cluster->status_of(node, kGroup).usage; }
+  // Lets the cleaner work for a while without compression, and then with it. Checks that the log
+  // does not expand by more than a few segments, and that the cleaner finishes by itself.
+  void expect_cleaning_waits_for_compression() {
+    const std::uint64_t before = usage().disk_bytes;
+    cluster->node(0).world.slow(Pool::kIdle, kHour);
+    advance(kRound);
+    EXPECT_LT(usage().disk_bytes, before + 4 * kSegment);
+    EXPECT_GT(usage().unpurged_segments + usage().wasteful_segments, 20U);
+    cluster->node(0).world.slow(Pool::kIdle, Duration::zero());
+    advance(kRound);
+    EXPECT_EQ(usage().unpurged_segments + usage().wasteful_segments, 0U);
+    EXPECT_LE(usage().disk_bytes, before + kSegment);
   }
   // The number of records that the shard has lost.
   std::uint64_t start(const std::string& name, std::uint32_t shard = 0) {
@@ -119,6 +163,9 @@ class EvictionTest : public ::testing::Test {
   SegmentStoreOptions store{.segment_bytes_min = kSegment, .segment_bytes_max = kSegment};
   // A segment holds 22 such records.
   std::size_t record_bytes = 10'000;
+  // How many bytes of each record do not compress.
+  std::size_t random_bytes = 0;
+  Random random{1};
   std::unique_ptr<SimCluster> cluster;
   std::unique_ptr<InternalClients> clients;
 };
@@ -220,9 +267,7 @@ TEST_F(EvictionTest, HorizonDoesNotAdvanceWhileCleanerIsBehind) {
   EXPECT_EQ(start("app"), evicted);
 
   // Nor after a restart, which forgets all but the trims.
-  cluster->kill(0);
-  ASSERT_TRUE(cluster->start(0));
-  clients = std::make_unique<InternalClients>(*cluster);
+  restart();
   set_limit(kLimit);
   advance(kRound);
   EXPECT_EQ(start("app"), evicted);
@@ -268,24 +313,146 @@ TEST_F(EvictionTest, FullDiskRecoversOnceRecordsAreOldEnough) {
   EXPECT_EQ(start("orders"), 0U);
 }
 
-TEST_F(EvictionTest, WaitsForCompressionButNotForEver) {
+TEST_F(EvictionTest, SlowCompressionWarnsAndEvictsNothing) {
   enable_compression();
   serve();
   create("app", 0);
   cluster->node(0).world.slow(Pool::kIdle, kHour);
   set_limit(kLimit);
-  while (used() <= kLimit) {
-    append("app", 5);
-    advance(200 * kMillisecond);
-  }
+  append("app", 1000);
+  advance(kRound);
+  EXPECT_GT(used(), 2 * kLimit);
+  EXPECT_EQ(limit().status().warning, "");
+  advance(DiskLimit::kBacklogDelay);
+  EXPECT_THAT(limit().status().warning, HasSubstr("not compressed yet"));
+  EXPECT_EQ(logged("not compressed yet"), 1);
+
+  cluster->node(0).world.slow(Pool::kIdle, Duration::zero());
   advance(kRound);
   EXPECT_EQ(start("app"), 0U);
   EXPECT_EQ(limit().status().warning, "");
+  EXPECT_EQ(logged("within limits.disk again"), 1);
+}
 
-  append("app", 100);
+TEST_F(EvictionTest, RecordsThatDoNotFitOnceCompressedAreEvicted) {
+  enable_compression();
+  random_bytes = record_bytes / 2;
+  serve();
+  create("app", 0);
+  set_limit(kLimit);
+  append("app", 1000);
+  advance(2 * kRound);
+  EXPECT_THAT(start("app"), ::testing::AllOf(::testing::Gt(0U), ::testing::Lt(400U)));
+  expect_near_limit();
+}
+
+TEST_F(EvictionTest, DiskThatIsFullOfPlainSegmentsIsCompressed) {
+  enable_compression();
+  serve();
+  create("app", 0);
+  cluster->node(0).world.slow(Pool::kIdle, kHour);
+  set_limit(kLimit);
+  cluster->cell(0).disk->set_capacity(64 * kSegment + 2 * kLimit);
+  while (try_append("app") == Errc{}) advance(kMillisecond);
+  cluster->node(0).world.slow(Pool::kIdle, Duration::zero());
   advance(kRound);
-  EXPECT_GT(start("app"), 0U);
-  EXPECT_LE(used(), kLimit + kLimit / 8);
+  EXPECT_EQ(try_append("app"), Errc{});
+  EXPECT_EQ(start("app"), 0U);
+}
+
+// After a restart, the node does not know which segments are incompressible. There is no room for
+// their search indexes, which must not keep it from finding out.
+TEST_F(EvictionTest, DiskThatIsFullOfIncompressibleSegmentsRecoversAfterRestart) {
+  enable_compression();
+  store.search_keys = columns::key_extractor();
+  random_bytes = record_bytes = 43'000;
+  serve();
+  create("app", 0);
+  cluster->cell(0).disk->set_capacity(64 * kSegment + 2 * kLimit);
+  while (try_append("app") == Errc{}) advance(kMillisecond);
+  restart();
+  set_limit(kLimit);
+  advance(2 * kRound);
+  expect_near_limit();
+  EXPECT_EQ(try_append("app"), Errc{});
+}
+
+TEST_F(EvictionTest, PurgeOfErasedRecordsEvictsNothing) {
+  enable_compression();
+  serve();
+  create("app", 0);
+  append("app", 1000);
+  advance(kRound);
+  set_limit(kLimit);
+  for (std::uint64_t offset = 0; offset < 1000; offset += 20) erase("app", offset);
+  expect_cleaning_waits_for_compression();
+  EXPECT_EQ(start("app"), 0U);
+}
+
+// Every start purges the deleted records, here from all segments.
+TEST_F(EvictionTest, RestartEvictsNothingEvenIfCompressionWasTurnedOff) {
+  for (const bool compress : {true, false}) {
+    SCOPED_TRACE(compress);
+    clients.reset();
+    enable_compression();
+    serve();
+    create("app", 0);
+    create("debug", kNever);
+    interleave("app", 9, "debug", 1);
+    trim("debug", 120);
+    cluster->cell(0).purge_interval = 24 * kHour;
+    store.compress = compress;
+    restart();
+    set_limit(kLimit);
+    expect_cleaning_waits_for_compression();
+    EXPECT_EQ(start("app"), 0U);
+  }
+}
+
+TEST_F(EvictionTest, SnapshotEvictsNothing) {
+  enable_compression();
+  serve(3);
+  create("app", 0);
+  const std::size_t away = (leader() + 1) % 3;
+  cluster->kill(away);
+  append("app", 1000);
+  // The leader cannot replicate a rewritten entry, so it has to send a snapshot.
+  erase("app", 0);
+  advance(3 * kRound);
+  restart(away);
+  cluster->node(away).world.slow(Pool::kIdle, kHour);
+  set_limit(kLimit, away);
+  advance(kRound);
+  ASSERT_EQ(logged("is installed", away), 1);
+  EXPECT_GT(used(away), 2 * kLimit);
+  cluster->node(away).world.slow(Pool::kIdle, Duration::zero());
+  advance(kRound);
+  EXPECT_LT(used(away), kLimit);
+  EXPECT_EQ(start("app"), 0U);
+}
+
+TEST_F(EvictionTest, LargeActiveSegmentFromBeforeTheLimitEvictsNothing) {
+  enable_compression();
+  store.segment_bytes_max = 4 * DiskLimit::kSegmentBytesMin;
+  serve();
+  create("app", 0);
+  append("app", 1000);
+  advance(kRound);
+  set_limit(3 * DiskLimit::kSegmentBytesMin);
+  advance(kRound);
+  ASSERT_GT(used(), 3 * DiskLimit::kSegmentBytesMin);
+  EXPECT_EQ(start("app"), 0U);
+}
+
+TEST_F(EvictionTest, CleaningWithoutLimitDoesNotExpandTheLog) {
+  enable_compression();
+  serve();
+  create("app", kNever);
+  create("debug", kNever);
+  interleave("app", 1, "debug", 2);
+  cluster->node(0).world.slow(Pool::kIdle, kHour);
+  trim("debug", 800);
+  expect_cleaning_waits_for_compression();
 }
 
 // A copy of a compressed segment is plain, and so many times larger.
@@ -388,6 +555,20 @@ TEST_F(EvictionTest, OnlyNewStreamsOfLogInputsGetDefaultPolicy) {
   };
   EXPECT_EQ(create_for_logs("app"), 3'600'000);
   EXPECT_EQ(create_for_logs("unused"), kNever);
+}
+
+// A group stops reporting while it is halted or being repaired.
+TEST(DiskLimitTest, BacklogOfSilentGroupEvictsNothingFromOthers) {
+  constexpr GroupId kSilent(2);
+  const MonotonicTime later = MonotonicTime() + 2 * DiskLimit::kSilent;
+  for (const std::uint64_t backlog : {0U, 80U}) {
+    DiskLimit limit;
+    limit.set({.limit = 100});
+    static_cast<void>(limit.report_usage(kSilent, {.bytes = 90, .backlog_bytes = backlog}, 2, {}));
+    ASSERT_TRUE(limit.report_usage(kGroup, {.bytes = 50}, 2, later).above_limit);
+    limit.report_forecast(kGroup, {.disk_bytes = 50, .steps = {{.bytes = 50}}}, later);
+    EXPECT_EQ(limit.horizon(kGroup).has_value(), backlog == 0);
+  }
 }
 
 TEST(EvictionPolicy, CompactedAndInternalStreamsAreNeverEvictable) {

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <initializer_list>
 #include <map>
 #include <memory>
 #include <span>
@@ -155,6 +156,9 @@ TEST(CompressedSegmentTest, IncompressibleSegmentIsLeftAlone) {
   ASSERT_TRUE(run_idle_jobs(log.world.log()));
   EXPECT_EQ(log.disk.contents(kFirst), log.plain);
   EXPECT_EQ(log.world.log().usage().waiting_segments, 0U);
+  // The disk limit must count it at once after a restart.
+  ASSERT_TRUE(log.world.open());
+  EXPECT_EQ(log.world.log().backlog_bytes(), 0U);
 }
 
 TEST(CompressedSegmentTest, WaitsWhileEntriesMayBeTruncated) {
@@ -164,11 +168,81 @@ TEST(CompressedSegmentTest, WaitsWhileEntriesMayBeTruncated) {
 
 TEST(CompressedSegmentTest, RetriesAfterLowDiskSpace) {
   Sealed log;
-  log.disk.set_capacity(log.disk.used_bytes() + log.world.options.free_bytes_min + (1 << 20));
+  log.disk.set_capacity(log.disk.used_bytes() + log.world.options.free_bytes_min / 2);
   EXPECT_EQ(run_idle_jobs(log.world.log()).error().code(), Errc::kNoSpace);
   log.disk.set_capacity(std::uint64_t{1} << 40);
   ASSERT_TRUE(run_idle_jobs(log.world.log()));
   EXPECT_TRUE(segment_on(log.disk, kFirst).second);
+}
+
+// Seals a segment for each element of `kept`. That many batches of shard 0 begin it, and shard 1
+// fills the rest.
+void seal_segments(LogFixture& world, std::initializer_list<int> kept) {
+  for (const int batches : kept) {
+    const std::uint64_t segments = world.log().usage().segments;
+    for (int i = 0; world.log().usage().segments == segments; ++i) {
+      world.append_to(shard_key(i < batches ? 0 : 1), 3000);
+      ASSERT_TRUE(world.flush());
+    }
+  }
+}
+
+// Drops shard 1, and runs one cleaning job.
+Result<void> clean_once(Log& log) {
+  log.set_shard_start(shard_key(1), Offset(1'000'000), Index(0));
+  auto job = log.take_clean(log.durable());
+  if (job == nullptr) return fail(Errc::kNotFound, "nothing to clean");
+  Result<void> outcome = job->run();
+  log.complete_clean(std::move(job), outcome.has_value());
+  return outcome;
+}
+
+TEST(CompressedSegmentTest, CopiesThatDoNotFitDoNotBlockASmallerOne) {
+  Sealed log;
+  log.disable_compression();
+  seal_segments(log.world, {12, 12, 12, 12, 12, 1});
+  const std::uint64_t before = log.world.log().usage().bytes;
+  log.disk.set_capacity(log.disk.used_bytes() + log.world.options.free_bytes_min / 2 + (24 << 10));
+  ASSERT_TRUE(clean_once(log.world.log()));
+  EXPECT_LT(log.world.log().usage().bytes, before);
+}
+
+TEST(CompressedSegmentTest, SegmentIsNotExpandedWithoutRoomToCompressItAgain) {
+  Sealed log(1);
+  seal_segments(log.world, {12});
+  ASSERT_TRUE(run_idle_jobs(log.world.log()));
+  log.disk.set_capacity(log.disk.used_bytes() + log.world.options.free_bytes_min / 2 + (64 << 10));
+  EXPECT_EQ(clean_once(log.world.log()).error().code(), Errc::kNoSpace);
+}
+
+TEST(CompressedSegmentTest, CleanerThatLackedSpaceResumesAfterCompression) {
+  Sealed log(1);
+  seal_segments(log.world, {12});
+  log.disk.set_capacity(log.disk.used_bytes() + log.world.options.free_bytes_min / 2 + (16 << 10));
+  ASSERT_EQ(clean_once(log.world.log()).error().code(), Errc::kNoSpace);
+  EXPECT_FALSE(log.world.log().cleaner_can_resume());
+  ASSERT_TRUE(run_idle_jobs(log.world.log()));
+  EXPECT_TRUE(log.world.log().cleaner_can_resume());
+  EXPECT_TRUE(clean_once(log.world.log()));
+}
+
+TEST(CompressedSegmentTest, CopiesAndNewSegmentsTakeTurns) {
+  Sealed fixture(1);
+  Log& log = fixture.world.log();
+  seal_segments(fixture.world, {12, 12, 12, 12, 12, 12});
+  ASSERT_TRUE(run_idle_jobs(log));
+  ASSERT_TRUE(clean_once(log));
+  seal_segments(fixture.world, {100, 100, 100, 100});
+  ASSERT_FALSE(clean_once(log));
+  EXPECT_FALSE(log.cleaner_can_resume());
+  const std::uint64_t before = log.usage().disk_bytes;
+  for (int i = 0; i < 2; ++i) {
+    const auto job = log.take_idle(log.durable());
+    ASSERT_TRUE(finish(log, *job, job->run()));
+  }
+  // Two copies would have saved less than this, and two new segments would not let it continue.
+  EXPECT_LT(log.usage().disk_bytes, before - (128 << 10));
+  EXPECT_TRUE(log.cleaner_can_resume());
 }
 
 TEST(CompressedSegmentTest, CorruptSegmentIsNotCompressed) {
