@@ -169,9 +169,10 @@ lignum_library(lignum_kafka FRONT_END
     kafka/produce.cc
     kafka/protocol/codec.cc
     kafka/topic_config.cc
+    kafka/topic_pattern.cc
     kafka/topics.cc
   PUBLIC lignum_service lignum_wire
-  PRIVATE lignum_client lignum_options PkgConfig::RE2)
+  PRIVATE lignum_client lignum_options lignum_query PkgConfig::RE2)
 
 # Requests and replies of other log systems, for the HTTP interface.
 lignum_library(lignum_http_formats

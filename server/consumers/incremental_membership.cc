@@ -222,7 +222,12 @@ CoordinatorResult<bool> IncrementalMembership::update(Members::iterator former,
   if (before == nullptr && members_.size() >= ConsumerMembership::kMembersMax) {
     return std::unexpected(CoordinatorError::kFull);
   }
-  const std::vector<StreamId> streams = matcher.match(subscription_in(profile));
+  const auto matched = matcher.match(subscription_in(profile));
+  if (!matched) {
+    if (differs || !matcher.may_postpone) return std::unexpected(CoordinatorError::kUnavailable);
+    return true;
+  }
+  const std::vector<StreamId>& streams = *matched;
   const std::size_t added = growth(before, profile, streams, *matcher.table);
   if (added > 0 && (bytes_ + added > kBytesMax || !has_capacity(added))) {
     if (differs) return std::unexpected(CoordinatorError::kFull);

@@ -31,8 +31,12 @@ struct SubscriptionMatcher {
   // A hash of the user's permissions. match() is called again only if it or the table has changed.
   std::uint64_t permissions = 0;
   // Returns the streams of `table` that the subscription selects and the user may read, in
-  // ascending order.
-  std::function<std::vector<StreamId>(const schema::StreamSubscription&)> match;
+  // ascending order. Returns nullopt if they are not known, because a pattern has yet to be matched
+  // on another thread. The heartbeat then fails with kUnavailable and changes nothing.
+  std::function<std::optional<std::vector<StreamId>>(const schema::StreamSubscription&)> match;
+  // If true, a member that reports no change of its own succeeds even if match() has no result. It
+  // keeps its streams, and its next heartbeat calls match() again.
+  bool may_postpone = false;
 };
 
 // Kafka's ConsumerGroupHeartbeat. An unset field has not changed since the member's last heartbeat.

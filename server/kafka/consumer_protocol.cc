@@ -2,7 +2,6 @@
 // server/consumers/incremental_membership.h implements the protocol.
 
 #include <fmt/format.h>
-#include <re2/re2.h>
 
 #include <algorithm>
 #include <cstddef>
@@ -23,7 +22,6 @@
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
-#include "server/base/stream_validation.h"
 #include "server/consumers/assignors.h"
 #include "server/consumers/consumer_membership.h"
 #include "server/consumers/coordinator.h"
@@ -34,6 +32,7 @@
 #include "server/kafka/protocol/consumer_messages.h"
 #include "server/kafka/protocol/record_messages.h"
 #include "server/kafka/request_context.h"
+#include "server/kafka/topic_pattern.h"
 #include "server/service/authorization.h"
 #include "server/state/shard/consumer_table.h"
 
@@ -44,61 +43,45 @@ namespace {
 using DescribedGroup = ConsumerGroupDescribe::Response::Group;
 using DescribedAssignment = ConsumerGroupDescribe::Response::Assignment;
 
-// A pattern is matched against all stream names on a reactor, so its size is limited, both as text
-// and in RE2 instructions.
-constexpr std::size_t kTopicPatternBytesMax = 4096;
-constexpr int kTopicPatternInstructionsMax = 2000;
 // Limit for a member id, an instance id and a rack.
 constexpr std::size_t kMemberNameBytesMax = 1024;
 
-std::unique_ptr<const RE2> compile_topic_pattern(const std::string& pattern) {
-  RE2::Options options;
-  options.set_log_errors(false);
-  options.set_never_capture(true);
-  options.set_max_mem(std::int64_t{1} << 20);
-  return std::make_unique<const RE2>(pattern, options);
-}
+// A heartbeat on its way to the coordinator. Most heartbeats omit the subscription, so only the
+// coordinator knows whether a pattern must be matched, and which. It cannot do that on its reactor.
+// It therefore refuses the heartbeat, which is sent again once the search pool has the result.
+//
+// The connection's reactor and the coordinator's use this object in turn, never concurrently.
+struct PendingHeartbeat {
+  HeartbeatParams params{};
+  StreamFilter readable{};
+  // The pattern that the coordinator has asked for, and then the outcome of matching it.
+  std::optional<std::string> pattern{};
+  std::optional<Checked<std::vector<StreamId>>> matched{};
+};
 
-Checked<void> check_topic_pattern(const std::string& pattern) {
-  if (pattern.size() <= kTopicPatternBytesMax) {
-    const auto compiled = compile_topic_pattern(pattern);
-    if (!compiled->ok()) {
-      return kafka_error(Code::kInvalidRegularExpression,
-                         "the subscription is not a valid RE2 pattern: " + compiled->error());
-    }
-    if (compiled->ProgramSize() <= kTopicPatternInstructionsMax) return {};
-  }
-  return kafka_error(Code::kInvalidRegularExpression,
-                     "the subscription pattern is too large; subscribe to topics by name instead");
-}
-
-// As in Kafka, a pattern must match the whole name.
-std::vector<StreamId> match_subscription(const schema::StreamSubscription& subscription,
-                                         const net::RoutingTable& table,
-                                         const StreamFilter& readable) {
+// Implements SubscriptionMatcher::match. Names cost one lookup each, so they are resolved here.
+std::optional<std::vector<StreamId>> match_subscription(
+    PendingHeartbeat& pending, const schema::StreamSubscription& subscription) {
   std::vector<StreamId> streams;
-  for (const std::string& name : subscription.names()) {
-    const net::StreamRoute* const stream = table.find(name);
-    if (stream != nullptr && readable(name)) streams.push_back(stream->id);
-  }
   if (!subscription.pattern().empty()) {
-    const auto pattern = compile_topic_pattern(subscription.pattern());
-    table.visit_after({}, [&](const net::StreamRoute& stream) {
-      if (!is_internal_stream(stream.name) && readable(stream.name) &&
-          RE2::FullMatch(stream.name, *pattern)) {
-        streams.push_back(stream.id);
-      }
-      return true;
-    });
+    if (!pending.pattern) pending.pattern = subscription.pattern();
+    // Another connection may have changed the member's pattern during the match.
+    if (pending.pattern != subscription.pattern() || !pending.matched || !*pending.matched) {
+      return std::nullopt;
+    }
+    streams = **pending.matched;
+  }
+  for (const std::string& name : subscription.names()) {
+    const net::StreamRoute* const stream = pending.params.matcher.table->find(name);
+    if (stream != nullptr && pending.readable(name)) streams.push_back(stream->id);
   }
   std::ranges::sort(streams);
   streams.erase(std::ranges::unique(streams).begin(), streams.end());
   return streams;
 }
 
-SubscriptionMatcher matcher_for(const Exchange& exchange) {
+std::uint64_t hash_of_permissions(const Exchange& exchange) {
   const Caller& caller = exchange.link().caller;
-  // Read before the filter's copy of the users, so that a concurrent change is matched again.
   const auto users = exchange.router().users();
   std::string rules;
   if (const User* const user = acting_user(*users, caller)) {
@@ -106,14 +89,7 @@ SubscriptionMatcher matcher_for(const Exchange& exchange) {
       rules += fmt::format("{} {}\n", permission_name(rule.permission), rule.names);
     }
   }
-  auto table = exchange.router().table();
-  return {.table = table,
-          .permissions = std::hash<std::string>()(rules),
-          .match = [table, readable = visible_streams(
-                               exchange.router(), exchange.broker().node.access, caller,
-                               Permission::kRead)](const schema::StreamSubscription& subscription) {
-            return match_subscription(subscription, *table, readable);
-          }};
+  return std::hash<std::string>()(rules);
 }
 
 Checked<void> check_heartbeat_fields(const ConsumerGroupHeartbeat& request) {
@@ -138,7 +114,7 @@ Checked<void> check_heartbeat_fields(const ConsumerGroupHeartbeat& request) {
     return kafka_error(Code::kUnsupportedAssignor,
                        "unknown assignor; set group.remote.assignor to uniform or range");
   }
-  return request.pattern ? check_topic_pattern(*request.pattern) : Checked<void>();
+  return request.pattern ? check_topic_pattern_size(*request.pattern) : Checked<void>();
 }
 
 Checked<void> check_heartbeat(const Job<ConsumerGroupHeartbeat>& job) {
@@ -191,7 +167,20 @@ HeartbeatParams heartbeat_params(Job<ConsumerGroupHeartbeat>& job) {
       .pattern = std::move(request.pattern),
       .assignor = std::move(request.assignor),
       .owned = request.owned.transform(owned_shards),
-      .matcher = matcher_for(job)};
+      .matcher = {.table = job.router().table(),
+                  .permissions = hash_of_permissions(job),
+                  .match = nullptr}};
+}
+
+std::shared_ptr<PendingHeartbeat> pending_heartbeat(Job<ConsumerGroupHeartbeat>& job) {
+  auto pending = std::make_shared<PendingHeartbeat>();
+  // The permissions are hashed before the filter copies the users, so that a concurrent change is
+  // matched again.
+  pending->params = heartbeat_params(job);
+  pending->readable =
+      visible_streams(job.router(), job.broker().node.access, job.link().caller, Permission::kRead);
+  pending->params.matcher.match = std::bind_front(match_subscription, std::ref(*pending));
+  return pending;
 }
 
 // Returns an empty string if the code says enough.
@@ -239,6 +228,42 @@ void accept_heartbeat(Job<ConsumerGroupHeartbeat>& job, const HeartbeatReply& re
     if (topics.empty() || topics.back().id != id) topics.push_back({.id = id});
     topics.back().partitions.push_back(static_cast<std::int32_t>(shard.shard.value()));
   }
+}
+
+void finish_heartbeat(Job<ConsumerGroupHeartbeat>& job, const PendingHeartbeat& pending,
+                      const CodeResult<HeartbeatReply>& outcome) {
+  if (pending.matched && !*pending.matched) {
+    const KafkaError& why = pending.matched->error();
+    if (code_in(outcome) == Code::kCoordinatorNotAvailable) return refuse_heartbeat(job, why);
+    if (outcome) job.link().warn("the subscribed topics are not updated, because " + why.message);
+  }
+  if (outcome) return accept_heartbeat(job, *outcome);
+  refuse_heartbeat(job,
+                   {.code = outcome.error(), .message = heartbeat_error_message(outcome.error())});
+}
+
+void send_heartbeat(Job<ConsumerGroupHeartbeat>& job,
+                    const std::shared_ptr<PendingHeartbeat>& pending) {
+  with_coordinator<HeartbeatReply>(
+      job, job.request.group,
+      [pending](Coordinator& coordinator, const ConsumerKey& key,
+                CoordinatorCallback<HeartbeatReply> callback) {
+        coordinator.heartbeat(key, pending->params, std::move(callback));
+      },
+      [&job, pending](const CodeResult<HeartbeatReply>& outcome) {
+        if (!pending->pattern || pending->matched) return finish_heartbeat(job, *pending, outcome);
+        match_topic_pattern(job,
+                            {.pattern = *pending->pattern,
+                             .table = pending->params.matcher.table,
+                             .readable = pending->readable},
+                            [&job, pending](Checked<std::vector<StreamId>> streams) {
+                              pending->matched = std::move(streams);
+                              // The heartbeat is repeated after a failure too. Otherwise a member
+                              // would lose its session because its user is above a quota.
+                              pending->params.matcher.may_postpone = true;
+                              send_heartbeat(job, pending);
+                            });
+      });
 }
 
 // Omits the streams that are deleted or not `visible`.
@@ -316,17 +341,7 @@ void describe_as_classic(const Exchange& exchange, const schema::ConsumerMember&
 
 void serve(Job<ConsumerGroupHeartbeat>& job) {
   if (const auto valid = check_heartbeat(job); !valid) return refuse_heartbeat(job, valid.error());
-  with_coordinator<HeartbeatReply>(
-      job, job.request.group,
-      [params = heartbeat_params(job)](Coordinator& coordinator, const ConsumerKey& key,
-                                       CoordinatorCallback<HeartbeatReply> callback) {
-        coordinator.heartbeat(key, params, std::move(callback));
-      },
-      [&job](const CodeResult<HeartbeatReply>& outcome) {
-        if (outcome) return accept_heartbeat(job, *outcome);
-        refuse_heartbeat(
-            job, {.code = outcome.error(), .message = heartbeat_error_message(outcome.error())});
-      });
+  send_heartbeat(job, pending_heartbeat(job));
 }
 
 void serve(Job<ConsumerGroupDescribe>& job) {

@@ -60,13 +60,16 @@ class MemoryBroker final : net::RequestHandler {
       : pass_time(std::move(pass)),
         context{.router = node.host().router(),
                 .info = {},
-                .address_of = [](NodeId /*node*/) { return "sim:7400"; }},
+                .address_of = [](NodeId /*node*/) { return "sim:7400"; },
+                .thread_cpu_time = [this] { return cpu_time += cpu_step; }},
         shared(std::make_shared<net::RpcSession::Shared>(
             options, static_cast<net::RequestHandler&>(*this))) {}
 
   [[nodiscard]] std::size_t held() const { return shared->options.budgets.memory.usage().held; }
 
   const std::function<void(Duration)> pass_time;
+  // The simulated CPU clock advances by `cpu_step` whenever it is read.
+  Duration cpu_time{}, cpu_step{};
   const ServiceContext context;
   const std::shared_ptr<net::RpcSession::Shared> shared;
   Broker broker{

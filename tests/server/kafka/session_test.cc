@@ -15,9 +15,11 @@
 #include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/consumers.pb.h"
+#include "net/wire/resource_budget.h"
 #include "net/wire/unauthenticated_limits.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "server/base/env.h"
 #include "server/consumers/consumer_membership.h"
 #include "server/consumers/coordinator.h"
 #include "server/group/data/data_group.h"
@@ -26,6 +28,7 @@
 #include "server/kafka/protocol/consumer_messages.h"
 #include "server/kafka/protocol/record_messages.h"
 #include "server/kafka/protocol/topic_messages.h"
+#include "server/kafka/topic_pattern.h"
 #include "storage/format/record_batch.h"
 #include "tests/server/batches.h"
 #include "tests/server/kafka/memory_broker.h"
@@ -615,6 +618,89 @@ TEST_F(KafkaPermissions, SubscriptionSelectsOnlyReadableTopics) {
   }
   ASSERT_TRUE(node->call(grant).value().response.has_users());
   EXPECT_EQ(ben->call(heartbeat_after(reply)).assignment.value().topics.size(), 2U);
+}
+
+class KafkaPatterns : public KafkaPermissions {
+ protected:
+  void SetUp() override {
+    ASSERT_NO_FATAL_FAILURE(KafkaPermissions::SetUp());
+    ben = log_in("ben", {{"group", "*"}, {"read", "*"}});
+  }
+  static ConsumerGroupHeartbeat pattern_join_of(std::string member) {
+    ConsumerGroupHeartbeat request = consumer_join_of(std::move(member));
+    request.topics.reset();
+    request.pattern = "app.*";
+    return request;
+  }
+  void create(const std::string& topic) {
+    EXPECT_EQ(client->call(creation_of(topic, 1)).topics.at(0).error, Code::kNone);
+  }
+  [[nodiscard]] net::Budget::Usage slots() const {
+    return broker->context.budgets.searches.usage(1);
+  }
+
+  std::unique_ptr<MemoryClient> ben;
+};
+
+TEST_F(KafkaPatterns, PatternIsMatchedInTheSearchPoolOnlyAfterAChange) {
+  node->world.slow(Pool::kSearch, kSecond);
+  ben->send(pattern_join_of("a"));
+  EXPECT_EQ(ben->take(), "");
+  EXPECT_EQ(slots().largest.at(0).account.name, "ben");
+  EXPECT_EQ(produce(1), Code::kNone);
+  auto reply = ben->receive<ConsumerGroupHeartbeat>();
+  EXPECT_EQ(reply.assignment.value().topics.size(), 1U);
+
+  const MonotonicTime before = now();
+  reply = ben->call(heartbeat_after(reply));
+  EXPECT_EQ(now(), before);
+
+  create("app2");
+  ben->send(heartbeat_after(reply));
+  EXPECT_EQ(slots().held, 1U);
+  EXPECT_EQ(ben->receive<ConsumerGroupHeartbeat>().assignment.value().topics.size(), 2U);
+  EXPECT_EQ(slots().held, 0U);
+}
+
+TEST_F(KafkaPatterns, UserAboveSearchCpuKeepsItsMembersButCannotAddOne) {
+  wire::Request quota;
+  wire::User& user = *quota.mutable_users()->mutable_set();
+  user.set_name("ben");
+  user.set_search_cpu(10);
+  user.add_rules()->set_permission("admin");
+  ASSERT_TRUE(node->call(quota).value().response.has_users());
+  broker->cpu_step = kSecond;
+  auto reply = ben->call(pattern_join_of("a"));
+  ASSERT_EQ(reply.error, Code::kNone);
+
+  EXPECT_EQ(ben->call(pattern_join_of("b")).error, Code::kCoordinatorLoadInProgress);
+  create("app2");
+  reply = ben->call(heartbeat_after(reply));
+  EXPECT_EQ(reply.assignment.value().topics.size(), 1U);
+  node->world.advance(30 * kSecond);
+  EXPECT_EQ(ben->call(heartbeat_after(reply)).assignment.value().topics.size(), 2U);
+}
+
+TEST_F(KafkaPatterns, PatternAboveTheCpuLimitIsRejected) {
+  broker->cpu_step = 2 * kTopicPatternCpuMax;
+  EXPECT_EQ(ben->call(pattern_join_of("a")).error, Code::kInvalidRegularExpression);
+  EXPECT_EQ(ben->call(consumer_join_of("a")).error, Code::kNone);
+}
+
+TEST_F(KafkaPatterns, MatchWaitsForASlotUntilTheConnectionCloses) {
+  const net::Budget& searches = broker->context.budgets.searches;
+  auto all = searches.try_acquire({.name = "ben"}, searches.largest_grant());
+  ASSERT_TRUE(all);
+  auto gone = log_in("eve", {{"group", "*"}});
+  auto rest = searches.try_acquire({.name = "eve"}, 0).value();
+  rest.overdraw(searches.options().units - searches.largest_grant());
+  gone->send(pattern_join_of("b"));
+  ben->send(pattern_join_of("a"));
+  EXPECT_EQ(slots().waiting, 2U);
+  gone.reset();
+  EXPECT_EQ(slots().waiting, 1U);
+  all = net::Grant();
+  EXPECT_EQ(ben->receive<ConsumerGroupHeartbeat>().assignment.value().topics.size(), 1U);
 }
 
 TEST_F(KafkaPermissions, OnlyWriterAutoCreatesTopic) {
