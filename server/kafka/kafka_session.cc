@@ -267,11 +267,16 @@ void KafkaSession::start(Waiting request) {
 // so this sends the shortest one, which no client can mistake for a success.
 void KafkaSession::refuse_unknown(const RequestHeader& header) {
   const Api* const api = find_api(header.key);
-  link_->warn(api == nullptr
-                  ? fmt::format("unsupported API key {}", header.key)
-                  : fmt::format("unsupported {} version {} (supported: {} to {}); enable API "
-                                "version negotiation, or configure the client for Kafka 2.3",
-                                api->name, header.version, api->lowest, api->highest));
+  const std::string why = api == nullptr
+                              ? fmt::format("unsupported API key {}", header.key)
+                              : fmt::format(
+                                    "unsupported {} version {} (supported: {} to {}); enable API "
+                                    "version negotiation, or configure the client for Kafka 2.3",
+                                    api->name, header.version, api->lowest, api->highest);
+  // A producer with acks=0 reads no response, and would keep sending records that are dropped. The
+  // position of `acks` in an unknown version is unknown too, so this applies to every producer.
+  if (header.key == kProduceKey) return abort_session(why);
+  link_->warn(why);
   Writer writer(0);
   writer(header.correlation);
   writer(Code::kUnsupportedVersion);

@@ -41,7 +41,8 @@ namespace lignum::server::kafka {
 //
 // Each request holds a memory grant of the client's account. The session stops reading while it
 // waits for a grant or has reached one of the limits below. It closes the connection only if it
-// cannot reply, because a request is malformed or too large, and then logs the reason.
+// cannot reply, because a request is malformed, too large or an unsupported version of Produce, and
+// then logs the reason.
 class KafkaSession final : public net::Session {
  public:
   // The largest Produce request, as in Kafka; franz-go sends requests up to this size.

@@ -151,6 +151,17 @@ TEST_F(KafkaSessions, StalledClientHoldsLittleMemoryAndIsDropped) {
   EXPECT_TRUE(slow->ended());
 }
 
+TEST_F(KafkaSessions, RefusedProduceWithoutAcksClosesTheConnection) {
+  Produce request = produce_of(testing::make_batch(1, std::nullopt));
+  request.acks = 0;
+  for (const int version : {-1, 2, find_api(kProduceKey)->highest + 1}) {
+    const auto producer = connect();
+    producer->send(request, static_cast<std::int16_t>(version));
+    EXPECT_TRUE(producer->ended()) << "version " << version;
+  }
+  EXPECT_EQ(first_of(client->call(offset_at(ListOffsets::kLatest))).offset, 0);
+}
+
 TEST_F(KafkaSessions, EvictedProducerContinuesWithNextEpoch) {
   std::vector<ProducerInfo> producers;
   for (int i = 0; i < 3; ++i) {
