@@ -44,7 +44,10 @@ std::int32_t Reader::take_length() {
 }
 
 void Reader::tags() {
-  for (std::int32_t left = take_varint(); ok_ && left > 0; --left) {
+  const std::int32_t count = take_varint();
+  // An empty tag has two bytes, so a large request could otherwise hold the reactor with millions.
+  if (!add_elements(count)) return;
+  for (std::int32_t left = count; ok_ && left > 0; --left) {
     // The number of the tag, and then its size.
     static_cast<void>(take_varint());
     static_cast<void>(take(take_varint()));
@@ -59,12 +62,15 @@ std::optional<Bytes> Reader::take(std::int32_t length) {
   return bytes;
 }
 
+bool Reader::add_elements(std::int32_t count) {
+  ok_ = ok_ && count >= 0 && static_cast<std::size_t>(count) <= kElementsMax - elements_;
+  if (ok_) elements_ += static_cast<std::size_t>(count);
+  return ok_;
+}
+
 std::optional<std::size_t> Reader::take_count() {
   const std::int32_t count = take_length<std::int32_t>();
-  if (count == -1) return std::nullopt;
-  ok_ = count >= 0 && static_cast<std::size_t>(count) <= kElementsMax - elements_;
-  if (!ok_) return std::nullopt;
-  elements_ += static_cast<std::size_t>(count);
+  if (count == -1 || !add_elements(count)) return std::nullopt;
   return static_cast<std::size_t>(count);
 }
 
@@ -88,6 +94,9 @@ void Reader::operator()(std::string& text) {
 
 void Reader::operator()(std::optional<std::string>& text) {
   const std::int32_t length = take_length<std::int16_t>();
+  // A varint can announce more, but Kafka keeps this limit in the flexible encoding. Names are
+  // copied several times, which the memory of a request does not cover.
+  if (length > std::numeric_limits<std::int16_t>::max()) ok_ = false;
   const auto bytes = take(length);
   text = bytes ? std::optional(text_from(*bytes)) : std::nullopt;
 }

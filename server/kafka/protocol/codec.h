@@ -151,7 +151,8 @@ class Fields {
 class Reader : public Fields<Reader> {
  public:
   // Limit for the elements of all arrays together, because an element of a few bytes on the wire
-  // becomes a much larger struct in memory. Exceeding the limit makes ok() false.
+  // becomes a much larger struct in memory. Tagged fields count as elements. Exceeding the limit
+  // makes ok() false.
   static constexpr std::size_t kElementsMax = 200'000;
 
   Reader(Payload bytes, std::int16_t version)
@@ -217,6 +218,8 @@ class Reader : public Fields<Reader> {
   // take() and take_count() return nullopt for null, and after a failure.
   [[nodiscard]] std::optional<Bytes> take(std::int32_t length);
   [[nodiscard]] std::optional<std::size_t> take_count();
+  // Counts elements against kElementsMax, and returns ok().
+  [[nodiscard]] bool add_elements(std::int32_t count);
 
   const Payload bytes_;
   ByteCursor cursor_;

@@ -484,6 +484,20 @@ TEST(KafkaCodec, FlexibleVersionsSkipTagsAndHaveVarintLengths) {
   EXPECT_FALSE(decoded<ListGroups>("\xFF\xFF\xFF\xFF\x07", 3));
 }
 
+TEST(KafkaCodec, FlexibleVersionsLimitStringsAndTags) {
+  const auto with_state = [](const std::string& length, std::size_t bytes) {
+    return decoded<ListGroups>(std::string{'\0', '\2'} + length + std::string(bytes, 's') + '\0',
+                               4);
+  };
+  EXPECT_TRUE(with_state("\x80\x80\x02", 32'767));
+  EXPECT_FALSE(with_state("\x81\x80\x02", 32'768));
+  const auto with_tags = [](const std::string& count, std::size_t tags) {
+    return decoded<ListGroups>(count + std::string(2 * tags, '\0') + '\0', 3);
+  };
+  EXPECT_TRUE(with_tags("\xC0\x9A\x0C", Reader::kElementsMax));
+  EXPECT_FALSE(with_tags("\xC1\x9A\x0C", Reader::kElementsMax + 1));
+}
+
 TEST(KafkaCodec, LengthsAreLimited) {
   EXPECT_FALSE(decoded<Metadata>("\xFF\xFF\xFF\xFE", 1));
   EXPECT_FALSE(decoded<Metadata>("\x7F\xFF\xFF\xFF", 1));
