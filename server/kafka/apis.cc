@@ -44,10 +44,11 @@ constexpr Api api(std::int16_t key, std::string_view name, std::int16_t lowest,
 }
 
 // Most end with the last version before the flexible encoding; KIP-848 requires the higher ones.
+// Sarama sends Produce 9 by default if it does not negotiate versions.
 // librdkafka does not compress unless Produce and FindCoordinator begin at 0, and does not log in
 // unless SaslHandshake does.
 constexpr std::array kApis = {
-    api<Produce>(kProduceKey, "Produce", 0, 7, Permission::kWrite, "append"),
+    api<Produce>(kProduceKey, "Produce", 0, 9, Permission::kWrite, "append"),
     api<Fetch>(kFetchKey, "Fetch", 4, 11, Permission::kRead, "read"),
     api<ListOffsets>(2, "ListOffsets", 1, 5, Permission::kRead, "read"),
     api<Metadata>(3, "Metadata", 0, 12, Permission::kAnyPermission, "list streams"),

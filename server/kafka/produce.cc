@@ -123,7 +123,8 @@ void note_outcome(Job<Produce>& job, const Batch& batch, const wire::Response& r
   response.start_offset = static_cast<std::int64_t>(reply.failure().start_offset());
   if (response.error == Code::kInvalidRecord || response.error == Code::kMessageTooLarge ||
       response.error == Code::kCorruptMessage || error->code() == Errc::kNoSpace) {
-    // These versions of the response have no field for the reason.
+    // Before version 8 the response has no field for the reason, so it is also logged.
+    response.message = error->message();
     job.link().warn(fmt::format("a batch for '{}' was refused: {}",
                                 job.table().find(batch.shard.stream)->name, error->message()));
   }
@@ -166,6 +167,7 @@ void append(Job<Produce>& job, Batch batch) {
   const TimeMs now = to_millis(job.router().now().wall);
   if (const auto allowed = check_topic_limits(stream, batch.bytes.bytes(), now); !allowed) {
     batch.response->error = allowed.error().code;
+    batch.response->message = allowed.error().message;
     return job.link().warn(
         fmt::format("a batch for '{}' was refused: {}", stream.name, allowed.error().message));
   }

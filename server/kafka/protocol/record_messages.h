@@ -184,6 +184,7 @@ struct InitProducerId {
 };
 
 struct Produce {
+  static constexpr std::int16_t kFlexibleFrom = 9;
   struct Partition {
     std::int32_t partition = 0;
     Records records;
@@ -197,6 +198,13 @@ struct Produce {
   void fields(auto& f) { f.since(3, transactional_id), f(acks), f(timeout_ms), f(topics); }
 
   struct Response {
+    static constexpr std::int16_t kFlexibleFrom = Produce::kFlexibleFrom;
+    // A record that has caused the refusal of its batch (KIP-467). The node identifies none.
+    struct RecordError {
+      std::int32_t position = 0;
+      std::optional<std::string> message{};
+      void fields(auto& f) { f(position), f(message); }
+    };
     struct Partition {
       std::int32_t partition = 0;
       Code error = Code::kNone;
@@ -204,9 +212,11 @@ struct Produce {
       // Kafka's log_append_time. -1 means that the records keep the producer's timestamps.
       std::int64_t append_time_ms = -1;
       std::int64_t start_offset = -1;
+      std::vector<RecordError> record_errors{};
+      std::optional<std::string> message{};
       void fields(auto& f) {
-        f(partition), f(error), f(base_offset), f.since(2, append_time_ms),
-            f.since(5, start_offset);
+        f(partition), f(error), f(base_offset), f.since(2, append_time_ms);
+        f.since(5, start_offset), f.since(8, record_errors), f.since(8, message);
       }
     };
     std::vector<TopicOf<Partition>> topics;

@@ -106,11 +106,14 @@ TEST(KafkaCodec, Produce) {
        .timeout_ms = i32("TimeoutMillis"),
        .topics = topic_with<Produce::Partition>(
            {.partition = i32("Partition"), .records = {{payload_of("Rec"), payload_of("ords")}}})},
-      {.topics = topic_with<Produce::Response::Partition>({.partition = i32("Partition"),
-                                                           .error = error_code(),
-                                                           .base_offset = i64("BaseOffset"),
-                                                           .append_time_ms = i64("LogAppendTime"),
-                                                           .start_offset = i64("LogStartOffset")}),
+      {.topics = topic_with<Produce::Response::Partition>(
+           {.partition = i32("Partition"),
+            .error = error_code(),
+            .base_offset = i64("BaseOffset"),
+            .append_time_ms = i64("LogAppendTime"),
+            .start_offset = i64("LogStartOffset"),
+            .record_errors = {{.position = i32("RelativeOffset"), .message = "ErrorMessage"}},
+            .message = "ErrorMessage"}),
        .throttle_ms = throttle()});
   expect_recorded<InitProducerId>({.transactional_id = "TransactionalID",
                                    .transaction_timeout_ms = i32("TransactionTimeoutMillis")},

@@ -151,6 +151,22 @@ TEST_F(KafkaSessions, StalledClientHoldsLittleMemoryAndIsDropped) {
   EXPECT_TRUE(slow->ended());
 }
 
+TEST_F(KafkaSessions, ProduceVersions8And9StoreRecordsWithoutAcks) {
+  Produce request = produce_of(testing::make_batch(1, std::nullopt));
+  request.acks = 0;
+  client->send(request, 8);
+  client->send(request, 9);
+  EXPECT_EQ(first_of(client->call(offset_at(ListOffsets::kLatest))).offset, 2);
+}
+
+TEST_F(KafkaSessions, ProduceResponseSaysWhyABatchWasRefused) {
+  std::vector<std::byte> batch = testing::make_batch(1, std::nullopt);
+  batch.back() ^= std::byte{1};
+  const auto refused = first_of(client->call(produce_of(std::move(batch))));
+  EXPECT_EQ(refused.error, Code::kCorruptMessage);
+  EXPECT_NE(refused.message.value_or(""), "");
+}
+
 TEST_F(KafkaSessions, RefusedProduceWithoutAcksClosesTheConnection) {
   Produce request = produce_of(testing::make_batch(1, std::nullopt));
   request.acks = 0;

@@ -31,7 +31,7 @@ struct Kind {
 
 // All request types. A test compares this list with apis().
 using Kinds =
-    std::tuple<Kind<Produce, 0, 7>, Kind<Fetch, 1, 11>, Kind<ListOffsets, 2, 5>,
+    std::tuple<Kind<Produce, 0, 9>, Kind<Fetch, 1, 11>, Kind<ListOffsets, 2, 5>,
                Kind<Metadata, 3, 12>, Kind<OffsetCommit, 8, 9>, Kind<OffsetFetch, 9, 9, 7>,
                Kind<FindCoordinator, 10, 2>, Kind<JoinGroup, 11, 5>, Kind<Heartbeat, 12, 3>,
                Kind<LeaveGroup, 13, 3>, Kind<SyncGroup, 14, 3>, Kind<DescribeGroups, 15, 4>,

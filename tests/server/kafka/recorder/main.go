@@ -17,7 +17,7 @@ import (
 
 // Key, lowest and highest version, as in server/kafka/apis.cc.
 var apis = [][3]int16{
-	{0, 0, 7}, {1, 4, 11}, {2, 1, 5}, {3, 0, 12}, {8, 1, 9}, {9, 1, 9}, {10, 0, 2}, {11, 0, 5},
+	{0, 0, 9}, {1, 4, 11}, {2, 1, 5}, {3, 0, 12}, {8, 1, 9}, {9, 1, 9}, {10, 0, 2}, {11, 0, 5},
 	{12, 0, 3}, {13, 0, 3}, {14, 0, 3}, {15, 0, 4}, {16, 0, 5}, {17, 0, 1}, {18, 0, 3}, {19, 0, 4},
 	{20, 0, 3}, {21, 0, 1}, {22, 0, 1}, {32, 0, 3}, {33, 0, 1}, {35, 0, 1}, {36, 0, 1}, {37, 0, 1},
 	{42, 0, 1}, {44, 0, 0}, {47, 0, 0}, {68, 1, 1}, {69, 0, 1},
@@ -28,6 +28,13 @@ var untouched = map[string]bool{
 	"Version": true, "UnknownTags": true, "SupportedFeatures": true, "FinalizedFeatures": true,
 	"FinalizedFeaturesEpoch": true, "ZkMigrationReady": true, "AllowAutoTopicCreation": true,
 	"IncludeTopicAuthorizedOperations": true, "IncludeDocumentation": true, "IsSensitive": true,
+}
+
+// Tagged fields of ProduceResponse that Kafka has only from version 10 on. kmsg writes them in
+// version 9 too.
+func clearLeaderHints(response *kmsg.ProduceResponse) {
+	response.Brokers = nil
+	response.Topics[0].Partitions[0].CurrentLeader = kmsg.NewProduceResponseTopicPartitionCurrentLeader()
 }
 
 func fill(value reflect.Value, name string) {
@@ -70,6 +77,9 @@ type message interface {
 
 func record(each message, kind string, version int16) {
 	fill(reflect.ValueOf(each).Elem(), "")
+	if response, ok := each.(*kmsg.ProduceResponse); ok {
+		clearLeaderHints(response)
+	}
 	each.SetVersion(version)
 	// Lignum's codec counts the tagged fields of the header as part of the message, except in
 	// ApiVersions.
