@@ -49,6 +49,8 @@ void serve(Job<ListOffsets>& job);
 void serve(Job<CreateTopics>& job);
 void serve(Job<DeleteTopics>& job);
 void serve(Job<CreatePartitions>& job);
+void serve(Job<AlterPartitionReassignments>& job);
+void serve(Job<ListPartitionReassignments>& job);
 void serve(Job<DeleteRecords>& job);
 void serve(Job<DescribeConfigs>& job);
 void serve(Job<AlterConfigs>& job);

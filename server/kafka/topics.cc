@@ -291,6 +291,33 @@ void serve(Job<CreatePartitions>& job) {
   confirm_afterwards(job);
 }
 
+// Lignum places replicas itself, but advertises both reassignment requests. A topic reports the
+// cluster's replication factor, whichever one it was created with. Terraform's provider corrects
+// that difference with a reassignment if it can, and otherwise by deleting and recreating the
+// topic.
+void serve(Job<AlterPartitionReassignments>& job) {
+  each_partition(
+      job, job.request.topics, job.response.topics,
+      [](const AlterPartitionReassignments::Partition& requested,
+         AlterPartitionReassignments::Response::Partition& response, ShardKey /*shard*/) {
+        if (!requested.replicas) {
+          response.error = Code::kNoReassignmentInProgress;
+          return;
+        }
+        set_error(response,
+                  {.code = Code::kInvalidReplicaAssignment,
+                   .message = "reassignments are not supported, because Lignum places replicas "
+                              "itself; specify the replication factor that the topic reports"});
+      });
+}
+
+void serve(Job<ListPartitionReassignments>& job) {
+  // The list is always empty, so it reveals nothing about the topics that the request names.
+  if (const auto allowed = job.check({.permission = Permission::kLogin}); !allowed) {
+    set_error(job.response, allowed.error());
+  }
+}
+
 void serve(Job<DeleteRecords>& job) {
   each_partition(
       job, job.request.topics, job.response.topics,

@@ -85,6 +85,7 @@ enum class Code : std::int16_t {  // NOLINT(performance-enum-size): as on the wi
   kUnsupportedCompressionType = 76,
   kGroupMaxSizeReached = 81,
   kFencedInstanceId = 82,
+  kNoReassignmentInProgress = 85,
   kGroupSubscribedToTopic = 86,
   kInvalidRecord = 87,
   kUnknownTopicId = 100,

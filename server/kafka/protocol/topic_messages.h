@@ -108,6 +108,57 @@ struct CreatePartitions {
   };
 };
 
+struct AlterPartitionReassignments {
+  static constexpr std::int16_t kFlexibleFrom = 0;
+  struct Partition {
+    std::int32_t partition = 0;
+    // The brokers that should have the replicas. nullopt cancels a reassignment.
+    std::optional<std::vector<std::int32_t>> replicas{};
+    void fields(auto& f) { f(partition), f(replicas); }
+  };
+  std::int32_t timeout_ms = 0;
+  std::vector<TopicOf<Partition>> topics;
+  void fields(auto& f) { f(timeout_ms), f(topics); }
+
+  struct Response {
+    static constexpr std::int16_t kFlexibleFrom = 0;
+    struct Partition {
+      std::int32_t partition = 0;
+      Code error = Code::kNone;
+      std::optional<std::string> message{};
+      void fields(auto& f) { f(partition), f(error), f(message); }
+    };
+    std::int32_t throttle_ms = 0;
+    Code error = Code::kNone;
+    std::optional<std::string> message;
+    std::vector<TopicOf<Partition>> topics;
+    void fields(auto& f) { f(throttle_ms), f(error), f(message), f(topics); }
+  };
+};
+
+struct ListPartitionReassignments {
+  static constexpr std::int16_t kFlexibleFrom = 0;
+  std::int32_t timeout_ms = 0;
+  // nullopt selects all partitions of all topics.
+  std::optional<std::vector<TopicOf<std::int32_t>>> topics;
+  void fields(auto& f) { f(timeout_ms), f(topics); }
+
+  struct Response {
+    static constexpr std::int16_t kFlexibleFrom = 0;
+    struct Partition {
+      std::int32_t partition = 0;
+      std::vector<std::int32_t> replicas, adding, removing;
+      void fields(auto& f) { f(partition), f(replicas), f(adding), f(removing); }
+    };
+    std::int32_t throttle_ms = 0;
+    Code error = Code::kNone;
+    std::optional<std::string> message;
+    // Only the partitions that are being reassigned.
+    std::vector<TopicOf<Partition>> topics;
+    void fields(auto& f) { f(throttle_ms), f(error), f(message), f(topics); }
+  };
+};
+
 struct DeleteRecords {
   struct Partition {
     std::int32_t partition = 0;

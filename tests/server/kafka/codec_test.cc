@@ -461,6 +461,28 @@ TEST(KafkaCodec, DescribeLogDirs) {
                              .is_future = true})}}});
 }
 
+TEST(KafkaCodec, PartitionReassignments) {
+  expect_recorded<AlterPartitionReassignments>(
+      {.timeout_ms = i32("TimeoutMillis"),
+       .topics = topic_with<AlterPartitionReassignments::Partition>(
+           {.partition = i32("Partition"), .replicas = std::vector{i32("Replicas")}})},
+      {.throttle_ms = throttle(),
+       .error = error_code(),
+       .message = "ErrorMessage",
+       .topics = topic_with<AlterPartitionReassignments::Response::Partition>(
+           {.partition = i32("Partition"), .error = error_code(), .message = "ErrorMessage"})});
+  expect_recorded<ListPartitionReassignments>(
+      {.timeout_ms = i32("TimeoutMillis"), .topics = topic_with(i32("Partitions"))},
+      {.throttle_ms = throttle(),
+       .error = error_code(),
+       .message = "ErrorMessage",
+       .topics = topic_with<ListPartitionReassignments::Response::Partition>(
+           {.partition = i32("Partition"),
+            .replicas = {i32("Replicas")},
+            .adding = {i32("AddingReplicas")},
+            .removing = {i32("RemovingReplicas")}})});
+}
+
 TEST(KafkaCodec, NullIsNotEmpty) {
   const std::string null(4, '\xFF');
   const std::string empty(4, '\0');

@@ -178,6 +178,22 @@ TEST_F(KafkaSessions, RefusedProduceWithoutAcksClosesTheConnection) {
   EXPECT_EQ(first_of(client->call(offset_at(ListOffsets::kLatest))).offset, 0);
 }
 
+TEST_F(KafkaSessions, ReassignmentIsRefusedAndNoneIsListed) {
+  const AlterPartitionReassignments request{
+      .topics = in_topic<AlterPartitionReassignments::Partition>(
+          {{.partition = 0, .replicas = std::vector{1, 2, 3}},
+           {.partition = 1},
+           {.partition = 2}})};
+  const auto partitions = client->call(request).topics.at(0).partitions;
+  EXPECT_EQ(partitions.at(0).error, Code::kInvalidReplicaAssignment);
+  EXPECT_TRUE(partitions.at(0).message);
+  EXPECT_EQ(partitions.at(1).error, Code::kNoReassignmentInProgress);
+  EXPECT_EQ(partitions.at(2).error, Code::kUnknownTopicOrPartition);
+  const auto listed = client->call(ListPartitionReassignments());
+  EXPECT_EQ(listed.error, Code::kNone);
+  EXPECT_TRUE(listed.topics.empty());
+}
+
 TEST_F(KafkaSessions, EvictedProducerContinuesWithNextEpoch) {
   std::vector<ProducerInfo> producers;
   for (int i = 0; i < 3; ++i) {
@@ -544,6 +560,10 @@ class KafkaPermissions : public KafkaSessions {
                          .validate_only = true},
         topic);
     ask(OffsetDelete{.group = kGroup, .topics = in_topic<std::int32_t>({0})}, whole);
+    ask(AlterPartitionReassignments{.topics = in_topic<AlterPartitionReassignments::Partition>(
+                                        {{.partition = 0}})},
+        partition);
+    ask(ListPartitionReassignments(), whole);
     ask(DescribeLogDirs(), [](const auto& reply) { return reply.directories.at(0).error; });
     ask(DeleteGroups{.groups = {kGroup}}, group);
     ask(DeleteTopics{.topics = {kTopic}}, topic);
@@ -580,7 +600,7 @@ TEST_F(KafkaPermissions, EveryRequestRejectsUnauthenticatedClient) {
 TEST_F(KafkaPermissions, PermissionsOnOtherNamesRevealNothing) {
   const auto eve =
       log_in("eve", {{"read", "web*"}, {"write", "web*"}, {"manage", "web*"}, {"group", "web*"}});
-  EXPECT_EQ(allowed(*eve), "ListGroups InitProducerId DescribeLogDirs");
+  EXPECT_EQ(allowed(*eve), "ListGroups InitProducerId DescribeLogDirs ListPartitionReassignments");
   EXPECT_TRUE(eve->call(ListGroups()).groups.empty());
   EXPECT_TRUE(eve->call(Metadata()).topics.empty());
   EXPECT_EQ(eve->call(metadata_of({"missing"})).topics.at(0).error,
@@ -591,17 +611,19 @@ TEST_F(KafkaPermissions, PermissionsOnOtherNamesRevealNothing) {
 
 TEST_F(KafkaPermissions, EachPermissionAllowsItsRequests) {
   EXPECT_EQ(allowed(*log_in("w", {{"write", "app*"}})),
-            "Produce Metadata ListGroups InitProducerId DescribeConfigs DescribeLogDirs");
+            "Produce Metadata ListGroups InitProducerId DescribeConfigs DescribeLogDirs "
+            "ListPartitionReassignments");
   EXPECT_EQ(allowed(*log_in("r", {{"read", "app*"}})),
-            "Fetch ListOffsets Metadata ListGroups InitProducerId DescribeConfigs DescribeLogDirs");
+            "Fetch ListOffsets Metadata ListGroups InitProducerId DescribeConfigs DescribeLogDirs "
+            "ListPartitionReassignments");
   EXPECT_EQ(allowed(*log_in("g", {{"group", kGroup}})),
             "FindCoordinator JoinGroup Heartbeat LeaveGroup SyncGroup DescribeGroups ListGroups "
-            "InitProducerId DescribeLogDirs DeleteGroups OffsetDelete ConsumerGroupHeartbeat "
-            "ConsumerGroupDescribe");
-  EXPECT_EQ(
-      allowed(*log_in("m", {{"manage", "app*"}})),
-      "Metadata ListGroups CreateTopics DeleteTopics DeleteRecords InitProducerId "
-      "DescribeConfigs AlterConfigs DescribeLogDirs CreatePartitions IncrementalAlterConfigs");
+            "InitProducerId DescribeLogDirs DeleteGroups ListPartitionReassignments OffsetDelete "
+            "ConsumerGroupHeartbeat ConsumerGroupDescribe");
+  EXPECT_EQ(allowed(*log_in("m", {{"manage", "app*"}})),
+            "Metadata ListGroups CreateTopics DeleteTopics DeleteRecords InitProducerId "
+            "DescribeConfigs AlterConfigs DescribeLogDirs CreatePartitions IncrementalAlterConfigs "
+            "AlterPartitionReassignments ListPartitionReassignments");
 }
 
 TEST_F(KafkaPermissions, OffsetDeleteRequiresTopicReadPermission) {

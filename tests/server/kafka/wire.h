@@ -40,7 +40,8 @@ using Kinds =
                Kind<InitProducerId, 22, 1>, Kind<DescribeConfigs, 32, 3>, Kind<AlterConfigs, 33, 1>,
                Kind<DescribeLogDirs, 35, 1>, Kind<SaslAuthenticate, 36, 1>,
                Kind<CreatePartitions, 37, 1>, Kind<DeleteGroups, 42, 1>,
-               Kind<IncrementalAlterConfigs, 44, 0>, Kind<OffsetDelete, 47, 0>,
+               Kind<IncrementalAlterConfigs, 44, 0>, Kind<AlterPartitionReassignments, 45, 0>,
+               Kind<ListPartitionReassignments, 46, 0>, Kind<OffsetDelete, 47, 0>,
                Kind<ConsumerGroupHeartbeat, 68, 1>, Kind<ConsumerGroupDescribe, 69, 1>>;
 
 template <class Visit>
