@@ -77,6 +77,11 @@ Checked<wire::CreateStreamRequest> create_request_for(const Exchange& exchange,
         Code::kInvalidReplicaAssignment,
         "replica assignments are not supported; specify only the number of partitions");
   }
+  // The cluster determines the replication, so only a factor that no broker accepts is an error.
+  if (topic.replicas < 1 && topic.replicas != -1) {
+    return kafka_error(Code::kInvalidReplicationFactor,
+                       "the replication factor must be at least 1, or -1 for the default");
+  }
   const MetaDefaults& defaults = exchange.broker().defaults;
   const auto shards =
       topic.partitions == -1 ? defaults.shards : static_cast<std::uint32_t>(topic.partitions);

@@ -70,6 +70,7 @@ enum class Code : std::int16_t {  // NOLINT(performance-enum-size): as on the wi
   kUnsupportedVersion = 35,
   kTopicAlreadyExists = 36,
   kInvalidPartitions = 37,
+  kInvalidReplicationFactor = 38,
   kInvalidReplicaAssignment = 39,
   kInvalidConfig = 40,
   kInvalidRequest = 42,

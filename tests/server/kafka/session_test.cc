@@ -178,6 +178,18 @@ TEST_F(KafkaSessions, RefusedProduceWithoutAcksClosesTheConnection) {
   EXPECT_EQ(first_of(client->call(offset_at(ListOffsets::kLatest))).offset, 0);
 }
 
+TEST_F(KafkaSessions, ReplicationFactorMustBePositiveOrTheDefault) {
+  const auto create_with = [this](std::int16_t replicas) {
+    CreateTopics request = creation_of("factor" + std::to_string(replicas), 1);
+    request.topics.at(0).replicas = replicas;
+    return client->call(request).topics.at(0).error;
+  };
+  EXPECT_EQ(create_with(0), Code::kInvalidReplicationFactor);
+  EXPECT_EQ(create_with(-2), Code::kInvalidReplicationFactor);
+  EXPECT_EQ(create_with(-1), Code::kNone);
+  EXPECT_EQ(create_with(3), Code::kNone);
+}
+
 TEST_F(KafkaSessions, ReassignmentIsRefusedAndNoneIsListed) {
   const AlterPartitionReassignments request{
       .topics = in_topic<AlterPartitionReassignments::Partition>(
