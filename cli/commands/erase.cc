@@ -2,13 +2,16 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
+#include <re2/re2.h>
 
 #include <CLI/App.hpp>
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <iterator>
 #include <map>
 #include <memory>
 #include <optional>
@@ -36,7 +39,9 @@
 #include "storage/query/condition.h"
 #include "storage/query/json_normalization.h"
 #include "storage/query/matching.h"
+#include "storage/query/phrase.h"
 #include "storage/query/query.h"
+#include "storage/query/unicode.h"
 #include "storage/text/units.h"
 
 namespace lignum::cli {
@@ -48,6 +53,7 @@ Shows how many records match the filters and the first ten, and asks for confirm
 input is not a terminal, --yes is required. The records are then erased permanently: readers no
 longer get them, every node removes them from its disk, and later backups omit them.
 Other records keep their offsets. The filters are those of 'count'; at least one is required.
+A filter that is empty or matches blank text is refused, because an unset variable produces one.
 For a secret, use --text: it has no syntax, and also searches keys and field names.
 
 Examples:
@@ -219,11 +225,72 @@ Outcome run_erase(Session& session, const EraseOptions& options) {
   return erase_matches(session, options);
 }
 
+// Returns the white space in `text`.
+std::string blanks_in(std::string_view text) {
+  // Unicode counts these as white space, although they do not separate the words of a query.
+  constexpr auto kOthers =
+      std::to_array<std::string_view>({"\v", "\f", "\u0085", "\u2028", "\u2029"});
+  std::string blanks;
+  while (!text.empty()) {
+    std::size_t bytes = query::space_bytes(text);
+    for (const std::string_view other : kOthers) {
+      if (text.starts_with(other)) bytes = other.size();
+    }
+    blanks += text.substr(0, bytes);
+    text.remove_prefix(std::max<std::size_t>(bytes, 1));
+  }
+  return blanks;
+}
+
+bool is_blank(std::string_view text) { return blanks_in(text).size() == text.size(); }
+
+// True if the condition requires nothing but white space of a value.
+bool matches_blank(const query::Condition& condition) {
+  if (const re2::RE2* const regex = condition.regex()) {
+    // A pattern is tested, because its text does not show this: "$A|$B" becomes "secret|".
+    return condition.holds("") || condition.holds(" ") ||
+           condition.holds(blanks_in(regex->pattern()));
+  }
+  const std::vector<query::Fragment> fragments = condition.fragments();
+  return !fragments.empty() && std::ranges::all_of(fragments, is_blank, &query::Fragment::text);
+}
+
+// True if any part of the query is empty. The other parts do not make up for it: the command would
+// still select other records than its author meant, and usually more.
+bool has_empty_term(const query::Node& node) {
+  // The parser returns this for a query without terms, and for '*', which "$PREFIX*" can become.
+  if (node.kind == query::Node::Kind::kAll && node.children.empty()) return true;
+  return matches_blank(node.condition) || std::ranges::any_of(node.children, has_empty_term);
+}
+
 bool only_excludes(const query::Node& node) {
   using Kind = query::Node::Kind;
   if (node.kind == Kind::kAny) return std::ranges::any_of(node.children, only_excludes);
   return node.kind == Kind::kNot || (node.kind == Kind::kAll && !node.children.empty() &&
                                      std::ranges::all_of(node.children, only_excludes));
+}
+
+// Refuses the filters that an unset shell variable or a leading dash produces. They would select
+// all or nearly all records of the period.
+Result<void> check_filters(const ReadArguments& arguments, const std::optional<std::string>& text) {
+  FilterFlags filters = arguments.filters;
+  std::ranges::copy_if(arguments.positionals, std::back_inserter(filters.matches), is_filter);
+  TRY_ASSIGN(filter, query_of(filters));
+  TRY_ASSIGN(parsed, query::Query::parse(filter));
+  // query_of() omits a --query that is blank.
+  if ((text && is_blank(*text)) || (filters.query && is_blank(*filters.query)) ||
+      (!filter.empty() && has_empty_term(parsed.root()))) {
+    return fail(Errc::kInvalidArgument,
+                "a filter is empty or matches blank text, so it could match every record; check "
+                "for an unset shell variable");
+  }
+  // A secret that begins with a dash would select every record except those that have it.
+  if (!text && only_excludes(parsed.root())) {
+    return fail(Errc::kInvalidArgument,
+                "the filter only excludes records, so it would erase all others; to find a text "
+                "that begins with '-', use --text, and to erase the others, add 'msg:*'");
+  }
+  return {};
 }
 
 class EraseCommand final : public Command {
@@ -247,26 +314,13 @@ class EraseCommand final : public Command {
 
   Result<Action> prepare(const CLI::App& /*parsed*/, WallTime now) const override {
     TRY_ASSIGN(records, resolve(records_, now));
-    // An unset shell variable must not select every record of the period.
-    const FilterFlags& filters = records_.filters;
-    if ((filters.query && filters.query->empty()) || (text_ && text_->empty()) ||
-        std::ranges::any_of(filters.grep, [](const auto& text) { return text.empty(); })) {
-      return fail(Errc::kInvalidArgument, "a filter is empty, so it would match every record");
-    }
+    TRY(check_filters(records_, text_));
     // A word without --query is the name of a stream, so a mistake would select every record.
     if (records.query.empty() && !text_ && !records_.since && !records_.until) {
       return fail(Errc::kInvalidArgument,
                   "erase needs a filter or a time, such as --text WORD (a word by itself names a "
                   "stream); to delete all records, use 'logctl streams trim' or 'logctl streams "
                   "delete'");
-    }
-    // A secret that begins with a dash would select every record except those that have it.
-    TRY_ASSIGN(filter, query_of(filters));
-    TRY_ASSIGN(parsed, query::Query::parse(filter));
-    if (!text_ && only_excludes(parsed.root())) {
-      return fail(Errc::kInvalidArgument,
-                  "the filter only excludes records, so it would erase all others; to find a text "
-                  "that begins with '-', use --text, and to erase the others, add 'msg:*'");
     }
     return with_client(
         run_erase,

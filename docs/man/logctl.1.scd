@@ -319,7 +319,8 @@ but no pipes.
 
 *erase* prints the first ten matching records and their number, asks for confirmation, and erases
 them permanently. It accepts the same streams and filters as *count*, and needs at least one filter
-or time.
+or time. It refuses a filter that is empty or matches blank text, because an unset shell variable
+produces such filters.
 
 Readers no longer get erased records, Kafka clients get placeholders, every node removes them from
 its disk, and later backups omit them. Earlier backups still have them. Erasing needs the

@@ -69,6 +69,51 @@ TEST_F(EraseCommandTest, RefusesAMissingOrEmptyFilter) {
   EXPECT_THAT(erasures(), testing::IsEmpty());
 }
 
+TEST_F(EraseCommandTest, RefusesWhatAnUnsetVariableLeavesOfAFilter) {
+  const std::vector<std::string> filters = {"--query= ",
+                                            "--query=\t\r\n",
+                                            "--query=\u3000",
+                                            "--query=\u2028",
+                                            "--query=\"\"",
+                                            "--query=\" \"",
+                                            "--query=*",
+                                            "--query=secret OR *",
+                                            "--query=~\"\"",
+                                            "--query=msg:~''",
+                                            "--query=msg=*",
+                                            "--text= ",
+                                            "--text=\u00A0",
+                                            "--grep= ",
+                                            "--grep=secret|",
+                                            "--grep=.*",
+                                            "--grep=\\s+",
+                                            "--grep=^  ",
+                                            "msg=~",
+                                            "user=",
+                                            "user= ",
+                                            "user!=",
+                                            " *",
+                                            " -debug"};
+  for (const std::string& filter : filters) {
+    const CommandResult result = run_logctl(client_, {"erase", "app", "-S", "@0", filter, "--yes"});
+    ASSERT_FALSE(result.outcome) << filter;
+    EXPECT_EQ(result.outcome.error().code(), Errc::kInvalidArgument) << filter;
+  }
+  EXPECT_FALSE(run_logctl(client_, {"erase", "app", "msg:*", "--query= ", "--yes"}).outcome);
+  EXPECT_FALSE(run_logctl(client_, {"erase", "app", "msg:*", "--exclude= ", "--yes"}).outcome);
+  EXPECT_THAT(erasures(), testing::IsEmpty());
+}
+
+TEST_F(EraseCommandTest, AcceptsFiltersThatRequireSomeText) {
+  for (const char* const filter :
+       {"--grep=secret|a b", "--query=sec*", "msg=secret", "msg:* -fine"}) {
+    const CommandResult result = run_logctl(client_, {"erase", "app", filter, "--dry-run"});
+    EXPECT_THAT(result.err, testing::HasSubstr("erases 12 records")) << filter;
+  }
+  EXPECT_TRUE(run_logctl(client_, {"erase", "app", "-S", "@0", "--dry-run"}).outcome);
+  EXPECT_TRUE(run_logctl(client_, {"erase", "app", "msg:*", "-v", "fine", "--dry-run"}).outcome);
+}
+
 TEST_F(EraseCommandTest, ReportsAnUnknownOutcome) {
   client_.erase_error = Error(Errc::kUnknownOutcome, "no reply");
   const CommandResult result = run_logctl(client_, {"erase", "app", "--query", "secret", "--yes"});
