@@ -105,6 +105,36 @@ MemberIdentity claim_in(const Request& request) {
       .member = request.member, .instance = instance_in(request), .generation = request.generation};
 }
 
+// Removes the members of a request from position `next` on, one in each turn of the coordinator's
+// reactor. In the consumer protocol every removal assigns all subscribed shards again, so a list of
+// a thousand members would otherwise hold the reactor for a thousand assignments.
+void leave_from(Job<LeaveGroup>& job, std::size_t next) {
+  std::optional<MemberIdentity> claim;
+  if (next < job.request.members.size()) {
+    const LeaveGroup::Member& member = job.request.members[next];
+    claim = MemberIdentity{.member = member.member, .instance = instance_in(member)};
+  }
+  with_coordinator<Code>(
+      job, job.request.group,
+      [claim = std::move(claim)](Coordinator& coordinator, const ConsumerKey& key,
+                                 CoordinatorCallback<Code> callback) {
+        const auto done = claim ? coordinator.leave(key, *claim) : CoordinatorResult<void>();
+        if (!done && done.error() <= CoordinatorError::kUnavailable)
+          return callback(std::unexpected(done.error()));
+        callback(done ? Code::kNone : denial_code(done.error()));
+      },
+      [&job, next](const CodeResult<Code>& outcome) {
+        const std::vector<LeaveGroup::Member>& members = job.request.members;
+        LeaveGroup::Response& response = job.response;
+        response.error = outcome && job.header().version < 3 ? *outcome : code_in(outcome);
+        if (!outcome || members.empty()) return response.members.clear();
+        response.members.push_back({.member = members[next].member,
+                                    .instance = members[next].instance,
+                                    .error = *outcome});
+        if (next + 1 < members.size()) leave_from(job, next + 1);
+      });
+}
+
 // Returns the shards in an assignment of the type "consumer", for `logctl consumers describe`.
 // Returns at most `remaining` of them, and none of a stream that is not `visible`, which would
 // reveal its existence.
@@ -504,29 +534,8 @@ void serve(Job<Heartbeat>& job) {
 }
 
 void serve(Job<LeaveGroup>& job) {
-  using Left = std::vector<LeaveGroup::Response::Member>;
-  const bool lists = job.header().version >= 3;
-  if (!lists) job.request.members = {{.member = job.request.member}};
-  with_coordinator<Left>(
-      job, job.request.group,
-      [members = std::move(job.request.members)](Coordinator& coordinator, const ConsumerKey& key,
-                                                 CoordinatorCallback<Left> callback) {
-        Left left;
-        for (const LeaveGroup::Member& each : members) {
-          const auto done =
-              coordinator.leave(key, {.member = each.member, .instance = instance_in(each)});
-          if (!done && done.error() <= CoordinatorError::kUnavailable)
-            return callback(std::unexpected(done.error()));
-          left.push_back({.member = each.member,
-                          .instance = each.instance,
-                          .error = done ? Code::kNone : denial_code(done.error())});
-        }
-        callback(std::move(left));
-      },
-      [&job, lists](CodeResult<Left> outcome) {
-        job.response.error = outcome && !lists ? outcome->front().error : code_in(outcome);
-        if (outcome) job.response.members = *std::move(outcome);
-      });
+  if (job.header().version < 3) job.request.members = {{.member = job.request.member}};
+  leave_from(job, 0);
 }
 
 void serve(Job<OffsetCommit>& job) {

@@ -24,6 +24,7 @@
 #include "server/consumers/coordinator.h"
 #include "server/group/data/data_group.h"
 #include "server/kafka/apis.h"
+#include "server/kafka/kafka_session.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/consumer_messages.h"
 #include "server/kafka/protocol/record_messages.h"
@@ -463,6 +464,30 @@ TEST_F(KafkaGroups, MembersOfTheOtherProtocolWaitUntilTheGroupIsEmpty) {
   ASSERT_EQ(client->call(leaving).error, Code::kNone);
   node->world.advance(kSecond);
   subscribe({kTopic});
+}
+
+TEST_F(KafkaGroups, LeaveGroupRemovesOneMemberPerTurn) {
+  for (const char* const id : {"a", "b"}) {
+    ASSERT_EQ(client->call(consumer_join_of(id)).error, Code::kNone);
+  }
+  const auto admin = connect();
+  const std::string frame =
+      admin->frame(LeaveGroup{.group = kGroup,
+                              .member = {},
+                              .members = {{.member = "a"}, {.member = "x"}, {.member = "b"}}});
+  // The session gets a single turn, so it cannot yet see the coordinator's first reply.
+  KafkaSession& session = admin->session();
+  session.commit(frame.copy(reinterpret_cast<char*>(session.prepare().data()), frame.size()));
+  EXPECT_FALSE(session.advance());
+  node->world.run();
+  EXPECT_EQ(client->call(ConsumerGroupDescribe{.groups = {kGroup}}).groups.at(0).members.size(),
+            1U);
+
+  const auto left = admin->receive<LeaveGroup>().members;
+  EXPECT_EQ(left.at(0).error, Code::kNone);
+  EXPECT_EQ(left.at(1).error, Code::kUnknownMemberId);
+  EXPECT_EQ(left.at(2).error, Code::kNone);
+  EXPECT_EQ(state(), "Empty/consumer");
 }
 
 TEST_F(KafkaGroups, InvalidHeartbeatsAreRejected) {
