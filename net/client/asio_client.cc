@@ -424,10 +424,8 @@ void AsioClient::turn_tail(OpenTail& tail, MonotonicTime now) {
     Call call;
     call.request = std::move(request.request);
     call.request.set_acts_for(tail.user);
-    if (is_search(call.request)) {
-      call.request.set_account(tail.account);
-      call.cancelled = tail.cancelled;
-    }
+    call.request.set_account(tail.account);
+    if (is_search(call.request)) call.cancelled = tail.cancelled;
     call.shard = request.shard;
     call.deadline = request.deadline;
     call.retry = request.retry;

@@ -83,8 +83,8 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
   // Sends `call.request` without waiting for the reply. `call.done` runs on the client's thread
   // within `time_limit`. The callback is dropped if the client is closed before the request starts.
   void start_call(Call call, Duration time_limit);
-  // Like tail(), but on behalf of `user`, with searches (reads that query or count records) charged
-  // to `account`, a user name or IP address (Request.account).
+  // Like tail(), but on behalf of `user`, with its requests charged to `account`, a user name or IP
+  // address (Request.account).
   [[nodiscard]] Result<std::unique_ptr<Tail>> tail_for(const std::string& user, TailOptions options,
                                                        const std::string& account = {});
 
@@ -98,7 +98,7 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
     // The user on whose behalf the tail reads. Empty: the client reads as itself.
     std::string user;
     MonotonicTime wakeup = MonotonicTime::max();
-    // The user name or IP address that the nodes charge for the tail's searches.
+    // The user name or IP address that the nodes charge for the tail's requests.
     std::string account{};
     // Set when the application has destroyed the tail, which cancels its searches on the nodes.
     std::shared_ptr<std::atomic<bool>> cancelled = std::make_shared<std::atomic<bool>>(false);

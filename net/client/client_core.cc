@@ -15,6 +15,7 @@
 #include "net/client/connection_core.h"
 #include "net/client/routing_cache.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/request_account.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -119,13 +120,14 @@ void ClientCore::end_start(std::optional<Error> error) {
 void ClientCore::call(Call call, MonotonicTime now) {
   if (!options_.forward_to.empty()) call.retry = Retry::kNever;
   const std::uint64_t token = next_token_++;
+  auto slot = slots_.try_acquire({.name = account_of(call.request)}, 1);
   Pending pending{.call = std::move(call),
                   .retry_at = MonotonicTime::max(),
                   .backoff = Backoff(options_.backoff, next_seed()),
                   .maybe_processed = false,
                   .error = std::nullopt};
   const auto [at, inserted] = pending_.emplace(token, std::move(pending));
-  if (stopped_ || pending_.size() > kCallsMax) {
+  if (stopped_ || !slot) {
     end(token, {.error = stopped_ ? Error(Errc::kCancelled, "the client is closed")
                                   : Error(Errc::kOverloaded, "too many concurrent requests"),
                 .maybe_processed = false,
@@ -133,6 +135,7 @@ void ClientCore::call(Call call, MonotonicTime now) {
                 .payload = {}});
     return;
   }
+  at->second.slot = *std::move(slot);
   if (at->second.call.cancelled) {
     cancellable_.insert(token);
     cancel_poll_at_ = std::min(cancel_poll_at_, now + kCancelPollEvery);

@@ -21,6 +21,7 @@
 #include "net/client/connection_core.h"
 #include "net/client/routing_cache.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -90,7 +91,8 @@ class ClientCore {
   // How often the client checks whether callers have canceled their calls (Call::cancelled).
   static constexpr Duration kCancelPollEvery = 200 * kMillisecond;
 
-  // Largest number of unfinished calls. Further calls fail with kOverloaded.
+  // Largest number of unfinished calls of one account (net/wire/request_account.h). All accounts
+  // share twice as many by the rule of Budget. Further calls fail with kOverloaded.
   static constexpr std::size_t kCallsMax = 65536;
   // Once this many connections exist, a connection to a new address replaces an idle one that does
   // not lead to an endpoint. If there is none, an endpoint forwards the calls for that address.
@@ -146,6 +148,8 @@ class ClientCore {
     std::size_t refused = 0;
     // The connection of the last attempt.
     std::optional<ConnectionId> connection{};
+    // One unit of slots_. The client's own routing refresh needs none.
+    Grant slot{};
   };
   struct Route {
     // nullopt if every candidate is backing off.
@@ -218,6 +222,7 @@ class ClientCore {
   MonotonicTime refresh_at_ = MonotonicTime::max();
   bool stopped_ = false;
   std::uint64_t next_token_ = 1;
+  Budget slots_ = Budget({.name = "call", .units = 2 * kCallsMax});
   std::map<std::uint64_t, Pending> pending_;
   // Calls that are backing off, ordered by retry time.
   std::set<std::pair<MonotonicTime, std::uint64_t>> parked_;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -10,6 +11,7 @@
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/message_framing.h"
+#include "net/wire/request_account.h"
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -45,14 +47,15 @@ void ConnectionCore::submit(std::uint64_t token, wire::Request request, Payload 
     finish(token, *last_error_, false);
     return;
   }
-  const bool busy = waiting_.size() + sent_.size() >= kOutstandingMax;
-  if (busy || buggify(Buggify::kNetConnectionBusy)) {
+  auto slot = slots_.try_acquire({.name = account_of(request)}, 1);
+  if (!slot || buggify(Buggify::kNetConnectionBusy)) {
     finish(token,
            Error(Errc::kOverloaded,
                  "too many requests in flight to " + options_.address + "; try again later"),
            false);
     return;
   }
+  unfinished_.insert_or_assign(token, Unfinished{.slot = *std::move(slot)});
   Waiting waiting{.token = token,
                   .request = std::move(request),
                   .payload = std::move(payload),
@@ -69,12 +72,16 @@ void ConnectionCore::submit(std::uint64_t token, wire::Request request, Payload 
 
 void ConnectionCore::cancel(std::uint64_t token) {
   const Error error(Errc::kCancelled, "the request was cancelled");
-  if (std::erase_if(waiting_, [token](const Waiting& each) { return each.token == token; }) > 0) {
+  // A disconnect cancels thousands of requests at once, so this must not scan sent_.
+  const auto unfinished = unfinished_.find(token);
+  if (unfinished == unfinished_.end()) return;
+  const std::optional<std::uint64_t> id = unfinished->second.id;
+  if (!id) {
+    std::erase_if(waiting_, [token](const Waiting& each) { return each.token == token; });
     return finish(token, error, false);
   }
-  const auto found =
-      std::ranges::find_if(sent_, [token](const auto& each) { return each.second.token == token; });
-  if (found == sent_.end()) return;
+  const auto found = sent_.find(*id);
+  CHECK(found != sent_.end());
   // Both responses are ignored, like one that comes after its deadline.
   wire::Request request;
   request.set_id(next_id_++);
@@ -121,6 +128,7 @@ void ConnectionCore::transmit(Waiting waiting, MonotonicTime now) {
                          .deadline = waiting.deadline,
                          .received_before = messages_received_});
   sent_deadlines_.emplace(waiting.deadline, id);
+  unfinished_.at(waiting.token).id = id;
   effects_.emplace_back(SendMessage{.generation = generation_,
                                     .request = std::move(waiting.request),
                                     .payload = std::move(waiting.payload)});
@@ -226,6 +234,7 @@ void ConnectionCore::on_message(std::uint64_t generation, wire::Response respons
   // A response with neither a body nor a failure leaves the outcome unknown.
   result.maybe_processed = result.error.has_value() && !result.response.has_failure();
   finished_.push_back({.token = found->second.token, .result = std::move(result)});
+  unfinished_.erase(found->second.token);
   sent_.erase(found);
 }
 
@@ -263,6 +272,7 @@ void ConnectionCore::abandon(const Error& error) {
 }
 
 void ConnectionCore::finish(std::uint64_t token, Error error, bool maybe_processed) {
+  unfinished_.erase(token);
   finished_.push_back({.token = token,
                        .result = {.error = std::move(error),
                                   .maybe_processed = maybe_processed,

@@ -16,6 +16,7 @@
 
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -104,7 +105,9 @@ class ConnectionCore {
     CallResult result;
   };
 
-  // Limit for unfinished requests. Above it submit() ends requests with kOverloaded.
+  // Limit for the unfinished requests of one account (net/wire/request_account.h). All accounts
+  // share twice as many by the rule of Budget. Beyond that, submit() ends requests with
+  // kOverloaded. The requests of an application all have the same account.
   static constexpr std::size_t kOutstandingMax = 8192;
   // With this many outstanding requests the node is not pinged, because a server stops reading
   // until it has replied to some (docs/wire_protocol.md).
@@ -114,7 +117,8 @@ class ConnectionCore {
   explicit ConnectionCore(Options options);
 
   // Sends the request, immediately or after the handshake, and produces exactly one
-  // Finished{token}. During backoff the request fails immediately with kUnavailable.
+  // Finished{token}. During backoff the request fails immediately with kUnavailable. `token` must
+  // not be that of an unfinished request.
   void submit(std::uint64_t token, wire::Request request, Payload payload, MonotonicTime deadline,
               MonotonicTime now);
 
@@ -180,6 +184,12 @@ class ConnectionCore {
     // messages_received_ when it was sent.
     std::uint64_t received_before;
   };
+  struct Unfinished {
+    // One unit of slots_.
+    Grant slot;
+    // The key in sent_, once the request was sent.
+    std::optional<std::uint64_t> id = std::nullopt;
+  };
 
   void open(MonotonicTime now);
   void transmit(Waiting waiting, MonotonicTime now);
@@ -218,6 +228,9 @@ class ConnectionCore {
   std::string cluster_;
   std::optional<Error> last_error_;
   bool reached_ = false;
+  Budget slots_ = Budget({.name = "request", .units = 2 * kOutstandingMax});
+  // All requests in waiting_ and sent_, by token.
+  std::map<std::uint64_t, Unfinished> unfinished_;
   // Requests that wait for the handshake, in the order of submit().
   std::vector<Waiting> waiting_;
   // Outstanding requests by id.

@@ -10,6 +10,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/wire/client_credentials.h"
+#include "net/wire/request_account.h"
 #include "net/wire/resource_budget.h"
 #include "net/wire/search_request_detection.h"
 #include "net/wire/server_session.h"

@@ -31,9 +31,6 @@
 
 namespace lignum::net {
 
-// The name of a node's internal client, which has no credentials while the cluster has no users.
-inline constexpr const char* kInternalClientName = "logd";
-
 // A queue of items that other threads post to one connection, until its reactor collects them.
 //
 // Shared by the connection and its outstanding requests, so the request limit bounds its size.

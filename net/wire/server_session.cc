@@ -15,6 +15,7 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/buffers.h"
 #include "net/wire/message_framing.h"
+#include "net/wire/request_account.h"
 #include "net/wire/resource_budget.h"
 #include "net/wire/session_resources.h"
 #include "net/wire/unauthenticated_limits.h"
@@ -100,7 +101,8 @@ Result<bool> ServerSession::reserve_message() {
   if (account_.is(Kind::kInternal)) {
     // The user is known only when the message is complete.
     if (next->total() <= ReadBuffer::kChunkBytes && !account_.waiting()) return true;
-    return account_.reserve(Account::Direction::kWrite, next->total());
+    // Under kWrite, any user's large message would use up the share of the node's own appends.
+    return account_.reserve(Account::Direction::kConnection, next->total());
   }
   return account_.reserve(direction_for(next->payload), request_cost(next->header, next->payload));
 }
@@ -115,7 +117,7 @@ Result<Grant> ServerSession::take_memory(const wire::Request& request, std::size
   // and Raft's window bounds them here.
   const std::size_t cost = request_cost(header_bytes, 0) + payload_bytes;
   if (!internal) return pool.try_acquire({.name = "(unauthenticated)"}, cost);
-  return pool.try_acquire({.name = request.acts_for(), .direction = direction_for(payload_bytes)},
+  return pool.try_acquire({.name = account_of(request), .direction = direction_for(payload_bytes)},
                           cost);
 }
 

@@ -280,6 +280,11 @@ void AuditLog::commit(schema::AuditEvent event, Duration limit, Reply<Done> repl
     batch.set_id(ids_.next());
   }
   net::Call call = audit_call(batch);
+  // There is one request for each change, so a user could otherwise use up the node's own share of
+  // the connection to the leader.
+  if (const std::string& user = batch.events(0).user(); router_.users()->contains(user)) {
+    call.request.set_account(user);
+  }
   call.done = [this, batch = std::move(batch),
                back =
                    std::make_shared<Reply<Done>>(std::move(reply))](const net::CallResult& result) {

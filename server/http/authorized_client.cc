@@ -249,6 +249,7 @@ std::future<net::CallResult> AuthorizedClient::send_request_async(wire::Request 
                                                                   net::Retry retry,
                                                                   Payload payload) {
   request.set_acts_for(user_);
+  request.set_account(watchdog_.account());
   set_origin(authenticator_.node().router, caller_, request);
   return client_->send_request_async(std::move(request), shard, retry, std::move(payload));
 }

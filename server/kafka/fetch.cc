@@ -243,6 +243,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
     Call call{.request = {},
               .payload = {},
               .deadline = job_.now() + Exchange::kCallTimeout,
+              .account = {.name = job_.link().account},
               .memory = request.memory};
     wire::ReadRequest& wanted = *call.request.mutable_read();
     wanted.set_stream(part.shard.stream.value());

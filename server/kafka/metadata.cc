@@ -103,6 +103,7 @@ void await_shards(Exchange& exchange, const wire::StreamInfo& stream,
     net::Call call;
     call.shard = ShardKey{.stream = StreamId(stream.id()), .shard = ShardNumber(shard)};
     call.request.set_acts_for(Caller::kNode);
+    call.request.set_account(exchange.link().account);
     wire::OffsetsRequest& offsets = *call.request.mutable_offsets();
     offsets.set_stream(stream.id());
     offsets.set_shard(shard);
@@ -358,6 +359,7 @@ void serve(Job<FindCoordinator>& job) {
   if (job.table().find(kConsumersStream) != nullptr) return name_coordinator(job);
   net::Call call;
   call.request.set_acts_for(Caller::kNode);
+  call.request.set_account(job.link().account);
   call.request.mutable_consumers()->mutable_find()->set_create(true);
   job.call_cluster(
       std::move(call), Exchange::kCallTimeout, [&job](const Result<wire::Response>& reply) {

@@ -238,6 +238,7 @@ void Exchange::call_cluster(net::Call call, Duration time_limit,
                             std::move_only_function<void(Result<wire::Response>)> then) {
   if (call.request.acts_for().empty()) {
     call.request.set_acts_for(name_to_act_for(*router().users(), link_->caller));
+    call.request.set_account(link_->account);
     set_origin(router(), link_->caller, call.request);
   }
   using Result = net::CallResult;

@@ -7,7 +7,7 @@
 
 #include "net/client/asio_client.h"
 #include "net/client/client.h"
-#include "net/wire/rpc_session.h"
+#include "net/wire/request_account.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "server/access/caller.h"

@@ -113,7 +113,7 @@ void Balancer::tick(const ServiceContext& context, MetaGroup& meta) {
   if (now.monotonic >= state_.next_measure) {
     // Ticks may come a little early.
     state_.next_measure = now.monotonic + kMeasureInterval - kMeasureInterval / 20;
-    measure_cluster(context, {}, [this, &context, term](ClusterLoad load) {
+    measure_cluster(context, {}, {}, [this, &context, term](ClusterLoad load) {
       context.router.on_meta([this, term, load = std::move(load)](MetaGroup& leader) {
         if (term == state_.term) note(load, leader);
       });

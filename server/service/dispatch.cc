@@ -13,11 +13,13 @@
 #include <utility>
 
 #include "net/proto/client.pb.h"
+#include "net/wire/request_account.h"
 #include "net/wire/resource_budget.h"
 #include "net/wire/session_resources.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/audit/audit_log.h"
 #include "server/group/router.h"
@@ -228,6 +230,13 @@ void serve_safely(const ServiceContext& context, Call call, const std::shared_pt
   }
 }
 
+// An internal request is charged to the client for which a node has sent it.
+std::string account_name_of(const Router& router, const Call& call) {
+  const std::string& named = net::account_of(call.request);
+  if (!named.empty() && is_internal_client(*router.users(), call.caller)) return named;
+  return account_name(router, call.caller);
+}
+
 }  // namespace
 
 void dispatch(const ServiceContext& context, Call call, Respond respond) {
@@ -235,7 +244,7 @@ void dispatch(const ServiceContext& context, Call call, Respond respond) {
   call.deadline =
       context.router.now().monotonic +
       (requested == Duration::zero() ? kDefaultDeadline : std::min(requested, kDeadlineMax));
-  call.account = {.name = account_name(context.router, call.caller),
+  call.account = {.name = account_name_of(context.router, call),
                   .direction = call.request.has_append() ? net::Account::Direction::kWrite
                                                          : net::Account::Direction::kRead};
   if (reveals_content(call.request)) respond = checked_again(context, call, std::move(respond));

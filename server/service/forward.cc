@@ -10,7 +10,6 @@
 
 #include "net/client/call.h"
 #include "net/routing/routing_table.h"
-#include "net/wire/search_request_detection.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -38,6 +37,13 @@ bool is_member_address(const ServiceContext& context, const std::string& address
   });
 }
 
+// kNotLeader makes the client look for another route, which does not help if the request has
+// exceeded a limit.
+Errc code_if_unsent(const Error& error) {
+  const bool over_limit = error.code() == Errc::kOverloaded || error.code() == Errc::kTooLarge;
+  return over_limit ? error.code() : Errc::kNotLeader;
+}
+
 }  // namespace
 
 bool is_for_another_node(const ServiceContext& context, const Call& call) {
@@ -54,7 +60,8 @@ void forward_request(const ServiceContext& context, Call call, Respond respond) 
         failure(Error(Errc::kNotLeader, fmt::format("node {} knows no node at {}", node, target))));
   }
   call.request.clear_forward_to();
-  if (net::is_search(call.request)) call.request.set_account(search_account(context, call));
+  // Clients without a login all act for the same pseudo-user, and must not share one account.
+  call.request.set_account(search_account(context, call));
   call.request.set_acts_for(forwarded_user(context, call.caller));
   set_origin(context.router, call.caller, call.request);
   // The other node records the event.
@@ -70,7 +77,7 @@ void forward_request(const ServiceContext& context, Call call, Respond respond) 
                 back = std::make_shared<Respond>(std::move(respond))](net::CallResult result) {
     if (result.error && !result.response.has_failure()) {
       return (*back)(
-          failure(Error(result.maybe_processed ? no_response_code : Errc::kNotLeader,
+          failure(Error(result.maybe_processed ? no_response_code : code_if_unsent(*result.error),
                         fmt::format("forwarded by node {}: {}", node, result.error->message()))));
     }
     ServiceReply reply{.response = std::move(result.response), .payload = {}};

@@ -13,8 +13,9 @@ namespace lignum::server {
 
 // Sends the request once, on the caller's behalf, to the member at Request.forward_to, and relays
 // its response. The caller's permissions must have been checked; the other node checks them again.
-// Without a response, the error is kNotLeader if the request was not sent, and otherwise
-// kUnknownOutcome for a change and kUnavailable for a read. Thread-safe.
+// Without a response, the error is kUnknownOutcome for a change and kUnavailable for a read. If the
+// request was not sent, it is kNotLeader, or kOverloaded or kTooLarge if the request exceeds the
+// caller's share or the size limit of the connection to that node. Thread-safe.
 void forward_request(const ServiceContext& context, Call call, Respond respond);
 
 }  // namespace lignum::server

@@ -19,6 +19,7 @@
 #include "net/proto/client.pb.h"
 #include "net/proto/moves.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/data/data_group.h"
@@ -152,7 +153,7 @@ void measure_node(const ServiceContext& context, std::optional<StreamId> stream,
 }
 
 void measure_cluster(const ServiceContext& context, const std::string& stream,
-                     std::function<void(ClusterLoad)> done) {
+                     const net::Account& account, std::function<void(ClusterLoad)> done) {
   const auto table = context.router.table();
   const auto nodes = std::make_shared<Deps<NodePart>>(
       table->nodes().size(),
@@ -173,6 +174,7 @@ void measure_cluster(const ServiceContext& context, const std::string& stream,
                    });
     } else if (auto address = context.address_of(node); address && !address->empty()) {
       call.request.mutable_section()->mutable_load()->set_stream(stream);
+      call.request.set_account(account.name);
       call.address = *std::move(address);
       call.retry = net::Retry::kNever;
       context.router.send_request(std::move(call), kNode);

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/types.h"
 
 namespace lignum::server {
@@ -35,9 +36,10 @@ struct ClusterLoad {
 };
 
 // Queries all nodes, and waits at most two seconds. `stream` names the stream to report; if it is
-// empty, the nodes report their busiest shards.
+// empty, the nodes report their busiest shards. The requests are charged to `account`, or to the
+// node if its name is empty.
 void measure_cluster(const ServiceContext& context, const std::string& stream,
-                     std::function<void(ClusterLoad)> done);
+                     const net::Account& account, std::function<void(ClusterLoad)> done);
 
 // Returns the load figure that the balancer uses: bytes per second, plus a fixed cost for each
 // batch (server/state/meta/shard_balance.h).

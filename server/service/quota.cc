@@ -96,7 +96,7 @@ std::string search_account(const ServiceContext& context, const Call& call) {
   // Without users, nodes have no login and every client has full access.
   const bool trusted = call.caller.has_token || context.router.users()->empty();
   const std::string& named = call.request.account();
-  if (trusted && !named.empty()) return named.substr(0, kAccountBytesMax);
+  if (trusted && !named.empty()) return cut_text(named, kAccountBytesMax);
   return account_name(context.router, call.caller);
 }
 

@@ -43,8 +43,8 @@ void charge_bytes(const ServiceContext& context, const Caller& caller, RateLimit
 void charge_read(const ServiceContext& context, const Caller& caller,
                  std::span<const Payload> records);
 
-// Returns the name of the account that pays for a search: Request.account if a node has sent it,
-// else the caller's own.
+// Returns the name of the account that pays for a search or a forwarded request: Request.account if
+// a node has sent it, else the caller's own.
 [[nodiscard]] std::string search_account(const ServiceContext& context, const Call& call);
 
 // Counts `cpu_time` against the --search-cpu of the user `account`, if there is one.

@@ -8,6 +8,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -115,6 +116,7 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
         search_(std::move(call.search)),
         deadline_(call.deadline),
         memory_(std::move(call.memory)),
+        account_(std::move(call.account.name)),
         respond_(std::move(respond)) {}
 
   void begin() {
@@ -160,6 +162,8 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
     if (request.has_offsets()) request.mutable_offsets()->set_linearizable(true);
     net::Call call;
     call.request = std::move(request);
+    // The request acts for the node, but must not use up the node's share of the connection.
+    call.request.set_account(account_);
     if (search_ && call.request.has_read()) {
       call.request.set_account(search_->account().name);
       call.cancelled = search_->cancelled();
@@ -347,6 +351,7 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
   const std::shared_ptr<Search> search_;
   const MonotonicTime deadline_;
   const std::shared_ptr<net::Grant> memory_;
+  const std::string account_;
   Respond respond_;
   // For an offsets request: the reply so far, and which fields an older section has supplied.
   ServiceReply reply_;

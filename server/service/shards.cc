@@ -113,8 +113,8 @@ void with_metadata(const Router& router, MonotonicTime deadline, Respond respond
 
 void serve_load(const ServiceContext& context, const Call& call, Respond respond) {
   const std::string& name = call.request.shards().load().stream();
-  auto measure = [&context, name, caller = call.caller](Respond back) {
-    measure_cluster(context, name,
+  auto measure = [&context, name, caller = call.caller, account = call.account](Respond back) {
+    measure_cluster(context, name, account,
                     [&context, name, caller,
                      back = std::make_shared<Respond>(std::move(back))](const ClusterLoad& load) {
                       (*back)(list_shards(*context.router.table(), load, name,

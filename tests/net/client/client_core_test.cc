@@ -716,6 +716,33 @@ TEST(ConnectionCoreTest, RefusesRequestsBeyondOutstandingLimit) {
   EXPECT_EQ(finished.front().result.error->code(), Errc::kOverloaded);
 }
 
+// Returns a request as a node sends it on behalf of a client.
+wire::Request internal_request(const std::string& acts_for, const std::string& account = "") {
+  wire::Request request;
+  request.set_acts_for(acts_for);
+  request.set_account(account);
+  request.mutable_stat();
+  return request;
+}
+
+TEST(ConnectionCoreTest, AccountAtItsLimitLeavesRoomForOthers) {
+  ConnectionCore connection({.address = "a:1", .client_name = "test", .acts_for_others = true});
+  std::uint64_t token = 0;
+  const auto accepts = [&](wire::Request request) {
+    connection.submit(++token, std::move(request), {}, MonotonicTime(kSecond), MonotonicTime());
+    return connection.take_finished().empty();
+  };
+  while (accepts(internal_request("eve"))) ASSERT_LE(token, ConnectionCore::kOutstandingMax);
+  connection.cancel(1);
+  EXPECT_EQ(connection.take_finished().size(), 1U);
+  EXPECT_TRUE(accepts(internal_request("eve")));
+  EXPECT_FALSE(accepts(internal_request("eve", "ada")));
+  EXPECT_FALSE(accepts(internal_request("__node", "eve")));
+  EXPECT_TRUE(accepts(internal_request("ada")));
+  EXPECT_TRUE(accepts(internal_request("__node")));
+  EXPECT_TRUE(accepts(internal_request("__anonymous", "10.0.0.1")));
+}
+
 TEST(RoutingCacheTest, OlderTablesAreIgnored) {
   RoutingCache cache;
   wire::Response resolve;
