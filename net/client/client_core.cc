@@ -364,6 +364,9 @@ void ClientCore::learn(const Pending& pending, const CallResult& result, Monoton
     observe(result.response, now);
     return;
   }
+  // The caller chose the node and the deadline, so the failure says nothing about the cached
+  // routes. A user who forwards requests could otherwise keep erasing the leaders that others need.
+  if (!pending.call.address.empty()) return;
   const auto group = group_of(pending.call.request);
   if (!pending.call.shard && !group) {
     // No leader is needed, so another node may serve this call.

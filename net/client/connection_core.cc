@@ -40,11 +40,32 @@ ConnectionCore::ConnectionCore(Options options)
       backoff_(options_.backoff, options_.seed),
       attempt_timeout_(std::min(kInitialConnectTimeout, options_.connect_timeout)) {}
 
+bool ConnectionCore::is_shared() const {
+  return options_.acts_for_others || options_.client_name == kInternalClientName;
+}
+
+bool ConnectionCore::fits(const wire::Request& request, const Payload& payload) const {
+  // transmit() adds the id and the deadline.
+  constexpr std::size_t kAddedBytesMax = 17;
+  const std::size_t header_bytes = request.ByteSizeLong() + kAddedBytesMax;
+  return header_bytes <= MessageLimits().header_bytes_max &&
+         kPrefixBytes + header_bytes + payload.size() <= limits_.message_bytes;
+}
+
 void ConnectionCore::submit(std::uint64_t token, wire::Request request, Payload payload,
                             MonotonicTime deadline, MonotonicTime now) {
   if (state_ == State::kBackoff) {
     CHECK(last_error_.has_value());
     finish(token, *last_error_, false);
+    return;
+  }
+  // A request that was within the limits when a node received it has grown by the fields that name
+  // its user. The server would respond to it by closing the connection.
+  if (is_shared() && !fits(request, payload)) {
+    finish(token,
+           Error(Errc::kTooLarge, "the request is too large to be sent to " + options_.address +
+                                      "; make it smaller"),
+           false);
     return;
   }
   auto slot = slots_.try_acquire({.name = account_of(request)}, 1);
@@ -207,6 +228,7 @@ void ConnectionCore::on_message(std::uint64_t generation, wire::Response respons
     return;
   }
   ++messages_received_;
+  overdue_since_.reset();
   on_bytes(generation, now);
   if (const auto final_error = failure_of(response); response.id() == 0 && final_error) {
     // The node reports why it is closing the connection (docs/wire_protocol.md).
@@ -293,7 +315,7 @@ void ConnectionCore::on_tick(MonotonicTime now) {
     }
   }
   expire_waiting(now);
-  const bool missed = expire_sent(now);
+  const bool missed = expire_sent(now) && on_missed_deadline(now);
   const MonotonicTime end = silence_end();
   if (missed || (pinged_at_ && now >= end && now < end + kLate)) {
     lose(Error(Errc::kUnavailable, options_.address + " stopped responding"), now);
@@ -302,10 +324,20 @@ void ConnectionCore::on_tick(MonotonicTime now) {
   }
 }
 
-MonotonicTime ConnectionCore::silence_end() const {
-  if (state_ != State::kReady || sent_.empty() || sent_.size() >= kPingOutstandingMax) {
-    return MonotonicTime::max();
+bool ConnectionCore::on_missed_deadline(MonotonicTime now) {
+  if (!is_shared()) return true;
+  if (!overdue_since_) {
+    overdue_since_ = now;
+    // The ping ensures that a healthy node sends a message, even if it never answers the request.
+    if (!pinged_at_) ping(now);
   }
+  return now - *overdue_since_ >= options_.ping_after + options_.ping_timeout;
+}
+
+MonotonicTime ConnectionCore::silence_end() const {
+  // A server reads a shared connection however many requests are outstanding.
+  const bool is_unread = !is_shared() && sent_.size() >= kPingOutstandingMax;
+  if (state_ != State::kReady || sent_.empty() || is_unread) return MonotonicTime::max();
   return pinged_at_ ? *pinged_at_ + options_.ping_timeout : quiet_since_ + options_.ping_after;
 }
 

@@ -51,6 +51,12 @@ namespace lignum::net {
 //
 // Idle connections are not pinged, nor are those with so many outstanding requests that the server
 // has stopped reading.
+//
+// The connection of a node's internal client is *shared*: it carries the requests of many users,
+// who choose their deadlines and sizes, so no single request may close it. A missed deadline only
+// causes a ping, and the connection is lost if another deadline is missed `ping_after` plus
+// `ping_timeout` later, still without a complete message. A request that exceeds the server's size
+// limits ends with kTooLarge and is not sent.
 class ConnectionCore {
  public:
   struct Options {
@@ -191,6 +197,9 @@ class ConnectionCore {
     std::optional<std::uint64_t> id = std::nullopt;
   };
 
+  [[nodiscard]] bool is_shared() const;
+  // True if the server would accept a message of this size.
+  [[nodiscard]] bool fits(const wire::Request& request, const Payload& payload) const;
   void open(MonotonicTime now);
   void transmit(Waiting waiting, MonotonicTime now);
   void handshake(MonotonicTime now);
@@ -204,6 +213,8 @@ class ConnectionCore {
   // Ends the sent requests whose deadlines have passed. Returns true if no complete message has
   // arrived since an expired request was sent.
   [[nodiscard]] bool expire_sent(MonotonicTime now);
+  // Called if expire_sent() has returned true. Returns true if the connection must be closed.
+  [[nodiscard]] bool on_missed_deadline(MonotonicTime now);
   // When the node must be pinged, or the connection is lost because the node is silent.
   [[nodiscard]] MonotonicTime silence_end() const;
   void ping(MonotonicTime now);
@@ -223,6 +234,8 @@ class ConnectionCore {
   MonotonicTime quiet_since_;
   // When the node was pinged, if that was after quiet_since_.
   std::optional<MonotonicTime> pinged_at_;
+  // For a shared connection: when the first deadline after the last complete message was missed.
+  std::optional<MonotonicTime> overdue_since_;
   Limits limits_;
   // The cluster ID in the last reply to a hello.
   std::string cluster_;

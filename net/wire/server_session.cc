@@ -274,7 +274,11 @@ void ServerSession::send(const wire::Response& response, std::vector<Payload> pa
   if (broken_) return;
   output_.write([&](std::vector<std::byte>& own) { append_message(own, response, payload); });
   for (Payload& slice : payload) output_.add(std::move(slice));
-  if (output_.bytes() > options_.output_bytes_hard_max) {
+  // In a large internal pool, one user's share of replies can exceed the limit. That pool bounds
+  // them already, and closing the connection would fail the requests of all other users.
+  const std::size_t bytes = output_.bytes();
+  const std::size_t limited = account_.is(Kind::kInternal) ? account_.uncovered(bytes) : bytes;
+  if (limited > options_.output_bytes_hard_max) {
     output_.clear();
     broken_ = Error(Errc::kOverloaded, "the client does not read its replies");
   }

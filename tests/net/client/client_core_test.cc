@@ -743,6 +743,35 @@ TEST(ConnectionCoreTest, AccountAtItsLimitLeavesRoomForOthers) {
   EXPECT_TRUE(accepts(internal_request("__anonymous", "10.0.0.1")));
 }
 
+ClientCore::Options internal_client_options() {
+  return {.endpoints = {"a:1"}, .client_name = "test", .own_name = "__node"};
+}
+
+TEST(ClientCoreTest, ShortDeadlineDoesNotCloseSharedConnection) {
+  Wire wire(internal_client_options());
+  wire.call(Retry::kNever);
+  wire.accept();
+  const auto other = wire.take();
+  wire.call(Retry::kNever, kMillisecond);
+  wire.pass(100 * kMillisecond);
+  EXPECT_EQ(wire.code(0), "timeout");
+  EXPECT_EQ(wire.closed, 0);
+  wire.answer(other, stat_reply());
+  EXPECT_EQ(wire.code(1), "ok");
+}
+
+TEST(ClientCoreTest, SharedConnectionClosesIfShortCallsKeepGettingNoReply) {
+  Wire wire(internal_client_options());
+  wire.call(Retry::kNever);
+  wire.accept();
+  wire.answer(wire.take(), stat_reply());
+  for (int i = 0; i < 8 && wire.closed == 0; ++i) {
+    wire.call(Retry::kNever, kSecond / 2);
+    wire.pass(kSecond / 2);
+  }
+  EXPECT_EQ(wire.closed, 1);
+}
+
 TEST(RoutingCacheTest, OlderTablesAreIgnored) {
   RoutingCache cache;
   wire::Response resolve;
