@@ -147,6 +147,7 @@ template <class Ends>
 void end_if(std::vector<EpochWaiters::Waiter>& waiters, const Ends& ends) {
   for (EpochWaiters::Waiter& each : std::exchange(waiters, {})) {
     if (ends(each)) {
+      each.slot = {};
       each.callback({});
     } else {
       waiters.push_back(std::move(each));
@@ -159,10 +160,12 @@ void end_if(std::vector<EpochWaiters::Waiter>& waiters, const Ends& ends) {
 void EpochWaiters::add(Waiter waiter) {
   if (stopped_) return waiter.callback({});
   std::erase_if(waiters_, [](const Waiter& each) { return each.closed && *each.closed; });
-  if (waiters_.size() >= kEpochWaitersMax) {
+  auto slot = slots_.try_acquire({.name = waiter.account}, 1);
+  if (!slot) {
     return waiter.callback(
         fail(Errc::kOverloaded, "too many clients are watching the cluster on this node"));
   }
+  waiter.slot = *std::move(slot);
   waiters_.push_back(std::move(waiter));
 }
 

@@ -13,8 +13,10 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <string>
 #include <vector>
 
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -120,6 +122,7 @@ class ReadWaiters {
 // metadata) is above the one that the client knows, at its deadline, or when the group stops.
 class EpochWaiters {
  public:
+  // The limit for one account. All accounts share twice as many places by the rule of net::Budget.
   static constexpr std::size_t kEpochWaitersMax = 1000;
 
   struct Waiter {
@@ -130,6 +133,10 @@ class EpochWaiters {
     std::shared_ptr<const std::atomic<bool>> closed;
     // Receives success even if nothing has changed, or kOverloaded if there are too many waiters.
     std::move_only_function<void(Result<void>)> callback;
+    // The name of the account whose share the waiter occupies. Empty for the node itself.
+    std::string account{};
+    // The waiter's place, set by add().
+    net::Grant slot{};
   };
 
   // Adds a waiter; after stop(), ends it immediately. Waiters whose connection has closed are
@@ -145,6 +152,7 @@ class EpochWaiters {
   [[nodiscard]] std::optional<MonotonicTime> earliest_deadline() const;
 
  private:
+  net::Budget slots_ = net::Budget({.name = "cluster watch", .units = 2 * kEpochWaitersMax});
   std::vector<Waiter> waiters_;
   bool stopped_ = false;
 };

@@ -180,6 +180,8 @@ struct ReadRequest {
   // reactor. If memory is short, the reply has fewer batches, or the read fails with kOverloaded.
   // May be null.
   std::shared_ptr<net::Grant> memory = {};
+  // The name of the account whose share of the group's waiting reads this read occupies.
+  std::string account{};
 };
 
 struct ReadOutcome {

@@ -129,7 +129,8 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
     return {.shard = part.shard,
             .from = std::max(part.next, part.first),
             .close = std::nullopt,
-            .confirm_by = job_.now() + Exchange::kCallTimeout};
+            .confirm_by = job_.now() + Exchange::kCallTimeout,
+            .account = job_.link().account};
   }
 
   // Notes the bounds of the shard, or the error.

@@ -168,10 +168,13 @@ void serve_cluster(const ServiceContext& context, const Call& call, Respond resp
            .above = Epoch(request.above_epoch()),
            .deadline = call.deadline - kReplyMargin,
            .closed = call.closed,
-           .callback = [&context,
-                        respond = std::move(respond)](const Result<void>& waited) mutable {
-             respond(waited ? members_of_cluster(context) : failure(waited.error()));
-           }}](MetaGroup& meta) mutable { meta.when_changed(std::move(waiter)); });
+           .callback =
+               [&context, respond = std::move(respond)](const Result<void>& waited) mutable {
+                 respond(waited ? members_of_cluster(context) : failure(waited.error()));
+               },
+           .account = call.account.name}](MetaGroup& meta) mutable {
+        meta.when_changed(std::move(waiter));
+      });
 }
 
 void serve_join(const ServiceContext& context, const Call& call, Respond respond) {

@@ -145,17 +145,17 @@ PendingRead prepare_read(const wire::ReadRequest& wanted,
 }
 
 void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wanted,
-                const std::shared_ptr<Search>& search, MonotonicTime deadline,
-                const std::shared_ptr<net::Grant>& memory, Respond respond) {
-  const auto job = search ? std::make_shared<PooledSearchJob>(search) : nullptr;
+                const ReadContext& context, MonotonicTime deadline, Respond respond) {
+  const auto job = context.search ? std::make_shared<PooledSearchJob>(context.search) : nullptr;
   const auto read =
-      std::make_shared<PendingRead>(prepare_read(wanted, job, memory, std::move(respond)));
+      std::make_shared<PendingRead>(prepare_read(wanted, job, context.memory, std::move(respond)));
   ReadRequest& request = read->request;
   const MonotonicTime waits_until = router.now().monotonic + wanted.wait_ms() * kMillisecond;
   request.deadline = std::min(waits_until, deadline);
   request.linearizable = wanted.linearizable();
   request.confirm_by = deadline;
   request.known_shards = wanted.known_shards();
+  request.account = context.account;
   if (wanted.has_close_us()) request.close = wall_time(wanted.close_us());
   const auto sent = router.on_group(group, [read](DataGroup& data_group) {
     data_group.read(read->request, std::move(read->reply));

@@ -37,11 +37,18 @@ void serve_append(const ServiceContext& context, Call call, Respond respond);
 // The read services: read a section's batches from an offset, and get its first and next offsets.
 // These and serve_trim() use this node's replica of `group` (see shard_section_routing.h).
 
-// `search` holds the query of a filtering or counting read, and is otherwise null. `memory`, unless
-// null, is the request's memory reservation, which is enlarged to cover the reply.
+// The parts of a Call that each read of a section needs.
+struct ReadContext {
+  // Holds the query of a filtering or counting read, and is otherwise null.
+  std::shared_ptr<Search> search;
+  // The request's memory reservation, which is enlarged to cover the reply. May be null.
+  std::shared_ptr<net::Grant> memory;
+  // The name of the account that is charged.
+  std::string account;
+};
+
 void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wanted,
-                const std::shared_ptr<Search>& search, MonotonicTime deadline,
-                const std::shared_ptr<net::Grant>& memory, Respond respond);
+                const ReadContext& context, MonotonicTime deadline, Respond respond);
 void serve_offsets(const Router& router, GroupId group, const wire::OffsetsRequest& wanted,
                    MonotonicTime deadline, Respond respond);
 

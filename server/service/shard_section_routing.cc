@@ -8,7 +8,6 @@
 #include <functional>
 #include <memory>
 #include <optional>
-#include <string>
 #include <utility>
 #include <vector>
 
@@ -16,7 +15,6 @@
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
-#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -59,11 +57,14 @@ void set_shard(wire::Request& request, ShardKey key) {
   request.mutable_offsets()->set_shard(number);
 }
 
+ReadContext read_context_of(const Call& call) {
+  return {.search = call.search, .memory = call.memory, .account = call.account.name};
+}
+
 void serve_here(const Router& router, GroupId group, const wire::Request& request,
-                const std::shared_ptr<Search>& search, MonotonicTime deadline,
-                const std::shared_ptr<net::Grant>& memory, Respond respond) {
+                const ReadContext& context, MonotonicTime deadline, Respond respond) {
   if (request.has_read()) {
-    return serve_read(router, group, request.read(), search, deadline, memory, std::move(respond));
+    return serve_read(router, group, request.read(), context, deadline, std::move(respond));
   }
   if (request.has_trim()) {
     return serve_trim(router, group, request.trim(), deadline, std::move(respond));
@@ -112,11 +113,9 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
       : router_(router),
         shard_(key_of(call.request)),
         sections_(std::move(sections)),
+        context_(read_context_of(call)),
         request_(std::move(call.request)),
-        search_(std::move(call.search)),
         deadline_(call.deadline),
-        memory_(std::move(call.memory)),
-        account_(std::move(call.account.name)),
         respond_(std::move(respond)) {}
 
   void begin() {
@@ -144,7 +143,7 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
     set_shard(request, net::stored_key(shard_, section.number));
     request.set_group(section.group.value());
     const MonotonicTime by = std::min(deadline_, router_.now().monotonic + kLocal);
-    serve_here(router_, section.group, request, search_, by, memory_,
+    serve_here(router_, section.group, request, context_, by,
                [self = shared_from_this(), request, is_enough = std::move(is_enough),
                 then = std::move(then)](ServiceReply local) mutable {
                  const bool good =
@@ -163,10 +162,10 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
     net::Call call;
     call.request = std::move(request);
     // The request acts for the node, but must not use up the node's share of the connection.
-    call.request.set_account(account_);
-    if (search_ && call.request.has_read()) {
-      call.request.set_account(search_->account().name);
-      call.cancelled = search_->cancelled();
+    call.request.set_account(context_.account);
+    if (context_.search && call.request.has_read()) {
+      call.request.set_account(context_.search->account().name);
+      call.cancelled = context_.search->cancelled();
     }
     call.done = [self = shared_from_this(), group, then = std::move(then)](net::CallResult result) {
       then(reply_of(std::move(result), group));
@@ -347,11 +346,9 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
   const Router& router_;
   const ShardKey shard_;
   const std::vector<net::Section> sections_;
+  const ReadContext context_;
   wire::Request request_;
-  const std::shared_ptr<Search> search_;
   const MonotonicTime deadline_;
-  const std::shared_ptr<net::Grant> memory_;
-  const std::string account_;
   Respond respond_;
   // For an offsets request: the reply so far, and which fields an older section has supplied.
   ServiceReply reply_;
@@ -417,8 +414,9 @@ ServiceReply for_shard(const Router& router, ShardKey shard, const net::Section&
 void serve_in_sections(const Router& router, Call call, Respond respond) {
   wire::Request& request = call.request;
   const MonotonicTime deadline = call.deadline;
+  const ReadContext context = read_context_of(call);
   if (request.has_group()) {
-    return serve_here(router, GroupId(request.group()), request, call.search, deadline, call.memory,
+    return serve_here(router, GroupId(request.group()), request, context, deadline,
                       std::move(respond));
   }
   const ShardKey shard = key_of(request);
@@ -429,7 +427,7 @@ void serve_in_sections(const Router& router, Call call, Respond respond) {
   const net::Section newest = router.newest_section(**stream, shard.shard);
   if (request.has_read() && request.read().from_offset() >= newest.first.value()) {
     set_shard(request, net::stored_key(shard, newest.number));
-    return serve_here(router, newest.group, request, call.search, deadline, call.memory,
+    return serve_here(router, newest.group, request, context, deadline,
                       [&router, shard, newest, confirmed = request.read().linearizable(),
                        respond = std::move(respond)](ServiceReply outcome) mutable {
                         // The end of a section that was sealed meanwhile is not the end of the
@@ -447,7 +445,7 @@ void serve_in_sections(const Router& router, Call call, Respond respond) {
                                          std::move(call), std::move(respond))
         ->begin();
   }
-  serve_here(router, newest.group, request, call.search, deadline, call.memory,
+  serve_here(router, newest.group, request, context, deadline,
              [&router, shard, call, respond = std::move(respond)](ServiceReply outcome) mutable {
                const bool sealed = outcome.response.offsets().sealed();
                if (!sealed && !outcome.response.has_failure()) return respond(std::move(outcome));

@@ -48,14 +48,16 @@ void ShardChangeNotifier::watch(WatchRequest request, Reply<WatchOutcome> reply)
     return reply(std::unexpected(*std::move(refusal)));
   }
   const std::optional<WallTime> close = request.close;
-  if (parked_.size() >= kWatchesMax || buggify(Buggify::kServerParkFull)) {
+  auto slot = slots_.try_acquire({.name = request.account}, 1);
+  if (!slot || buggify(Buggify::kServerParkFull)) {
     reply(std::move(outcome));
   } else {
     // The next wake() then scans only the entries that are new.
     request.since = outcome.closed_time;
     earliest_deadline_ =
         parked_.empty() ? request.deadline : std::min(earliest_deadline_, request.deadline);
-    parked_.push_back({.request = std::move(request), .reply = std::move(reply)});
+    parked_.push_back(
+        {.request = std::move(request), .reply = std::move(reply), .slot = *std::move(slot)});
     replica_.wake_by(earliest_deadline_);
   }
   if (close) reader_.request_closed_time(*close);
@@ -84,6 +86,8 @@ void ShardChangeNotifier::schedule_wake() {
 
 void ShardChangeNotifier::wake() {
   for (Parked& parked : std::exchange(parked_, {})) {
+    // Release the place first, or an account at its limit could not park the watch again.
+    parked.slot = {};
     watch(std::move(parked.request), std::move(parked.reply));
   }
 }

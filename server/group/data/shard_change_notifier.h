@@ -11,8 +11,10 @@
 #include <deque>
 #include <functional>
 #include <optional>
+#include <string>
 #include <vector>
 
+#include "net/wire/resource_budget.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
@@ -32,6 +34,8 @@ struct WatchRequest {
   std::optional<WallTime> close;
   // Waits for a change until this time. Does not wait if it is in the past.
   MonotonicTime deadline{};
+  // The name of the account whose share of the group's waiting watches this watch occupies.
+  std::string account{};
 };
 
 struct WatchOutcome {
@@ -55,7 +59,8 @@ class ShardChangeNotifier {
  public:
   // Maximum journal length, at 32 bytes per entry. Older entries are dropped.
   static constexpr std::size_t kEntriesMax = 8192;
-  // Maximum number of waiting watches. Further ones get an immediate reply.
+  // Maximum number of waiting watches of one account. All accounts share twice as many places by
+  // the rule of net::Budget. A watch that gets no place is answered immediately.
   static constexpr std::size_t kWatchesMax = 1024;
   // The journal is freed when it has not been used for this long.
   static constexpr Duration kRetain = 60 * kSecond;
@@ -90,6 +95,8 @@ class ShardChangeNotifier {
   struct Parked {
     WatchRequest request;
     Reply<WatchOutcome> reply;
+    // One unit of slots_.
+    net::Grant slot;
   };
 
   [[nodiscard]] WatchOutcome changes(const WatchRequest& request);
@@ -104,6 +111,7 @@ class ShardChangeNotifier {
   // Consecutive entries up to the last applied one. Empty while the feed is not used.
   std::deque<Change> journal_;
   MonotonicTime retain_until_;
+  net::Budget slots_ = net::Budget({.name = "watch", .units = 2 * kWatchesMax});
   std::vector<Parked> parked_;
   // A lower bound for the deadlines of parked_.
   MonotonicTime earliest_deadline_;

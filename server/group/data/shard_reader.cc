@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "net/routing/shard_moves.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -228,16 +229,18 @@ void ShardReader::read_at_watermark(const ReadRequest& request, const ShardBound
     if (refusal->error.code() == Errc::kSkew) refusal->bounds = bounds;
     return reply(std::unexpected(*std::move(refusal)));
   }
-  if (!waits || stopping_ || parked_count_ >= kParkedMax || buggify(Buggify::kServerParkFull)) {
-    reply(ReadOutcome{.batches = {},
-                      .next = request.from,
-                      .next_after = bounds.last_append,
-                      .bounds = bounds,
-                      .closed_time = bounds.closed_time(replica_.closed_time())});
-    return;
+  if (waits && !stopping_ && !buggify(Buggify::kServerParkFull)) {
+    if (auto slot = slots_.try_acquire({.name = request.account}, 1)) {
+      park(request, std::move(reply), *std::move(slot));
+      if (request.close) request_closed_time(*request.close);
+      return;
+    }
   }
-  park(request, std::move(reply));
-  if (request.close) request_closed_time(*request.close);
+  reply(ReadOutcome{.batches = {},
+                    .next = request.from,
+                    .next_after = bounds.last_append,
+                    .bounds = bounds,
+                    .closed_time = bounds.closed_time(replica_.closed_time())});
 }
 
 std::optional<Refusal> ShardReader::wait_refusal(std::optional<WallTime> close,
@@ -286,13 +289,14 @@ void ShardReader::read_when_confirmed(ReadRequest request, Reply<ReadOutcome> re
   });
 }
 
-void ShardReader::park(const ReadRequest& request, Reply<ReadOutcome> reply) {
+void ShardReader::park(const ReadRequest& request, Reply<ReadOutcome> reply, net::Grant slot) {
   earliest_deadline_ =
       parked_count_ == 0 ? request.deadline : std::min(earliest_deadline_, request.deadline);
   if (request.close) {
     lowest_close_ = lowest_close_ ? std::min(*lowest_close_, *request.close) : *request.close;
   }
-  parked_[request.shard].push_back({.request = request, .reply = std::move(reply)});
+  parked_[request.shard].push_back(
+      {.request = request, .reply = std::move(reply), .slot = std::move(slot)});
   ++parked_count_;
   replica_.wake_by(earliest_deadline_);
 }
@@ -637,10 +641,14 @@ void ShardReader::wake_ready() {
 void ShardReader::wake(ShardKey shard) {
   const auto found = parked_.find(shard);
   if (found == parked_.end()) return;
-  std::vector<PendingRead> all = std::move(found->second);
+  std::vector<ParkedRead> all = std::move(found->second);
   parked_.erase(found);
   parked_count_ -= all.size();
-  for (PendingRead& parked : all) read(parked.request, std::move(parked.reply));
+  for (ParkedRead& parked : all) {
+    // Release the place first, or an account at its limit could not park the read again.
+    parked.slot = {};
+    read(parked.request, std::move(parked.reply));
+  }
 }
 
 std::optional<MonotonicTime> ShardReader::on_timer(const Now& now) {

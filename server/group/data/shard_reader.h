@@ -21,6 +21,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -56,8 +57,10 @@ namespace lignum::server {
 // committed only on demand, at most kClosedTimeEntriesPerSecond per second (invariant F2).
 class ShardReader {
  public:
-  // Limits for the number of parked reads, and for the bytes of the batches in one reply.
+  // Limit for the parked reads of one account. All accounts share twice as many places by the rule
+  // of net::Budget. A read that gets no place is answered immediately.
   static constexpr std::size_t kParkedMax = 16384;
+  // Limit for the bytes of the batches in one reply.
   static constexpr std::size_t kReadBytesMax = std::size_t{4} << 20;
   // Limit for the batches in one reply. Each takes 30 to 50 bytes of the message's header, which is
   // limited (net::MessageLimits::header_bytes_max).
@@ -129,12 +132,19 @@ class ShardReader {
   [[nodiscard]] std::size_t parked() const { return parked_count_; }
 
  private:
+  struct ParkedRead {
+    ReadRequest request;
+    Reply<ReadOutcome> reply;
+    // One unit of slots_.
+    net::Grant slot;
+  };
+
   // Replies to a read that has caught up with its shard, or parks it until something changes.
   void read_at_watermark(const ReadRequest& request, const ShardBounds& bounds,
                          Reply<ReadOutcome> reply);
   // Returns false if the record before `from` is not the one that the reader knows.
   [[nodiscard]] bool continues(const ReadRequest& request, const ShardBounds& bounds) const;
-  void park(const ReadRequest& request, Reply<ReadOutcome> reply);
+  void park(const ReadRequest& request, Reply<ReadOutcome> reply, net::Grant slot);
   void fetch(const ReadRequest& request, const ShardBounds& bounds, Reply<ReadOutcome> reply);
   void fetch_compacted(const ReadRequest& request, const ShardBounds& bounds,
                        Reply<ReadOutcome> reply);
@@ -191,7 +201,8 @@ class ShardReader {
   std::function<bool(StreamId)> is_compacted_;
   // The applied state has everything that was committed before this time.
   MonotonicTime current_at_ = MonotonicTime::min();
-  std::unordered_map<ShardKey, std::vector<PendingRead>> parked_;
+  net::Budget slots_ = net::Budget({.name = "parked read", .units = 2 * kParkedMax});
+  std::unordered_map<ShardKey, std::vector<ParkedRead>> parked_;
   std::size_t parked_count_ = 0;
   // Jobs that wait for the search pool. The limits of the connections bound their number.
   std::map<std::uint64_t, std::vector<PendingRead>> queued_searches_;
