@@ -425,7 +425,8 @@ void AsioClient::turn_tail(OpenTail& tail, MonotonicTime now) {
     call.request = std::move(request.request);
     call.request.set_acts_for(tail.user);
     call.request.set_account(tail.account);
-    if (is_search(call.request)) call.cancelled = tail.cancelled;
+    // A node's connections outlive its users, whose abandoned long polls would stay in their share.
+    if (is_search(call.request) || !tail.user.empty()) call.cancelled = tail.cancelled;
     call.shard = request.shard;
     call.deadline = request.deadline;
     call.retry = request.retry;

@@ -100,7 +100,7 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
     MonotonicTime wakeup = MonotonicTime::max();
     // The user name or IP address that the nodes charge for the tail's requests.
     std::string account{};
-    // Set when the application has destroyed the tail, which cancels its searches on the nodes.
+    // Set when the application has destroyed the tail, which cancels its requests on the nodes.
     std::shared_ptr<std::atomic<bool>> cancelled = std::make_shared<std::atomic<bool>>(false);
   };
 

@@ -1,5 +1,7 @@
 #include "net/rpc/connection.h"
 
+#include <sys/poll.h>
+
 #include <array>
 #include <atomic>
 #include <boost/asio/as_tuple.hpp>
@@ -48,6 +50,12 @@ void end_loop(const std::exception_ptr& thrown) { CHECK(thrown == nullptr); }
 MonotonicTime steady_moment() {
   const auto now = std::chrono::steady_clock::now().time_since_epoch();
   return MonotonicTime(std::chrono::duration_cast<Duration>(now));
+}
+
+// True if the peer has closed or reset the connection, even if unread input precedes the end.
+bool has_peer_closed(tcp::socket& socket) {
+  pollfd polled{.fd = socket.native_handle(), .events = POLLRDHUP, .revents = 0};
+  return ::poll(&polled, 1, 0) > 0;
 }
 
 // The scheduler of a reactor, which its io_context owns.
@@ -141,6 +149,9 @@ void Connection::on_tick(MonotonicTime now, const LoginSlots& logins, bool requi
     close();
     return;
   }
+  // A session at its limit does not read, so it would not see the end of the input until its long
+  // polls expire. The connection stays open, because the unread input may contain appends.
+  if (!session_->wants_read() && has_peer_closed(socket_)) session_->on_peer_closed();
   // Idle for a whole tick: cancel the pending read, which holds the buffer.
   if (!std::exchange(active_, false) && session_->holds_buffer() && reading_) {
     error_code ignored;

@@ -50,6 +50,9 @@ class ProtocolDetector final : public Session {
   void sent(std::size_t bytes) override { inner_->sent(bytes); }
   [[nodiscard]] bool on_tick(MonotonicTime now) override;
   void drain() override;
+  void on_peer_closed() override {
+    if (inner_) inner_->on_peer_closed();
+  }
   [[nodiscard]] bool finished() const override;
   [[nodiscard]] bool is_trusted() const override { return inner_ && inner_->is_trusted(); }
   [[nodiscard]] std::size_t buffer_bytes() const override {

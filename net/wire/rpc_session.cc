@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/proto/alerts.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/client_credentials.h"
 #include "net/wire/request_account.h"
@@ -67,6 +68,14 @@ namespace {
 // Client names, which appear in logs and `stat`, are truncated to this length.
 constexpr std::size_t kClientNameBytesMax = 128;
 
+// True for the requests that can run or wait for minutes, and change nothing. All others end soon
+// by themselves, or must be completed.
+bool is_cancellable(const wire::Request& request) {
+  return is_search(request) || request.read().wait_ms() > 0 || request.has_watch() ||
+         request.cluster().has_above_epoch() ||
+         (request.has_alerts() && request.alerts().action() == wire::AlertsRequest::BACKTEST);
+}
+
 }  // namespace
 
 RpcSession::RpcSession(Shared& shared, const ConnectionInfo& info,
@@ -93,12 +102,16 @@ RpcSession::~RpcSession() {
 
 void RpcSession::close() {
   replies_->close();
-  for (const auto& [id, cancelled] : searches_) *cancelled = true;
+  cancel_all();
+}
+
+void RpcSession::cancel_all() {
+  for (const auto& [id, cancelled] : cancellable_) *cancelled = true;
 }
 
 void RpcSession::cancel(const wire::Request& request) {
-  const auto search = searches_.find(request.cancel().id());
-  if (search != searches_.end()) *search->second = true;
+  const auto found = cancellable_.find(request.cancel().id());
+  if (found != cancellable_.end()) *found->second = true;
   wire::Response response;
   response.mutable_cancel();
   PendingReply(replies_, request.id())(std::move(response), {});
@@ -144,7 +157,7 @@ bool RpcSession::on_tick(MonotonicTime now) {
 }
 
 void RpcSession::reply(PostedReply reply) {
-  searches_.erase(reply.id);
+  cancellable_.erase(reply.id);
   if (session_.handshaken()) {
     session_.reply(reply.id, std::move(reply.response), std::move(reply.payload),
                    std::move(reply.memory));
@@ -187,8 +200,8 @@ void RpcSession::dispatch(ServerSession::Incoming incoming) {
   const std::uint64_t id = incoming.request.id();
   if (incoming.request.has_cancel()) return cancel(incoming.request);
   context_.cancelled = nullptr;
-  if (is_search(incoming.request)) {
-    context_.cancelled = searches_[id] = std::make_shared<std::atomic<bool>>(false);
+  if (is_cancellable(incoming.request)) {
+    context_.cancelled = cancellable_[id] = std::make_shared<std::atomic<bool>>(false);
   }
   context_.memory = incoming.memory;
   shared_.handler.handle(context_, std::move(incoming.request), std::move(incoming.payload),

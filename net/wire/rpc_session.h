@@ -143,8 +143,8 @@ struct RequestContext {
   // The request's grant, which the handler may grow for the reply until it sends the reply. Null
   // for a hello.
   std::shared_ptr<Grant> memory{};
-  // Null unless the request is a search (a read that queries or counts records). Becomes true when
-  // the client cancels it or the connection closes.
+  // Null unless the request is a search (a read that queries or counts records), a long poll or a
+  // back-test. Becomes true when the client cancels it or disconnects.
   std::shared_ptr<const std::atomic<bool>> cancelled{};
   // Null unless the request is a hello with a JWT.
   std::shared_ptr<PresentedJwt> jwt{};
@@ -214,6 +214,7 @@ class RpcSession final : public Session {
   void sent(std::size_t bytes) override { session_.sent(bytes); }
   [[nodiscard]] bool on_tick(MonotonicTime now) override;
   void drain() override { session_.drain(); }
+  void on_peer_closed() override { cancel_all(); }
   [[nodiscard]] bool finished() const override { return session_.finished(); }
   [[nodiscard]] bool is_trusted() const override {
     return context_.has_token || session_.identity().kind == Identity::Kind::kUser;
@@ -236,6 +237,7 @@ class RpcSession final : public Session {
   void dispatch(ServerSession::Incoming incoming);
   void reply(PostedReply reply);
   void cancel(const wire::Request& request);
+  void cancel_all();
 
   Shared& shared_;
   RequestContext context_;
@@ -249,8 +251,8 @@ class RpcSession final : public Session {
   std::shared_ptr<std::atomic<std::uint32_t>> without_login_;
   std::shared_ptr<ReplyBox> replies_;
   ServerSession session_;
-  // Cancellation flags of the outstanding searches, by request id.
-  std::map<std::uint64_t, std::shared_ptr<std::atomic<bool>>> searches_;
+  // Cancellation flags of the outstanding requests that have one, by request id.
+  std::map<std::uint64_t, std::shared_ptr<std::atomic<bool>>> cancellable_;
 };
 
 }  // namespace lignum::net

@@ -1,7 +1,7 @@
 #pragma once
 
 // Tells clients and servers whether a request is a search: a read that filters records with a
-// query, or counts them. Only searches run on the node's search threads and can be cancelled.
+// query, or counts them. Only searches run on the node's search threads.
 
 #include "net/proto/client.pb.h"
 

@@ -117,6 +117,8 @@ Result<Grant> ServerSession::take_memory(const wire::Request& request, std::size
   // and Raft's window bounds them here.
   const std::size_t cost = request_cost(header_bytes, 0) + payload_bytes;
   if (!internal) return pool.try_acquire({.name = "(unauthenticated)"}, cost);
+  // A cancel request is answered immediately and frees memory, so a full pool must not refuse it.
+  if (request.has_cancel()) return Grant();
   return pool.try_acquire({.name = account_of(request), .direction = direction_for(payload_bytes)},
                           cost);
 }

@@ -66,6 +66,9 @@ class Session {
   [[nodiscard]] virtual bool on_tick(MonotonicTime now) = 0;
   // The node is stopping: finish outstanding work, accept nothing new.
   virtual void drain() = 0;
+  // The peer has closed its end while wants_read() is false. The session should end the requests
+  // that only wait, so that it can read the rest of the input. Called at each tick until it does.
+  virtual void on_peer_closed() {}
   // True if nothing is left to do: close the connection when the output has been sent.
   [[nodiscard]] virtual bool finished() const = 0;
   // True if the peer has proved that it belongs to the cluster, or has logged in with a valid key.

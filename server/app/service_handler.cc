@@ -360,7 +360,9 @@ void ServiceHandler::handle(const net::RequestContext& context, wire::Request re
   serve({.request = std::move(request),
          .payload = std::move(payload),
          .caller = std::move(caller),
-         .closed = context.closed,
+         // If the client of a forwarded request disconnects, this connection stays open, and the
+         // forwarding node cancels the request instead.
+         .closed = context.cancelled ? context.cancelled : context.closed,
          .cancelled = context.cancelled,
          .memory = context.memory},
         [reply = std::move(reply)](ServiceReply result) mutable {

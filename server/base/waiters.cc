@@ -142,6 +142,8 @@ std::optional<MonotonicTime> ReadWaiters::earliest_deadline() const {
 
 namespace {
 
+bool is_abandoned(const EpochWaiters::Waiter& waiter) { return waiter.closed && *waiter.closed; }
+
 // A callback may add a waiter.
 template <class Ends>
 void end_if(std::vector<EpochWaiters::Waiter>& waiters, const Ends& ends) {
@@ -159,8 +161,11 @@ void end_if(std::vector<EpochWaiters::Waiter>& waiters, const Ends& ends) {
 
 void EpochWaiters::add(Waiter waiter) {
   if (stopped_) return waiter.callback({});
-  std::erase_if(waiters_, [](const Waiter& each) { return each.closed && *each.closed; });
   auto slot = slots_.try_acquire({.name = waiter.account}, 1);
+  if (!slot && std::ranges::any_of(waiters_, is_abandoned)) {
+    end_if(waiters_, is_abandoned);
+    slot = slots_.try_acquire({.name = waiter.account}, 1);
+  }
   if (!slot) {
     return waiter.callback(
         fail(Errc::kOverloaded, "too many clients are watching the cluster on this node"));
@@ -174,7 +179,8 @@ void EpochWaiters::reached(Epoch epoch) {
 }
 
 void EpochWaiters::expire(MonotonicTime monotonic) {
-  end_if(waiters_, [=](const Waiter& each) { return each.deadline <= monotonic; });
+  end_if(waiters_,
+         [=](const Waiter& each) { return each.deadline <= monotonic || is_abandoned(each); });
 }
 
 void EpochWaiters::stop() {

@@ -129,7 +129,7 @@ class EpochWaiters {
     // The epoch that the client knows.
     Epoch above;
     MonotonicTime deadline{};
-    // Becomes true when the client's connection closes. Null if that is not known.
+    // Becomes true when the client disconnects or cancels the request. Null if that is not known.
     std::shared_ptr<const std::atomic<bool>> closed;
     // Receives success even if nothing has changed, or kOverloaded if there are too many waiters.
     std::move_only_function<void(Result<void>)> callback;
@@ -139,12 +139,12 @@ class EpochWaiters {
     net::Grant slot{};
   };
 
-  // Adds a waiter; after stop(), ends it immediately. Waiters whose connection has closed are
-  // dropped to make space, without a call to their callbacks.
+  // Adds a waiter; after stop(), ends it immediately. If its account has no place left, the
+  // waiters that are `closed` end first.
   void add(Waiter waiter);
   // Reports a new metadata epoch, and ends the waiters whose `above` is less than `epoch`.
   void reached(Epoch epoch);
-  // Ends the waiters whose deadline is at or before `monotonic`.
+  // Ends the waiters that are `closed`, or whose deadline is at or before `monotonic`.
   void expire(MonotonicTime monotonic);
   // Ends all waiters.
   void stop();

@@ -174,7 +174,8 @@ struct ReadRequest {
   MonotonicTime confirm_by{};
   // If true, the reply carries no batches. Its bounds show whether there are records to read.
   bool bounds_only = false;
-  // The caller sets this flag and calls DataGroup::wake_reads() to end the wait early. May be null.
+  // The caller sets this flag to end the wait early: within about a second, or immediately if it
+  // also calls DataGroup::wake_reads(). May be null.
   std::shared_ptr<const std::atomic<bool>> canceled = {};
   // The request's memory reservation. It is grown for the batches of the reply, on the group's
   // reactor. If memory is short, the reply has fewer batches, or the read fails with kOverloaded.

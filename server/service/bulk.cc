@@ -389,7 +389,8 @@ void serve_watch(const ServiceContext& context, const Call& call, Respond respon
             return stream == nullptr || readable(stream->name);
           },
       .deadline = std::min(router.now().monotonic + wait, call.deadline),
-      .account = call.account.name};
+      .account = call.account.name,
+      .canceled = call.cancelled};
   if (wanted.has_close_us()) request.close = wall_time(wanted.close_us());
   const auto back = std::make_shared<Reply<WatchOutcome>>(
       [&context, caller = call.caller, access,

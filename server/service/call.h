@@ -46,9 +46,10 @@ struct Call {
   // The server replies with an error at this time.
   MonotonicTime deadline{};
   Caller caller{};
-  // Becomes true when the connection closes. May be null.
+  // Becomes true when the connection closes or the request is cancelled. May be null.
   std::shared_ptr<const std::atomic<bool>> closed{};
-  // For a search: becomes true when the client cancels it or disconnects. May be null.
+  // For a search, a long poll or a back-test: becomes true when the client cancels it or
+  // disconnects. May be null.
   std::shared_ptr<const std::atomic<bool>> cancelled{};
   // The request comes from the Kafka front end, which has already enforced the caller's quotas. An
   // append then follows Kafka's rules for expired producers and for records without a timestamp.

@@ -7,6 +7,7 @@
 // the contiguous offset range of a shard that one Raft group stores; moving the shard to another
 // group seals the section and starts a new one.
 
+#include <atomic>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -45,6 +46,8 @@ struct ReadContext {
   std::shared_ptr<net::Grant> memory;
   // The name of the account that is charged.
   std::string account;
+  // See Call::cancelled.
+  std::shared_ptr<const std::atomic<bool>> cancelled;
 };
 
 void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wanted,

@@ -58,7 +58,10 @@ void set_shard(wire::Request& request, ShardKey key) {
 }
 
 ReadContext read_context_of(const Call& call) {
-  return {.search = call.search, .memory = call.memory, .account = call.account.name};
+  return {.search = call.search,
+          .memory = call.memory,
+          .account = call.account.name,
+          .cancelled = call.cancelled};
 }
 
 void serve_here(const Router& router, GroupId group, const wire::Request& request,

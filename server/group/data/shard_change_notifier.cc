@@ -11,6 +11,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
+#include "server/group/data/shard_reader.h"
 #include "server/group/requests.h"
 
 namespace lignum::server {
@@ -41,7 +42,7 @@ void ShardChangeNotifier::watch(WatchRequest request, Reply<WatchOutcome> reply)
   const Now now = env_.now();
   const bool closed = request.close && outcome.closed_time >= *request.close;
   if (outcome.reset || !outcome.changed.empty() || closed || stopping_ ||
-      request.deadline <= now.monotonic) {
+      request.deadline <= now.monotonic || request.is_canceled()) {
     return reply(std::move(outcome));
   }
   if (auto refusal = reader_.wait_refusal(request.close, now)) {
@@ -93,6 +94,11 @@ void ShardChangeNotifier::wake() {
 }
 
 std::optional<MonotonicTime> ShardChangeNotifier::on_timer(const Now& now) {
+  if (next_cancel_scan_ <= now.monotonic) {
+    next_cancel_scan_ = now.monotonic + ShardReader::kCancelScanSpacing;
+    const auto is_canceled = [](const Parked& parked) { return parked.request.is_canceled(); };
+    if (std::ranges::any_of(parked_, is_canceled)) wake();
+  }
   if (!parked_.empty() && earliest_deadline_ <= now.monotonic) wake();
   if (!parked_.empty()) return earliest_deadline_;
   if (retain_until_ <= now.monotonic) journal_.clear();

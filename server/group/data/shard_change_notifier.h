@@ -7,9 +7,11 @@
 // closed time is the append time (the leader's timestamp) of its last applied entry; all later
 // entries have later times. A watch is one long poll for changes after such a time.
 
+#include <atomic>
 #include <cstddef>
 #include <deque>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -36,6 +38,10 @@ struct WatchRequest {
   MonotonicTime deadline{};
   // The name of the account whose share of the group's waiting watches this watch occupies.
   std::string account{};
+  // The caller sets this flag to end the wait within about a second. May be null.
+  std::shared_ptr<const std::atomic<bool>> canceled{};
+
+  [[nodiscard]] bool is_canceled() const { return canceled && *canceled; }
 };
 
 struct WatchOutcome {
@@ -80,7 +86,7 @@ class ShardChangeNotifier {
   void on_applied(WallTime append_time, std::optional<ShardKey> changed);
   // A snapshot has replaced the state. All watches get a reset.
   void on_restored();
-  // Replies to watches whose deadline has passed. Returns when to call it next.
+  // Replies to watches that are canceled or past their deadline. Returns when to call it next.
   std::optional<MonotonicTime> on_timer(const Now& now);
   // Replies to all watches.
   void stop();
@@ -115,6 +121,7 @@ class ShardChangeNotifier {
   std::vector<Parked> parked_;
   // A lower bound for the deadlines of parked_.
   MonotonicTime earliest_deadline_;
+  MonotonicTime next_cancel_scan_;
   bool wake_posted_ = false;
   bool stopping_ = false;
   Lifetime lifetime_;

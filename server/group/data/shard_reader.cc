@@ -651,7 +651,24 @@ void ShardReader::wake(ShardKey shard) {
   }
 }
 
+void ShardReader::wake_canceled() {
+  const auto is_canceled = [](const ParkedRead& parked) {
+    return parked.request.canceled && *parked.request.canceled;
+  };
+  std::vector<ShardKey> shards;
+  for (const auto& [shard, parked] : parked_) {
+    if (std::ranges::any_of(parked, is_canceled)) shards.push_back(shard);
+  }
+  // The order of replies must not depend on hashing.
+  std::ranges::sort(shards);
+  for (const ShardKey shard : shards) wake(shard);
+}
+
 std::optional<MonotonicTime> ShardReader::on_timer(const Now& now) {
+  if (next_cancel_scan_ <= now.monotonic) {
+    next_cancel_scan_ = now.monotonic + kCancelScanSpacing;
+    wake_canceled();
+  }
   if (parked_count_ > 0 && earliest_deadline_ <= now.monotonic) {
     // Repeating the reads completes the expired ones and parks the rest, which recomputes the
     // earliest deadline.

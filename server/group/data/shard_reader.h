@@ -70,6 +70,9 @@ class ShardReader {
   static constexpr std::int64_t kClosedTimeEntryBurst = 10;
   // How far a requested closed time may be ahead of this node's clock.
   static constexpr Duration kSkewMax = 500 * kMillisecond;
+  // The minimum time between two scans for canceled long polls. The scans use the group's timer,
+  // which fires at least once per second.
+  static constexpr Duration kCancelScanSpacing = 200 * kMillisecond;
   // A replica returns records of a compacted stream only if it was up to date this recently.
   // Otherwise it might return values whose tombstones the other replicas have already removed.
   static constexpr Duration kCompactedStalenessMax = kSecond;
@@ -123,8 +126,8 @@ class ShardReader {
   void on_bounds_changed(ShardKey shard);
   // A snapshot has replaced the state. Checks all parked reads again.
   void on_restored();
-  // Replies to parked reads whose deadline has passed. Returns when to call on_timer() next, or
-  // nullopt if nothing is scheduled.
+  // Replies to parked reads that are canceled or past their deadline. Returns when to call
+  // on_timer() next, or nullopt if nothing is scheduled.
   std::optional<MonotonicTime> on_timer(const Now& now);
   // Replies to all parked reads and waiting searches.
   void stop();
@@ -193,6 +196,8 @@ class ShardReader {
   // Posts wake_ready(), unless it is posted already.
   void schedule_wake();
   void wake_ready();
+  // Wakes the shards that have a canceled read.
+  void wake_canceled();
   void try_advance_closed_time(const Now& now);
 
   Replica& replica_;
@@ -210,6 +215,7 @@ class ShardReader {
   // Lower bounds for all parked reads. Recomputed when reached.
   MonotonicTime earliest_deadline_;
   std::optional<WallTime> lowest_close_;
+  MonotonicTime next_cancel_scan_;
   // Shards that have changed since the last wake_ready().
   std::vector<ShardKey> ready_;
   bool closed_moved_ = false;

@@ -309,7 +309,7 @@ void MetaGroup::publish() {
 
 void MetaGroup::when_changed(EpochWaiters::Waiter waiter) {
   if (waiter.above < router_.table()->epoch()) return waiter.callback({});
-  replica_.wake_by(waiter.deadline);
+  replica_.wake_by(std::min(waiter.deadline, env_.now().monotonic + kWaiterScanInterval));
   epoch_waiters_.add(std::move(waiter));
 }
 
@@ -323,9 +323,12 @@ std::optional<MonotonicTime> MetaGroup::on_timer(const Now& now) {
     const std::int64_t limit = stream == nullptr ? -1 : stream->retention_bytes;
     return limit < 0 ? std::nullopt : std::optional(static_cast<std::uint64_t>(limit));
   });
-  for (const auto& wanted : {members_.on_timer(now), place_if_due(now), reconcile_if_due(now),
-                             epoch_waiters_.earliest_deadline()}) {
+  for (const auto& wanted : {members_.on_timer(now), place_if_due(now), reconcile_if_due(now)}) {
     if (wanted) next = std::min(next.value_or(*wanted), *wanted);
+  }
+  if (const auto deadline = epoch_waiters_.earliest_deadline()) {
+    // Cancelling a waiter only sets a flag, and an idle group may have no other timer.
+    next = std::min({next.value_or(*deadline), *deadline, now.monotonic + kWaiterScanInterval});
   }
   return next;
 }

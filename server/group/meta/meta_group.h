@@ -151,6 +151,8 @@ class MetaGroup final : public Group {
   static constexpr Duration kReconcileInterval = kSecond;
   // Metadata changes within this time are reconciled together.
   static constexpr Duration kReconcileSoon = 20 * kMillisecond;
+  // How often the group looks for abandoned waiters while any client waits in when_changed().
+  static constexpr Duration kWaiterScanInterval = kSecond;
   // Delay before a failed begin() is repeated.
   static constexpr Duration kBeginRetry = kSecond;
 
