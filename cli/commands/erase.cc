@@ -263,6 +263,13 @@ bool has_empty_term(const query::Node& node) {
   return matches_blank(node.condition) || std::ranges::any_of(node.children, has_empty_term);
 }
 
+// True if a term is what "user=$ID" leaves. The parser reads "user=" as a text to search for, which
+// the records of every user contain.
+bool has_missing_value(const query::Node& node) {
+  if (node.bare && (node.value.ends_with('=') || node.value.ends_with(':'))) return true;
+  return std::ranges::any_of(node.children, has_missing_value);
+}
+
 bool only_excludes(const query::Node& node) {
   using Kind = query::Node::Kind;
   if (node.kind == Kind::kAny) return std::ranges::any_of(node.children, only_excludes);
@@ -283,6 +290,11 @@ Result<void> check_filters(const ReadArguments& arguments, const std::optional<s
     return fail(Errc::kInvalidArgument,
                 "a filter is empty or matches blank text, so it could match every record; check "
                 "for an unset shell variable");
+  }
+  if (has_missing_value(parsed.root())) {
+    return fail(Errc::kInvalidArgument,
+                "a term ends in '=' or ':' without a value; check for an unset shell variable, or "
+                "use --text to search for such a text");
   }
   // A secret that begins with a dash would select every record except those that have it.
   if (!text && only_excludes(parsed.root())) {

@@ -148,6 +148,8 @@ struct Node {
   // True if the node compares a whole value for equality. The parser combines several such
   // comparisons of one field with OR instead of AND.
   bool equality = false;
+  // True if the node searches for the words of `value`, and these were written without quotes.
+  bool bare = false;
 };
 
 }  // namespace lignum::query

@@ -404,6 +404,7 @@ class Parser {
 
   Result<Node> words(Node node, const Text& text) {
     node.value = text.characters;
+    node.bare = text.bare;
     Phrase phrase(text.characters, text.bare ? Phrase::Kind::kWildcard : Phrase::Kind::kWords);
     if (phrase.empty()) {
       return in_.refuse(text.begin,

@@ -70,29 +70,19 @@ TEST_F(EraseCommandTest, RefusesAMissingOrEmptyFilter) {
 }
 
 TEST_F(EraseCommandTest, RefusesWhatAnUnsetVariableLeavesOfAFilter) {
-  const std::vector<std::string> filters = {"--query= ",
-                                            "--query=\t\r\n",
-                                            "--query=\u3000",
-                                            "--query=\u2028",
-                                            "--query=\"\"",
-                                            "--query=\" \"",
-                                            "--query=*",
-                                            "--query=secret OR *",
-                                            "--query=~\"\"",
-                                            "--query=msg:~''",
-                                            "--query=msg=*",
-                                            "--text= ",
-                                            "--text=\u00A0",
-                                            "--grep= ",
-                                            "--grep=secret|",
-                                            "--grep=.*",
-                                            "--grep=\\s+",
-                                            "--grep=^  ",
-                                            "msg=~",
-                                            "user=",
-                                            "user= ",
-                                            "user!=",
-                                            " *",
+  const std::vector<std::string> filters = {"--query= ",      "--query=\t\r\n",
+                                            "--query=\u3000", "--query=\u2028",
+                                            "--query=\"\"",   "--query=\" \"",
+                                            "--query=*",      "--query=secret OR *",
+                                            "--query=~\"\"",  "--query=msg:~''",
+                                            "--query=msg=*",  "--query=user=",
+                                            "--query=user:",  "--query=secret OR /cart?id=",
+                                            "--text= ",       "--text=\u00A0",
+                                            "--grep= ",       "--grep=secret|",
+                                            "--grep=.*",      "--grep=\\s+",
+                                            "--grep=^  ",     "msg=~",
+                                            "user=",          "user= ",
+                                            "user!=",         " *",
                                             " -debug"};
   for (const std::string& filter : filters) {
     const CommandResult result = run_logctl(client_, {"erase", "app", "-S", "@0", filter, "--yes"});
@@ -111,6 +101,7 @@ TEST_F(EraseCommandTest, AcceptsFiltersThatRequireSomeText) {
     EXPECT_THAT(result.err, testing::HasSubstr("erases 12 records")) << filter;
   }
   EXPECT_TRUE(run_logctl(client_, {"erase", "app", "-S", "@0", "--dry-run"}).outcome);
+  EXPECT_TRUE(run_logctl(client_, {"erase", "app", "--query='user='", "--dry-run"}).outcome);
   EXPECT_TRUE(run_logctl(client_, {"erase", "app", "msg:*", "-v", "fine", "--dry-run"}).outcome);
 }
 
