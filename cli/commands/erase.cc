@@ -248,7 +248,9 @@ bool is_blank(std::string_view text) { return blanks_in(text).size() == text.siz
 bool matches_blank(const query::Condition& condition) {
   if (const re2::RE2* const regex = condition.regex()) {
     // A pattern is tested, because its text does not show this: "$A|$B" becomes "secret|".
-    return condition.holds("") || condition.holds(" ") ||
+    // "\b$WORD\b" matches the empty text too, but only at the edge of a word.
+    const bool matches_before_word = regex->Match("a", 0, 0, re2::RE2::ANCHOR_BOTH, nullptr, 0);
+    return matches_before_word || condition.holds("") || condition.holds(" ") ||
            condition.holds(blanks_in(regex->pattern()));
   }
   const std::vector<query::Fragment> fragments = condition.fragments();

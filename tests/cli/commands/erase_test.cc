@@ -70,19 +70,34 @@ TEST_F(EraseCommandTest, RefusesAMissingOrEmptyFilter) {
 }
 
 TEST_F(EraseCommandTest, RefusesWhatAnUnsetVariableLeavesOfAFilter) {
-  const std::vector<std::string> filters = {"--query= ",      "--query=\t\r\n",
-                                            "--query=\u3000", "--query=\u2028",
-                                            "--query=\"\"",   "--query=\" \"",
-                                            "--query=*",      "--query=secret OR *",
-                                            "--query=~\"\"",  "--query=msg:~''",
-                                            "--query=msg=*",  "--query=user=",
-                                            "--query=user:",  "--query=secret OR /cart?id=",
-                                            "--text= ",       "--text=\u00A0",
-                                            "--grep= ",       "--grep=secret|",
-                                            "--grep=.*",      "--grep=\\s+",
-                                            "--grep=^  ",     "msg=~",
-                                            "user=",          "user= ",
-                                            "user!=",         " *",
+  const std::vector<std::string> filters = {"--query= ",
+                                            "--query=\t\r\n",
+                                            "--query=\u3000",
+                                            "--query=\u2028",
+                                            "--query=\"\"",
+                                            "--query=\" \"",
+                                            "--query=*",
+                                            "--query=secret OR *",
+                                            "--query=~\"\"",
+                                            "--query=msg:~''",
+                                            "--query=msg=*",
+                                            "--query=user=",
+                                            "--query=user:",
+                                            "--query=secret OR /cart?id=",
+                                            "--text= ",
+                                            "--text=\u00A0",
+                                            "--grep= ",
+                                            "--grep=secret|",
+                                            "--grep=.*",
+                                            "--grep=\\b\\b",
+                                            "--grep=\\b(secret|)\\b",
+                                            "--grep=\\s+",
+                                            "--grep=^  ",
+                                            "msg=~",
+                                            "user=",
+                                            "user= ",
+                                            "user!=",
+                                            " *",
                                             " -debug"};
   for (const std::string& filter : filters) {
     const CommandResult result = run_logctl(client_, {"erase", "app", "-S", "@0", filter, "--yes"});
@@ -96,7 +111,7 @@ TEST_F(EraseCommandTest, RefusesWhatAnUnsetVariableLeavesOfAFilter) {
 
 TEST_F(EraseCommandTest, AcceptsFiltersThatRequireSomeText) {
   for (const char* const filter :
-       {"--grep=secret|a b", "--query=sec*", "msg=secret", "msg:* -fine"}) {
+       {"--grep=secret|a b", "--grep=\\bsecret\\b", "--query=sec*", "msg=secret", "msg:* -fine"}) {
     const CommandResult result = run_logctl(client_, {"erase", "app", filter, "--dry-run"});
     EXPECT_THAT(result.err, testing::HasSubstr("erases 12 records")) << filter;
   }
