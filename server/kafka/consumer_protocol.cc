@@ -45,6 +45,8 @@ using DescribedAssignment = ConsumerGroupDescribe::Response::Assignment;
 
 // Limit for a member id, an instance id and a rack.
 constexpr std::size_t kMemberNameBytesMax = 1024;
+// Names are checked, sorted and resolved on the reactors, so their number must be bounded.
+constexpr std::size_t kSubscribedNamesMax = 10'000;
 
 // A heartbeat on its way to the coordinator. Most heartbeats omit the subscription, so only the
 // coordinator knows whether a pattern must be matched, and which. It cannot do that on its reactor.
@@ -108,6 +110,12 @@ Checked<void> check_heartbeat_fields(const ConsumerGroupHeartbeat& request) {
       (request.rebalance_ms < 0 || (!request.topics && !request.pattern))) {
     return kafka_error(Code::kInvalidRequest,
                        "a joining member must send its subscription and rebalance timeout");
+  }
+  if (request.topics && request.topics->size() > kSubscribedNamesMax) {
+    return kafka_error(Code::kInvalidRequest,
+                       fmt::format("a subscription may name at most {} topics; subscribe with a "
+                                   "pattern instead",
+                                   kSubscribedNamesMax));
   }
   if (request.assignor && request.assignor != kUniformAssignor &&
       request.assignor != kRangeAssignor) {

@@ -501,6 +501,9 @@ TEST_F(KafkaGroups, InvalidHeartbeatsAreRejected) {
     EXPECT_EQ(client->call(request).error, Code::kInvalidRegularExpression);
   }
   request.pattern = "a.*";
+  request.topics.emplace(10'001, "t");
+  EXPECT_EQ(client->call(request).error, Code::kInvalidRequest);
+  request.topics.reset();
   request.assignor = "sticky";
   EXPECT_EQ(client->call(request).error, Code::kUnsupportedAssignor);
   EXPECT_EQ(state(), "Dead/");
