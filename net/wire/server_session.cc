@@ -151,7 +151,7 @@ std::optional<ServerSession::Incoming> ServerSession::accept(ReceivedMessage mes
   incoming->payload = std::move(message.payload);
   if (!incoming->request.ParseFromArray(message.header.data(),
                                         static_cast<int>(message.header.size()))) {
-    abort_session(Error(Errc::kProtocol, "a message header is not a Request"));
+    reject_unparsable(message.header);
     return std::nullopt;
   }
   const std::size_t header_bytes = message.header.size();
@@ -168,6 +168,24 @@ std::optional<ServerSession::Incoming> ServerSession::accept(ReceivedMessage mes
   outstanding_.emplace(incoming->request.id(), bytes);
   outstanding_bytes_ += bytes;
   return incoming;
+}
+
+void ServerSession::reject_unparsable(Bytes header) {
+  // A front end copies names from its clients into string fields, and protobuf rejects the whole
+  // header if one of them is not UTF-8. Closing an internal connection would fail the requests of
+  // all other users. A CancelRequest has only the field `id`, with the same number as in a Request.
+  wire::CancelRequest only_id;
+  const bool fails_alone = account_.is(Kind::kInternal) &&
+                           only_id.ParseFromArray(header.data(), static_cast<int>(header.size())) &&
+                           only_id.id() != 0 && !outstanding_.contains(only_id.id());
+  if (!fails_alone) {
+    return abort_session(Error(Errc::kProtocol, "a message header is not a Request"));
+  }
+  // The memory that was reserved for this message must not be used for the next one.
+  static_cast<void>(account_.take());
+  reader_.trim();
+  refuse(only_id.id(),
+         Error(Errc::kInvalidArgument, "a name or other text in the request is not valid UTF-8"));
 }
 
 bool ServerSession::admit(const wire::Request& request) {

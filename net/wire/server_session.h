@@ -158,6 +158,8 @@ class ServerSession {
 
  private:
   [[nodiscard]] std::optional<Incoming> accept(ReceivedMessage message);
+  // Closes the connection. On an internal connection, only the request fails if its id is readable.
+  void reject_unparsable(Bytes header);
   // True if the request must be passed to the handler. Otherwise the reply has been sent.
   [[nodiscard]] bool admit(const wire::Request& request);
   // True if the request is a hello that this node understands.

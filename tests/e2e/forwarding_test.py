@@ -133,6 +133,11 @@ class Forwarding(secrets_test.Case):
         self.assertEqual(code_of(ask(connection, request)), TOO_LARGE)
         self.assertIsNone(code_of(ask(waiting, {**self.forwarded, DESCRIBE: {1: "app"}})))
 
+    def test_name_that_is_not_utf8_fails_alone(self):
+        waiting = self.park(self.entry, self.ada, [{**self.forwarded, CLUSTER: {40: 1 << 40}}])
+        self.assertEqual(self.entry.get("/v1/streams/%ff", self.eve).status, 400)
+        self.assertIsNone(code_of(ask(waiting, {**self.forwarded, DESCRIBE: {1: "app"}})))
+
 
 if __name__ == "__main__":
     secrets_test.PROGRAMS = pathlib.Path(sys.argv.pop(1)).resolve()
