@@ -61,7 +61,7 @@ class ClientSocket : public std::enable_shared_from_this<ClientSocket> {
   // Connects to host:port or [v6]:port. Ends with on_connected or on_lost, which are never called
   // during open().
   void open(const std::string& address);
-  // Queues a message. Never blocks. The queue is limited by ConnectionCore::kOutstandingMax.
+  // Queues a message. Never blocks. ConnectionCore limits the requests that can be in the queue.
   void send(const wire::Request& request, Payload payload);
   // Starts to write all queued messages at once.
   void flush() { write(); }

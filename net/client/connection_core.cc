@@ -27,6 +27,8 @@ constexpr std::int64_t kDeadlineMsMax = 3'600'000;
 // A tick this late means that the client itself was stalled and may have unread replies, so the
 // node is pinged again.
 constexpr Duration kLate = kSecond;
+// The memory of a queued message beyond its bytes, including that of a message that cancels it.
+constexpr std::size_t kQueuedOverheadBytes = 512;
 
 std::uint32_t wire_deadline(MonotonicTime deadline, MonotonicTime now) {
   const std::int64_t left_ms = to_millis(deadline - now + kMillisecond - Duration(1));
@@ -69,7 +71,10 @@ void ConnectionCore::submit(std::uint64_t token, wire::Request request, Payload 
     return;
   }
   auto slot = slots_.try_acquire({.name = account_of(request)}, 1);
-  if (!slot || buggify(Buggify::kNetConnectionBusy)) {
+  const auto abandoned = abandoned_bytes_.find(account_of(request));
+  const bool is_behind =
+      abandoned != abandoned_bytes_.end() && abandoned->second >= kAbandonedBytesMax;
+  if (!slot || is_behind || buggify(Buggify::kNetConnectionBusy)) {
     finish(token,
            Error(Errc::kOverloaded,
                  "too many requests in flight to " + options_.address + "; try again later"),
@@ -101,17 +106,35 @@ void ConnectionCore::cancel(std::uint64_t token) {
     std::erase_if(waiting_, [token](const Waiting& each) { return each.token == token; });
     return finish(token, error, false);
   }
-  const auto found = sent_.find(*id);
-  CHECK(found != sent_.end());
   // Both responses are ignored, like one that comes after its deadline.
   wire::Request request;
   request.set_id(next_id_++);
-  request.mutable_cancel()->set_id(found->first);
+  request.mutable_cancel()->set_id(*id);
   effects_.emplace_back(
       SendMessage{.generation = generation_, .request = std::move(request), .payload = {}});
-  sent_deadlines_.erase({found->second.deadline, found->first});
-  sent_.erase(found);
-  finish(token, error, true);
+  give_up(*id, error);
+}
+
+void ConnectionCore::give_up(std::uint64_t id, Error error) {
+  auto node = sent_.extract(id);
+  CHECK(!node.empty());
+  Sent& sent = node.mapped();
+  sent_deadlines_.erase({sent.deadline, id});
+  finish(sent.token, std::move(error), true);
+  if (sent.charge.bytes == 0 || id <= read_until_) return;
+  abandoned_bytes_[sent.charge.account] += sent.charge.bytes;
+  abandoned_.emplace(id, std::move(sent.charge));
+}
+
+void ConnectionCore::release_abandoned(std::uint64_t id) {
+  read_until_ = std::max(read_until_, id);
+  while (!abandoned_.empty() && abandoned_.begin()->first <= id) {
+    const Charge& charge = abandoned_.begin()->second;
+    const auto total = abandoned_bytes_.find(charge.account);
+    total->second -= charge.bytes;
+    if (total->second == 0) abandoned_bytes_.erase(total);
+    abandoned_.erase(abandoned_.begin());
+  }
 }
 
 void ConnectionCore::move_to(std::string address) {
@@ -120,6 +143,7 @@ void ConnectionCore::move_to(std::string address) {
   if (usable() && state_ != State::kIdle) {
     effects_.emplace_back(CloseSocket{.generation = generation_});
   }
+  release_abandoned(next_id_ - 1);
   options_.address = std::move(address);
   state_ = State::kIdle;
   timer_ = MonotonicTime::max();
@@ -145,9 +169,16 @@ void ConnectionCore::transmit(Waiting waiting, MonotonicTime now) {
     quiet_since_ = now;
     pinged_at_.reset();
   }
+  Charge charge;
+  if (is_shared()) {
+    charge = {
+        .account = account_of(waiting.request),
+        .bytes = kQueuedOverheadBytes + waiting.request.ByteSizeLong() + waiting.payload.size()};
+  }
   sent_.emplace(id, Sent{.token = waiting.token,
                          .deadline = waiting.deadline,
-                         .received_before = messages_received_});
+                         .received_before = messages_received_,
+                         .charge = std::move(charge)});
   sent_deadlines_.emplace(waiting.deadline, id);
   unfinished_.at(waiting.token).id = id;
   effects_.emplace_back(SendMessage{.generation = generation_,
@@ -244,6 +275,7 @@ void ConnectionCore::on_message(std::uint64_t generation, wire::Response respons
     }
     return;
   }
+  release_abandoned(response.id());
   const auto found = sent_.find(response.id());
   if (found == sent_.end()) {
     return;  // a late or duplicate reply
@@ -280,6 +312,8 @@ void ConnectionCore::lose(const Error& error, MonotonicTime now) {
   effects_.emplace_back(CloseSocket{.generation = generation_});
   state_ = State::kBackoff;
   timer_ = now + backoff_.next();
+  // Closing the socket discards its queue.
+  release_abandoned(next_id_ - 1);
   abandon(*last_error_);
 }
 
@@ -367,12 +401,9 @@ void ConnectionCore::expire_waiting(MonotonicTime now) {
 bool ConnectionCore::expire_sent(MonotonicTime now) {
   bool silent = false;
   while (!sent_deadlines_.empty() && sent_deadlines_.begin()->first <= now) {
-    const auto found = sent_.find(sent_deadlines_.begin()->second);
-    silent = silent || messages_received_ == found->second.received_before;
-    finish(found->second.token,
-           Error(Errc::kTimeout, options_.address + " did not respond before the deadline"), true);
-    sent_.erase(found);
-    sent_deadlines_.erase(sent_deadlines_.begin());
+    const std::uint64_t id = sent_deadlines_.begin()->second;
+    silent = silent || messages_received_ == sent_.at(id).received_before;
+    give_up(id, Error(Errc::kTimeout, options_.address + " did not respond before the deadline"));
   }
   return silent;
 }

@@ -57,6 +57,10 @@ namespace lignum::net {
 // causes a ping, and the connection is lost if another deadline is missed `ping_after` plus
 // `ping_timeout` later, still without a complete message. A request that exceeds the server's size
 // limits ends with kTooLarge and is not sent.
+//
+// A request that expires or is canceled after it was sent is *abandoned*. Its caller has released
+// the memory for it, but it may still be in the socket's queue. On a shared connection it therefore
+// counts against its account until a reply shows that the server has read that far.
 class ConnectionCore {
  public:
   struct Options {
@@ -115,6 +119,8 @@ class ConnectionCore {
   // share twice as many by the rule of Budget. Beyond that, submit() ends requests with
   // kOverloaded. The requests of an application all have the same account.
   static constexpr std::size_t kOutstandingMax = 8192;
+  // With this many bytes of abandoned requests, those of the same account end with kOverloaded.
+  static constexpr std::size_t kAbandonedBytesMax = std::size_t{4} << 20;
   // With this many outstanding requests the node is not pinged, because a server stops reading
   // until it has replied to some (docs/wire_protocol.md).
   static constexpr std::size_t kPingOutstandingMax = 4096;
@@ -184,11 +190,17 @@ class ConnectionCore {
     Payload payload;
     MonotonicTime deadline;
   };
+  // What a request occupies until the socket has written it. Empty unless the connection is shared.
+  struct Charge {
+    std::string account;
+    std::size_t bytes = 0;
+  };
   struct Sent {
     std::uint64_t token;
     MonotonicTime deadline;
     // messages_received_ when it was sent.
     std::uint64_t received_before;
+    Charge charge;
   };
   struct Unfinished {
     // One unit of slots_.
@@ -209,6 +221,10 @@ class ConnectionCore {
   // Fails all unfinished requests with kUnavailable and starts the backoff.
   void lose(const Error& error, MonotonicTime now);
   void finish(std::uint64_t token, Error error, bool maybe_processed);
+  // Ends a sent request without a reply.
+  void give_up(std::uint64_t id, Error error);
+  // Releases the charges of the abandoned requests up to `id`.
+  void release_abandoned(std::uint64_t id);
   void expire_waiting(MonotonicTime now);
   // Ends the sent requests whose deadlines have passed. Returns true if no complete message has
   // arrived since an expired request was sent.
@@ -249,6 +265,11 @@ class ConnectionCore {
   // Outstanding requests by id.
   std::map<std::uint64_t, Sent> sent_;
   std::set<std::pair<MonotonicTime, std::uint64_t>> sent_deadlines_;
+  // The abandoned requests by id, and their total size by account.
+  std::map<std::uint64_t, Charge> abandoned_;
+  std::map<std::string, std::size_t> abandoned_bytes_;
+  // The highest id that was answered. The server has read every request up to it.
+  std::uint64_t read_until_ = 0;
   std::vector<Effect> effects_;
   std::vector<Finished> finished_;
 };

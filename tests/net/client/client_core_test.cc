@@ -743,6 +743,33 @@ TEST(ConnectionCoreTest, AccountAtItsLimitLeavesRoomForOthers) {
   EXPECT_TRUE(accepts(internal_request("__anonymous", "10.0.0.1")));
 }
 
+TEST(ConnectionCoreTest, ExpiredRequestsCountUntilTheServerHasReadThem) {
+  ConnectionCore connection({.address = "a:1", .client_name = "test", .acts_for_others = true});
+  const auto reply = [&connection](std::uint64_t id) {
+    wire::Response response;
+    response.set_id(id);
+    response.mutable_hello()->set_protocol_version(1);
+    connection.on_message(1, std::move(response), {}, MonotonicTime());
+  };
+  connection.probe(MonotonicTime());
+  connection.on_connected(1, MonotonicTime());
+  reply(1);
+  const Payload payload{std::vector<std::byte>(ConnectionCore::kAbandonedBytesMax / 2)};
+  std::uint64_t token = 0;
+  const auto outcome = [&](const std::string& user) {
+    const MonotonicTime deadline(kMillisecond);
+    connection.submit(++token, internal_request(user), payload, deadline, MonotonicTime());
+    connection.on_tick(deadline);
+    return connection.take_finished().at(0).result.error.value().code();
+  };
+  EXPECT_EQ(outcome("eve"), Errc::kTimeout);
+  EXPECT_EQ(outcome("eve"), Errc::kTimeout);
+  EXPECT_EQ(outcome("eve"), Errc::kOverloaded);
+  EXPECT_EQ(outcome("ada"), Errc::kTimeout);
+  reply(2);
+  EXPECT_EQ(outcome("eve"), Errc::kTimeout);
+}
+
 ClientCore::Options internal_client_options() {
   return {.endpoints = {"a:1"}, .client_name = "test", .own_name = "__node"};
 }
