@@ -108,6 +108,21 @@ void collect_fields(const Node& node, bool excluded, std::vector<QueriedField>& 
   }
 }
 
+// RE2 expands x{2,999} into a tree before it checks the size of the program, even in a group that
+// is repeated zero times. `text` begins at the brace or the comma before a possible count.
+std::size_t repetition_bytes(std::string_view text) {
+  constexpr std::size_t kCountMax = 1000;
+  constexpr std::size_t kRequiredCopyBytes = 16;
+  constexpr std::size_t kOptionalCopyBytes = 144;
+  std::size_t count = 0;
+  std::size_t at = 1;
+  for (; at < text.size() && text[at] >= '0' && text[at] <= '9'; ++at) {
+    count = std::min(10 * count + static_cast<std::size_t>(text[at] - '0'), kCountMax);
+  }
+  if (text.front() == '{') return count * kRequiredCopyBytes;
+  return text.substr(at).starts_with('}') ? count * kOptionalCopyBytes : 0;
+}
+
 }  // namespace
 
 MatchExtent match_extent_of(const Node& node, const BatchTraits& batch) {
@@ -153,11 +168,14 @@ Result<Query> Query::parse(std::string_view text) {
 
 std::size_t regex_parser_bytes(std::string_view pattern) {
   constexpr std::size_t kBytesPerCharacter = 256;
-  // \pL is a list of 600 ranges.
-  constexpr std::size_t kClassBytes = std::size_t{8} << 10;
+  // \pL has 650 ranges, which RE2 keeps in a tree until it has parsed the enclosing group.
+  constexpr std::size_t kClassBytes = std::size_t{32} << 10;
   std::size_t bytes = pattern.size() * kBytesPerCharacter;
   for (std::size_t at = 1; at < pattern.size(); ++at) {
     if (pattern[at - 1] == '\\' && (pattern[at] == 'p' || pattern[at] == 'P')) bytes += kClassBytes;
+    if (pattern[at - 1] == '{' || pattern[at - 1] == ',') {
+      bytes += repetition_bytes(pattern.substr(at - 1));
+    }
   }
   return bytes;
 }

@@ -551,5 +551,13 @@ TEST_F(QueryTest, QuotedTextMatchesLiterally) {
   }
 }
 
+// The numbers are the peaks that were measured with RE2 2022-06-01.
+TEST(RegexParserBytes, CoversUnicodeClassesAndExpandedRepetitions) {
+  EXPECT_GE(regex_parser_bytes(R"(\pL)"), 31'900U);
+  EXPECT_GE(regex_parser_bytes("a{0,999}"), 128'000U);
+  EXPECT_GE(regex_parser_bytes("a{999,}"), 8'300U);
+  EXPECT_LT(regex_parser_bytes("a,999 b{1,99999999999999999999}"), 200'000U);
+}
+
 }  // namespace
 }  // namespace lignum::query
