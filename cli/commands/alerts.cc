@@ -17,6 +17,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <filesystem>
 #include <future>
 #include <iostream>
 #include <memory>
@@ -24,6 +25,7 @@
 #include <ranges>
 #include <string>
 #include <string_view>
+#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -90,8 +92,9 @@ Examples:
   logctl alerts test --streams web --query 'status>=500' --above 100)";
 
 constexpr const char* kAlertsImportHelp = R"(
-Adds or updates one rule for each alerting rule of the file. If one is not supported, nothing is
-imported unless you pass --partial.
+Adds one rule for each alerting rule of the file, or updates the rule that was imported from the
+same file and group before. If a rule is not supported, or its name belongs to a rule from
+elsewhere, nothing is imported unless you pass --partial.
 
 Example:
   logctl alerts import rules.yml --notify oncall)";
@@ -124,6 +127,7 @@ struct AlertsOptions {
   // For an import.
   std::string file = {};
   bool partial = false;
+  bool replace = false;
   bool dry_run = false;
 };
 
@@ -412,10 +416,60 @@ Outcome run_alerts_change(Session& session, const AlertsOptions& options) {
   return ExitCode::kOk;
 }
 
-// Returns the request that imports the rule, once the node has accepted it in a check.
-Result<Alerts> checked_import(Session& session, const LokiRule& rule, const json::object& flags) {
-  TRY_ASSIGN(settings, Result<json::object>(rule.settings));
-  for (const auto& flag : flags) settings[flag.key()] = flag.value();
+// The annotation that names the file and the group from which a rule was imported. Loki identifies
+// a rule by them, so the same name in another file or group is another rule.
+constexpr const char* kSourceAnnotation = "lignum_source";
+
+// Returns nothing for a pipe, whose name does not identify its contents.
+std::optional<std::string> import_source(const std::string& file, const LokiRule& rule) {
+  std::error_code error;
+  // The files of two teams often differ only in their directories.
+  const std::filesystem::path path = std::filesystem::canonical(file, error);
+  if (error || !std::filesystem::is_regular_file(path, error)) return std::nullopt;
+  std::string source = visible(fmt::format("{}, group '{}'", path.string(), rule.group));
+  // An annotation is a template.
+  std::ranges::replace(source, '{', '(');
+  return source;
+}
+
+// True if importing `settings` would change none of the settings of the stored rule.
+bool keeps_settings(const json::value& stored, json::object settings) {
+  settings.emplace("for", "0s");
+  settings.emplace("every", nullptr);
+  settings.emplace("max_delay", nullptr);
+  return std::ranges::all_of(settings, [&stored](const auto& setting) {
+    const std::string name(setting.key());
+    const json::value& value = member_in(stored, name);
+    if (value == setting.value()) return true;
+    if (name != "for" && name != "every") return false;
+    // The node returns 60s as 1m.
+    const Result<Duration> before = parse_duration(alert_cell(value));
+    const Result<Duration> after = parse_duration(alert_cell(setting.value()));
+    return before && after && *before == *after;
+  });
+}
+
+// Fails with kAlreadyExists unless `stored` is an earlier version of the imported rule.
+Result<void> check_same_rule(const json::value& stored, const json::object& settings,
+                             const std::optional<std::string>& source) {
+  const json::value& origin = member_in(member_in(stored, "annotations"), kSourceAnnotation);
+  // Release 1.0.0 did not record the source. Its rules are recognized as long as they are
+  // unchanged.
+  if (origin.is_string() ? std::string(origin.get_string()) == source
+                         : keeps_settings(stored, settings)) {
+    return {};
+  }
+  return fail(Errc::kAlreadyExists,
+              fmt::format("a rule with this name {}; rename one of them, or pass --replace to "
+                          "overwrite it",
+                          origin.is_string() ? "was imported from " + alert_cell(origin)
+                                             : "exists, and is not known to be from this file"));
+}
+
+// Returns `settings` without `every` if the node refuses that, once it has accepted them in a
+// check.
+Result<json::object> checked_settings(Session& session, const LokiRule& rule,
+                                      json::object settings) {
   Alerts request;
   request.set_action(Alerts::CHECK_ONLY);
   request.set_name(rule.name);
@@ -428,31 +482,63 @@ Result<Alerts> checked_import(Session& session, const LokiRule& rule, const json
     checked = call_alerts(session, request);
   }
   TRY(checked);
-  request.set_action(Alerts::REPLACE);
+  return settings;
+}
+
+// Returns the request that imports the rule, if it is valid and replaces no other rule.
+Result<Alerts> checked_import(Session& session, const LokiRule& rule,
+                              const AlertsOptions& options) {
+  TRY_ASSIGN(wanted, Result<json::object>(rule.settings));
+  TRY_ASSIGN(flags, document_of(options.request));
+  for (const auto& flag : flags) wanted[flag.key()] = flag.value();
+  const std::optional<std::string> source = import_source(options.file, rule);
+  if (source) wanted["annotations"].as_object()[kSourceAnnotation] = *source;
+  TRY_ASSIGN(settings, checked_settings(session, rule, std::move(wanted)));
+  Alerts request;
+  request.set_action(Alerts::GET);
+  request.set_name(rule.name);
+  const Result<json::value> stored = call_alerts(session, request);
+  if (!stored && stored.error().code() != Errc::kNotFound) return std::unexpected(stored.error());
+  // Unlike REPLACE, CREATE fails if another import takes the name in the meantime.
+  request.set_action(stored ? Alerts::REPLACE : Alerts::CREATE);
+  request.set_json(json::serialize(settings));
+  settings["annotations"].as_object().erase(kSourceAnnotation);
+  if (stored && !options.replace) TRY(check_same_rule(*stored, settings, source));
   return request;
+}
+
+// `conflicts` is the number of refused rules whose name is taken.
+std::unexpected<Error> refuse_import(std::size_t rules, std::size_t refused,
+                                     std::size_t conflicts) {
+  const char* reason = "are not supported, or have the name of another rule";
+  if (conflicts == 0) reason = "are not supported";
+  if (conflicts == refused) reason = "have the name of another rule";
+  return fail(conflicts == refused ? Errc::kAlreadyExists : Errc::kInvalidArgument,
+              fmt::format("nothing was imported, because {} of {} rules {}; --partial imports the "
+                          "others",
+                          refused, rules, reason));
 }
 
 Outcome run_alerts_import(Session& session, const AlertsOptions& options) {
   TRY_ASSIGN(text, read_text_file(options.file, std::size_t{8} << 20));
   if (!text) return fail(Errc::kNotFound, fmt::format("{} does not exist", options.file));
   TRY_ASSIGN(rules, flag_value(options.file, parse_loki_rules(*text)));
-  TRY_ASSIGN(flags, document_of(options.request));
+  TRY(document_of(options.request));
   std::vector<Alerts> requests;
+  std::size_t conflicts = 0;
   for (const LokiRule& rule : rules) {
-    Result<Alerts> request = checked_import(session, rule, flags);
+    Result<Alerts> request = checked_import(session, rule, options);
     if (request) {
       requests.push_back(*std::move(request));
       continue;
     }
     if (request.error().may_retry() || session.interrupted) return std::unexpected(request.error());
+    if (request.error().code() == Errc::kAlreadyExists) ++conflicts;
     session.terminal.error(fmt::format("{}:{}: {}: {}", options.file, rule.line, rule.name,
                                        request.error().message()));
   }
   if (requests.size() < rules.size() && !options.partial) {
-    return fail(Errc::kInvalidArgument,
-                fmt::format("nothing was imported, because {} of {} rules are not supported; "
-                            "--partial imports the others",
-                            rules.size() - requests.size(), rules.size()));
+    return refuse_import(rules.size(), rules.size() - requests.size(), conflicts);
   }
   for (const Alerts& request : options.dry_run ? std::vector<Alerts>() : requests) {
     const Result<json::value> reply = call_alerts(session, request);
@@ -621,7 +707,9 @@ void declare_alerts(CLI::App& app) {
   add_text_flag(*import.footer(kAlertsImportHelp), "FILE", "The YAML file")->required();
   add_text_flag(import, "--notify", "Receivers, separated by commas");
   add_text_flag(import, "--owner", "The user or role whose permissions apply");
-  import.add_flag("--partial")->description("Import the supported rules even if others are not");
+  import.add_flag("--partial")->description("Import the other rules even if some are refused");
+  import.add_flag("--replace")
+      ->description("Overwrite rules of the same name that are not from this file and group");
   import.add_flag("--dry-run")->description("Only check the rules");
 }
 
@@ -747,6 +835,7 @@ class AlertsCommand final : public Command {
     if (name == "import") {
       options.file = value_given(command, "FILE").value_or("");
       options.partial = value_given(command, "--partial").has_value();
+      options.replace = value_given(command, "--replace").has_value();
       options.dry_run = value_given(command, "--dry-run").has_value();
       return with_client(run_alerts_import, options);
     }

@@ -95,6 +95,7 @@ Result<std::vector<LokiRule>> read_rule_documents(const std::string& text) {
         if (rules.size() == kImportedRulesMax) return fail(Errc::kTooLarge, "too many rules");
         const std::string name = unique_rule_name(rule, names);
         rules.push_back({.name = name,
+                         .group = group["name"].as<std::string>(""),
                          .line = rule.Mark().line + 1,
                          .settings = settings_of(group, rule, name)});
       }

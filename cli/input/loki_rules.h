@@ -14,6 +14,8 @@ namespace lignum::cli {
 struct LokiRule {
   // A valid name that is unique within the file.
   std::string name;
+  // The name of its group, which may be empty.
+  std::string group;
   // The line of the file at which the rule begins.
   int line = 0;
   // The rule in the JSON of docs/alerts.md, or why it cannot be imported.

@@ -354,9 +354,10 @@ The cluster evaluates each rule every minute, and notifies its receivers. See do
 	Report no new alerts of the rule for some time.
 *alerts pause* _NAME_, *alerts resume* _NAME_, *alerts rm* _NAME_ [*-y*, *--yes*]
 	Stop or continue its evaluation, or delete it. Its alerts are resolved.
-*alerts import* _FILE_ [*--notify* _RECEIVERS_] [*--owner* _USER_] [*--partial*] [*--dry-run*]
-	Add or update the alerting rules of a rule file of Loki. Without *--partial*, nothing is imported
-	if a rule is not supported.
+*alerts import* _FILE_ [*--notify* _RECEIVERS_] [*--owner* _USER_] [*--partial*] [*--replace*] [*--dry-run*]
+	Add the alerting rules of a rule file of Loki, or update those that were imported from the same
+	file and group. Without *--partial*, nothing is imported if a rule is not supported, or if its name
+	belongs to a rule from elsewhere. *--replace* overwrites such a rule.
 *receivers add* _NAME_ *--alertmanager*|*--webhook*|*--slack* _URL_, *receivers set* _NAME_ ...
 	Add or change a receiver. The URL is never shown again; _-_ reads it from standard input.
 *receivers ls*, *receivers test* _NAME_, *receivers rm* _NAME_ [*-y*, *--yes*]

@@ -65,6 +65,8 @@ Alert alert_of(const schema::AlertRule& rule, const schema::AlertSeries& series)
   if (series.error().empty()) {
     alert.annotations["value"] = value_label(series.value());
     expand_into(rule.annotations(), own, series.value(), alert.annotations);
+    // `logctl alerts import` keeps a local path there, which does not concern the receivers.
+    alert.annotations.erase("lignum_source");
   } else {
     alert.labels["alertname"] = "LignumRuleFailing";
     alert.annotations["summary"] = rule.name().empty()

@@ -176,8 +176,41 @@ groups:
         for _ in range(2):
             self.logctl("alerts", "import", path, "--partial", "--notify", self.hook(f"loki{_}"))
         self.wait_until(lambda: self.receiver.alerts("/loki1", "Oops"), "the imported rule fires")
-        self.assertEqual(self.receiver.alerts("/loki1", "Oops")[0]["annotations"]["summary"], "a")
+        self.assertEqual(self.receiver.alerts("/loki1", "Oops")[0]["annotations"], {"summary": "a", "value": "1"})
         self.assertEqual(self.logctl_json("alerts", "describe", "Oops-2")[0]["labels"], {"alertname": "Oops"})
+
+    def test_import_replaces_only_rules_from_the_same_file_and_group(self):
+        def expr(app):
+            return f'sum(rate({{app="{app}"}}[5m])) > 1'
+
+        def write(team, app, group="default", name="HighRate"):
+            path = self.directory / team / "rules.yml"
+            path.parent.mkdir(exist_ok=True)
+            path.write_text(json.dumps({"groups": [{"name": group, "rules": [
+                {"alert": name, "expr": expr(app), "for": "60s"},
+                {"alert": f"Only-{team}", "expr": expr(app)}]}]}))
+            return path
+
+        def stored(name="HighRate"):
+            return self.logctl_json("alerts", "describe", name)[0]["logql"]
+        self.logctl("alerts", "import", write("shop", "shop"))
+        self.logctl("alerts", "import", write("shop", "edited"))
+        billing = write("billing", "billing")
+        self.refused(6, "shop/rules.yml, group 'default'; rename", "alerts", "import", billing)
+        self.refused(3, "does not exist", "alerts", "describe", "Only-billing")
+        self.refused(0, "imported 1 of 2", "alerts", "import", billing, "--partial")
+        self.refused(6, "--replace", "alerts", "import", write("shop", "other", group="{{other}}"))
+        self.refused(6, "--replace", "alerts", "import", "/dev/stdin", stdin=billing.read_text())
+        self.assertEqual(stored(), expr("edited"))
+        self.logctl("alerts", "import", billing, "--replace")
+        self.assertEqual(stored(), expr("billing"))
+
+        # A rule without a source is taken over only if the import does not change it.
+        self.logctl("alerts", "add", "Manual", "--logql", expr("manual"), "--for", "1m")
+        self.refused(6, "not known to be from this file", "alerts", "import", write("ops", "x", name="Manual"))
+        for app in "manual", "edited":
+            self.logctl("alerts", "import", write("ops", app, name="Manual"))
+        self.assertEqual(stored("Manual"), expr("edited"))
 
     def test_redirect_is_not_followed_and_url_is_not_shown(self):
         self.receiver.statuses["/s3cret"] = [307]

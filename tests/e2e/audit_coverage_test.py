@@ -152,7 +152,7 @@ class Coverage(audit_test.Case):
                      ("REMOVE_RECEIVER", "remove receiver", "hook", "receivers rm hook -y"),
                      ("CREATE", "add alert", "errors", "alerts add errors app"),
                      ("CHANGE", "change alert", "errors", "alerts mute errors 1h"),
-                     ("REPLACE", "change alert", "errors", f"alerts import {rules}"),
+                     ("REPLACE", "change alert", "errors", f"alerts import {rules} --replace"),
                      ("REMOVE", "remove alert", "errors", "alerts rm errors -y"),
                      ("CREATE", "add metric", "lines", "metrics add lines app"),
                      ("CHANGE", "change metric", "lines", "metrics set lines --every 10s"),
