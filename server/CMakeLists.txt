@@ -328,6 +328,7 @@ lignum_library(lignum_alerts
     alerts/rule_scanner.cc
     alerts/rule_state.cc
     alerts/rule_window.cc
+    alerts/scan.cc
     alerts/scan_queue.cc
     alerts/state_log.cc
   PUBLIC lignum_alert_schema lignum_logql lignum_pipeline lignum_query lignum_state

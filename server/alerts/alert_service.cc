@@ -31,6 +31,7 @@
 #include "server/alerts/notification_format.h"
 #include "server/alerts/rule_requests.h"
 #include "server/alerts/rule_state.h"
+#include "server/alerts/scan.h"
 #include "server/alerts/scan_queue.h"
 #include "server/base/env.h"
 #include "server/base/stream_validation.h"
@@ -86,7 +87,11 @@ class AlertService::Impl {
   std::thread thread_ GUARDED_BY(mutex_);
 
   ScanQueue scan_queue_;
-  FairPool scan_pool_{{.threads_max = 4, .running_max = ScanQueue::kReadsPerOwnerMax}};
+  // A scan keeps its thread while it waits for its owner's quota, so two slow owners could occupy
+  // four threads. With all threads running at once, though, ordinary scans would compete for
+  // memory.
+  FairPool scan_pool_{
+      {.threads_max = 128, .running_max = ScanQueue::kReadsPerOwnerMax, .recent_max = 4}};
   FairPool delivery_pool_{{.threads_max = 16}};
   // Back-tests and other requests that read records or contact receivers have their own threads.
   FairPool request_pool_{{.threads_max = 4, .running_max = 2, .queued_max = 64}};
@@ -165,28 +170,31 @@ void AlertService::Impl::start_scans(std::vector<Scan> scans) {
     if (stopping_ || generation != generation_) return fail(Errc::kCancelled, "the node stops");
     if (now().monotonic < deadline) return {};
     return fail(Errc::kTimeout,
-                "reading the records took longer than limits.query_timeout; narrow the streams or "
-                "the query, or delete rules");
+                "reading and evaluating the records took longer than limits.query_timeout; narrow "
+                "the streams or the query, or delete rules");
   };
-  ClusterRecords::Grouped grouped = records_.group(std::move(scans));
-  for (SharedScan& shared : grouped.shared) {
-    const std::string owner = shared.owner;
-    std::vector<Scan> requested = shared.scans;
-    scan_queue_.begin_read(owner);
-    const bool submitted = scan_pool_.submit(
-        owner, [this, owner, generation, check, shared = std::move(shared)]() mutable {
-          std::vector<ScanResult> results = records_.read(std::move(shared), check);
-          scan_queue_.end_read(owner);
-          post(generation, {.now = {}, .scans = std::move(results)});
-        });
+  const auto finish = [this, generation](std::vector<ScanResult> results) {
+    post(generation, {.now = {}, .scans = std::move(results)});
+  };
+  for (const std::vector<Scan>& group : group_scans(std::move(scans))) {
+    const std::string name = group.front().rule->owner();
+    scan_queue_.begin_read(name);
+    const bool submitted = scan_pool_.submit(name, [this, name, check, finish, group] {
+      ClusterRecords::Owner owner(records_, name, check);
+      perform_scans(group, owner, finish);
+      scan_queue_.end_read(name);
+      // The evaluator may have taken the results already, while the owner still counted as busy.
+      if (scan_queue_.has_waiting()) finish({});
+    });
     if (submitted) continue;
-    scan_queue_.end_read(owner);
-    for (Scan& scan : requested) {
-      grouped.failed.push_back(
-          {.scan = std::move(scan), .buckets = fail(Errc::kOverloaded, "cannot start a thread")});
+    scan_queue_.end_read(name);
+    std::vector<ScanResult> failed;
+    failed.reserve(group.size());
+    for (const Scan& scan : group) {
+      failed.push_back({.scan = scan, .error = Error(Errc::kOverloaded, "cannot start a thread")});
     }
+    finish(std::move(failed));
   }
-  if (!grouped.failed.empty()) post(generation, {.now = {}, .scans = std::move(grouped.failed)});
 }
 
 void AlertService::Impl::start_delivery(Delivery delivery) {
@@ -212,6 +220,9 @@ void AlertService::Impl::start_delivery(Delivery delivery) {
 }
 
 Result<void> AlertService::Impl::deliver(const Delivery& delivery, std::function<bool()> canceled) {
+  // The owner pays for expanding its templates. The delivery does not wait for the owner's quota,
+  // because the notifications of other owners wait for the same receiver.
+  const ClusterRecords::Owner owner(records_, delivery.notification.rule().owner(), nullptr);
   OutboundRequest request = notification_request(delivery, deps_.public_url, now().wall);
   request.canceled = std::move(canceled);
   const Result<OutboundResponse> response = send_outbound(deps_.outbound, request);

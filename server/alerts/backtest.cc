@@ -17,11 +17,11 @@
 #include "raft/base/error.h"
 #include "raft/base/function_ref.h"
 #include "raft/base/time.h"
-#include "server/alerts/evaluator.h"
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_scanner.h"
 #include "server/alerts/rule_state.h"
 #include "server/alerts/rule_window.h"
+#include "server/alerts/scan.h"
 
 namespace lignum::server::alerts {
 
@@ -35,21 +35,19 @@ class BacktestRecorder {
     *entry_.mutable_state()->mutable_rule()->mutable_query() = plan.query();
   }
 
-  Result<void> add(std::int64_t evaluation, RuleWindow& window) {
-    const WallTime time = plan_.time_of(evaluation);
-    result_.late += window.late_in(evaluation);
+  Result<void> add(WallTime time, const Evaluation& evaluated, std::uint64_t late) {
+    result_.late += late;
     entry_.clear_events();
-    const Result<Evaluation> evaluated = window.evaluate(evaluation);
     const Result<void> advanced =
-        evaluated ? advance_series(time, evaluated->active, Report::kLater, entry_)
-                  : std::unexpected(evaluated.error());
+        evaluated.error ? std::unexpected(*evaluated.error)
+                        : advance_series(time, evaluated.active, Report::kLater, entry_);
     if (!advanced) {
       ++result_.failed;
       result_.error = advanced.error();
     }
-    if (!evaluated) return {};
+    if (evaluated.error) return {};
     take_events(time);
-    for (const auto& [labels, value] : evaluated->values) {
+    for (const auto& [labels, value] : evaluated.values) {
       const auto firing = firing_.find(labels);
       const bool fires = firing != firing_.end();
       if (fires) firing->second.peak = extreme(firing->second.peak, value);
@@ -145,7 +143,7 @@ Result<Backtest> run_backtest(
                              .to = plan.time_of(options.last),
                              .step = ((evaluations - 1) / Backtest::kPointsMax + 1) * plan.every()},
                             std::move(options.chart_memory));
-  RuleWindow window(options.plan, options.first, std::move(options.window_memory));
+  RuleWindow window(plan.schedule(), options.first, std::move(options.window_memory));
   for (std::int64_t evaluation = options.first; evaluation <= options.last; ++evaluation) {
     while (window.end() < evaluation) {
       window.trim_for(evaluation);
@@ -153,7 +151,9 @@ Result<Backtest> run_backtest(
       TRY_ASSIGN(buckets, scan(window.end(), last));
       TRY(window.extend(last, std::move(buckets)));
     }
-    TRY(recorder.add(evaluation, window));
+    TRY_ASSIGN(evaluated,
+               window.evaluate(plan, evaluation, options.evaluation_memory, options.check));
+    TRY(recorder.add(plan.time_of(evaluation), evaluated, window.late_in(evaluation)));
   }
   return recorder.finish();
 }

@@ -60,13 +60,15 @@ struct BacktestOptions {
   // The evaluations [first, last]; at least one, and at most Backtest::kEvaluationsMax.
   std::int64_t first = 0;
   std::int64_t last = 0;
-  // Enlarged to cover the window, and the chart.
+  // Enlarged to cover the window, the chart, and the largest evaluation.
   net::Grant window_memory = {};
   net::Grant chart_memory = {};
+  net::Grant evaluation_memory = {};
+  Check check = [] { return Result<void>(); };
 };
 
-// `scan` returns the summaries of the intervals (after, last]. Fails with its errors, or if memory
-// is refused.
+// `scan` returns the summaries of the intervals (after, last]. Fails with its errors, with those of
+// the check, or if memory is refused.
 [[nodiscard]] Result<Backtest> run_backtest(
     BacktestOptions options,
     FunctionRef<Result<Buckets>(std::int64_t after, std::int64_t last)> scan);

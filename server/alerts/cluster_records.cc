@@ -14,7 +14,6 @@
 #include <optional>
 #include <set>
 #include <string>
-#include <tuple>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -31,9 +30,9 @@
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
-#include "server/alerts/evaluator.h"
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_scanner.h"
+#include "server/alerts/scan.h"
 #include "server/process/internal_client.h"
 #include "server/service/quota.h"
 #include "storage/format/decoded_record.h"
@@ -59,19 +58,55 @@ std::string user_for(const std::string& owner) { return owner.empty() ? Caller::
 
 }  // namespace
 
-Result<std::vector<std::string>> ClusterRecords::readable_streams(const std::string& owner) const {
+ClusterRecords::Owner::Owner(ClusterRecords& records, std::string name, Check check)
+    : records_(records),
+      node_(records.node_),
+      name_(std::move(name)),
+      check_(std::move(check)),
+      cpu_time_(node_.thread_cpu_time()) {}
+
+ClusterRecords::Owner::~Owner() { charge_cpu(); }
+
+Duration ClusterRecords::Owner::charge_cpu() {
+  const Duration before = std::exchange(cpu_time_, node_.thread_cpu_time());
+  return charge_search_cpu(node_, user_for(name_), cpu_time_ - before);
+}
+
+Result<void> ClusterRecords::Owner::check(const Check& wanted) const {
+  TRY(check_());
+  return wanted();
+}
+
+Result<void> ClusterRecords::Owner::pace(const Check& wanted) {
+  while (true) {
+    TRY(check(wanted));
+    const Duration wait = charge_cpu();
+    if (wait == Duration::zero()) return {};
+    interruptible_sleep(
+        std::min(std::chrono::ceil<std::chrono::milliseconds>(wait), kCheckScanEvery));
+  }
+}
+
+net::Grant ClusterRecords::Owner::memory() { return records_.memory_of(name_); }
+
+std::size_t ClusterRecords::Owner::free_memory() {
+  const net::Budget& pool = node_.budgets.memory;
+  return pool.options().units - std::min(pool.options().units, pool.usage().held);
+}
+
+Result<std::vector<std::string>> ClusterRecords::Owner::readable_streams() {
   const auto users = node_.router.users();
-  const auto user = users->find(owner);
-  if (!owner.empty() && user == users->end()) {
+  const auto user = users->find(name_);
+  if (!name_.empty() && user == users->end()) {
     return fail(Errc::kNotFound,
                 fmt::format("the rule's owner '{}' does not exist; an administrator can name "
                             "another with --owner",
-                            owner));
+                            name_));
   }
   const auto table = node_.router.table();
   std::vector<std::string> names;
   for (const net::StreamRoute* const stream : table->streams()) {
-    if (owner.empty() || user->second.may(Permission::kRead, stream->name)) {
+    if (name_.empty() || user->second.may(Permission::kRead, stream->name)) {
       names.push_back(stream->name);
     }
   }
@@ -85,92 +120,42 @@ net::Grant ClusterRecords::memory_of(const std::string& owner) const {
       {.name = user_for(owner) + " (alerts)", .direction = net::Account::Direction::kSearch}, 0);
 }
 
-ClusterRecords::Grouped ClusterRecords::group(std::vector<Scan> scans) const {
-  Grouped grouped;
-  std::map<std::string, Result<std::vector<std::string>>> readable;
-  std::map<std::tuple<std::string, WallTime, WallTime, std::vector<std::string>>, std::size_t>
-      known;
-  for (Scan& scan : scans) {
-    if (!readable.contains(scan.owner)) readable.emplace(scan.owner, readable_streams(scan.owner));
-    const Result<std::vector<std::string>>& names = readable.at(scan.owner);
-    auto sources = names ? scan.plan->resolve(*names) : std::unexpected(names.error());
-    if (!sources) {
-      grouped.failed.push_back(
-          {.scan = std::move(scan), .buckets = std::unexpected(sources.error())});
-      continue;
-    }
-    SharedScan own{.owner = scan.owner,
-                   .from = scan.plan->time_of(scan.after),
-                   .until = scan.plan->time_of(scan.last)};
-    for (const RulePlan::Source& source : *sources) {
-      own.streams.insert(own.streams.end(), source.streams.begin(), source.streams.end());
-    }
-    if (sources->size() > 1) std::ranges::sort(own.streams);
-    own.streams.erase(std::ranges::unique(own.streams).begin(), own.streams.end());
-    const auto [position, is_new] =
-        known.try_emplace({own.owner, own.from, own.until, own.streams}, grouped.shared.size());
-    if (is_new) grouped.shared.push_back(std::move(own));
-    SharedScan& shared = grouped.shared[position->second];
-    shared.rules.push_back({.plan = scan.plan, .sources = *std::move(sources)});
-    shared.scans.push_back(std::move(scan));
-  }
-  return grouped;
-}
-
-std::vector<ScanResult> ClusterRecords::read(SharedScan shared, const Check& check) {
-  Result<std::vector<Buckets>> all = read_closed(shared, check);
-  std::vector<ScanResult> results;
-  results.reserve(shared.scans.size());
-  for (std::size_t i = 0; i < shared.scans.size(); ++i) {
-    results.push_back(
-        {.scan = std::move(shared.scans[i]),
-         .buckets = all ? Result<Buckets>(std::move((*all)[i])) : std::unexpected(all.error())});
-  }
-  return results;
-}
-
-Result<std::vector<Buckets>> ClusterRecords::read_closed(SharedScan& shared, const Check& check) {
-  TRY(check());
-  const std::set<GroupId> groups = groups_of(shared.streams);
-  TRY(close(groups, shared.until, check));
-  net::Grant grant = memory_of(shared.owner);
-  net::MemoryMeter memory(grant, {});
-  RuleScanner scanner(std::move(shared.rules), memory);
-  if (scanner.levels() != 0) TRY(read_records(shared, scanner, check));
-  if (!std::ranges::includes(groups, groups_of(shared.streams))) {
+Result<std::vector<Buckets>> ClusterRecords::Owner::read(SharedRead shared, const Check& wanted) {
+  TRY(pace(wanted));
+  const std::set<GroupId> groups = records_.groups_of(shared.streams);
+  TRY(records_.close(groups, shared.until, [&] { return check(wanted); }));
+  net::Grant grant = memory();
+  net::MemoryMeter meter(grant, {});
+  RuleScanner scanner(std::move(shared.rules), meter);
+  if (scanner.levels() != 0) TRY(read_records(shared, scanner, wanted));
+  if (!std::ranges::includes(groups, records_.groups_of(shared.streams))) {
     // The new group may still give records an append time within the scan.
     return fail(Errc::kUnavailable, "a shard has moved or was added while it was read; retry");
   }
   return scanner.finish();
 }
 
-Result<void> ClusterRecords::read_records(const SharedScan& shared, RuleScanner& scanner,
-                                          const Check& check) {
+Result<void> ClusterRecords::Owner::read_records(const SharedRead& shared, RuleScanner& scanner,
+                                                 const Check& wanted) {
   constexpr std::size_t kBufferBytes = std::size_t{8} << 20;
-  const std::string user = user_for(shared.owner);
-  Duration cpu_time = node_.thread_cpu_time();
-  query::MatchGuard guard([&]() -> Result<void> {
-    const Duration before = std::exchange(cpu_time, node_.thread_cpu_time());
-    Duration used = cpu_time - before;
-    while (charge_search_cpu(node_, user, std::exchange(used, {})) > Duration::zero()) {
-      TRY(check());
-      interruptible_sleep(kCheckScanEvery);
-    }
-    return check();
-  });
-  const auto memory = std::make_shared<ScanTailMemory>(memory_of(shared.owner));
+  constexpr std::size_t kBufferBytesMin = std::size_t{256} << 10;
+  const std::string user = user_for(name_);
+  query::MatchGuard guard([&] { return pace(wanted); });
+  const auto tail_memory = std::make_shared<ScanTailMemory>(memory());
+  // The filter and the buffer only make the read faster, so they shrink as the pool fills.
+  const std::size_t optional_bytes = free_memory() / 16;
   TailOptions options{
       .streams = shared.streams,
       .start = {.kind = TailStart::Kind::kTime, .time = shared.from},
       .until = shared.until,
       .level_mask = scanner.levels(),
-      .query = scanner.filter(),
+      .query = scanner.filter(optional_bytes),
       .skip_deleted = true,
-      .buffer_bytes_max = std::min(kBufferBytes, node_.budgets.memory.largest_grant() / 16),
-      .on_memory = [memory](std::size_t bytes) { return memory->charge.set(bytes); },
-      .while_opening = check};
+      .buffer_bytes_max = std::min(kBufferBytes, std::max(kBufferBytesMin, optional_bytes)),
+      .on_memory = [tail_memory](std::size_t bytes) { return tail_memory->charge.set(bytes); },
+      .while_opening = [&] { return check(wanted); }};
   // The tail must not outlive the client.
-  TRY_ASSIGN(client, clients_.now());
+  TRY_ASSIGN(client, records_.clients_.now());
   TRY_ASSIGN(tail, client->tail_for(user, std::move(options), user));
   while (true) {
     TRY_ASSIGN(item, tail->next(kCheckScanEvery));

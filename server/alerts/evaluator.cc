@@ -3,11 +3,14 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <map>
 #include <memory>
 #include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -20,6 +23,7 @@
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_state.h"
 #include "server/alerts/rule_window.h"
+#include "server/alerts/scan.h"
 #include "server/alerts/state_log.h"
 #include "server/state/meta/rule_table.h"
 #include "storage/text/units.h"
@@ -28,8 +32,6 @@ namespace lignum::server::alerts {
 
 namespace {
 
-// Keeps one rule that catches up from delaying the others.
-constexpr int kEvaluationsPerStepMax = 60;
 constexpr Duration kScanRetryMax = 10 * kSecond;
 
 // How long an error may last before the receivers learn of it.
@@ -72,6 +74,7 @@ Evaluator::Outputs Evaluator::step(Inputs inputs) {
   Outputs outputs;
   if (log_.is_loaded()) {
     if (std::exchange(reconciled_, rules) != rules) reconcile(*rules);
+    apply_ready();
     next_evaluation_ = WallTime::max();
     for (auto& [name, runner] : runners_) run(runner, outputs);
     for (const auto& [name, state] : *log_.committed()) {
@@ -102,23 +105,24 @@ EvaluatorStatus Evaluator::status() const {
 
 void Evaluator::take_scan(ScanResult result) {
   const Scan& scan = result.scan;
-  const auto found = runners_.find(scan.rule);
-  if (found == runners_.end() || found->second.plan != scan.plan) return;
+  const auto found = runners_.find(scan.rule->name());
+  if (found == runners_.end() || found->second.interest != scan.interest.lock()) return;
   Runner& runner = found->second;
   runner.scanning = false;
-  // Another leader may have advanced the rule meanwhile.
-  if (!runner.window || runner.window->end() != scan.after) return;
-  const Result<void> added = result.buckets
-                                 ? runner.window->extend(scan.last, *std::move(result.buckets))
-                                 : std::unexpected(result.buckets.error());
-  if (added) {
-    runner.error.reset();
-    runner.scan_intervals = std::min(2 * runner.scan_intervals, kScanIntervalsMax);
+  runner.error = std::move(result.error);
+  if (runner.error) {
+    const Duration every = runner.schedule ? runner.schedule->every : kSecond;
+    runner.scan_intervals = std::max<std::int64_t>(1, runner.scan_intervals / 4);
+    runner.retry_at = now_.monotonic + std::min(every, kScanRetryMax);
     return;
   }
-  runner.error = added.error();
-  runner.scan_intervals = std::max<std::int64_t>(1, runner.scan_intervals / 4);
-  runner.retry_at = now_.monotonic + std::min(scan.plan->every(), kScanRetryMax);
+  if (scan.from != scan.until) {
+    runner.scan_intervals = std::min(2 * runner.scan_intervals, kScanIntervalsMax);
+  }
+  runner.schedule = result.schedule;
+  runner.ready = std::move(result.evaluations);
+  runner.ready_memory = std::move(result.memory);
+  runner.arrival = ++results_;
 }
 
 void Evaluator::take_delivery(const DeliveryResult& result) {
@@ -179,95 +183,139 @@ void Evaluator::update_runner(const std::shared_ptr<const schema::AlertRule>& ru
     }
     runners_.erase(known);
   }
-  runners_.emplace(rule->name(), Runner{.rule = rule, .plan = RulePlan::compile(rule->query())});
+  runners_.emplace(rule->name(), Runner{.rule = rule});
 }
 
 std::int64_t Evaluator::expected_evaluation(const Runner& runner) const {
-  const RulePlan& plan = **runner.plan;
-  const schema::AlertRuleState& state = *log_.states().at(runner.rule->name());
+  CHECK(runner.schedule.has_value());
+  const RuleSchedule& schedule = *runner.schedule;
+  const schema::AlertRule& rule = *runner.rule;
+  const schema::AlertRuleState& state = *log_.states().at(rule.name());
   // A new alert is evaluated at once. A new metric counts from the current interval on.
   const std::int64_t first =
-      plan.due_at(wall_time(runner.rule->started_us())) + (plan.query().metric() ? 1 : 0);
-  return std::max(first, plan.due_at(wall_time(state.evaluated_us())) + 1);
+      schedule.due_at(wall_time(rule.started_us())) + (rule.query().metric() ? 1 : 0);
+  return std::max(first, schedule.due_at(wall_time(state.evaluated_us())) + 1);
+}
+
+std::int64_t Evaluator::next_evaluation(const Runner& runner) const {
+  CHECK(runner.schedule.has_value());
+  const RuleSchedule& schedule = *runner.schedule;
+  const Duration catch_up = runner.rule->query().metric() ? kMetricCatchUpMax : kAlertCatchUpMax;
+  return std::max(expected_evaluation(runner),
+                  schedule.due_at(now_.wall) - catch_up / schedule.every);
 }
 
 void Evaluator::run(Runner& runner, Outputs& outputs) {
   const schema::AlertRule& rule = *runner.rule;
-  if (!runner.plan) return record_failure(rule, runner.plan.error(), Duration::zero());
-  const RulePlan& plan = **runner.plan;
-  const std::int64_t due = plan.due_at(now_.wall);
-  const Duration catch_up = plan.query().metric() ? kMetricCatchUpMax : kAlertCatchUpMax;
-  std::int64_t next = std::max(expected_evaluation(runner), due - catch_up / plan.every());
-  if (const Duration ahead = plan.time_of(next - 1) - now_.wall; ahead > kMinute) {
-    return record_failure(
-        rule,
-        Error(Errc::kSkew, fmt::format("the metadata leader's clock is {} behind the rule's last "
-                                       "evaluation; check the clocks of the nodes",
-                                       clock_difference(ahead))),
-        grace_for(plan.query()));
+  if (runner.schedule) {
+    const WallTime next = runner.schedule->time_of(next_evaluation(runner));
+    if (const Duration ahead = next - runner.schedule->every - now_.wall; ahead > kMinute) {
+      record_failure(
+          rule,
+          Error(Errc::kSkew, fmt::format("the metadata leader's clock is {} behind the rule's last "
+                                         "evaluation; check the clocks of the nodes",
+                                         clock_difference(ahead))),
+          grace_for(rule.query()));
+      return;
+    }
+    // A failing rule is reported to its own receivers, and must not look like a stalled evaluator.
+    if (!runner.error) next_evaluation_ = std::min(next_evaluation_, next);
+    if (!runner.ready.empty()) outputs.again = true;
+    if (!runner.ready.empty() || next > now_.wall) return;
+  } else if (runner.error && runner.error->code() == Errc::kInvalidArgument) {
+    // The query cannot be compiled, for example because an earlier release had other limits.
+    return record_failure(rule, *runner.error, Duration::zero());
   }
-  if (!runner.window || !runner.window->leads_to(next)) {
-    runner.window.emplace(*runner.plan, next, deps_.memory_of(rule.owner()));
-  }
-  for (int done = 0; next <= runner.window->end(); ++done, ++next) {
-    if (done == kEvaluationsPerStepMax || log_.is_full()) break;
-    evaluate(runner, next);
-  }
-  runner.window->trim_for(next);
-  // A failing rule is reported to its own receivers, and must not look like a stalled evaluator.
-  if (!runner.error) next_evaluation_ = std::min(next_evaluation_, plan.time_of(next));
-  if (next <= runner.window->end()) {
-    outputs.again = true;
-  } else if (next <= due) {
-    if (runner.error) record_failure(rule, *runner.error, grace_for(plan.query()));
-    start_scan(runner, due, outputs);
-  }
+  if (runner.error) record_failure(rule, *runner.error, grace_for(rule.query()));
+  if (!runner.scanning && now_.monotonic >= runner.retry_at) start_scan(runner, outputs);
 }
 
-void Evaluator::start_scan(Runner& runner, std::int64_t due, Outputs& outputs) const {
-  if (runner.scanning || now_.monotonic < runner.retry_at) return;
-  CHECK(runner.window.has_value());
+void Evaluator::start_scan(Runner& runner, Outputs& outputs) const {
   runner.scanning = true;
-  runner.due_at_scan = due;
+  Scan& scan = outputs.scans.emplace_back(Scan{.rule = runner.rule, .interest = runner.interest});
+  if (!runner.schedule) return;
+  const RuleSchedule& schedule = *runner.schedule;
+  scan.first = next_evaluation(runner);
+  if (!runner.window || !runner.window->leads_to(scan.first)) {
+    runner.window =
+        std::make_shared<RuleWindow>(schedule, scan.first, deps_.memory_of(runner.rule->owner()));
+  }
+  scan.window = runner.window;
+  scan.state = log_.states().at(runner.rule->name());
   const std::int64_t after = runner.window->end();
+  // The window still has evaluations that the last scan did not reach.
+  if (scan.first <= after) return;
+  runner.due_at_scan = schedule.due_at(now_.wall);
   // Aligned, so that rules with different windows soon share their scans.
   const std::int64_t last = (after / runner.scan_intervals + 1) * runner.scan_intervals;
-  outputs.scans.push_back({.rule = runner.rule->name(),
-                           .owner = runner.rule->owner(),
-                           .plan = *runner.plan,
-                           .after = after,
-                           .last = std::min(last, due)});
+  scan.from = schedule.time_of(after);
+  scan.until = schedule.time_of(std::min(last, runner.due_at_scan));
 }
 
-void Evaluator::evaluate(Runner& runner, std::int64_t evaluation) {
-  CHECK(runner.window.has_value());
-  const RulePlan& plan = **runner.plan;
-  const WallTime time = plan.time_of(evaluation);
+void Evaluator::apply_ready() {
+  std::vector<Runner*> waiting;
+  for (auto& [name, runner] : runners_) {
+    if (!runner.ready.empty()) waiting.push_back(&runner);
+  }
+  // In the order of their names, some rules could use up every step.
+  std::ranges::sort(waiting, {}, &Runner::arrival);
+  std::map<std::string_view, std::size_t> bytes_by_owner;
+  for (Runner* const runner : waiting) {
+    std::size_t& bytes = bytes_by_owner[runner->rule->owner()];
+    while (!runner->ready.empty() && bytes < kOwnerBytesPerStepMax && !log_.is_full()) {
+      bytes += apply_next(*runner);
+    }
+    if (runner->ready.empty()) runner->ready_memory = {};
+  }
+}
+
+std::size_t Evaluator::apply_next(Runner& runner) {
+  const EvaluationResult result = std::move(runner.ready.front());
+  runner.ready.pop_front();
+  // The state may have moved since the scan began: forward if another leader has evaluated the
+  // rule, and back if a commit has failed.
+  if (result.evaluation < expected_evaluation(runner) ||
+      result.evaluation > next_evaluation(runner)) {
+    return 0;
+  }
+  std::size_t bytes = log_.states().at(runner.rule->name())->ByteSizeLong();
+  if (result.series) {
+    for (const auto& [labels, value] : *result.series) bytes += sample_bytes(labels);
+  }
+  apply(runner, result);
+  return bytes;
+}
+
+void Evaluator::apply(const Runner& runner, const EvaluationResult& result) {
+  CHECK(runner.schedule.has_value());
+  const RuleSchedule& schedule = *runner.schedule;
+  const bool is_metric = runner.rule->query().metric();
+  const std::int64_t evaluation = result.evaluation;
+  const WallTime time = schedule.time_of(evaluation);
   const std::shared_ptr<const schema::AlertRuleState> before =
       log_.states().at(runner.rule->name());
   schema::AlertLogEntry entry = log_.edit(runner.rule->name());
   if (const std::int64_t expected = expected_evaluation(runner); evaluation > expected) {
     add_event(schema::AlertEvent::GAP, time,
               fmt::format("skipped {} evaluations from {} on", evaluation - expected,
-                          rfc3339(plan.time_of(expected), Zone::kUtc)),
+                          rfc3339(schedule.time_of(expected), Zone::kUtc)),
               entry);
   }
   schema::AlertRuleState& state = *entry.mutable_state();
   state.set_evaluated_us(to_micros(time));
-  state.set_late(state.late() + runner.window->late_in(evaluation));
+  state.set_late(state.late() + result.late);
   const Report report = report_of(state, Duration::zero());
   // No records arrive while the cluster is down, so a past absence is not worth a notification.
-  const bool is_past_absence = plan.is_absence() && evaluation < runner.due_at_scan;
-  const Result<Evaluation> result = runner.window->evaluate(evaluation);
-  const bool has_counted = result && plan.query().metric() &&
-                           std::ranges::any_of(result->values, [&](const auto& sample) {
-                             return sample.second != 0 || before->series().empty();
-                           });
-  if (has_counted) add_to_totals(result->values, entry);
-  Result<void> applied = result ? Result<void>() : std::unexpected(result.error());
-  if (result && !plan.query().metric()) {
-    applied =
-        advance_series(time, result->active, is_past_absence ? Report::kLater : report, entry);
+  const bool is_past_absence = schedule.is_absence && evaluation < runner.due_at_scan;
+  const Result<Samples>& series = result.series;
+  const bool has_counted =
+      series && is_metric && std::ranges::any_of(*series, [&](const auto& sample) {
+        return sample.second != 0 || before->series().empty();
+      });
+  if (has_counted) add_to_totals(*series, entry);
+  Result<void> applied = series ? Result<void>() : std::unexpected(series.error());
+  if (series && !is_metric) {
+    applied = advance_series(time, *series, is_past_absence ? Report::kLater : report, entry);
   }
   if (applied) {
     note_recovery(now_.wall, entry);
@@ -292,8 +340,11 @@ Report Evaluator::report_of(const schema::AlertRuleState& state, Duration grace)
 
 void Evaluator::record_failure(const schema::AlertRule& rule, const Error& error, Duration grace) {
   const std::shared_ptr<const schema::AlertRuleState> before = log_.states().at(rule.name());
+  const Report report = report_of(*before, grace);
+  // Every step comes here for every failing rule, and a copy of its state may have 500 KiB.
+  if (has_failure(*before, error, now_.wall, report)) return;
   schema::AlertLogEntry entry = log_.edit(rule.name());
-  note_failure(error, now_.wall, report_of(*before, grace), entry);
+  note_failure(error, now_.wall, report, entry);
   const schema::AlertRuleState& after = entry.state();
   if (needs_entry(*before, entry)) {
     log_.stage(std::move(entry));

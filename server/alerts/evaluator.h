@@ -3,10 +3,12 @@
 // Evaluates all alert rules and metrics, on the metadata leader (docs/design/0041-alerts.md).
 //
 // Deterministic: the caller passes the time, and performs the scans and deliveries that step() asks
-// for. A scan reads the records of some intervals (rule_plan.h) for one rule.
+// for. All owners share the evaluator's thread, so it never compiles or runs a query. Scans
+// (scan.h) do that, and the evaluator applies their results to the states of the rules.
 
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
@@ -21,33 +23,14 @@
 #include "raft/base/time.h"
 #include "server/alerts/delivery_planner.h"
 #include "server/alerts/rule_plan.h"
-#include "server/alerts/rule_scanner.h"
 #include "server/alerts/rule_state.h"
 #include "server/alerts/rule_window.h"
+#include "server/alerts/scan.h"
 #include "server/alerts/state_log.h"
 #include "server/base/env.h"
 #include "server/state/meta/rule_table.h"
 
 namespace lignum::server::alerts {
-
-// The most intervals that one scan reads.
-inline constexpr std::int64_t kScanIntervalsMax = 256;
-
-// Asks for the summaries of the intervals (after, last]. They must be complete: no record may get
-// an append time within them afterwards.
-struct Scan {
-  std::string rule;
-  // The user whose permissions and quotas apply; empty for none.
-  std::string owner;
-  std::shared_ptr<const RulePlan> plan;
-  std::int64_t after = 0;
-  std::int64_t last = 0;
-};
-
-struct ScanResult {
-  Scan scan;
-  Result<Buckets> buckets;
-};
 
 // What the evaluator knows, for listings and metrics.
 struct EvaluatorStatus {
@@ -67,6 +50,10 @@ class Evaluator {
   static constexpr Duration kAlertCatchUpMax = kHour;
   static constexpr Duration kMetricCatchUpMax = 7 * kDay;
 
+  // A step stops applying the evaluations of an owner once it has handled this many bytes of states
+  // and series for them, which takes a few milliseconds. The others wait for the next step.
+  static constexpr std::size_t kOwnerBytesPerStepMax = std::size_t{512} << 10;
+
   struct Deps {
     // Must outlive the evaluator.
     AlertStore& store;
@@ -79,7 +66,8 @@ class Evaluator {
     std::vector<ScanResult> scans = {};
     std::vector<DeliveryResult> deliveries = {};
   };
-  // Each scan and each delivery must lead to one result in a later step.
+  // Each delivery, and each scan whose interest has not expired, must lead to one result in a later
+  // step.
   struct Outputs {
     std::vector<Scan> scans;
     std::vector<Delivery> deliveries;
@@ -97,10 +85,19 @@ class Evaluator {
   // What is kept in memory for a rule that is not paused.
   struct Runner {
     std::shared_ptr<const schema::AlertRule> rule;
-    Result<std::shared_ptr<const RulePlan>> plan;
-    std::optional<RuleWindow> window = std::nullopt;
+    // The target of Scan::interest.
+    std::shared_ptr<const void> interest = std::make_shared<char>();
+    // Unknown until a scan has compiled the query.
+    std::optional<RuleSchedule> schedule = std::nullopt;
+    // Belongs to the scan while there is one.
+    std::shared_ptr<RuleWindow> window = nullptr;
     bool scanning = false;
-    // The newest evaluation that was due when the last scan began.
+    // The evaluations of the last scan that have not been applied, and their memory.
+    std::deque<EvaluationResult> ready = {};
+    net::Grant ready_memory = {};
+    // The value of results_ when they arrived.
+    std::uint64_t arrival = 0;
+    // The newest evaluation that was due when the last read was requested.
     std::int64_t due_at_scan = 0;
     // A power of two, which shrinks if scans take too long.
     std::int64_t scan_intervals = 16;
@@ -115,11 +112,17 @@ class Evaluator {
   void reconcile(const RuleSet& rules);
   void update_state(const schema::AlertRule& rule);
   void update_runner(const std::shared_ptr<const schema::AlertRule>& rule);
+  // Applies the evaluations that are ready, as far as the share of each owner in a step allows.
+  void apply_ready();
+  // Applies or drops the first one. Returns the bytes that it has handled.
+  std::size_t apply_next(Runner& runner);
+  void apply(const Runner& runner, const EvaluationResult& result);
   void run(Runner& runner, Outputs& outputs);
-  void start_scan(Runner& runner, std::int64_t due, Outputs& outputs) const;
-  void evaluate(Runner& runner, std::int64_t evaluation);
+  void start_scan(Runner& runner, Outputs& outputs) const;
   // The first evaluation that the rule has not had.
   [[nodiscard]] std::int64_t expected_evaluation(const Runner& runner) const;
+  // The same, after skipping those that are too old.
+  [[nodiscard]] std::int64_t next_evaluation(const Runner& runner) const;
   // Records an error. It is reported once it has lasted for `grace`.
   void record_failure(const schema::AlertRule& rule, const Error& error, Duration grace);
   [[nodiscard]] Report report_of(const schema::AlertRuleState& state, Duration grace) const;
@@ -133,6 +136,8 @@ class Evaluator {
   // The rules of the last reconcile(). Null after a load.
   std::shared_ptr<const RuleSet> reconciled_;
   std::map<std::string, Runner, std::less<>> runners_;
+  // Counts the results of scans.
+  std::uint64_t results_ = 0;
   WallTime next_evaluation_ = WallTime::max();
   // The state of a rule without a name that fails while the store does. It is never stored.
   schema::AlertLogEntry outage_;

@@ -1,7 +1,9 @@
 #include "server/alerts/fair_pool.h"
 
 #include <algorithm>
+#include <chrono>
 #include <cstddef>
+#include <iterator>
 #include <string>
 #include <system_error>
 #include <thread>
@@ -54,15 +56,27 @@ void FairPool::run_thread() {
       changed_.wait(mutex_);
       continue;
     }
+    const auto now = std::chrono::steady_clock::now();
+    const auto recent = recent_until_.upper_bound(now);
+    if (std::cmp_greater_equal(std::distance(recent, recent_until_.end()), options_.recent_max)) {
+      // A copy, because the job may end during the wait.
+      const auto until = *recent;
+      changed_.wait_until(mutex_, until);
+      continue;
+    }
+    const auto running = recent_until_.insert(now + kRecentFor);
     Account& account = next->second;
     Job job = std::move(account.queue.front());
     account.queue.pop_front();
     ++account.running;
     account.served = ++started_;
+    // This may have been the only thread that waited for recent jobs to age.
+    if (next_account() != accounts_.end()) changed_.notify_one();
     mutex_.unlock();
     job();
     job = nullptr;
     mutex_.lock();
+    recent_until_.erase(running);
     if (--account.running == 0 && account.queue.empty()) accounts_.erase(next);
     changed_.notify_one();
   }

@@ -3,11 +3,13 @@
 // A pool of threads that several accounts share, so that the slow jobs of one cannot block the
 // others. An account is a user, or a receiver of notifications.
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <thread>
 #include <vector>
@@ -25,7 +27,11 @@ class FairPool {
     // Limits for one account.
     std::size_t running_max = 1;
     std::size_t queued_max = SIZE_MAX;
+    // No job starts while this many run that began less than kRecentFor ago. That limits the
+    // concurrency of short jobs, but does not let long ones block the pool.
+    std::size_t recent_max = SIZE_MAX;
   };
+  static constexpr std::chrono::milliseconds kRecentFor{250};
 
   explicit FairPool(const Options& options) : options_(options) {}
   ~FairPool() { stop(); }
@@ -56,6 +62,8 @@ class FairPool {
   ConditionVariable changed_;
   Accounts accounts_ GUARDED_BY(mutex_);
   std::uint64_t started_ GUARDED_BY(mutex_) = 0;
+  // For each running job: when it ceases to be recent.
+  std::multiset<std::chrono::steady_clock::time_point> recent_until_ GUARDED_BY(mutex_);
   bool stopping_ GUARDED_BY(mutex_) = false;
   std::vector<std::thread> threads_ GUARDED_BY(mutex_);
 };

@@ -10,7 +10,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <iterator>
+#include <functional>
 #include <limits>
 #include <memory>
 #include <numeric>
@@ -38,6 +38,7 @@
 #include "storage/format/decoded_record.h"
 #include "storage/query/count_aggregation.h"
 #include "storage/query/loki_field_names.h"
+#include "storage/query/match_cancellation.h"
 #include "storage/query/pipeline/executor.h"
 #include "storage/query/pipeline/field_reader.h"
 #include "storage/query/pipeline/pipeline.h"
@@ -59,11 +60,17 @@ constexpr std::int64_t kIntervalsMax = kWindowMax / kMinute;
 // Each step of lag may need an evaluation by event time.
 constexpr std::int64_t kLagStepsMax = 300;
 constexpr std::size_t kLabelValueBytesMax = 256;
-// Limit for the memory of one evaluation.
+// Limit for the memory of the stages in one evaluation.
 constexpr std::size_t kEvaluationBytesMax = std::size_t{128} << 20;
 
 std::unexpected<Error> invalid_rule(std::string message) {
   return fail(Errc::kInvalidArgument, std::move(message));
+}
+
+std::unexpected<Error> plan_does_not_fit() {
+  return fail(Errc::kOverloaded,
+              "the compiled query does not fit into its owner's share of limits.memory; simplify "
+              "or delete some of the owner's rules, or raise that setting");
 }
 
 // Returns the only grant of a new pool.
@@ -81,7 +88,9 @@ bool is_stream_pattern(std::string_view name) {
 }
 
 bool matches_stream(const std::string& pattern, const std::string& name) {
-  return !is_internal_stream(name) && ::fnmatch(pattern.c_str(), name.c_str(), 0) == 0;
+  // After a star, the rest of the pattern is tried at each position of the name.
+  return !is_internal_stream(name) && query::may_continue(pattern.size() * name.size()) &&
+         ::fnmatch(pattern.c_str(), name.c_str(), 0) == 0;
 }
 
 void add_label(std::string_view name, std::string_view value, Labels& labels) {
@@ -92,15 +101,13 @@ void add_label(std::string_view name, std::string_view value, Labels& labels) {
                       visible(value.substr(0, utf8_boundary(value, kLabelValueBytesMax))));
 }
 
-// The caller limits the memory, because an approximate state could not be encoded.
-query::PipelineOptions exact_options() {
-  return {.bytes_max = std::numeric_limits<std::size_t>::max()};
-}
-
 class PipelineSummary final : public Summary {
  public:
-  explicit PipelineSummary(const query::Pipeline& pipeline)
-      : executor_(pipeline, exact_options()) {}
+  // The caller limits the memory, because an approximate state could not be encoded.
+  explicit PipelineSummary(const query::Pipeline& pipeline,
+                           std::function<Result<void>(std::size_t)> on_memory = nullptr)
+      : executor_(pipeline, {.bytes_max = std::numeric_limits<std::size_t>::max(),
+                             .on_memory = std::move(on_memory)}) {}
 
   Result<void> add(const ReadRecord& record) override {
     TRY(executor_.add(record));
@@ -157,10 +164,10 @@ class RangeSummary final : public Summary {
 Result<std::vector<std::string>> select_named(const schema::AlertQuery& query,
                                               std::span<const std::string> readable) {
   std::vector<std::string> streams;
+  std::vector<std::string> patterns;
   for (const std::string& name : query.streams()) {
     if (is_stream_pattern(name)) {
-      std::ranges::copy_if(readable, std::back_inserter(streams),
-                           [&](const std::string& each) { return matches_stream(name, each); });
+      patterns.push_back(name);
     } else if (std::ranges::binary_search(readable, name)) {
       streams.push_back(name);
     } else {
@@ -168,6 +175,11 @@ Result<std::vector<std::string>> select_named(const schema::AlertQuery& query,
           Errc::kNotFound,
           fmt::format("stream '{}' does not exist, or the rule's owner may not read it", name));
     }
+  }
+  // A name is copied once, however many patterns match it.
+  for (const std::string& name : readable) {
+    const auto matches = [&name](const std::string& each) { return matches_stream(each, name); };
+    if (std::ranges::any_of(patterns, matches)) streams.push_back(name);
   }
   if (streams.empty()) {
     return fail(Errc::kNotFound,
@@ -197,13 +209,29 @@ Result<RulePlan::Source> resolve_lines(http::LokiQuery lines,
       .streams = std::move(streams), .filter = std::move(filter), .lines = std::move(lines)};
 }
 
+Result<RulePlan::Source> resolve_named(const schema::AlertQuery& query, const query::Query& filter,
+                                       std::span<const std::string> readable) {
+  TRY_ASSIGN(streams, select_named(query, readable));
+  return RulePlan::Source{.streams = std::move(streams), .filter = filter};
+}
+
 }  // namespace
 
-RulePlan::RulePlan(schema::AlertQuery query)
-    : query_(std::move(query)), grant_(limited_grant(kParsedBytesMax)) {}
+std::size_t sample_bytes(const Labels& labels) {
+  constexpr std::size_t kNodeBytes = 96;
+  std::size_t bytes = kNodeBytes;
+  for (const auto& label : labels) bytes += sizeof label + label.first.size() + label.second.size();
+  return bytes;
+}
 
-Result<std::shared_ptr<const RulePlan>> RulePlan::compile(schema::AlertQuery query) {
-  std::shared_ptr<RulePlan> plan(new RulePlan(std::move(query)));
+RulePlan::RulePlan(schema::AlertQuery query, net::Grant memory)
+    : query_(std::move(query)),
+      memory_(std::move(memory)),
+      grant_(limited_grant(kParsedBytesMax)) {}
+
+Result<std::shared_ptr<const RulePlan>> RulePlan::compile(schema::AlertQuery query,
+                                                          net::Grant memory) {
+  std::shared_ptr<RulePlan> plan(new RulePlan(std::move(query), std::move(memory)));
   TRY(plan->query_.logql() ? plan->parse_logql() : plan->parse_pipeline());
   TRY(plan->choose_intervals());
   TRY(plan->choose_delay());
@@ -215,15 +243,24 @@ Result<void> RulePlan::parse_pipeline() {
   for (const std::string& name : query_.streams()) {
     if (!is_stream_pattern(name)) TRY(check_stream_name(name));
   }
-  if (query::Pipeline::memory_bound(query_.text()) > kParsedBytesMax) {
-    return invalid_rule("query: it has too many regular expressions for a rule");
+  const std::size_t bound = query::Pipeline::memory_bound(query_.text());
+  if (bound > kParsedBytesMax) {
+    return invalid_rule(fmt::format(
+        "query: compiling it may need {} of memory, but a rule may use {}; use fewer regular "
+        "expressions, Unicode classes or long repetitions",
+        human_bytes(bound), human_bytes(kParsedBytesMax)));
   }
+  // The bound depends on the text, which may be empty. This covers the fixed parts of a plan.
+  constexpr std::size_t kEmptyPlanBytes = std::size_t{4} << 10;
+  if (!memory_.grow(kEmptyPlanBytes + bound)) return plan_does_not_fit();
   auto parsed = query::Pipeline::parse(query_.text());
   const bool is_absent = query_.condition() == schema::AlertQuery::ABSENT;
   if (parsed && parsed->collects() && is_absent) {
     return invalid_rule("query: a rule for an absence must not aggregate; remove that stage");
   }
   if (parsed && !parsed->collects()) {
+    // Only one copy is charged, so the first is freed before the second is compiled.
+    parsed = query::Pipeline::parse("");
     parsed = query::Pipeline::parse(query_.text() + " | stats count()");
   }
   if (!parsed) return invalid_rule("query: " + parsed.error().message());
@@ -264,15 +301,30 @@ Result<void> RulePlan::check_pipeline() const {
   return invalid_rule("query: a metric must end with 'stats count()' or 'stats sum(FIELD)'");
 }
 
-Result<void> RulePlan::parse_logql() {
+Result<http::LokiQuery> RulePlan::read_charged_logql() {
+  // The parser charges one meter as it goes, which has to enforce both the limit of a rule and the
+  // owner's share. So the owner reserves as much of the limit as it can, and the meter is made to
+  // refuse the remainder. The only grant of a pool may take seven eighths of it.
+  constexpr std::size_t kLimitBytes = kParsedBytesMax - kParsedBytesMax / 8;
+  net::MemoryCharge unavailable(parsed_memory_);
+  TRY(unavailable.set(kLimitBytes - memory_.grow_up_to(kLimitBytes)));
   auto parsed = http::read_logql(query_.text(), parsed_memory_);
-  if (!parsed_memory_.check()) return invalid_rule("logql: the query is too complex for a rule");
+  if (const std::size_t needed = parsed_memory_.take_refusal(); needed > 0) {
+    if (needed - unavailable.bytes() <= kLimitBytes) return plan_does_not_fit();
+    return invalid_rule("logql: the query is too complex for a rule");
+  }
   if (!parsed) return invalid_rule("logql: " + parsed.error().message());
-  if (!parsed->metric || parsed->metric->scalar() || query_.metric()) {
+  memory_.shrink(kLimitBytes - parsed_memory_.used());
+  return parsed;
+}
+
+Result<void> RulePlan::parse_logql() {
+  TRY_ASSIGN(parsed, read_charged_logql());
+  if (!parsed.metric || parsed.metric->scalar() || query_.metric()) {
     return invalid_rule(
         R"(logql: a rule needs a metric query, such as sum(rate({app="shop"}[5m])) > 9)");
   }
-  logql_ = parsed->metric;
+  logql_ = parsed.metric;
   expression_ = logql_.get();
   const auto* const operation = std::get_if<http::BinaryOperation>(&logql_->node);
   if (operation != nullptr && operation->is_comparison() && !operation->returns_bool) {
@@ -346,8 +398,10 @@ Result<void> RulePlan::choose_delay() {
       fmt::format("max_delay: must be at most {} for this window, or forever", period_text(limit)));
 }
 
-std::int64_t RulePlan::history() const {
-  return reach_ + (max_delay_ && !query_.metric() ? *max_delay_ / every_ + 1 : 0);
+RuleSchedule RulePlan::schedule() const {
+  return {.every = every_,
+          .history = reach_ + (max_delay_ && !query_.metric() ? *max_delay_ / every_ + 1 : 0),
+          .is_absence = is_absence_};
 }
 
 std::optional<std::int64_t> RulePlan::lag_of(const ReadRecord& record) const {
@@ -372,17 +426,23 @@ bool RulePlan::alerts_below() const {
          (comparison_->op == Comparison::kLess || comparison_->op == Comparison::kLessOrEqual);
 }
 
-Result<std::vector<RulePlan::Source>> RulePlan::resolve(
-    std::span<const std::string> readable) const {
+Result<std::vector<RulePlan::Source>> RulePlan::resolve(std::span<const std::string> readable,
+                                                        net::Grant& memory,
+                                                        const Check& check) const {
+  query::MatchGuard guard([&check] { return check(); });
   std::vector<Source> sources;
-  if (pipeline_) {
-    TRY_ASSIGN(streams, select_named(query_, readable));
-    sources.push_back({.streams = std::move(streams), .filter = pipeline_->filter()});
-    return sources;
-  }
   for (const Selector& selector : selectors_) {
-    TRY_ASSIGN(source, resolve_lines(selector.aggregation->source.lines, readable));
-    sources.push_back(std::move(source));
+    Result<Source> source = pipeline_ ? resolve_named(query_, pipeline_->filter(), readable)
+                                      : resolve_lines(selector.aggregation->source.lines, readable);
+    // This comes first, because no stream matches once the guard has failed.
+    TRY(guard.status());
+    if (!source) return std::unexpected(source.error());
+    // The read that follows copies the names.
+    std::size_t bytes = 0;
+    for (const std::string& name : source->streams)
+      bytes += 2 * (sizeof(std::string) + name.size());
+    TRY(memory.grow(bytes));
+    sources.push_back(*std::move(source));
   }
   return sources;
 }
@@ -394,17 +454,18 @@ std::unique_ptr<Summary> RulePlan::summary(std::size_t selector, std::int64_t in
                                         lines);
 }
 
-Result<Samples> RulePlan::values(std::int64_t evaluation, WindowReader read) const {
-  return pipeline_ ? pipeline_values(read) : logql_values(evaluation, read);
+Result<Samples> RulePlan::values(std::int64_t evaluation, WindowReader read,
+                                 net::MemoryMeter& memory) const {
+  return pipeline_ ? pipeline_values(read, memory) : logql_values(evaluation, read, memory);
 }
 
-Result<Samples> RulePlan::pipeline_values(WindowReader read) const {
-  PipelineSummary window(*pipeline_);
-  TRY(read(0, [&window](std::string_view state) -> Result<void> {
-    TRY(window.merge(state));
-    if (window.bytes() <= kEvaluationBytesMax) return {};
+Result<Samples> RulePlan::pipeline_values(WindowReader read, net::MemoryMeter& memory) const {
+  net::MemoryCharge charge(memory);
+  PipelineSummary window(*pipeline_, [&charge](std::size_t bytes) -> Result<void> {
+    if (bytes <= kEvaluationBytesMax) return charge.set(bytes);
     return fail(Errc::kTooLarge, "the window has too many series; group by fewer fields");
-  }));
+  });
+  TRY(read(0, [&window](std::string_view state) { return window.merge(state); }));
   TRY(window.executor().finish());
   const query::Columns columns = pipeline_->columns();
   Samples samples;
@@ -423,6 +484,7 @@ Result<Samples> RulePlan::pipeline_values(WindowReader read) const {
     }
     if (!value) continue;
     std::ranges::sort(labels);
+    TRY(memory.add(sample_bytes(labels)));
     // Rows can have the same labels, for example after their values were cut.
     const auto [sample, is_new] = samples.try_emplace(std::move(labels), *value);
     if (!is_new && query_.metric()) sample->second += *value;
@@ -435,14 +497,13 @@ Result<Samples> RulePlan::pipeline_values(WindowReader read) const {
   return samples;
 }
 
-Result<Samples> RulePlan::logql_values(std::int64_t evaluation, WindowReader read) const {
+Result<Samples> RulePlan::logql_values(std::int64_t evaluation, WindowReader read,
+                                       net::MemoryMeter& memory) const {
   const auto source = [&](const http::RangeAggregation& aggregation, http::RangeSamples& samples) {
     const auto selector = std::ranges::find(selectors_, &aggregation, &Selector::aggregation);
     return read(static_cast<std::size_t>(selector - selectors_.begin()),
                 [&samples](std::string_view state) { return merge_range_state(state, samples); });
   };
-  net::Grant grant = limited_grant(kEvaluationBytesMax);
-  net::MemoryMeter memory(grant, {});
   TRY_ASSIGN(all, http::evaluate_metric(*expression_, single_point(time_of(evaluation)), source,
                                         {.memory = &memory}));
   Samples samples;
@@ -452,6 +513,7 @@ Result<Samples> RulePlan::logql_values(std::int64_t evaluation, WindowReader rea
     for (const Field& label : series.labels) add_label(label.name, label.value, labels);
     std::ranges::sort(labels);
     if (comparison_ && std::isnan(value) && !holds(value)) continue;
+    TRY(memory.add(sample_bytes(labels)));
     const auto [sample, is_new] = samples.try_emplace(std::move(labels), value);
     if (!is_new && !holds(sample->second)) sample->second = value;
   }

@@ -9,6 +9,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -37,6 +38,28 @@ using Labels = http::SeriesLabels;
 using Samples = std::map<Labels, double>;
 
 inline constexpr Duration kDefaultWindow = 5 * kMinute;
+
+// Called regularly during the work for a rule, which ends with its error. It may block, to keep the
+// rule's owner within its CPU quota.
+using Check = std::function<Result<void>()>;
+
+// When a rule is evaluated. Unlike its plan, this is small enough to keep for every rule.
+struct RuleSchedule {
+  Duration every = kMinute;
+  // The number of intervals that an evaluation reaches back, including the windows by event time.
+  std::int64_t history = 1;
+  // True if a lack of records meets the condition.
+  bool is_absence = false;
+
+  [[nodiscard]] WallTime time_of(std::int64_t evaluation) const {
+    return WallTime(evaluation * every);
+  }
+  // The newest evaluation that is due at `time`. A record of that time is in the next interval.
+  [[nodiscard]] std::int64_t due_at(WallTime time) const { return time.time_since_epoch() / every; }
+};
+
+// The estimated memory of one entry of Samples.
+[[nodiscard]] std::size_t sample_bytes(const Labels& labels);
 
 // Used by one thread. The plan that made it must outlive it.
 class Summary {
@@ -71,13 +94,19 @@ class RulePlan {
   // Passes the encoded summaries in the window of a selector to the visitor.
   using WindowReader = FunctionRef<Result<void>(std::size_t selector, StateVisitor)>;
 
-  // Fails with kInvalidArgument, and a message for the author of the rule.
-  [[nodiscard]] static Result<std::shared_ptr<const RulePlan>> compile(schema::AlertQuery query);
+  // `memory` is enlarged to cover the compilation, the plan, and the states that its regular
+  // expressions cache while they run. Fails with kOverloaded if it cannot grow, and otherwise with
+  // kInvalidArgument and a message for the author of the rule.
+  [[nodiscard]] static Result<std::shared_ptr<const RulePlan>> compile(schema::AlertQuery query,
+                                                                       net::Grant memory);
   RulePlan(const RulePlan&) = delete;
   RulePlan& operator=(const RulePlan&) = delete;
 
   [[nodiscard]] const schema::AlertQuery& query() const { return query_; }
   [[nodiscard]] std::span<const Selector> selectors() const { return selectors_; }
+  // The bytes that the plan is charged for.
+  [[nodiscard]] std::size_t bytes() const { return memory_.units(); }
+  [[nodiscard]] RuleSchedule schedule() const;
   [[nodiscard]] Duration every() const { return every_; }
   [[nodiscard]] WallTime time_of(std::int64_t evaluation) const {
     return WallTime(evaluation * every_);
@@ -88,8 +117,6 @@ class RulePlan {
   }
   // The number of intervals that the windows of an evaluation reach back.
   [[nodiscard]] std::int64_t reach() const { return reach_; }
-  // The same, including the windows by event time.
-  [[nodiscard]] std::int64_t history() const;
 
   // Returns by how many steps of lag_step() intervals a record's event time precedes its append
   // time, or nothing if it is too late to be counted. Always 0 if the rule has no maximum delay.
@@ -101,35 +128,42 @@ class RulePlan {
   [[nodiscard]] std::optional<double> threshold() const;
   // True if small values meet the condition.
   [[nodiscard]] bool alerts_below() const;
-  // True if a lack of records meets the condition.
-  [[nodiscard]] bool is_absence() const { return is_absence_; }
 
   // Returns one source for each selector. `readable` has the sorted names of the streams that the
   // rule may read; patterns select no internal ones. Fails with kNotFound if a named stream is not
-  // among them, or if none matches.
-  [[nodiscard]] Result<std::vector<Source>> resolve(std::span<const std::string> readable) const;
+  // among them, or if none matches. `memory` is enlarged to cover the result. The thread must not
+  // have a MatchGuard.
+  [[nodiscard]] Result<std::vector<Source>> resolve(std::span<const std::string> readable,
+                                                    net::Grant& memory, const Check& check) const;
   // Returns an empty summary for the records of `interval`. `lines` must outlive it, and may be
   // null if it only merges.
   [[nodiscard]] std::unique_ptr<Summary> summary(std::size_t selector, std::int64_t interval,
                                                  const http::LokiQuery* lines) const;
-  // Computes the series of one evaluation, whether or not the condition holds for them.
-  [[nodiscard]] Result<Samples> values(std::int64_t evaluation, WindowReader read) const;
+  // Computes the series of one evaluation, whether or not the condition holds for them. The
+  // result stays charged to `memory`.
+  [[nodiscard]] Result<Samples> values(std::int64_t evaluation, WindowReader read,
+                                       net::MemoryMeter& memory) const;
 
  private:
   // Limit for the estimated memory of a parsed query.
   static constexpr std::size_t kParsedBytesMax = std::size_t{8} << 20;
 
-  explicit RulePlan(schema::AlertQuery query);
+  RulePlan(schema::AlertQuery query, net::Grant memory);
   [[nodiscard]] Result<void> parse_pipeline();
   [[nodiscard]] Result<void> check_pipeline() const;
+  [[nodiscard]] Result<http::LokiQuery> read_charged_logql();
   [[nodiscard]] Result<void> parse_logql();
   void add_selectors(const http::MetricExpression& expression);
   [[nodiscard]] Result<void> choose_intervals();
   [[nodiscard]] Result<void> choose_delay();
-  [[nodiscard]] Result<Samples> pipeline_values(WindowReader read) const;
-  [[nodiscard]] Result<Samples> logql_values(std::int64_t evaluation, WindowReader read) const;
+  [[nodiscard]] Result<Samples> pipeline_values(WindowReader read, net::MemoryMeter& memory) const;
+  [[nodiscard]] Result<Samples> logql_values(std::int64_t evaluation, WindowReader read,
+                                             net::MemoryMeter& memory) const;
 
   const schema::AlertQuery query_;
+  // In the account of the rule's owner.
+  net::Grant memory_;
+  // In a pool of its own, which limits one LogQL query.
   net::Grant grant_;
   net::MemoryMeter parsed_memory_{grant_, {}};
   // Null for LogQL.

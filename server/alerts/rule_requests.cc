@@ -15,6 +15,7 @@
 #include "net/proto/alerts.pb.h"
 #include "net/proto/rules.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/access/access_table.h"
@@ -27,6 +28,7 @@
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_scanner.h"
 #include "server/alerts/rule_state.h"
+#include "server/alerts/scan.h"
 #include "server/audit/audit_log.h"  // IWYU pragma: keep
 #include "server/base/stream_validation.h"
 #include "server/group/router.h"
@@ -137,17 +139,6 @@ class RuleRequest {
                                              is_admin_ ? "" : ", or belongs to another user"));
   }
 
-  [[nodiscard]] Result<std::vector<std::string>> streams_of(const RulePlan& plan,
-                                                            const std::string& owner) const {
-    TRY_ASSIGN(readable, deps_.records.readable_streams(owner));
-    TRY_ASSIGN(sources, plan.resolve(readable));
-    std::vector<std::string> streams;
-    for (const RulePlan::Source& source : sources) {
-      streams.insert(streams.end(), source.streams.begin(), source.streams.end());
-    }
-    return streams;
-  }
-
   Result<std::string> list() {
     const EvaluatorStatus status = deps_.status();
     const bool metric = request_.metric();
@@ -229,15 +220,18 @@ class RuleRequest {
     if (!changed.names_owner) rule.set_owner(reads_other ? default_owner(rule) : base.owner());
     // A rule that is failing can still be muted and paused.
     if (reads_other || rule.owner() != before->owner()) TRY(check_owner(rule));
-    if (before == nullptr ||
-        before->query().SerializeAsString() != rule.query().SerializeAsString()) {
-      TRY(RulePlan::compile(rule.query()));
-    }
     if (request_.metric() && query::label_name(name_) != name_) {
       return fail(Errc::kInvalidArgument,
                   "the name of a metric has only letters, digits and '_', and no digit first");
     }
     TRY(check_rule(rule, *rules_));
+    if (before == nullptr ||
+        before->query().SerializeAsString() != rule.query().SerializeAsString()) {
+      // The owner pays for the time, but the request does not wait for its quota. It would hold one
+      // of the threads that an administrator needs to delete rules.
+      ClusterRecords::Owner owner(deps_.records, rule.owner(), deps_.check);
+      TRY(RulePlan::compile(rule.query(), owner.memory()));
+    }
     return std::move(rule);
   }
 
@@ -283,8 +277,8 @@ class RuleRequest {
     return history_json(events);
   }
 
-  [[nodiscard]] Result<BacktestOptions> backtest_range(std::shared_ptr<const RulePlan> plan) const {
-    TRY_ASSIGN(streams, streams_of(*plan, own_name()));
+  [[nodiscard]] Result<BacktestOptions> backtest_range(
+      std::shared_ptr<const RulePlan> plan, const std::vector<std::string>& streams) const {
     if (deps_.node.audit && !streams.empty()) {
       deps_.node.audit->note_query(caller_, streams.front(), streams.size());
     }
@@ -313,7 +307,8 @@ class RuleRequest {
                            .first = first,
                            .last = last,
                            .window_memory = deps_.records.memory_of(own_name()),
-                           .chart_memory = deps_.records.memory_of(own_name())};
+                           .chart_memory = deps_.records.memory_of(own_name()),
+                           .evaluation_memory = deps_.records.memory_of(own_name())};
   }
 
   Result<std::string> backtest() {
@@ -324,14 +319,24 @@ class RuleRequest {
     }
     if (request_.metric()) return fail(Errc::kInvalidArgument, "only alerts have a back-test");
     TRY_ASSIGN(changed, change_rule(std::move(base), request_.json(), now_));
-    TRY_ASSIGN(plan, RulePlan::compile(changed.rule.query()));
-    TRY_ASSIGN(options, backtest_range(plan));
+    ClusterRecords::Owner owner(deps_.records, own_name(), deps_.check);
+    const Check always = [] { return Result<void>(); };
+    const Check pace = [&] { return owner.pace(always); };
+    TRY(pace());
+    TRY_ASSIGN(plan, RulePlan::compile(changed.rule.query(), owner.memory()));
+    TRY_ASSIGN(readable, owner.readable_streams());
+    net::Grant source_memory = owner.memory();
+    TRY_ASSIGN(sources, plan->resolve(readable, source_memory, pace));
+    const std::vector<std::string> streams = streams_of(sources);
+    TRY_ASSIGN(options, backtest_range(plan, streams));
+    options.check = pace;
     const auto scan = [&](std::int64_t after, std::int64_t last) -> Result<Buckets> {
-      ClusterRecords::Grouped grouped = deps_.records.group(
-          {{.rule = {}, .owner = own_name(), .plan = plan, .after = after, .last = last}});
-      if (!grouped.failed.empty()) return std::move(grouped.failed.front().buckets);
-      return std::move(
-          deps_.records.read(std::move(grouped.shared.front()), deps_.check).front().buckets);
+      SharedRead shared{.from = plan->time_of(after),
+                        .until = plan->time_of(last),
+                        .streams = streams,
+                        .rules = {{.plan = plan, .sources = sources}}};
+      TRY_ASSIGN(buckets, owner.read(std::move(shared), always));
+      return std::move(buckets.front());
     };
     TRY_ASSIGN(result, run_backtest(std::move(options), scan));
     return backtest_json(result, *plan);

@@ -13,6 +13,7 @@
 #include "server/alerts/cluster_store.h"
 #include "server/alerts/delivery_planner.h"
 #include "server/alerts/evaluator.h"
+#include "server/alerts/rule_plan.h"
 #include "server/process/outbound_http.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
@@ -28,7 +29,7 @@ struct RequestDeps {
   // Sends a notification, and waits for the response.
   std::function<Result<void>(const Delivery&)> deliver;
   // Fails once the caller has gone, the time is up, or the node stops.
-  ClusterRecords::Check check;
+  Check check;
 };
 
 // Returns the JSON of the reply. Blocks.

@@ -60,7 +60,7 @@ std::uint32_t RuleScanner::levels() const {
   return levels;
 }
 
-std::string RuleScanner::filter() const {
+std::string RuleScanner::filter(std::size_t bytes_max) const {
   constexpr std::size_t kFiltersMax = 8;
   if (filters_.queries().size() > kFiltersMax) return {};
   std::string text;
@@ -68,6 +68,9 @@ std::string RuleScanner::filter() const {
     if (strip(query.text()).empty()) return {};
     text += fmt::format("{}({})", text.empty() ? "" : " OR ", query.text());
   }
+  // The nodes compile it again, and leave the charge to the sender of an internal request.
+  const std::size_t bytes = query::Query::memory_bound(text);
+  if (bytes > bytes_max || !charge_.meter().add(bytes)) return {};
   // Together they may exceed a limit of queries.
   return query::Query::parse(text) ? text : std::string();
 }

@@ -53,8 +53,9 @@ class RuleScanner {
   // The levels that some rule needs, as level_bit() values.
   [[nodiscard]] std::uint32_t levels() const;
   // A query that every needed record matches, for the nodes. Empty if there are too many rules for
-  // that to pay.
-  [[nodiscard]] std::string filter() const;
+  // that to pay, or if compiling it needs more than `bytes_max` or than the meter allows. That
+  // charge is never removed.
+  [[nodiscard]] std::string filter(std::size_t bytes_max) const;
 
   // Records should be added in append order. Fails if `memory` refuses a charge.
   [[nodiscard]] Result<void> add(const ReadRecord& record);

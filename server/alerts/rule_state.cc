@@ -33,6 +33,12 @@ std::string printable(std::string_view message) {
   return visible(message.substr(0, utf8_boundary(message, kMessageBytesMax)));
 }
 
+std::string error_text(const Error& error) {
+  return error.message().empty() ? error.describe() : printable(error.message());
+}
+
+Labels overflow_labels() { return {{"overflow", "true"}}; }
+
 std::size_t label_bytes(const Labels& labels) {
   constexpr std::size_t kFramingBytes = 10;
   std::size_t bytes = 0;
@@ -156,19 +162,22 @@ void add_event(Event::Kind kind, WallTime time, std::string_view message,
   event.set_message(printable(message));
 }
 
+Result<void> check_series(const Samples& active) {
+  std::size_t bytes = 0;
+  for (const auto& [labels, value] : active) bytes += label_bytes(labels);
+  if (active.size() <= kSeriesMax && bytes <= kSeriesLabelBytesMax) return {};
+  return fail(Errc::kTooLarge,
+              fmt::format("the condition holds for {} series with {} of labels, but a rule has "
+                          "at most {} with {}; group by fewer fields",
+                          active.size(), human_bytes(bytes), kSeriesMax,
+                          human_bytes(kSeriesLabelBytesMax)));
+}
+
 Result<void> advance_series(WallTime time, const Samples& active, Report report,
                             schema::AlertLogEntry& entry) {
   schema::AlertRuleState& state = *entry.mutable_state();
   if (active.empty() && state.series().empty()) return {};
-  std::size_t bytes = 0;
-  for (const auto& [labels, value] : active) bytes += label_bytes(labels);
-  if (active.size() > kSeriesMax || bytes > kSeriesLabelBytesMax) {
-    return fail(Errc::kTooLarge,
-                fmt::format("the condition holds for {} series with {} of labels, but a rule has "
-                            "at most {} with {}; group by fewer fields",
-                            active.size(), human_bytes(bytes), kSeriesMax,
-                            human_bytes(kSeriesLabelBytesMax)));
-  }
+  TRY(check_series(active));
   const Duration pending_for = state.rule().query().for_ms() * kMillisecond;
   schema::AlertNotification notification = empty_notification(state, time);
   SeriesByLabels before = take_series(state);
@@ -198,7 +207,7 @@ Result<void> advance_series(WallTime time, const Samples& active, Report report,
 }
 
 void add_to_totals(const Samples& values, schema::AlertLogEntry& entry) {
-  const Labels overflow = {{"overflow", "true"}};
+  const Labels overflow = overflow_labels();
   SeriesByLabels totals = take_series(*entry.mutable_state());
   std::size_t bytes = 0;
   for (const auto& [labels, series] : totals) bytes += label_bytes(labels);
@@ -213,6 +222,21 @@ void add_to_totals(const Samples& values, schema::AlertLogEntry& entry) {
     if (std::isfinite(total.value() + value)) total.set_value(total.value() + value);
   }
   for (auto& [labels, series] : totals) entry.mutable_state()->add_series()->Swap(&series);
+}
+
+Samples merge_overflow(Samples values, schema::AlertLogEntry& entry) {
+  if (values.empty()) return values;
+  add_to_totals(values, entry);
+  Samples merged;
+  for (const schema::AlertSeries& total : entry.state().series()) {
+    merged.insert(values.extract(decode_labels(total.labels())));
+  }
+  if (values.empty()) return merged;
+  double& overflow = merged[overflow_labels()];
+  for (const auto& [labels, value] : values) {
+    if (std::isfinite(overflow + value)) overflow += value;
+  }
+  return merged;
 }
 
 void retire(WallTime now, schema::AlertLogEntry& entry) {
@@ -248,12 +272,18 @@ void note_failure(const Error& error, WallTime now, Report report, schema::Alert
   }
   // After the clock was set back, the failure would otherwise not be reported for as long.
   state.set_failing_us(std::min(state.failing_us(), to_micros(now)));
-  state.set_error(error.message().empty() ? error.describe() : printable(error.message()));
+  state.set_error(error_text(error));
   if (state.failure_notified() || report == Report::kLater) return;
   state.set_failure_notified(true);
   schema::AlertNotification notification = empty_notification(state, now);
   *notification.add_series() = failure_alert(state);
   enqueue(std::move(notification), now, entry);
+}
+
+bool has_failure(const schema::AlertRuleState& state, const Error& error, WallTime now,
+                 Report report) {
+  return state.error() == error_text(error) && state.failing_us() <= to_micros(now) &&
+         (state.failure_notified() || report == Report::kLater);
 }
 
 void note_recovery(WallTime now, schema::AlertLogEntry& entry) {

@@ -39,12 +39,17 @@ void add_event(schema::AlertEvent::Kind kind, WallTime time, std::string_view me
 // call, provided that they still hold. The end of a reported alert is always reported.
 enum class Report : std::uint8_t { kNow, kLater };
 
+// Fails with kTooLarge if the series exceed the limits above.
+[[nodiscard]] Result<void> check_series(const Samples& active);
 // Advances the series to the evaluation at `time`, at which the condition holds for `active`. Fails
-// with kTooLarge, and changes nothing, if they exceed the limits above.
+// like check_series(), and changes nothing then.
 [[nodiscard]] Result<void> advance_series(WallTime time, const Samples& active, Report report,
                                           schema::AlertLogEntry& entry);
 // Adds the values of one interval to the totals of a metric.
 void add_to_totals(const Samples& values, schema::AlertLogEntry& entry);
+// Like add_to_totals(). Returns `values` with the series that got no total of their own merged into
+// one, so that the result is within the limits above.
+[[nodiscard]] Samples merge_overflow(Samples values, schema::AlertLogEntry& entry);
 // Ends the series and the failure, because the rule stops or its alerts get other labels.
 void retire(WallTime now, schema::AlertLogEntry& entry);
 // Replaces the rule of the state. Receivers that it gains are told about the current alerts.
@@ -53,6 +58,9 @@ void adopt_rule(const schema::AlertRule& rule, WallTime now, schema::AlertLogEnt
 // Records that evaluations fail, and that they succeed again.
 void note_failure(const Error& error, WallTime now, Report report, schema::AlertLogEntry& entry);
 void note_recovery(WallTime now, schema::AlertLogEntry& entry);
+// True if note_failure() would not change the state.
+[[nodiscard]] bool has_failure(const schema::AlertRuleState& state, const Error& error,
+                               WallTime now, Report report);
 
 // Returns the alerts that were reported and have not ended, as a notification with the number 0.
 [[nodiscard]] schema::AlertNotification current_alerts(const schema::AlertRuleState& state,

@@ -11,11 +11,13 @@
 #include <string>
 #include <utility>
 
+#include "net/wire/memory_meter.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_scanner.h"
+#include "storage/query/match_cancellation.h"
 #include "storage/text/units.h"
 
 namespace lignum::server::alerts {
@@ -30,14 +32,14 @@ std::size_t charge_for(const std::string& state) {
 
 }  // namespace
 
-RuleWindow::RuleWindow(std::shared_ptr<const RulePlan> plan, std::int64_t first, net::Grant memory)
-    : plan_(std::move(plan)),
-      begin_(first - plan_->history()),
+RuleWindow::RuleWindow(const RuleSchedule& schedule, std::int64_t first, net::Grant memory)
+    : history_(schedule.history),
+      begin_(first - history_),
       end_(begin_),
       memory_(std::move(memory)) {}
 
 bool RuleWindow::leads_to(std::int64_t evaluation) const {
-  const std::int64_t needed = evaluation - plan_->history();
+  const std::int64_t needed = evaluation - history_;
   return begin_ <= needed && needed <= end_;
 }
 
@@ -67,7 +69,7 @@ Result<void> RuleWindow::extend(std::int64_t until, Buckets buckets) {
 
 void RuleWindow::trim_for(std::int64_t evaluation) {
   CHECK(leads_to(evaluation));
-  begin_ = evaluation - plan_->history();
+  begin_ = evaluation - history_;
   const auto trim = [this](auto& map) { map.erase(map.begin(), map.upper_bound(begin_)); };
   for (auto& [key, timeline] : timelines_) {
     for (const auto& [interval, state] : timeline.intervals) {
@@ -87,34 +89,57 @@ std::uint64_t RuleWindow::late_in(std::int64_t interval) const {
   return found == late_.end() ? 0 : found->second;
 }
 
-Result<Evaluation> RuleWindow::evaluate(std::int64_t evaluation) {
+Result<Evaluation> RuleWindow::evaluate(const RulePlan& plan, std::int64_t evaluation,
+                                        net::Grant& memory, const Check& check) {
   CHECK(leads_to(evaluation) && evaluation <= end_);
-  const auto error = errors_.upper_bound(evaluation - plan_->reach());
-  if (error != errors_.end() && error->first <= evaluation) return std::unexpected(error->second);
-  TRY_ASSIGN(by_append_time, values(evaluation, std::nullopt));
-  Evaluation result{.values = std::move(by_append_time), .active = {}};
-  if (plan_->query().metric()) return result;
+  // The guard would not call it in a series of small evaluations.
+  TRY(check());
+  query::MatchGuard guard([&check] { return check(); });
+  Result<Evaluation> result = compute({.plan = plan, .evaluation = evaluation, .memory = memory});
+  if (const Result<void>& status = guard.status(); !status) {
+    // A regular expression that is too expensive for these records will remain so.
+    if (status.error().code() == Errc::kInvalidArgument) return Evaluation{.error = status.error()};
+    return std::unexpected(status.error());
+  }
+  if (result || result.error().code() == Errc::kOverloaded) return result;
+  return Evaluation{.error = result.error()};
+}
+
+Result<Evaluation> RuleWindow::compute(const Work& work) {
+  const RulePlan& plan = work.plan;
+  const auto error = errors_.upper_bound(work.evaluation - plan.reach());
+  if (error != errors_.end() && error->first <= work.evaluation) {
+    return Evaluation{.error = error->second};
+  }
+  TRY_ASSIGN(by_append_time, values(work, std::nullopt, 0));
+  Evaluation result{.values = std::move(by_append_time)};
+  if (plan.query().metric()) return result;
+  // Each series may be copied once.
+  std::size_t held = 0;
+  for (const auto& [labels, value] : result.values) held += 2 * sample_bytes(labels);
+  TRY(work.memory.grow(held - std::min(held, work.memory.units())));
   Samples unconfirmed;
   for (const auto& sample : result.values) {
-    if (plan_->holds(sample.second)) unconfirmed.insert(sample);
+    if (plan.holds(sample.second)) unconfirmed.insert(sample);
   }
-  const std::int64_t lag = largest_lag(evaluation);
+  const std::int64_t lag = largest_lag(work);
   if (lag == 0) result.active.swap(unconfirmed);
   // A backlog crowds records into one window. They count only if they would also have met the
   // condition had they been on time.
   for (std::int64_t shift = 0; shift <= lag && !unconfirmed.empty(); ++shift) {
-    TRY_ASSIGN(by_event_time, values(evaluation, shift));
+    TRY_ASSIGN(by_event_time, values(work, shift, held));
     for (const auto& [labels, value] : by_event_time) {
-      if (plan_->holds(value)) result.active.insert(unconfirmed.extract(labels));
+      if (plan.holds(value)) result.active.insert(unconfirmed.extract(labels));
     }
   }
   return result;
 }
 
-std::int64_t RuleWindow::largest_lag(std::int64_t evaluation) const {
+std::int64_t RuleWindow::largest_lag(const Work& work) const {
+  const std::int64_t evaluation = work.evaluation;
   std::int64_t largest = 0;
   for (const auto& [key, timeline] : timelines_) {
-    const auto first = timeline.intervals.upper_bound(evaluation - plan_->reach());
+    const auto first = timeline.intervals.upper_bound(evaluation - work.plan.reach());
     if (first != timeline.intervals.end() && first->first <= evaluation) {
       largest = std::max(largest, key.second);
     }
@@ -122,22 +147,32 @@ std::int64_t RuleWindow::largest_lag(std::int64_t evaluation) const {
   return largest;
 }
 
-Result<Samples> RuleWindow::values(std::int64_t evaluation, std::optional<std::int64_t> shift) {
+Result<Samples> RuleWindow::values(const Work& work, std::optional<std::int64_t> shift,
+                                   std::size_t held) {
+  const RulePlan& plan = work.plan;
+  const std::int64_t evaluation = work.evaluation;
+  // A new meter uses the bytes again that the previous one has added to the grant.
+  net::MemoryMeter memory(work.memory, {.used = held});
   const auto read = [&](std::size_t selector, RulePlan::StateVisitor visitor) -> Result<void> {
-    const RulePlan::Selector& window = plan_->selectors()[selector];
+    const RulePlan::Selector& window = plan.selectors()[selector];
     for (auto& [key, timeline] : timelines_) {
       if (key.first != selector) continue;
       const std::int64_t last =
-          evaluation - window.offset + (shift ? (key.second - *shift) * plan_->lag_step() : 0);
-      TRY(visit(selector, timeline,
-                {.after = last - window.range, .last = std::min(last, evaluation)}, visitor));
+          evaluation - window.offset + (shift ? (key.second - *shift) * plan.lag_step() : 0);
+      TRY(visit(plan, selector, timeline,
+                {.after = last - window.range, .last = std::min(last, evaluation)}, memory,
+                visitor));
     }
     return {};
   };
-  return plan_->values(evaluation, read);
+  Result<Samples> samples = plan.values(evaluation, read, memory);
+  // A stage that cannot return a refusal skips its allocation instead.
+  TRY(memory.check());
+  return samples;
 }
 
-Result<void> RuleWindow::visit(std::size_t selector, Timeline& timeline, Span span,
+Result<void> RuleWindow::visit(const RulePlan& plan, std::size_t selector, Timeline& timeline,
+                               Span span, net::MemoryMeter& memory,
                                RulePlan::StateVisitor visitor) {
   const auto end = timeline.intervals.end();
   for (auto at = timeline.intervals.upper_bound(span.after); at != end && at->first <= span.last;) {
@@ -149,8 +184,14 @@ Result<void> RuleWindow::visit(std::size_t selector, Timeline& timeline, Span sp
     }
     const auto after_block = timeline.intervals.upper_bound(last);
     if (!timeline.blocks.contains(first)) {
-      const std::unique_ptr<Summary> block = plan_->summary(selector, last, nullptr);
-      for (; at != after_block; ++at) TRY(block->merge(at->second));
+      const std::unique_ptr<Summary> block = plan.summary(selector, last, nullptr);
+      net::MemoryCharge charge(memory);
+      for (; at != after_block; ++at) {
+        TRY(block->merge(at->second));
+        TRY(charge.set(block->bytes()));
+      }
+      // Later evaluations reuse the block, so the result of an interrupted merge must not be kept.
+      if (!query::may_continue(0)) return fail(Errc::kCancelled, "the evaluation was canceled");
       timeline.blocks.emplace(first, block->encode());
     }
     TRY(visitor(timeline.blocks.at(first)));

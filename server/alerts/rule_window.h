@@ -6,11 +6,11 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
-#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 
+#include "net/wire/memory_meter.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "server/alerts/rule_plan.h"
@@ -19,19 +19,22 @@
 namespace lignum::server::alerts {
 
 struct Evaluation {
-  Samples values;
+  Samples values = {};
   // The series for which the condition holds. Empty for a metric.
-  Samples active;
+  Samples active = {};
+  // Set instead of the series if the rule cannot be evaluated on these records, however often that
+  // is tried.
+  std::optional<Error> error = std::nullopt;
 };
 
-// Holds the intervals (begin, end]. Used by one thread.
+// Holds the intervals (begin, end]. Used by one thread at a time.
 class RuleWindow {
  public:
   static constexpr std::size_t kBytesMax = std::size_t{32} << 20;
 
   // Returns an empty window that ends where the history of evaluation `first` begins. `memory` is
   // enlarged to cover the summaries.
-  RuleWindow(std::shared_ptr<const RulePlan> plan, std::int64_t first, net::Grant memory);
+  RuleWindow(const RuleSchedule& schedule, std::int64_t first, net::Grant memory);
 
   [[nodiscard]] std::int64_t end() const { return end_; }
   // True if `evaluation` is possible once the window has been extended up to it.
@@ -42,8 +45,11 @@ class RuleWindow {
   // Frees what `evaluation` and later ones do not need.
   void trim_for(std::int64_t evaluation);
 
-  // `evaluation` must be at most end(). An error depends only on the records and the rule.
-  [[nodiscard]] Result<Evaluation> evaluate(std::int64_t evaluation);
+  // `evaluation` must be at most end(), and `plan` must have the query of the summaries. `memory`
+  // is enlarged to cover the work and its result. Fails with the error of `check`, or if `memory`
+  // cannot grow now. The thread must not have a MatchGuard.
+  [[nodiscard]] Result<Evaluation> evaluate(const RulePlan& plan, std::int64_t evaluation,
+                                            net::Grant& memory, const Check& check);
   // The number of records of an interval that were too late.
   [[nodiscard]] std::uint64_t late_in(std::int64_t interval) const;
 
@@ -61,16 +67,26 @@ class RuleWindow {
     std::int64_t after = 0;
     std::int64_t last = 0;
   };
+  // The arguments of evaluate().
+  struct Work {
+    const RulePlan& plan;
+    std::int64_t evaluation = 0;
+    net::Grant& memory;
+  };
 
+  [[nodiscard]] Result<Evaluation> compute(const Work& work);
   // Computes the series by append time, or else by event time for the window that ends `shift`
   // steps of lag earlier. Both see only the records that were appended before the evaluation.
-  [[nodiscard]] Result<Samples> values(std::int64_t evaluation, std::optional<std::int64_t> shift);
-  [[nodiscard]] Result<void> visit(std::size_t selector, Timeline& timeline, Span span,
-                                   RulePlan::StateVisitor visitor);
+  // `held` bytes of the grant are in use for earlier results.
+  [[nodiscard]] Result<Samples> values(const Work& work, std::optional<std::int64_t> shift,
+                                       std::size_t held);
+  [[nodiscard]] static Result<void> visit(const RulePlan& plan, std::size_t selector,
+                                          Timeline& timeline, Span span, net::MemoryMeter& memory,
+                                          RulePlan::StateVisitor visitor);
   // Returns the largest lag of the records in the windows of an evaluation.
-  [[nodiscard]] std::int64_t largest_lag(std::int64_t evaluation) const;
+  [[nodiscard]] std::int64_t largest_lag(const Work& work) const;
 
-  std::shared_ptr<const RulePlan> plan_;
+  std::int64_t history_;
   std::int64_t begin_;
   std::int64_t end_;
   net::Grant memory_;

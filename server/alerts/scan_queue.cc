@@ -8,7 +8,7 @@
 
 #include "raft/base/check.h"
 #include "raft/base/mutex.h"
-#include "server/alerts/evaluator.h"
+#include "server/alerts/scan.h"
 
 namespace lignum::server::alerts {
 
@@ -17,7 +17,8 @@ std::vector<Scan> ScanQueue::take_startable(std::vector<Scan> requested) {
   const MutexLock lock(mutex_);
   std::ranges::move(requested, std::back_inserter(waiting_));
   for (Scan& scan : std::exchange(waiting_, {})) {
-    const auto reads = reads_.find(scan.owner);
+    if (scan.interest.expired()) continue;
+    const auto reads = reads_.find(scan.rule->owner());
     const bool is_busy = reads != reads_.end() && reads->second >= kReadsPerOwnerMax;
     (is_busy ? waiting_ : startable).push_back(std::move(scan));
   }
@@ -34,6 +35,11 @@ void ScanQueue::end_read(const std::string& owner) {
   const auto reads = reads_.find(owner);
   CHECK(reads != reads_.end());
   if (--reads->second == 0) reads_.erase(reads);
+}
+
+bool ScanQueue::has_waiting() {
+  const MutexLock lock(mutex_);
+  return !waiting_.empty();
 }
 
 void ScanQueue::clear() {

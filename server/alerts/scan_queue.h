@@ -2,7 +2,7 @@
 
 // Holds back the scans of an owner whose reads are all in progress (docs/design/0041-alerts.md).
 //
-// A scan asks for the records of one rule (evaluator.h). Scans that start together can share one
+// A scan asks for the records of one rule (scan.h). Scans that start together can share one
 // read, so the scans that accumulate here cost few reads, however far apart they were requested.
 
 #include <cstddef>
@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "raft/base/mutex.h"
-#include "server/alerts/evaluator.h"
+#include "server/alerts/scan.h"
 
 namespace lignum::server::alerts {
 
@@ -22,10 +22,12 @@ class ScanQueue {
   static constexpr std::size_t kReadsPerOwnerMax = 2;
 
   // Adds `requested` to the waiting scans. Removes and returns those that may start, oldest first.
+  // Drops those whose interest has expired.
   [[nodiscard]] std::vector<Scan> take_startable(std::vector<Scan> requested) EXCLUDES(mutex_);
   // The caller reports each read that it makes of these scans, and its end.
   void begin_read(const std::string& owner) EXCLUDES(mutex_);
   void end_read(const std::string& owner) EXCLUDES(mutex_);
+  [[nodiscard]] bool has_waiting() EXCLUDES(mutex_);
   // Drops the waiting scans. Reads in progress still count.
   void clear() EXCLUDES(mutex_);
 

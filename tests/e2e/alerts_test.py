@@ -78,6 +78,12 @@ class AlertsCase(NodeCase):
         self.logctl("receivers", "add", name, kind, f"{self.receiver.url}/{name}")
         return name
 
+    def add_user(self, name, *rights):
+        line = self.logctl("users", "add", name, *rights)
+        (self.directory / name).write_text(line)
+        (self.directory / name).chmod(0o600)
+        return self.directory / name, re.search(r":(lgn_[^@]+)@", line)[1]
+
     def status(self, name):
         return self.logctl_json("alerts", "describe", name)[0]["status"]
 
@@ -223,12 +229,6 @@ groups:
 
 
 class Permissions(AlertsCase):
-    def add_user(self, name, *rights):
-        line = self.logctl("users", "add", name, *rights)
-        (self.directory / name).write_text(line)
-        (self.directory / name).chmod(0o600)
-        return self.directory / name, re.search(r":(lgn_[^@]+)@", line)[1]
-
     def test_rules_run_as_their_owner_and_report_a_lost_permission(self):
         self.add_user("ada", "--admin")
         bob, bob_key = self.add_user("bob", "--read", "shop")
@@ -281,6 +281,31 @@ class Permissions(AlertsCase):
         for family in "alerts", "metrics", "receivers":
             self.refused(2, "add --yes", family, "rm", "leak")
         self.logctl("alerts", "rm", "leak", "--yes")
+
+
+class Quotas(AlertsCase):
+    def test_owners_above_their_cpu_quota_do_not_delay_another_owner(self):
+        self.add_user("boss", "--admin")
+        self.append("calm", {"msg": "started"})
+        for number in range(20):
+            self.logctl("streams", "create", f"slow{number}" + "a" * 240, "--shards", "1")
+        # Each owner needs minutes of its quota to match its patterns, in more than two scans.
+        names = []
+        for owner in "slow1", "slow2", "slow3":
+            _, key = self.add_user(owner, "--read", "slow*", "--search-cpu", "1%")
+            for number in range(40):
+                names.append(f"{owner}-{number}")
+                rule = {"name": names[-1], "every": "1s", "window": "1s",
+                        "streams": [f"*{'a' * 100}{number}-{each}" for each in range(35)]}
+                self.assertEqual(self.http("POST", "/v1/alerts", rule, key)[0], 200)
+        large = {"name": "large", "streams": ["*"], "query": '~"x%s"' % (r"\pL{0}" * 650)}
+        status, reply = self.http("POST", "/v1/alerts", large, key)
+        self.assertEqual(status, 400)
+        self.assertIn("a rule may use 8", reply["error"])
+        self.logctl("alerts", "add", "calm", "calm", "boom", "--every", "1s")
+        self.append("calm", {"msg": "boom"})
+        self.wait_until(lambda: self.status("calm")["firing_count"], "it fires")
+        self.assertIn("unknown", [self.status(name)["state"] for name in names[-10:]])
 
 
 class InternalAddresses(AlertsCase):

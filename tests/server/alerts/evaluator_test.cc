@@ -161,10 +161,7 @@ TEST_F(EvaluatorTest, ChangeKeepsAlertsButPauseAndRemovalResolveThem) {
   rule.set_paused(false);
   cluster.put(rule);
   EXPECT_THAT(pass(0), ElementsAre("+panics"));
-  schema::RuleCommand remove;
-  remove.set_remove_rule("panics");
-  remove.set_expected_changed_us(cluster.rules()->rules.at("panics")->changed_us());
-  cluster.apply(remove);
+  cluster.remove("panics");
   EXPECT_THAT(pass(0), ElementsAre("-panics"));
   EXPECT_THAT(*leader->evaluator.status().states, IsEmpty());
 }
@@ -219,7 +216,7 @@ TEST(RulePlanTest, RejectsQueriesWithoutOneValuePerSeries) {
            {"| limit 5 | stats count()", "cannot use 'limit'"},
            {"| sort ms", "aggregates with 'stats'"},
            {"(error", "query: "}}) {
-    const auto plan = RulePlan::compile(make_rule("r", text, kMinute).query());
+    const auto plan = RulePlan::compile(make_rule("r", text, kMinute).query(), {});
     ASSERT_FALSE(plan) << text;
     EXPECT_THAT(plan.error().message(), HasSubstr(message));
   }

@@ -6,18 +6,26 @@
 #include <gtest/gtest.h>
 
 #include <cstddef>
+#include <memory>
 #include <string>
 #include <vector>
 
-#include "server/alerts/evaluator.h"
+#include "net/proto/rules.pb.h"
+#include "server/alerts/scan.h"
 
 namespace lignum::server::alerts {
 namespace {
 
+Scan scan_of(const std::string& owner) {
+  static const auto kInterest = std::make_shared<char>();
+  const auto rule = std::make_shared<schema::AlertRule>();
+  rule->set_owner(owner);
+  return {.rule = rule, .interest = kInterest};
+}
+
 // Requests one scan. Returns the number of scans that start, in one read.
 std::size_t request_scan(ScanQueue& queue, const std::string& owner) {
-  const std::size_t started =
-      queue.take_startable({{.rule = "r", .owner = owner, .plan = {}}}).size();
+  const std::size_t started = queue.take_startable({scan_of(owner)}).size();
   if (started > 0) queue.begin_read(owner);
   return started;
 }
@@ -38,8 +46,18 @@ TEST(ScanQueue, BusyOwnerDoesNotDelayOthers) {
   for (int rule = 0; rule < 3; ++rule) request_scan(queue, "ada");
   EXPECT_EQ(request_scan(queue, "ben"), 1U);
   queue.end_read("ada");
-  EXPECT_THAT(queue.take_startable({}),
-              ::testing::ElementsAre(::testing::Field(&Scan::owner, "ada")));
+  const std::vector<Scan> started = queue.take_startable({});
+  ASSERT_EQ(started.size(), 1U);
+  EXPECT_EQ(started.front().rule->owner(), "ada");
+}
+
+TEST(ScanQueue, ScanOfDeletedRuleIsDropped) {
+  ScanQueue queue;
+  for (int rule = 0; rule < 2; ++rule) request_scan(queue, "ada");
+  Scan deleted = scan_of("ada");
+  deleted.interest.reset();
+  EXPECT_TRUE(queue.take_startable({deleted}).empty());
+  EXPECT_FALSE(queue.has_waiting());
 }
 
 TEST(ScanQueue, ClearDropsScansButKeepsCountingReads) {

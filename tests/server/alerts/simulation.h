@@ -21,12 +21,15 @@
 #include "net/proto/alert_log.pb.h"
 #include "net/proto/rules.pb.h"
 #include "net/wire/memory_meter.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/alerts/backtest.h"
 #include "server/alerts/evaluator.h"
+#include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_scanner.h"
+#include "server/alerts/scan.h"
 #include "server/alerts/state_log.h"
 #include "server/state/meta/rule_table.h"
 #include "storage/format/decoded_record.h"
@@ -68,6 +71,14 @@ class Cluster final : public AlertStore {
   std::vector<Line> lines;
   std::vector<std::string> log;
   RuleTable table;
+  std::vector<std::string> streams = {"app"};
+  // The pool of a node with the default limits.memory.
+  net::Budget memory{
+      {.name = "memory", .units = std::size_t{252} << 20, .bytes = true, .setting = {}}};
+
+  [[nodiscard]] net::Grant memory_of(const std::string& owner) const {
+    return memory.try_acquire({.name = owner}, 0).value();
+  }
 
   void add_receiver(const std::string& name, schema::AlertReceiver::Kind kind) {
     schema::RuleCommand command;
@@ -83,6 +94,12 @@ class Cluster final : public AlertStore {
     }
     apply(command);
   }
+  void remove(const std::string& name) {
+    schema::RuleCommand command;
+    command.set_remove_rule(name);
+    command.set_expected_changed_us(rules()->rules.at(name)->changed_us());
+    apply(command);
+  }
   void apply(const schema::RuleCommand& command) {
     changed_ = std::max(changed_ + Duration(1), now);
     CHECK(table.apply(command, changed_).has_value());
@@ -95,14 +112,12 @@ class Cluster final : public AlertStore {
                      .host = std::move(host)});
   }
 
-  Result<Buckets> scan(const std::shared_ptr<const RulePlan>& plan, std::int64_t after,
-                       std::int64_t last) {
-    if (plan->time_of(last) > now + 2 * kSecond) return fail(Errc::kSkew, "the clock is ahead");
-    closed_ = std::max(closed_, plan->time_of(last));
-    TRY_ASSIGN(sources, plan->resolve(std::vector<std::string>{"app"}));
-    RuleScanner scanner({{.plan = plan, .sources = sources}}, net::MemoryMeter::unlimited());
-    for (auto line = std::ranges::lower_bound(lines, plan->time_of(after), {}, &Line::appended);
-         line != lines.end() && line->appended < plan->time_of(last); ++line) {
+  Result<std::vector<Buckets>> read_records(SharedRead shared) {
+    if (shared.until > now + 2 * kSecond) return fail(Errc::kSkew, "the clock is ahead");
+    closed_ = std::max(closed_, shared.until);
+    RuleScanner scanner(std::move(shared.rules), net::MemoryMeter::unlimited());
+    for (auto line = std::ranges::lower_bound(lines, shared.from, {}, &Line::appended);
+         line != lines.end() && line->appended < shared.until; ++line) {
       const FieldView host{.name = "host", .value = line->host};
       TRY(scanner.add({.stream = "app",
                        .append_time = line->appended,
@@ -110,15 +125,22 @@ class Cluster final : public AlertStore {
                        .value = std::as_bytes(std::span(line->message)),
                        .fields = {&host, 1}}));
     }
-    return std::move(scanner.finish().front());
+    return scanner.finish();
   }
 
   // Tests the evaluations from `from` to `to`.
   Backtest backtest(const schema::AlertRule& rule, WallTime from, WallTime to) {
-    const auto plan = RulePlan::compile(rule.query()).value();
-    return run_backtest(
-               {.plan = plan, .first = plan->due_at(from), .last = plan->due_at(to)},
-               [&](std::int64_t after, std::int64_t last) { return scan(plan, after, last); })
+    const auto plan = RulePlan::compile(rule.query(), {}).value();
+    net::Grant grant;
+    const auto sources = plan->resolve(streams, grant, [] { return Result<void>(); }).value();
+    const auto scan = [&](std::int64_t after, std::int64_t last) -> Result<Buckets> {
+      TRY_ASSIGN(buckets, read_records({.from = plan->time_of(after),
+                                        .until = plan->time_of(last),
+                                        .streams = streams,
+                                        .rules = {{.plan = plan, .sources = sources}}}));
+      return std::move(buckets.front());
+    };
+    return run_backtest({.plan = plan, .first = plan->due_at(from), .last = plan->due_at(to)}, scan)
         .value();
   }
 
@@ -158,13 +180,42 @@ class Cluster final : public AlertStore {
   WallTime changed_;
 };
 
+// An owner of rules, without a CPU quota.
+class Owner final : public OwnerAccess {
+ public:
+  Owner(Cluster& cluster, std::string name) : cluster_(cluster), name_(std::move(name)) {}
+
+  std::function<void()> on_pace = [] {};
+  std::function<bool()> read_fails = [] { return false; };
+
+  net::Grant memory() override { return cluster_.memory_of(name_); }
+  std::size_t free_memory() override {
+    return cluster_.memory.options().units - cluster_.memory.usage().held;
+  }
+  Result<void> pace(const Check& wanted) override {
+    on_pace();
+    return wanted();
+  }
+  Result<std::vector<std::string>> readable_streams() override { return cluster_.streams; }
+  Result<std::vector<Buckets>> read(SharedRead shared, const Check& wanted) override {
+    if (read_fails()) return fail(Errc::kUnavailable, "a shard has no leader");
+    TRY(wanted());
+    return cluster_.read_records(std::move(shared));
+  }
+
+ private:
+  Cluster& cluster_;
+  const std::string name_;
+};
+
 // A node that believes that it leads. Its requests complete in its next step.
 class Leader {
  public:
   explicit Leader(Cluster& cluster, std::string id = "cluster")
       : evaluator({.store = cluster,
                    .cluster = std::move(id),
-                   .memory_of = [](const std::string&) { return net::Grant(); }}),
+                   .memory_of =
+                       [&cluster](const std::string& owner) { return cluster.memory_of(owner); }}),
         cluster_(cluster) {}
 
   Evaluator evaluator;
@@ -178,11 +229,12 @@ class Leader {
     Evaluator::Inputs inputs{.now = {.wall = cluster_.now + clock_ahead,
                                      .monotonic = MonotonicTime(cluster_.now - kStart)},
                              .deliveries = std::exchange(delivered_, {})};
-    for (const Scan& scan : scans_) {
-      inputs.scans.push_back({.scan = scan,
-                              .buckets = scan_fails()
-                                             ? fail(Errc::kUnavailable, "a shard has no leader")
-                                             : cluster_.scan(scan.plan, scan.after, scan.last)});
+    for (std::vector<Scan>& group : group_scans(std::move(scans_))) {
+      Owner owner(cluster_, group.front().rule->owner());
+      owner.read_fails = [this] { return scan_fails(); };
+      perform_scans(std::move(group), owner, [&inputs](std::vector<ScanResult> results) {
+        for (ScanResult& result : results) inputs.scans.push_back(std::move(result));
+      });
     }
     const Evaluator::Outputs outputs = evaluator.step(std::move(inputs));
     scans_ = outputs.scans;
