@@ -109,6 +109,7 @@ void Evaluator::take_scan(ScanResult result) {
   if (found == runners_.end() || found->second.interest != scan.interest.lock()) return;
   Runner& runner = found->second;
   runner.scanning = false;
+  if (result.streams_hash) runner.streams_hash = result.streams_hash;
   runner.error = std::move(result.error);
   if (runner.error) {
     const Duration every = runner.schedule ? runner.schedule->every : kSecond;
@@ -241,6 +242,7 @@ void Evaluator::start_scan(Runner& runner, Outputs& outputs) const {
         std::make_shared<RuleWindow>(schedule, scan.first, deps_.memory_of(runner.rule->owner()));
   }
   scan.window = runner.window;
+  scan.streams_hash = runner.streams_hash;
   scan.state = log_.states().at(runner.rule->name());
   const std::int64_t after = runner.window->end();
   // The window still has evaluations that the last scan did not reach.

@@ -89,6 +89,8 @@ class Evaluator {
     std::shared_ptr<const void> interest = std::make_shared<char>();
     // Unknown until a scan has compiled the query.
     std::optional<RuleSchedule> schedule = std::nullopt;
+    // For Scan::streams_hash.
+    std::optional<std::size_t> streams_hash = std::nullopt;
     // Belongs to the scan while there is one.
     std::shared_ptr<RuleWindow> window = nullptr;
     bool scanning = false;

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "net/proto/alert_log.pb.h"
+#include "net/proto/rules.pb.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -43,6 +44,13 @@ Result<Samples> series_of(Evaluation evaluated, const RulePlan& plan,
   if (plan.query().metric()) return merge_overflow(std::move(evaluated.values), totals);
   TRY(check_series(evaluated.active));
   return std::move(evaluated.active);
+}
+
+template <typename Names>
+std::string joined_names(const Names& names) {
+  std::string text;
+  for (const std::string& name : names) text.append(name).append(",");
+  return text;
 }
 
 // Compiles rules until they fill a batch, reads and evaluates those, and frees them for the next.
@@ -97,7 +105,9 @@ class ScanJob {
     }
     TRY_ASSIGN(sources, plan->resolve(*readable_, member.memory, check));
     batch_bytes_ += plan->bytes() + member.memory.units();
-    std::vector<Member>& sharing = batch_[streams_of(sources)];
+    std::vector<std::string> streams = streams_of(sources);
+    member.result.streams_hash = std::hash<std::string>()(joined_names(streams));
+    std::vector<Member>& sharing = batch_[std::move(streams)];
     member.sources = std::move(sources);
     sharing.push_back(std::move(member));
     return {};
@@ -206,13 +216,15 @@ std::vector<std::string> streams_of(const std::vector<RulePlan::Source>& sources
 
 std::vector<std::vector<Scan>> group_scans(std::vector<Scan> scans) {
   std::vector<std::vector<Scan>> groups;
-  std::map<std::tuple<std::string, WallTime, WallTime, std::string>, std::size_t> known;
+  using Key = std::tuple<std::string, WallTime, WallTime, std::string, std::optional<std::size_t>>;
+  std::map<Key, std::size_t> known;
   for (Scan& scan : scans) {
-    // LogQL rules have no such list. Their job separates them once it has resolved their selectors.
-    std::string streams;
-    for (const std::string& name : scan.rule->query().streams()) streams.append(name).append(",");
-    const auto [position, is_new] = known.try_emplace(
-        {scan.rule->owner(), scan.from, scan.until, std::move(streams)}, groups.size());
+    // LogQL rules have no list of streams, so they are separated by what they selected last time. A
+    // job performs its reads one after another, and a slow one would use up the time of the others.
+    const schema::AlertQuery& query = scan.rule->query();
+    Key key(scan.rule->owner(), scan.from, scan.until, joined_names(query.streams()),
+            query.logql() ? scan.streams_hash : std::nullopt);
+    const auto [position, is_new] = known.try_emplace(std::move(key), groups.size());
     if (is_new) groups.emplace_back();
     groups[position->second].push_back(std::move(scan));
   }

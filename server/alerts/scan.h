@@ -46,6 +46,8 @@ struct Scan {
   WallTime until{};
   // The evaluations from this one up to the end of the window are wanted.
   std::int64_t first = 0;
+  // The latest ScanResult::streams_hash of the rule, if there is one.
+  std::optional<std::size_t> streams_hash = std::nullopt;
 };
 
 // An evaluation, reduced to what changes the state of the rule.
@@ -63,6 +65,8 @@ struct ScanResult {
   Scan scan;
   // Set if the query was compiled.
   std::optional<RuleSchedule> schedule = std::nullopt;
+  // Set if the streams of the rule were resolved, even if their read has failed.
+  std::optional<std::size_t> streams_hash = std::nullopt;
   // Consecutive, beginning with Scan::first.
   std::deque<EvaluationResult> evaluations = {};
   // Covers `evaluations`.
@@ -103,7 +107,8 @@ class OwnerAccess {
 };
 
 // Returns lists of scans that may share reads, because they have the same owner, the same time
-// range, and the same names and patterns of streams. It compiles and matches nothing.
+// range, the same names and patterns of streams, and the same Scan::streams_hash. It compiles and
+// matches nothing.
 [[nodiscard]] std::vector<std::vector<Scan>> group_scans(std::vector<Scan> scans);
 
 // Performs one list of group_scans(), and passes the results to `post` as they become available.

@@ -185,6 +185,26 @@ TEST_F(OwnerLimitsTest, DeletionEndsSharedReadWithoutFailingOtherRules) {
   EXPECT_TRUE(results.at(0).evaluations.empty());
 }
 
+TEST_F(OwnerLimitsTest, LogqlRulesOnOtherStreamsGetSeparateJobsAfterFailedRead) {
+  cluster.streams = {"app", "web"};
+  const auto interest = std::make_shared<char>();
+  std::vector<Scan> scans;
+  for (const char* stream : {"app", "app", "web"}) {
+    const std::string text = fmt::format(R"(sum(rate({{stream="{}"}}[1m])))", stream);
+    schema::AlertRule rule = rule_of("ada", stream, text);
+    rule.mutable_query()->clear_streams();
+    scans.push_back(first_scan(rule, interest));
+  }
+  Owner owner(cluster, "ada");
+  owner.read_fails = [] { return true; };
+  std::vector<Scan> retries;
+  for (const ScanResult& result : perform(scans, owner)) {
+    retries.push_back(result.scan);
+    retries.back().streams_hash = result.streams_hash;
+  }
+  EXPECT_EQ(group_scans(retries).size(), 2U);
+}
+
 TEST_F(OwnerLimitsTest, ManySeriesOfOneOwnerDoNotDelayAnother) {
   constexpr int kRules = 12;
   for (int i = 0; i < kRules; ++i) {
