@@ -424,7 +424,12 @@ constexpr const char* kSourceAnnotation = "lignum_source";
 std::optional<std::string> import_source(const std::string& file, const LokiRule& rule) {
   std::error_code error;
   // The files of two teams often differ only in their directories.
-  const std::filesystem::path path = std::filesystem::canonical(file, error);
+  std::filesystem::path path = std::filesystem::absolute(file, error).lexically_normal();
+  // Other symbolic links are kept, because deployments change their targets: Kubernetes does so for
+  // each update of a ConfigMap. But a name such as /dev/stdin is the same for all files.
+  if (path.string().starts_with("/dev/") || path.string().starts_with("/proc/")) {
+    path = std::filesystem::canonical(path, error);
+  }
   if (error || !std::filesystem::is_regular_file(path, error)) return std::nullopt;
   std::string source = visible(fmt::format("{}, group '{}'", path.string(), rule.group));
   // An annotation is a template.

@@ -211,6 +211,14 @@ groups:
         self.logctl("alerts", "import", billing, "--replace")
         self.assertEqual(stored(), expr("billing"))
 
+        # A symbolic link identifies the file, whatever its target is.
+        link = self.directory / "current"
+        for release in "v1", "v2":
+            link.unlink(missing_ok=True)
+            link.symlink_to(write(release, release, name="Linked").parent)
+            self.logctl("alerts", "import", link / "rules.yml")
+        self.assertEqual(stored("Linked"), expr("v2"))
+
         # A rule without a source is taken over only if the import does not change it.
         self.logctl("alerts", "add", "Manual", "--logql", expr("manual"), "--for", "1m")
         self.refused(6, "not known to be from this file", "alerts", "import", write("ops", "x", name="Manual"))
