@@ -371,7 +371,11 @@ bool ConnectionCore::on_missed_deadline(MonotonicTime now) {
 MonotonicTime ConnectionCore::silence_end() const {
   // A server reads a shared connection however many requests are outstanding.
   const bool is_unread = !is_shared() && sent_.size() >= kPingOutstandingMax;
-  if (state_ != State::kReady || sent_.empty() || is_unread) return MonotonicTime::max();
+  // An account that is refused for its abandoned requests sends nothing more. Without a ping, no
+  // reply might ever release it, and a dead node would go unnoticed.
+  const auto is_behind = [](const auto& each) { return each.second >= kAbandonedBytesMax; };
+  const bool needs_reply = !sent_.empty() || std::ranges::any_of(abandoned_bytes_, is_behind);
+  if (state_ != State::kReady || !needs_reply || is_unread) return MonotonicTime::max();
   return pinged_at_ ? *pinged_at_ + options_.ping_timeout : quiet_since_ + options_.ping_after;
 }
 

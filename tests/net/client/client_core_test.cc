@@ -765,6 +765,8 @@ TEST(ConnectionCoreTest, ExpiredRequestsCountUntilTheServerHasReadThem) {
   EXPECT_EQ(outcome("eve"), Errc::kTimeout);
   EXPECT_EQ(outcome("eve"), Errc::kTimeout);
   EXPECT_EQ(outcome("eve"), Errc::kOverloaded);
+  // No request is outstanding, but a silent node must still be detected.
+  EXPECT_TRUE(connection.next_wakeup() < MonotonicTime::max());
   EXPECT_EQ(outcome("ada"), Errc::kTimeout);
   reply(2);
   EXPECT_EQ(outcome("eve"), Errc::kTimeout);
