@@ -33,6 +33,8 @@ namespace lignum::server::alerts {
 namespace {
 
 constexpr Duration kScanRetryMax = 10 * kSecond;
+// The owner's other work may free memory meanwhile, so an evaluation is not given up at once.
+constexpr int kOverloadedScansMax = 5;
 
 // How long an error may last before the receivers learn of it.
 Duration grace_for(const schema::AlertQuery& query) {
@@ -111,6 +113,13 @@ void Evaluator::take_scan(ScanResult result) {
   runner.scanning = false;
   if (result.streams_hash) runner.streams_hash = result.streams_hash;
   runner.error = std::move(result.error);
+  if (runner.error && runner.error->code() == Errc::kOverloaded) {
+    runner.overloaded_scans = std::min(runner.overloaded_scans + 1, kOverloadedScansMax);
+  } else if (!result.evaluations.empty() && result.evaluations.back().series) {
+    // Only a success resets the count, because the windows after one that did not fit have mostly
+    // the same records. With retries for each of them, the rule would fall ever further behind.
+    runner.overloaded_scans = 0;
+  }
   if (runner.error) {
     const Duration every = runner.schedule ? runner.schedule->every : kSecond;
     runner.scan_intervals = std::max<std::int64_t>(1, runner.scan_intervals / 4);
@@ -242,6 +251,7 @@ void Evaluator::start_scan(Runner& runner, Outputs& outputs) const {
         std::make_shared<RuleWindow>(schedule, scan.first, deps_.memory_of(runner.rule->owner()));
   }
   scan.window = runner.window;
+  scan.is_last_try = runner.overloaded_scans == kOverloadedScansMax;
   scan.streams_hash = runner.streams_hash;
   scan.state = log_.states().at(runner.rule->name());
   const std::int64_t after = runner.window->end();

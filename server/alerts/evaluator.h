@@ -106,6 +106,8 @@ class Evaluator {
     // The error of the last scan, and when to try again.
     std::optional<Error> error = std::nullopt;
     MonotonicTime retry_at{};
+    // The scans that have failed for lack of memory since an evaluation last succeeded.
+    int overloaded_scans = 0;
   };
 
   void take_scan(ScanResult result);

@@ -114,9 +114,11 @@ Result<Evaluation> RuleWindow::compute(const Work& work) {
   TRY_ASSIGN(by_append_time, values(work, std::nullopt, 0));
   Evaluation result{.values = std::move(by_append_time)};
   if (plan.query().metric()) return result;
-  // Each series may be copied once.
+  // A series for which the condition holds is copied once.
   std::size_t held = 0;
-  for (const auto& [labels, value] : result.values) held += 2 * sample_bytes(labels);
+  for (const auto& [labels, value] : result.values) {
+    held += (plan.holds(value) ? 2 : 1) * sample_bytes(labels);
+  }
   TRY(work.memory.grow(held - std::min(held, work.memory.units())));
   Samples unconfirmed;
   for (const auto& sample : result.values) {

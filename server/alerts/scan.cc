@@ -173,8 +173,15 @@ class ScanJob {
     schema::AlertLogEntry totals;
     if (plan.query().metric()) *totals.mutable_state()->mutable_series() = scan.state->series();
     for (std::int64_t next = scan.first; next <= window.end(); ++next) {
-      TRY_ASSIGN(evaluated, window.evaluate(plan, next, work, check));
-      Result<Samples> series = series_of(std::move(evaluated), plan, totals);
+      Result<Evaluation> evaluated = window.evaluate(plan, next, work, check);
+      if (!evaluated && evaluated.error().code() == Errc::kOverloaded && scan.is_last_try) {
+        work = owner_.memory();
+        evaluated = Evaluation{.error = Error(Errc::kTooLarge,
+                                              "the evaluation does not fit into its owner's share "
+                                              "of limits.memory; group by fewer fields")};
+      }
+      if (!evaluated) return std::unexpected(evaluated.error());
+      Result<Samples> series = series_of(*std::move(evaluated), plan, totals);
       std::size_t bytes = sizeof(EvaluationResult);
       if (series) {
         for (const auto& [labels, value] : *series) bytes += sample_bytes(labels);

@@ -46,6 +46,9 @@ struct Scan {
   WallTime until{};
   // The evaluations from this one up to the end of the window are wanted.
   std::int64_t first = 0;
+  // If true, an evaluation that lacks memory has that error as its result, instead of failing the
+  // scan. One that can never fit would otherwise hold up all later ones.
+  bool is_last_try = false;
   // The latest ScanResult::streams_hash of the rule, if there is one.
   std::optional<std::size_t> streams_hash = std::nullopt;
 };
@@ -54,7 +57,7 @@ struct Scan {
 struct EvaluationResult {
   std::int64_t evaluation = 0;
   // The active series of an alert, or the increments of a metric, within the limits of
-  // rule_state.h. An error depends only on the records and the rule.
+  // rule_state.h. An error is final: the evaluation is not tried again.
   Result<Samples> series;
   // The number of records that were too late.
   std::uint64_t late = 0;

@@ -136,6 +136,21 @@ TEST_F(OwnerLimitsTest, RuleFailsWhileItsOwnerHasNoMemoryAndThenCatchesUp) {
   EXPECT_EQ(state("eve").series_size(), 1);
 }
 
+TEST_F(OwnerLimitsTest, EvaluationThatNeverFitsDoesNotHoldUpLaterOnes) {
+  cluster.memory = net::Budget({.name = "memory", .units = 1 << 20, .bytes = true, .setting = {}});
+  cluster.put(rule_of("ada", "hosts", "| stats count() by host"));
+  for (int i = 0; i < 3000; ++i) cluster.add_line("burst", std::to_string(i));
+  pass_minute();
+  EXPECT_THAT(state("hosts").error(), HasSubstr("memory"));
+  cluster.add_line("calm", "a");
+  for (int i = 0; i < 6; ++i) {
+    cluster.now += 10 * kSecond;
+    leader.settle();
+  }
+  EXPECT_EQ(state("hosts").error(), "");
+  EXPECT_EQ(state("hosts").series_size(), 1);
+}
+
 TEST_F(OwnerLimitsTest, ExpensivePatternAfterAggregationFailsOnlyItsRule) {
   cluster.put(
       rule_of("eve", "stages", R"(| stats count() by msg | where msg:~"[a-f].{999}.{999}x")"));
