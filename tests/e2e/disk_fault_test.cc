@@ -162,7 +162,8 @@ TEST(Disk, RestartsOnFullDiskAndTrimFreesSpaceRepeatedly) {
   if (disk.refusal()) {
     GTEST_SKIP() << "mounting a small disk needs root: " << *disk.refusal();
   }
-  Node node({.data = disk.path() / "data"});
+  // The records compress so well that they would otherwise never fill the disk.
+  Node node({.data = disk.path() / "data", .flags = {"--compress-segments=false"}});
   ASSERT_TRUE(node.start()) << node.errors();
   ASSERT_TRUE(connect(node)->create_stream("app", {.shards = 1}));
   std::uint64_t end = 0;
