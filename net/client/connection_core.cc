@@ -307,13 +307,13 @@ void ConnectionCore::on_lost(std::uint64_t generation, const Error& error, Monot
 }
 
 void ConnectionCore::lose(const Error& error, MonotonicTime now) {
+  // Closing the socket discards its queue.
+  release_abandoned(next_id_ - 1);
   // Keep the original message, but use a code that allows a retry.
   last_error_ = is_refusal(error) ? error : Error(Errc::kUnavailable, error.message());
   effects_.emplace_back(CloseSocket{.generation = generation_});
   state_ = State::kBackoff;
   timer_ = now + backoff_.next();
-  // Closing the socket discards its queue.
-  release_abandoned(next_id_ - 1);
   abandon(*last_error_);
 }
 
@@ -364,6 +364,7 @@ bool ConnectionCore::on_missed_deadline(MonotonicTime now) {
     overdue_since_ = now;
     // The ping ensures that a healthy node sends a message, even if it never answers the request.
     if (!pinged_at_) ping(now);
+    return false;
   }
   return now - *overdue_since_ >= options_.ping_after + options_.ping_timeout;
 }

@@ -209,6 +209,26 @@ Result<RulePlan::Source> resolve_lines(http::LokiQuery lines,
       .streams = std::move(streams), .filter = std::move(filter), .lines = std::move(lines)};
 }
 
+struct RowSample {
+  Labels labels;
+  std::optional<double> value;
+};
+
+// The number in a row of the pipeline is the value of a series, and its other cells are the labels.
+RowSample sample_of(const ReadRecord& row, const query::Columns& columns) {
+  RowSample sample;
+  for (const query::Column& column : columns) {
+    const std::string_view cell = query::cell_of(column.name, row).value_or("");
+    if (column.type == query::Column::Type::kNumber) {
+      sample.value = query::number_in(cell);
+    } else {
+      add_label(column.name, cell, sample.labels);
+    }
+  }
+  std::ranges::sort(sample.labels);
+  return sample;
+}
+
 Result<RulePlan::Source> resolve_named(const schema::AlertQuery& query, const query::Query& filter,
                                        std::span<const std::string> readable) {
   TRY_ASSIGN(streams, select_named(query, readable));
@@ -472,18 +492,8 @@ Result<Samples> RulePlan::pipeline_values(WindowReader read, net::MemoryMeter& m
   while (true) {
     TRY_ASSIGN(row, window.executor().next());
     if (!row) break;
-    Labels labels;
-    std::optional<double> value;
-    for (const query::Column& column : columns) {
-      const std::string_view cell = query::cell_of(column.name, *row).value_or("");
-      if (column.type == query::Column::Type::kNumber) {
-        value = query::number_in(cell);
-      } else {
-        add_label(column.name, cell, labels);
-      }
-    }
+    auto [labels, value] = sample_of(*row, columns);
     if (!value) continue;
-    std::ranges::sort(labels);
     TRY(memory.add(sample_bytes(labels)));
     // Rows can have the same labels, for example after their values were cut.
     const auto [sample, is_new] = samples.try_emplace(std::move(labels), *value);

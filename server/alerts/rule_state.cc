@@ -10,7 +10,6 @@
 #include <string>
 #include <string_view>
 #include <utility>
-#include <vector>
 
 #include "net/proto/alert_log.pb.h"
 #include "net/proto/rules.pb.h"

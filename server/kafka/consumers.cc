@@ -19,6 +19,7 @@
 
 #include "net/proto/commands.pb.h"
 #include "net/routing/routing_table.h"
+#include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
@@ -306,6 +307,12 @@ void add_groups(Job<ListGroups>& job, const StreamFilter& visible,
 
 using ShardsByTopic = std::map<std::string, std::set<ShardKey>>;
 
+std::set<std::string> topics_in(const ShardsByTopic& requested) {
+  std::set<std::string> topics;
+  for (const auto& [topic, shards] : requested) topics.insert(topic);
+  return topics;
+}
+
 // The topics in `requested` that a member subscribes to. All of them if a subscription is
 // malformed.
 std::set<std::string> subscribed_topics(const schema::ConsumerMembers& group,
@@ -321,10 +328,7 @@ std::set<std::string> subscribed_topics(const schema::ConsumerMembers& group,
       ConsumerSubscription subscription;
       Reader reader(Payload::copy_of(std::as_bytes(std::span(protocol.data()))), 0);
       reader(subscription);
-      if (!reader.ok()) {
-        for (const auto& [topic, shards] : requested) topics.insert(topic);
-        return topics;
-      }
+      if (!reader.ok()) return topics_in(requested);
       for (const std::string& topic : subscription.topics) {
         if (requested.contains(topic)) topics.insert(topic);
       }

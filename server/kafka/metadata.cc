@@ -34,7 +34,6 @@
 #include "server/kafka/request_context.h"
 #include "server/service/authorization.h"
 #include "server/settings/options.h"
-#include "server/state/shard/consumer_table.h"
 
 namespace lignum::server::kafka {
 

@@ -21,7 +21,6 @@
 #include "server/group/router.h"
 #include "server/service/authorization.h"
 #include "server/state/meta/stream_config.h"
-#include "server/state/shard/consumer_table.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/compacted_chunk.h"
 #include "storage/format/record_batch.h"

@@ -118,8 +118,7 @@ void call_service(const ServiceContext& context, Call call, Respond respond) {
       return serve_alerts(context, std::move(call), std::move(respond));
     case Body::kSection:
       return serve_section(context, std::move(call), std::move(respond));
-    // The session handles the first three.
-    case Body::kHello:
+    case Body::kHello:  // The session handles these three.
     case Body::kPing:
     case Body::kCancel:
     case Body::BODY_NOT_SET:

@@ -24,7 +24,6 @@
 #include "server/service/added_shards.h"
 #include "server/service/call.h"
 #include "server/service/request_handlers.h"
-#include "server/service/search.h"
 #include "storage/format/offset_set.h"
 
 namespace lignum::server {

@@ -594,10 +594,14 @@ std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_snapshot_file) {
                   .live_bytes = live,
                   .expands = live > segment->disk_bytes(),
                   .urgent = has_unchecked_erasures(*segment)};
-    if (!is_sparse(*segment, live, sparse_percent())) {
-      const bool purge = needs_copy(*segment, durable_snapshot_file);
-      if (!purge && !target.urgent) continue;
-      target.reason = purge ? Target::Reason::kPurge : Target::Reason::kErasures;
+    if (is_sparse(*segment, live, sparse_percent())) {
+      target.reason = Target::Reason::kSparse;
+    } else if (needs_copy(*segment, durable_snapshot_file)) {
+      target.reason = Target::Reason::kPurge;
+    } else if (target.urgent) {
+      target.reason = Target::Reason::kErasures;
+    } else {
+      continue;
     }
     // A job that does nothing would succeed, and be followed by another at once.
     if (target.expands && job->expansions_left == 0) {

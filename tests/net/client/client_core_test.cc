@@ -55,7 +55,9 @@ class Wire {
         if (const auto* open = std::get_if<ConnectionCore::OpenSocket>(&effect.what)) {
           opened.emplace_back(effect.connection, *open);
         } else if (auto* send = std::get_if<ConnectionCore::SendMessage>(&effect.what)) {
-          sent.push_back({effect.connection, send->generation, send->request});
+          sent.push_back({.connection = effect.connection,
+                          .generation = send->generation,
+                          .request = send->request});
         } else {
           ++closed;
         }

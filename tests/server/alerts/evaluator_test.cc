@@ -23,6 +23,7 @@
 #include "server/alerts/delivery_planner.h"
 #include "server/alerts/query_set.h"
 #include "server/alerts/rule_plan.h"
+#include "server/alerts/rule_state.h"
 #include "server/state/meta/rule_table.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"

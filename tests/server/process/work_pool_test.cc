@@ -10,11 +10,9 @@
 #include <atomic>
 #include <fstream>
 #include <functional>
-#include <future>
 #include <latch>
 #include <system_error>
 #include <thread>
-#include <utility>
 #include <vector>
 
 #include "net/rpc/event_loop_pool.h"
