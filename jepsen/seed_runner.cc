@@ -290,32 +290,47 @@ std::string_view detected_by(const MutantDescription& line, const FailedSeed& fa
   return {};
 }
 
+namespace {
+
+// Runs the mutant's listed seed and then `seeds`, until one of them detects it.
+MutantResult search_for(const MutantDescription& line, std::vector<std::uint64_t> seeds,
+                        SeedRunnerOptions options) {
+  const auto shows = [&line](const FailedSeed& failed) {
+    return !detected_by(line, failed).empty();
+  };
+  options.mutant = line.mutant;
+  options.last = shows;
+  options.quiet = true;
+  if (line.seed != 0) seeds.insert(seeds.begin(), line.seed);
+  MutantResult result{.report = run_seeds(seeds, options)};
+  for (const FailedSeed& failed : result.report.failed) {
+    const FailedSeed*& first = shows(failed) ? result.shown : result.other;
+    if (first == nullptr) first = &failed;
+    if (!shows(failed)) ++result.others;
+  }
+  return result;
+}
+
+}  // namespace
+
 int kill_mutants(std::vector<std::uint64_t> seeds, const SeedRunnerOptions& options) {
   std::vector<std::uint64_t> slow;
   std::ranges::remove_copy_if(seeds, std::back_inserter(slow), is_quick);
   std::erase_if(seeds, std::not_fn(is_quick));
   seeds.insert(seeds.end(), slow.begin(), slow.end());
   std::size_t shown = 0;
+  std::size_t directed = 0;
   std::set<std::uint64_t> detecting;
   fmt::print("{:<33} {:>7} {:>6} {:>8}  {:<{}}  {}\n", "bug", "seeds", "s", "at seed",
              "detected by", kKillerColumns, "expected: one of");
   for (const MutantDescription& line : kMutantList) {
-    const auto shows = [&line](const FailedSeed& failed) {
-      return !detected_by(line, failed).empty();
-    };
-    SeedRunnerOptions one = options;
-    one.mutant = line.mutant;
-    one.last = shows;
-    one.quiet = true;
-    std::vector<std::uint64_t> candidates = seeds;
-    if (line.seed != 0) candidates.insert(candidates.begin(), line.seed);
-    MutantResult run_mutant{.report = run_seeds(candidates, one)};
-    if (run_mutant.report.interrupted) return report_interruption(shown);
-    for (const FailedSeed& failed : run_mutant.report.failed) {
-      const FailedSeed*& first = shows(failed) ? run_mutant.shown : run_mutant.other;
-      if (first == nullptr) first = &failed;
-      if (!shows(failed)) ++run_mutant.others;
+    if (!line.test.empty()) {
+      fmt::print("{:<33} left to the test {}\n", line.name, line.test);
+      ++directed;
+      continue;
     }
+    const MutantResult run_mutant = search_for(line, seeds, options);
+    if (run_mutant.report.interrupted) return report_interruption(shown);
     print_row(line, run_mutant);
     if (run_mutant.shown != nullptr) {
       ++shown;
@@ -326,9 +341,11 @@ int kill_mutants(std::vector<std::uint64_t> seeds, const SeedRunnerOptions& opti
   clean.seconds_max = 0;
   const SeedRunnerReport control = run_seeds({detecting.begin(), detecting.end()}, clean);
   if (control.interrupted) return report_interruption(shown);
-  const std::size_t survived = kMutantList.size() - shown;
-  fmt::print("{} of {} mutants killed, {} survive; without a mutant {} of {} seeds fail\n", shown,
-             kMutantList.size(), survived, control.failed.size(), control.seeds);
+  const std::size_t survived = kMutantList.size() - shown - directed;
+  fmt::print(
+      "{} of {} mutants killed, {} left to tests, {} survive; without a mutant {} of {} seeds "
+      "fail\n",
+      shown, kMutantList.size(), directed, survived, control.failed.size(), control.seeds);
   return static_cast<int>(survived > 0 ? Verdict::kSafety : control.worst());
 }
 

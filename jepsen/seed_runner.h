@@ -48,10 +48,10 @@ struct SeedRunnerOptions {
 // does not show that the check works.
 [[nodiscard]] std::string_view detected_by(const MutantDescription& line, const FailedSeed& failed);
 
-// For each mutant, runs its listed seed and then `seeds` until one of its expected checks fails or
-// `options.seconds_max` has passed. Then runs the detecting seeds without a mutant; they must pass.
-// Prints a table. Returns 0 if every mutant was killed (detected) and the control runs are clean;
-// otherwise kInterrupted or a Verdict exit code.
+// For each mutant without a directed test, runs its listed seed and then `seeds` until one of its
+// expected checks fails or `options.seconds_max` has passed. Then runs the detecting seeds without
+// a mutant; they must pass. Prints a table. Returns 0 if every mutant was killed (detected) and the
+// control runs are clean; otherwise kInterrupted or a Verdict exit code.
 [[nodiscard]] int kill_mutants(std::vector<std::uint64_t> seeds, const SeedRunnerOptions& options);
 
 }  // namespace lignum::jepsen

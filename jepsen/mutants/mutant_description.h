@@ -24,6 +24,8 @@ struct MutantDescription {
   // A seed that has detected it, or 0. It is tried first, but may fail to detect it once the
   // simulation has changed.
   std::uint64_t seed = 0;
+  // For a bug that the simulator practically never reaches: the directed test that detects it.
+  std::string_view test{};
 };
 
 // Each constant is a substring of a failure message, with "#" in place of each number.
