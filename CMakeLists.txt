@@ -20,8 +20,9 @@ option(LIGNUM_TESTS "Build the tests" ON)
 option(LIGNUM_FUZZ "Build the libFuzzer targets (clang)" OFF)
 set(LIGNUM_SANITIZE "" CACHE STRING "Sanitizers: address,undefined or thread")
 option(LIGNUM_MUTANTS "Patch in the deliberate bugs of jepsen/mutants; for testing only" OFF)
-option(LIGNUM_PCH "Parse the large headers of others once, not in every file (clang)" OFF)
+option(LIGNUM_PCH "Parse widely used headers once, not in every file (clang)" OFF)
 option(LIGNUM_UNITY "Compile several sources of a library at once" OFF)
+set(LIGNUM_EDITED "" CACHE STRING "Sources to take out of their unity batches; set by ./dev")
 option(LIGNUM_COVERAGE "Count what is run, for llvm-cov" OFF)
 option(LIGNUM_STATIC "Build only logd and logctl, as static programs; set by the dist presets" OFF)
 
@@ -60,7 +61,9 @@ target_include_directories(lignum_flags INTERFACE
   $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}> $<INSTALL_INTERFACE:include/lignum>)
 target_compile_options(lignum_flags INTERFACE
   # Set globally, because a precompiled header requires identical compile options.
-  -pthread
+  -pthread -fPIC
+  # Keeps the path of the checkout out of __FILE__, so that ccache can serve other checkouts.
+  -fmacro-prefix-map=${PROJECT_SOURCE_DIR}/=
   -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wswitch-enum -Wnon-virtual-dtor -Wold-style-cast
   $<$<CXX_COMPILER_ID:Clang>:-Wthread-safety>
   # Options are given by designated initializers, which leave the others at their defaults.
@@ -90,69 +93,139 @@ if(LIGNUM_COVERAGE)
   target_compile_definitions(lignum_flags INTERFACE LIGNUM_COVERAGE)
   target_link_options(lignum_flags INTERFACE -fprofile-instr-generate)
 endif()
-# In the fuzz preset, only the libraries are instrumented for coverage.
-set(lignum_library_options "")
-set(lignum_front_end_options "")
-set(lignum_test_options "")
-set(lignum_stress_options "")
-if(LIGNUM_FUZZ)
-  list(APPEND lignum_library_options -fsanitize=fuzzer-no-link)
-endif()
 if(CMAKE_BUILD_TYPE STREQUAL "Release")
   target_compile_options(lignum_flags INTERFACE
     -D_GLIBCXX_ASSERTIONS -fstack-protector-strong -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2)
   target_link_options(lignum_flags INTERFACE -Wl,-z,relro,-z,now)
-else()
-  # Test code compiles twice as fast without optimization. Stress tests stay optimized, because
-  # they would otherwise run up to ten times as long.
-  list(APPEND lignum_test_options -O0)
-  list(APPEND lignum_front_end_options -O0)
 endif()
 
-# Third-party headers take half of the time of an unoptimized compilation. Only development builds
-# precompile them; the release and tsan presets verify that files compile without that.
-function(lignum_precompile name)
-  cmake_parse_arguments(ARG "" "" "HEADERS;LIBRARIES;OPTIONS" ${ARGN})
+# Unoptimized code compiles in about half the time, so all presets but `release` optimize only where
+# the tests spend their time. Each target is compiled as one of four kinds:
+#
+#   library    optimized
+#   front_end  not optimized: command lines, protocols, process setup and other cold code
+#   test       not optimized, with GoogleTest
+#   stress     optimized, with GoogleTest: tests that would otherwise run ten times as long
+if(NOT CMAKE_BUILD_TYPE STREQUAL "Release")
+  set(lignum_front_end_options -O0)
+  set(lignum_test_options -O0)
+endif()
+if(LIGNUM_FUZZ)
+  list(APPEND lignum_library_options -fsanitize=fuzzer-no-link)
+  list(APPEND lignum_front_end_options -fsanitize=fuzzer-no-link)
+endif()
+
+# Each kind has two precompiled headers. One has only third-party headers. The other adds the core
+# of the server, about 17,000 lines that nearly every file above it includes anyway. The release and
+# tsan presets and ./dev lint verify that files compile without them.
+function(lignum_precompile name kind)
   file(CONFIGURE OUTPUT ${CMAKE_BINARY_DIR}/${name}.cc CONTENT "")
-  add_library(${name} OBJECT ${CMAKE_BINARY_DIR}/${name}.cc)
-  target_link_libraries(${name} PRIVATE lignum_flags ${ARG_LIBRARIES})
-  target_precompile_headers(${name} PRIVATE ${ARG_HEADERS})
-  target_compile_options(${name} PRIVATE ${ARG_OPTIONS} "SHELL:-Xclang -fno-pch-timestamp")
+  add_library(${name} OBJECT EXCLUDE_FROM_ALL ${CMAKE_BINARY_DIR}/${name}.cc)
+  target_link_libraries(${name} PRIVATE lignum_flags)
+  target_precompile_headers(${name} PRIVATE ${ARGN})
+  target_compile_options(${name} PRIVATE ${lignum_${kind}_options} "SHELL:-Xclang -fno-pch-timestamp")
+  set_target_properties(${name} PROPERTIES
+    CXX_COMPILER_LAUNCHER "${PROJECT_SOURCE_DIR}/tests/support/precompile.sh;${PROJECT_SOURCE_DIR}")
 endfunction()
 if(LIGNUM_PCH)
   # CMake also includes the header itself, by an absolute path: ccache would then find nothing that
   # another checkout has compiled.
   set(CMAKE_CXX_COMPILE_OPTIONS_USE_PCH -include-pch <PCH_FILE>)
-  set(std_headers
-    <algorithm> <array> <charconv> <chrono> <condition_variable> <cstddef> <cstdint> <deque>
-    <expected> <filesystem> <functional> <iostream> <limits> <map> <memory> <mutex> <optional>
-    <random> <ranges> <set> <span> <sstream> <string> <string_view> <thread> <tuple>
-    <unordered_map> <utility> <variant> <vector>)
-  set(library_headers ${std_headers} <fmt/format.h> <google/protobuf/message.h>
-    <google/protobuf/generated_message_util.h> <google/protobuf/repeated_ptr_field.h>)
-  lignum_precompile(lignum_pch HEADERS ${library_headers}
-    LIBRARIES Threads::Threads OPTIONS ${lignum_library_options})
-  lignum_precompile(lignum_front_end_pch HEADERS ${library_headers}
-    LIBRARIES Threads::Threads OPTIONS ${lignum_library_options} ${lignum_front_end_options})
+  # CMake would declare it a system header, which turns off the warnings in our own headers.
+  set(CMAKE_PCH_PROLOGUE "")
+  foreach(kind library front_end test stress)
+    set(headers
+      <algorithm> <array> <charconv> <chrono> <condition_variable> <cstddef> <cstdint> <deque>
+      <expected> <filesystem> <functional> <iostream> <limits> <map> <memory> <mutex> <optional>
+      <random> <ranges> <set> <span> <sstream> <string> <string_view> <thread> <tuple>
+      <unordered_map> <utility> <variant> <vector> <fmt/format.h>)
+    set(server_headers [["net/client/client.h"]] [["server/group/data/data_group.h"]]
+      [["server/group/host/group_host.h"]] [["server/group/meta/meta_group.h"]]
+      [["server/service/dispatch.h"]])
+    if(kind MATCHES "test|stress")
+      list(APPEND headers <gtest/gtest.h> <gmock/gmock.h>)
+      list(APPEND server_headers [["tests/server/sim_cluster.h"]])
+    else()
+      list(APPEND headers <google/protobuf/message.h> <google/protobuf/generated_message_util.h>
+        <google/protobuf/repeated_ptr_field.h>)
+    endif()
+    lignum_precompile(lignum_${kind}_pch ${kind} ${headers})
+    lignum_precompile(lignum_server_${kind}_pch ${kind} ${headers} ${server_headers})
+    target_link_libraries(lignum_server_${kind}_pch PRIVATE lignum_schema lignum_wire_schema)
+  endforeach()
 endif()
 
+# The linker keeps the first copy of an inline function or a template that it sees. If that came
+# from unoptimized code, the optimized libraries would call it too, and a simulated cluster would
+# take half as long again. This function therefore links all of them before the program's objects.
+function(lignum_link_optimized_first name)
+  set(pending ${name})
+  set(seen "")
+  while(pending)
+    list(POP_FRONT pending library)
+    if(library IN_LIST seen OR NOT TARGET ${library})
+      continue()
+    endif()
+    list(APPEND seen ${library})
+    get_property(linked TARGET ${library} PROPERTY LINK_LIBRARIES)
+    list(APPEND pending ${linked})
+    get_property(kind TARGET ${library} PROPERTY LIGNUM_KIND)
+    if(kind STREQUAL "library")
+      target_link_options(${name} PRIVATE
+        LINKER:--whole-archive,$<TARGET_FILE:${library}>,--no-whole-archive)
+    endif()
+  endwhile()
+endfunction()
+
+# Gives a target the options and the precompiled header of its kind. Link its libraries first.
+function(lignum_compile_as name kind)
+  target_link_libraries(${name} PRIVATE lignum_flags)
+  target_compile_options(${name} PRIVATE ${lignum_${kind}_options})
+  set_target_properties(${name} PROPERTIES LIGNUM_KIND ${kind})
+  get_target_property(type ${name} TYPE)
+  if(type STREQUAL "EXECUTABLE" AND NOT CMAKE_BUILD_TYPE STREQUAL "Release")
+    lignum_link_optimized_first(${name})
+  endif()
+  if(NOT LIGNUM_PCH)
+    return()
+  endif()
+  # Targets that do not use the core of the server must not be rebuilt when its headers change.
+  get_target_property(linked ${name} LINK_LIBRARIES)
+  if("${name};${linked};" MATCHES "lignum_(group|service|kafka|http|app|simulator|runs);")
+    target_precompile_headers(${name} REUSE_FROM lignum_server_${kind}_pch)
+  else()
+    target_precompile_headers(${name} REUSE_FROM lignum_${kind}_pch)
+  endif()
+endfunction()
+
+# Compiles the given sources of a target in unity batches of `size`, so their file-local names must
+# be unique. An edited source is compiled alone, in a third of the time of its batch. It keeps its
+# place in the count, so that the other batches do not change.
+function(lignum_unity name size)
+  set_target_properties(${name} PROPERTIES UNITY_BUILD ${LIGNUM_UNITY} UNITY_BUILD_MODE GROUP)
+  set(count 0)
+  foreach(source ${ARGN})
+    math(EXPR batch "${count} / ${size}")
+    math(EXPR count "${count} + 1")
+    cmake_path(ABSOLUTE_PATH source OUTPUT_VARIABLE path)
+    cmake_path(RELATIVE_PATH path BASE_DIRECTORY ${PROJECT_SOURCE_DIR})
+    if(NOT path IN_LIST LIGNUM_EDITED)
+      set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${batch})
+    endif()
+  endforeach()
+endfunction()
+
 # A static library. Sources are listed explicitly, so that the link graph is the include graph.
-# Unity builds compile several sources as one, so file-local names must be unique within a library.
-# FRONT_END: command lines, HTTP, Kafka and process setup, where the simulator spends little time.
-# Development builds compile them without optimization, in less than half the time.
+# FRONT_END selects that kind.
 function(lignum_library name)
   cmake_parse_arguments(ARG "FRONT_END" "" "SOURCES;PUBLIC;PRIVATE" ${ARGN})
   add_library(${name} STATIC ${ARG_SOURCES})
   target_link_libraries(${name} PUBLIC lignum_flags ${ARG_PUBLIC} PRIVATE ${ARG_PRIVATE})
-  set_target_properties(${name} PROPERTIES UNITY_BUILD ${LIGNUM_UNITY} UNITY_BUILD_BATCH_SIZE 24)
-  target_compile_options(${name} PRIVATE ${lignum_library_options})
-  set(pch lignum_pch)
+  lignum_unity(${name} 24 ${ARG_SOURCES})
   if(ARG_FRONT_END)
-    target_compile_options(${name} PRIVATE ${lignum_front_end_options})
-    set(pch lignum_front_end_pch)
-  endif()
-  if(LIGNUM_PCH)
-    target_precompile_headers(${name} REUSE_FROM ${pch})
+    lignum_compile_as(${name} front_end)
+  else()
+    lignum_compile_as(${name} library)
   endif()
 endfunction()
 
@@ -174,22 +247,18 @@ function(lignum_test name)
     list(APPEND ARG_LABELS core)
   endif()
   add_executable(${name} ${ARG_SOURCES} ${ARG_SEPARATE})
-  set_target_properties(${name} PROPERTIES UNITY_BUILD ${LIGNUM_UNITY} UNITY_BUILD_BATCH_SIZE 0)
-  set_source_files_properties(${ARG_SEPARATE} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
-  target_link_libraries(${name} PRIVATE lignum_flags ${ARG_LIBRARIES} lignum_test_main)
-  set(kind test)
+  target_link_libraries(${name} PRIVATE ${ARG_LIBRARIES} lignum_test_main)
+  lignum_unity(${name} 1000 ${ARG_SOURCES})
   if(stress IN_LIST ARG_LABELS)
-    set(kind stress)
-  endif()
-  target_compile_options(${name} PRIVATE ${lignum_${kind}_options})
-  if(LIGNUM_PCH)
-    target_precompile_headers(${name} REUSE_FROM lignum_${kind}_pch)
+    lignum_compile_as(${name} stress)
+  else()
+    lignum_compile_as(${name} test)
   endif()
   set(seconds 300)
   if(LIGNUM_SANITIZE)
     set(seconds 1200)
   endif()
-  gtest_discover_tests(${name} DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
+  gtest_discover_tests(${name} DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60 NO_PRETTY_VALUES
     PROPERTIES TIMEOUT ${seconds})
   # gtest_discover_tests would keep only the first of several labels.
   set(labels ${CMAKE_CURRENT_BINARY_DIR}/${name}_labels.cmake)
@@ -216,11 +285,8 @@ if(LIGNUM_TESTS)
   find_package(GTest REQUIRED)
   include(GoogleTest)
   if(LIGNUM_PCH)
-    foreach(kind test stress)
-      lignum_precompile(lignum_${kind}_pch HEADERS ${std_headers} <fmt/format.h> <gtest/gtest.h>
-        <gmock/gmock.h> LIBRARIES GTest::gmock OPTIONS ${lignum_${kind}_options} -fPIE)
-      # As an executable, which is what uses it.
-      set_target_properties(lignum_${kind}_pch PROPERTIES POSITION_INDEPENDENT_CODE OFF)
+    foreach(name test stress server_test server_stress)
+      target_link_libraries(lignum_${name}_pch PRIVATE GTest::gmock)
     endforeach()
   endif()
   add_subdirectory(tests)

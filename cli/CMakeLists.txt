@@ -51,4 +51,5 @@ target_compile_definitions(lignum_cli PRIVATE LIGNUM_VERSION="${PROJECT_VERSION}
 
 add_executable(logctl main.cc)
 target_link_libraries(logctl PRIVATE lignum_cli)
+lignum_compile_as(logctl front_end)
 install(TARGETS logctl RUNTIME DESTINATION bin)

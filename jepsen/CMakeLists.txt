@@ -40,12 +40,12 @@ lignum_library(lignum_simulator
     lignum_kafka lignum_client lignum_routing lignum_formats fmt::fmt)
 
 # Child process control, shared with the tests.
-lignum_library(lignum_processes
+lignum_library(lignum_processes FRONT_END
   SOURCES live/logd_process.cc live/process.cc
   PUBLIC lignum_base)
 
 # Fault injection into clusters of real processes.
-lignum_library(lignum_live
+lignum_library(lignum_live FRONT_END
   SOURCES live/admin_operations.cc live/corruption.cc live/fault.cc live/fault_plan.cc
     live/live_nemesis.cc live/live_run.cc live/disk_and_network.cc live/logctl_append_client.cc live/reader.cc
     live/recorder.cc live/sandbox.cc live/live_cluster.cc live/workload.cc
@@ -63,15 +63,16 @@ set_target_properties(lignum_faults PROPERTIES
   LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 
 # Runs seeds in subprocesses and reports the results.
-lignum_library(lignum_runs
+lignum_library(lignum_runs FRONT_END
   SOURCES seed_runner.cc seed_report.cc run_in_subprocess.cc
   PUBLIC lignum_simulator)
 
 # The HTML report of a live run.
-lignum_library(lignum_live_report
+lignum_library(lignum_live_report FRONT_END
   SOURCES live/report.cc live/report_canvas.cc live/report_chart.cc
   PUBLIC lignum_base PRIVATE fmt::fmt)
 
 add_executable(jepsen main.cc sim_command.cc)
 target_link_libraries(jepsen PRIVATE lignum_runs lignum_explore lignum_live lignum_words CLI11::CLI11)
+lignum_compile_as(jepsen front_end)
 add_dependencies(jepsen lignum_faults)

@@ -1,7 +1,8 @@
 # One library for each part of the net layer; sources are listed explicitly.
 
-# The wire schema. Generated headers are included as "net/proto/<name>.pb.h".
-function(lignum_schema_library name)
+# The wire schema. Generated headers are included as "net/proto/<name>.pb.h". `kind` is that of
+# lignum_compile_as(): only the messages of every request are worth optimizing.
+function(lignum_schema_library name kind)
   set(sources)
   foreach(proto ${ARGN})
     set(out ${PROJECT_BINARY_DIR}/generated/net/proto/${proto}.pb)
@@ -20,14 +21,12 @@ function(lignum_schema_library name)
     $<BUILD_INTERFACE:${PROJECT_BINARY_DIR}/generated> $<INSTALL_INTERFACE:include/lignum>)
   target_compile_options(${name} PRIVATE -w)
   set_target_properties(${name} PROPERTIES UNITY_BUILD ${LIGNUM_UNITY})
-  if(LIGNUM_SANITIZE)
-    target_compile_options(${name} PRIVATE -fsanitize=${LIGNUM_SANITIZE})
-  endif()
   target_link_libraries(${name} PUBLIC protobuf::libprotobuf-lite)
+  lignum_compile_as(${name} ${kind})
 endfunction()
 
-lignum_schema_library(lignum_wire_schema access alerts client cluster consumers counts moves)
-lignum_schema_library(lignum_peer_schema peer)
+lignum_schema_library(lignum_wire_schema library access alerts client cluster consumers counts moves)
+lignum_schema_library(lignum_peer_schema library peer)
 
 # Cluster keys and TLS.
 lignum_library(lignum_tls
@@ -110,8 +109,8 @@ lignum_library(lignum_client
   PRIVATE lignum_wire lignum_formats lignum_routing Boost::headers fmt::fmt Threads::Threads)
 add_library(lignum::client ALIAS lignum_client)
 
-lignum_schema_library(lignum_schema backup commands rules)
-lignum_schema_library(lignum_alert_schema alert_log)
+lignum_schema_library(lignum_schema front_end backup commands rules)
+lignum_schema_library(lignum_alert_schema front_end alert_log)
 target_link_libraries(lignum_alert_schema PUBLIC lignum_schema)
 
 # The hash ring, the partitioner and the routing table.
@@ -161,7 +160,7 @@ lignum_library(lignum_cluster_view FRONT_END
   PRIVATE lignum_text fmt::fmt)
 
 # Cluster backup and restore.
-lignum_library(lignum_backup
+lignum_library(lignum_backup FRONT_END
   SOURCES
     client/backup/verify.cc
     client/backup/backup_retention.cc

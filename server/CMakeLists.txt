@@ -117,7 +117,7 @@ lignum_library(lignum_logql
   PRIVATE lignum_parse Boost::json fmt::fmt PkgConfig::RE2)
 
 # Verifies JSON Web Tokens.
-lignum_library(lignum_jwt
+lignum_library(lignum_jwt FRONT_END
   SOURCES
     sso/jwt.cc
   PUBLIC lignum_state Boost::json
@@ -318,7 +318,7 @@ lignum_library(lignum_sso FRONT_END
   PRIVATE lignum_client OpenSSL::Crypto)
 
 # The evaluation of alert rules, which is deterministic.
-lignum_library(lignum_alerts
+lignum_library(lignum_alerts FRONT_END
   SOURCES
     alerts/backtest.cc
     alerts/delivery_planner.cc
@@ -348,7 +348,7 @@ lignum_library(lignum_alert_service FRONT_END
   PRIVATE lignum_client lignum_text Boost::json fmt::fmt)
 
 # Scheduled backups, and restoring a backup into a new data directory.
-lignum_library(lignum_restore
+lignum_library(lignum_restore FRONT_END
   SOURCES
     backup/restore.cc
   PUBLIC lignum_backup lignum_group)
@@ -374,5 +374,5 @@ lignum_library(lignum_app FRONT_END
 
 add_executable(logd main.cc)
 target_link_libraries(logd PRIVATE lignum_app)
-target_compile_options(logd PRIVATE ${lignum_front_end_options})
+lignum_compile_as(logd front_end)
 install(TARGETS logd RUNTIME DESTINATION bin)

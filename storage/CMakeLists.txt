@@ -189,7 +189,7 @@ lignum_library(lignum_column_search
   PRIVATE PkgConfig::RE2 PkgConfig::UTF8PROC PkgConfig::XXHASH fmt::fmt)
 
 # Object stores for backups: a directory, or S3.
-lignum_library(lignum_object
+lignum_library(lignum_object FRONT_END
   SOURCES
     object/ca_bundle.cc
     object/directory_store.cc

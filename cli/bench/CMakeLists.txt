@@ -1,5 +1,5 @@
 # The load generator of `logctl bench`, and the baseline that it compares against.
-lignum_library(lignum_bench
+lignum_library(lignum_bench FRONT_END
   SOURCES
     baseline_disk.cc
     baseline_benchmark.cc

@@ -1,11 +1,11 @@
-# Benchmarks. They are run by hand, not by ctest.
-add_executable(logger_bench logger_bench.cc)
+# Benchmarks. They are built on request and run by hand; .ci/run --full checks that they compile.
+add_executable(logger_bench EXCLUDE_FROM_ALL logger_bench.cc)
 target_link_libraries(logger_bench PRIVATE lignum_flags lignum_client fmt::fmt)
 
-add_executable(rpc_bench rpc_bench.cc)
+add_executable(rpc_bench EXCLUDE_FROM_ALL rpc_bench.cc)
 target_link_libraries(rpc_bench PRIVATE lignum_raw_client lignum_rpc fmt::fmt)
 
-add_executable(kafka_bench kafka_bench.cc)
+add_executable(kafka_bench EXCLUDE_FROM_ALL kafka_bench.cc)
 target_link_libraries(kafka_bench PRIVATE lignum_flags lignum_kafka lignum_client fmt::fmt)
 
 add_executable(columns_bench EXCLUDE_FROM_ALL columns_bench.cc)

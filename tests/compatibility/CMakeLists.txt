@@ -7,7 +7,7 @@ endif()
 add_executable(logd_next ${PROJECT_SOURCE_DIR}/server/main.cc)
 target_link_libraries(logd_next PRIVATE lignum_app)
 target_compile_definitions(logd_next PRIVATE LIGNUM_TEST_FEATURE_LEVEL)
-target_compile_options(logd_next PRIVATE ${lignum_front_end_options})
+lignum_compile_as(logd_next front_end)
 
 find_program(PYTHON3 python3)
 if(PYTHON3)

@@ -92,7 +92,7 @@ if(TARGET logd AND TARGET logctl)
       follow_stress_test follow_test follow_journal_test jepsen_live_test logger_test
       many_nodes_test many_streams_test docs_test memory_limit_test shard_move_test
       unknown_outcome_test compressed_segment_test append_pipe_test restore_test security_test
-      verify_test)
+      verify_test address_change_test login_test)
     add_dependencies(${test} logd logctl)
   endforeach()
 

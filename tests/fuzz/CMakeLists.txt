@@ -1,18 +1,23 @@
 # fuzz_<thing>: a libFuzzer program with LIGNUM_FUZZ (./dev fuzz), otherwise a corpus replayer.
 # In both cases, ctest runs the inputs committed in corpus/<thing>/.
 add_custom_target(fuzz_targets)
+if(LIGNUM_FUZZ)
+  add_library(lignum_fuzz_main OBJECT fuzzer_entry.cc)
+else()
+  add_library(lignum_fuzz_main OBJECT replay_main.cc)
+endif()
+lignum_compile_as(lignum_fuzz_main front_end)
+
 function(lignum_fuzz thing)
   cmake_parse_arguments(ARG "" "SOURCE" "LIBRARIES" ${ARGN})
+  add_executable(fuzz_${thing} ${ARG_SOURCE})
+  target_link_libraries(fuzz_${thing} PRIVATE lignum_fuzz_main ${ARG_LIBRARIES})
+  lignum_compile_as(fuzz_${thing} front_end)
+  set(replay)
   if(LIGNUM_FUZZ)
-    add_executable(fuzz_${thing} ${ARG_SOURCE} fuzzer_entry.cc)
     target_link_options(fuzz_${thing} PRIVATE -fsanitize=fuzzer)
     set(replay -runs=0 -verbosity=0)
-  else()
-    add_executable(fuzz_${thing} ${ARG_SOURCE} replay_main.cc)
-    set(replay)
   endif()
-  target_link_libraries(fuzz_${thing} PRIVATE lignum_flags ${ARG_LIBRARIES})
-  target_compile_options(fuzz_${thing} PRIVATE ${lignum_library_options})
   add_test(NAME fuzz_${thing}
     COMMAND fuzz_${thing} ${replay} ${CMAKE_CURRENT_SOURCE_DIR}/corpus/${thing})
   set(labels unit)
@@ -54,7 +59,7 @@ lignum_fuzz(syslog SOURCE syslog_fuzz.cc LIBRARIES lignum_syslog_formats lignum_
 
 # Run by hand.
 if(NOT LIGNUM_FUZZ)
-  add_executable(make_corpus make_corpus.cc)
+  add_executable(make_corpus EXCLUDE_FROM_ALL make_corpus.cc)
   target_link_libraries(make_corpus PRIVATE
     lignum_sim lignum_state lignum_log lignum_files lignum_peer lignum_wire lignum_formats
     lignum_raft)

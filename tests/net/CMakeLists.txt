@@ -1,7 +1,6 @@
 # An in-memory model cluster for testing the client's state machines.
-add_library(lignum_model_cluster STATIC model_cluster.cc client_simulation.cc)
-target_link_libraries(lignum_model_cluster PUBLIC
-  lignum_flags lignum_client lignum_wire lignum_formats)
+lignum_library(lignum_model_cluster SOURCES model_cluster.cc client_simulation.cc
+  PUBLIC lignum_client lignum_wire lignum_formats)
 
 lignum_test(producer_tests SOURCES client/producer_random_test.cc client/producer_test.cc
   LIBRARIES lignum_model_cluster LABELS unit stress)
@@ -17,8 +16,8 @@ lignum_test(client_core_tests
   LABELS unit)
 
 # The model cluster, served over a socket.
-add_library(lignum_model_node STATIC model_node.cc)
-target_link_libraries(lignum_model_node PUBLIC lignum_model_cluster lignum_rpc)
+lignum_library(lignum_model_node FRONT_END SOURCES model_node.cc
+  PUBLIC lignum_model_cluster lignum_rpc)
 
 lignum_test(client_tests SOURCES client/client_auth_test.cc client/client_test.cc
   LIBRARIES lignum_model_node LABELS unit threads)
@@ -57,8 +56,7 @@ endif()
 lignum_test(tls_tests SOURCES tls/tls_engine_test.cc tls/tls_session_test.cc
   LIBRARIES lignum_rpc OpenSSL::SSL OpenSSL::Crypto LABELS unit)
 
-add_library(lignum_raw_client STATIC raw_client.cc)
-target_link_libraries(lignum_raw_client PUBLIC lignum_flags lignum_wire)
+lignum_library(lignum_raw_client FRONT_END SOURCES raw_client.cc PUBLIC lignum_wire)
 
 lignum_test(rpc_server_tests
   SOURCES rpc/event_loop_pool_test.cc rpc/hostile_client_test.cc rpc/rpc_server_test.cc

@@ -6,7 +6,7 @@ lignum_test(tidy_test
 target_compile_definitions(tidy_test PRIVATE LIGNUM_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
 
 # Checks that each header without a source file is self-contained. Other headers are checked by
-# their source file, which includes them first.
+# their source file, which includes them first. ./dev lint builds this target.
 set(lone_headers "")
 foreach(layer raft storage net server cli jepsen)
   file(GLOB_RECURSE headers CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR}
@@ -20,7 +20,7 @@ foreach(layer raft storage net server cli jepsen)
     endif()
   endforeach()
 endforeach()
-add_library(headers_alone OBJECT ${lone_headers})
+add_library(headers_alone OBJECT EXCLUDE_FROM_ALL ${lone_headers})
 target_link_libraries(headers_alone PRIVATE lignum_flags lignum_wire_schema lignum_schema)
 
 # The mutant patches must still match the sources.

@@ -24,7 +24,7 @@ HandlerResult drain_node(const HandlerContext& backend, Exchange& exchange) {
   TRY_ASSIGN(node, admin_number("node", name));
   TRY_ASSIGN(moves, backend.client.drain_node(NodeId(node), dry_run));
   boost::json::array rows;
-  for (const ReplicaMove& move : moves) {
+  for (const auto& move : moves) {
     rows.push_back(boost::json::object{
         {"group", move.group.value()}, {"from", move.from.value()}, {"to", move.to.value()}});
   }

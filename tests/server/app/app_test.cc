@@ -334,13 +334,13 @@ TEST_F(AppTest, LeavesThePortFileOfAnotherLogd) {
 
 // Standard output is a file here, as with shell redirection.
 TEST_F(AppTest, AppendsPortToRedirectedStdout) {
-  testing::internal::CaptureStdout();
+  ::testing::internal::CaptureStdout();
   std::cout << "before\n" << std::flush;
   PortFile file("/dev/stdout");
   const auto written = file.write(7);
   std::cout << "behind\n" << std::flush;
   file.remove();
-  EXPECT_EQ(testing::internal::GetCapturedStdout(), "before\n7\nbehind\n");
+  EXPECT_EQ(::testing::internal::GetCapturedStdout(), "before\n7\nbehind\n");
   EXPECT_TRUE(written);
 }
 

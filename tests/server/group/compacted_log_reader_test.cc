@@ -57,7 +57,7 @@ constexpr unsigned kAllKept = (1U << kRecords) - 1;
 TEST(FindCompacted, TimeIsALowerBoundForReplicasThatStillHaveEveryRecord) {
   for (unsigned kept = kOnlyLastKept; kept <= kAllKept; ++kept) {
     for (std::uint64_t wanted = 0; wanted < kRecords; ++wanted) {
-      SCOPED_TRACE(testing::Message() << "kept " << kept << ", time of offset " << wanted);
+      SCOPED_TRACE(::testing::Message() << "kept " << kept << ", time of offset " << wanted);
       const TimePosition found = find(kept, {.at = time_of(wanted)});
       const std::uint64_t offset = found.offset.value();
       ASSERT_EQ(first_kept(kept, offset), first_kept(kept, wanted));
