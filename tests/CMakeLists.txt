@@ -3,7 +3,7 @@ if(NOT LIGNUM_SANITIZE AND NOT LIGNUM_COVERAGE)
   set(on_sources tidy)
 endif()
 foreach(directory raft conformance support storage net server server/http server/kafka cli jepsen
-    e2e compatibility bench ${on_sources} fuzz)
+    e2e compatibility bench ${on_sources} fuzz schedule)
   # Unit tests in these directories are also labeled "core", a subset that builds in half the time.
   string(REGEX MATCH "^(raft|conformance|storage|net|server|server/kafka)$"
     lignum_core_directory ${directory})

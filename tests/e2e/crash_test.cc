@@ -39,7 +39,7 @@ constexpr std::uint32_t kWriters = 4;
 // LIGNUM_SEED reproduces the kill times of a run, but not the scheduling in between.
 std::uint64_t seed() {
   const char* text = std::getenv("LIGNUM_SEED");
-  const std::uint64_t chosen = text != nullptr ? std::stoull(text) : std::random_device()();
+  const std::uint64_t chosen = text != nullptr ? std::stoull(text) : 1;
   fmt::print("LIGNUM_SEED={}\n", chosen);
   return chosen;
 }

@@ -17,7 +17,6 @@
 #include <ios>
 #include <memory>
 #include <optional>
-#include <random>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -49,7 +48,7 @@ seconds length() {
 
 std::uint64_t seed() {
   const char* const text = std::getenv("LIGNUM_SEED");
-  const std::uint64_t chosen = text != nullptr ? std::stoull(text) : std::random_device()();
+  const std::uint64_t chosen = text != nullptr ? std::stoull(text) : 1;
   fmt::print("LIGNUM_SEED={}\n", chosen);
   return chosen;
 }

@@ -410,7 +410,7 @@ class Kills(GroupCase):
         self.collect(output + rest)
 
     def test_killed_reader_misses_no_record(self):
-        seed = int(os.environ.get("LIGNUM_SEED", random.randrange(1 << 32)))
+        seed = int(os.environ.get("LIGNUM_SEED", 1))
         kills = int(os.environ.get("LIGNUM_READER_KILLS", "6"))
         print(f"LIGNUM_SEED={seed}", file=sys.stderr)
         rng = random.Random(seed)

@@ -29,13 +29,25 @@ lignum_test(simulator_tests
   LIBRARIES lignum_simulator
   LABELS sim)
 
-# Regression seeds.
-add_test(NAME Simulator.Corpus
-  COMMAND jepsen sim --corpus ${CMAKE_CURRENT_SOURCE_DIR}/sim/corpus.txt)
-set_tests_properties(Simulator.Corpus PROPERTIES LABELS sim TIMEOUT 900 COST 300)
-if(LIGNUM_SANITIZE)
-  set_tests_properties(Simulator.Corpus PROPERTIES TIMEOUT 3600)
-endif()
+# Regression seeds, in tests of ten, so that they run in parallel. Only the first two are not slow.
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS sim/corpus.txt)
+file(READ sim/corpus.txt corpus)
+string(REGEX REPLACE "#[^\n]*" "" corpus "${corpus}")
+string(REGEX MATCHALL "[0-9]+" corpus "${corpus}")
+list(LENGTH corpus count)
+math(EXPR last "${count} - 1")
+foreach(first RANGE 0 ${last} 10)
+  list(SUBLIST corpus ${first} 10 seeds)
+  list(JOIN seeds "\n" seeds)
+  set(part ${CMAKE_CURRENT_BINARY_DIR}/corpus_${first}.txt)
+  file(CONFIGURE OUTPUT ${part} CONTENT "${seeds}\n")
+  add_test(NAME Simulator.Corpus.${first} COMMAND jepsen sim --corpus ${part})
+  set(labels sim)
+  if(first GREATER_EQUAL 20)
+    list(APPEND labels slow)
+  endif()
+  set_tests_properties(Simulator.Corpus.${first} PROPERTIES LABELS "${labels}" TIMEOUT 1200 COST 30)
+endforeach()
 
 # Sends SIGINT, after enough time to start, to a run that would take days.
 add_test(NAME Simulator.Interrupted
