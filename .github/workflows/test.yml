@@ -4,15 +4,15 @@ on:
   push:
     branches: [main]
   pull_request:
-  # Picks up changes in the distributions' packages.
+  # Runs the job "nightly", and picks up changes in the distributions' packages.
   schedule:
-    - cron: "17 4 * * 1"
+    - cron: "17 4 * * *"
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 env:
@@ -51,8 +51,39 @@ jobs:
           restore-keys: test-${{ matrix.system }}-${{ runner.arch }}-
       - run: ./dev setup --dev
       - run: ./dev demo --fast
-      - run: ./dev test
+      - run: ./dev test --all
       - run: ./dev test-upgrade
+
+  # New seeds, and the checks that take too long for every change.
+  nightly:
+    if: github.event_name == 'schedule'
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {name: soak, command: ./dev soak 120}
+          - {name: full, command: .ci/run --full}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    container:
+      image: debian:12
+      options: --privileged --init
+    env:
+      CCACHE_DIR: /ccache
+      CCACHE_MAXSIZE: 3G
+    steps:
+      - run: apt-get update && apt-get install --yes --no-install-recommends git ca-certificates
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/cache@v4
+        with:
+          path: /ccache
+          key: nightly-${{ matrix.name }}-${{ github.sha }}
+          restore-keys: nightly-${{ matrix.name }}-
+      - run: ./dev setup --dev
+      - run: ${{ matrix.command }}
 
   dist:
     strategy:
