@@ -24,6 +24,7 @@
 #include "server/service/added_shards.h"
 #include "server/service/call.h"
 #include "server/service/request_handlers.h"
+#include "server/service/search.h"  // IWYU pragma: keep
 #include "storage/format/offset_set.h"
 
 namespace lignum::server {
