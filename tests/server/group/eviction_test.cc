@@ -108,6 +108,13 @@ class EvictionTest : public ::testing::Test {
   void append(const std::string& name, int records, std::uint32_t shard = 0) {
     for (int i = 0; i < records; ++i) ASSERT_EQ(try_append(name, shard), Errc{});
   }
+  // The loop is bounded, because the disk never fills if records are wrongly evicted.
+  void fill_disk(const std::string& name) {
+    for (int i = 0; try_append(name) == Errc{}; ++i) {
+      ASSERT_LT(i, 3000);
+      advance(kMillisecond);
+    }
+  }
   // Appends to the two streams in turn, so that they share every segment.
   void interleave(const std::string& name, int records, const std::string& other, int others) {
     for (int i = 0; i < 1200; i += records + others) {
@@ -353,7 +360,7 @@ TEST_F(EvictionTest, DiskThatIsFullOfPlainSegmentsIsCompressed) {
   cluster->node(0).world.slow(Pool::kIdle, kHour);
   set_limit(kLimit);
   cluster->cell(0).disk->set_capacity(64 * kSegment + 2 * kLimit);
-  while (try_append("app") == Errc{}) advance(kMillisecond);
+  ASSERT_NO_FATAL_FAILURE(fill_disk("app"));
   cluster->node(0).world.slow(Pool::kIdle, Duration::zero());
   advance(kRound);
   EXPECT_EQ(try_append("app"), Errc{});
@@ -369,7 +376,7 @@ TEST_F(EvictionTest, DiskThatIsFullOfIncompressibleSegmentsRecoversAfterRestart)
   serve();
   create("app", 0);
   cluster->cell(0).disk->set_capacity(64 * kSegment + 2 * kLimit);
-  while (try_append("app") == Errc{}) advance(kMillisecond);
+  ASSERT_NO_FATAL_FAILURE(fill_disk("app"));
   restart();
   set_limit(kLimit);
   advance(2 * kRound);
