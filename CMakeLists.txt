@@ -240,13 +240,12 @@ function(lignum_labelled name)
 endfunction()
 
 # A GoogleTest executable, compiled as one unit in unity builds.
-# SEPARATE: sources that are compiled on their own, because their file-local names collide.
 function(lignum_test name)
-  cmake_parse_arguments(ARG "" "" "SOURCES;SEPARATE;LIBRARIES;LABELS" ${ARGN})
+  cmake_parse_arguments(ARG "" "" "SOURCES;LIBRARIES;LABELS" ${ARGN})
   if(unit IN_LIST ARG_LABELS AND lignum_core_directory)
     list(APPEND ARG_LABELS core)
   endif()
-  add_executable(${name} ${ARG_SOURCES} ${ARG_SEPARATE})
+  add_executable(${name} ${ARG_SOURCES})
   target_link_libraries(${name} PRIVATE ${ARG_LIBRARIES} lignum_test_main)
   lignum_unity(${name} 1000 ${ARG_SOURCES})
   if(stress IN_LIST ARG_LABELS)

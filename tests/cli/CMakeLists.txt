@@ -8,7 +8,6 @@ lignum_test(cli_tests
     input/multiline_test.cc
     input/record_parser_test.cc
     output/record_printer_test.cc
-  SEPARATE
     commands/cluster_view_test.cc
     input/record_builder_test.cc
     output/text_test.cc

@@ -30,7 +30,7 @@ using raft::MemberChange;
 using raft::MemberRole;
 using raft::Membership;
 
-constexpr std::size_t kCases = 58;
+constexpr std::size_t kConfChangeCases = 58;
 
 // Parses the number at the start of `text`.
 ReplicaId replica_of(std::string_view text) {
@@ -129,8 +129,8 @@ TEST(OracleConfchange, EveryChangeMatchesOracleConfiguration) {
       ++cases;
     }
   }
-  std::cout << "confchange: " << cases << " of " << kCases << " cases are equal\n";
-  EXPECT_EQ(cases, kCases);
+  std::cout << "confchange: " << cases << " of " << kConfChangeCases << " cases are equal\n";
+  EXPECT_EQ(cases, kConfChangeCases);
 }
 
 }  // namespace

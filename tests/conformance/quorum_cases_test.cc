@@ -27,7 +27,7 @@ namespace {
 using raft::Membership;
 using raft::VoteResult;
 
-constexpr std::size_t kCases = 127;
+constexpr std::size_t kQuorumCases = 127;
 
 std::optional<std::uint64_t> number_of(std::string_view text) {
   std::uint64_t number = 0;
@@ -138,8 +138,8 @@ TEST(OracleQuorum, EveryCaseMatchesOracle) {
       ++cases;
     }
   }
-  std::cout << "quorum: " << cases << " of " << kCases << " cases are equal\n";
-  EXPECT_EQ(cases, kCases);
+  std::cout << "quorum: " << cases << " of " << kQuorumCases << " cases are equal\n";
+  EXPECT_EQ(cases, kQuorumCases);
 }
 
 }  // namespace

@@ -36,7 +36,7 @@ using world::InFlightMessage;
 using world::RaftHost;
 using world::ReplicaLog;
 
-constexpr std::uint64_t kSeedsMax = 200;
+constexpr std::uint64_t kStepSeedsMax = 200;
 constexpr raft::Session kSession = 1;
 
 ReplicaId replica(std::uint64_t id) {
@@ -51,7 +51,7 @@ std::vector<ReplicaId> replicas(const std::vector<std::uint64_t>& ids) {
   return result;
 }
 
-Entry entry_of(const GoldenEntry& golden, const raft::Membership& membership) {
+Entry log_entry_of(const GoldenEntry& golden, const raft::Membership& membership) {
   Entry entry = world::text_entry(golden.text);
   entry.header.kind = golden.kind == '0' ? EntryKind::kNoOp : EntryKind::kBatch;
   if (golden.kind == 'C') {
@@ -147,7 +147,7 @@ void Subject::boot(raft::HardState hard_state, std::size_t entries, std::uint64_
       state_.first > 1 ? LogId{.term = Term(base_term), .index = Index(state_.first - 1)} : LogId{};
   ReplicaLog log(base, membership(), hard_state);
   for (std::size_t i = 0; i < entries; ++i) {
-    log.append(entry_of(state_.log[i], membership()));
+    log.append(log_entry_of(state_.log[i], membership()));
   }
   raft::Options options;
   options.pre_vote = step_.pre_vote || state_.role == 'P';
@@ -206,7 +206,7 @@ std::string Subject::load() {
 std::string Subject::load_follower() {
   const std::optional<ReplicaId> vote =
       state_.vote == 0 ? std::nullopt : std::optional(replica(state_.vote));
-  for (std::uint64_t seed = 1; seed <= kSeedsMax; ++seed) {
+  for (std::uint64_t seed = 1; seed <= kStepSeedsMax; ++seed) {
     boot({.term = Term(state_.term), .vote = vote}, state_.log.size(), seed);
     if (state_.lead == 0) {
       return {};
@@ -313,7 +313,7 @@ decltype(raft::Message::body) body_of(const GoldenMessage& message,
                              .commit = Index(message.commit),
                              .entries = {}};
   for (const GoldenEntry& entry : message.entries) {
-    append.entries.push_back(entry_of(entry, membership));
+    append.entries.push_back(log_entry_of(entry, membership));
   }
   return append;
 }

@@ -5,8 +5,8 @@ lignum_library(lignum_model_cluster SOURCES model_cluster.cc client_simulation.c
 lignum_test(producer_tests SOURCES client/producer_random_test.cc client/producer_test.cc
   LIBRARIES lignum_model_cluster LABELS unit stress)
 
-lignum_test(tail_tests SOURCES client/tail_last_test.cc client/tail_shard_test.cc
-  SEPARATE client/tail_test.cc
+lignum_test(tail_tests
+  SOURCES client/tail_last_test.cc client/tail_shard_test.cc client/tail_test.cc
   LIBRARIES lignum_model_cluster LABELS unit stress)
 
 lignum_test(client_core_tests

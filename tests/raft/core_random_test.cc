@@ -31,8 +31,8 @@
 namespace lignum::raft {
 namespace {
 
-constexpr ReplicaId kSelf{.node = NodeId(1), .incarnation = NodeIncarnation(1)};
-constexpr ReplicaId kNonMember{.node = NodeId(9), .incarnation = NodeIncarnation(9)};
+constexpr ReplicaId kOwnReplica{.node = NodeId(1), .incarnation = NodeIncarnation(1)};
+constexpr ReplicaId kUnknownReplica{.node = NodeId(9), .incarnation = NodeIncarnation(9)};
 
 struct Disk {
   HardState hard_state;
@@ -63,13 +63,13 @@ struct Disk {
   }
 };
 
-class Life {
+class CoreLife {
  public:
-  explicit Life(std::uint64_t seed) : random_(seed, "core life"), core_(reboot()) {}
+  explicit CoreLife(std::uint64_t seed) : random_(seed, "core life"), core_(reboot()) {}
 
   void run() {
-    constexpr int kSteps = 600;
-    for (int i = 0; i < kSteps && !::testing::Test::HasFailure(); ++i) {
+    constexpr int kLifeSteps = 600;
+    for (int i = 0; i < kLifeSteps && !::testing::Test::HasFailure(); ++i) {
       act();
       check();
     }
@@ -89,14 +89,14 @@ class Life {
     applied_ = boot_applied_ = Index(random_.below(acknowledged_.value() + 1));
     in_flight_.clear();
     return {{.uncommitted_bytes_max = 2000},
-            {.self = kSelf,
+            {.self = kOwnReplica,
              .group = GroupIncarnation(1),
              .hard_state = disk_.hard_state,
              .base = {},
              .last = disk_.last(),
              .terms = disk_.runs(),
              .commit = applied_,
-             .configs = {{.index = Index(0), .membership = {.voters = {kSelf}}}}}};
+             .configs = {{.index = Index(0), .membership = {.voters = {kOwnReplica}}}}}};
   }
 
   void act() {
@@ -110,8 +110,8 @@ class Life {
     } else if (draw < 93) {
       complete();
     } else if (draw < 97) {
-      core_.step({.from = kNonMember,
-                  .to = kSelf,
+      core_.step({.from = kUnknownReplica,
+                  .to = kOwnReplica,
                   .body = RequestVote{
                       .term = Term(random_.below(1000)), .last = {}, .kind = Campaign::kPreVote}});
     } else {
@@ -172,7 +172,7 @@ class Life {
     EXPECT_LE(commit.value(), disk_.terms.size()) << "committed beyond the disk";
     if (core_.role() == Role::kLeader) {
       EXPECT_EQ(disk_.hard_state.term, core_.term()) << "leads a term that is not durable";
-      EXPECT_EQ(disk_.hard_state.vote, kSelf);
+      EXPECT_EQ(disk_.hard_state.vote, kOwnReplica);
       EXPECT_GT(core_.term(), boot_term_);
     }
     // Entries found at startup commit only with the first durable entry of the current term.
@@ -195,7 +195,7 @@ class Life {
   Core core_;
 };
 
-int seeds() {
+int core_seeds() {
   const char* stress = std::getenv("LIGNUM_STRESS");
   return stress != nullptr && std::string_view(stress) == "full" ? 20'000 : 400;
 }
@@ -203,24 +203,24 @@ int seeds() {
 TEST(CoreRandomTest, KeepsInvariantsUnderRandomEvents) {
   std::uint64_t acknowledged = 0;
   int leaderships = 0;
-  for (int seed = 1; seed <= seeds(); ++seed) {
+  for (int seed = 1; seed <= core_seeds(); ++seed) {
     SCOPED_TRACE(seed);
-    Life life(static_cast<std::uint64_t>(seed));
+    CoreLife life(static_cast<std::uint64_t>(seed));
     life.run();
     if (HasFailure()) return;
     acknowledged += life.acknowledged().value();
     leaderships += life.leaderships();
   }
   // Check that the runs committed entries across many leader terms.
-  EXPECT_GT(acknowledged / static_cast<std::uint64_t>(seeds()), 20U);
-  EXPECT_GT(leaderships / seeds(), 3);
+  EXPECT_GT(acknowledged / static_cast<std::uint64_t>(core_seeds()), 20U);
+  EXPECT_GT(leaderships / core_seeds(), 3);
 }
 
 // The same inputs produce the same outputs.
 TEST(CoreRandomTest, IsDeterministic) {
   for (std::uint64_t seed = 1; seed <= 20; ++seed) {
-    Life first(seed);
-    Life second(seed);
+    CoreLife first(seed);
+    CoreLife second(seed);
     first.run();
     second.run();
     EXPECT_EQ(first.acknowledged(), second.acknowledged());

@@ -65,7 +65,7 @@ TEST(InflightsDeathTest, EnforcesLimitsAndOrder) {
 }
 
 // The byte count is maintained incrementally. A leak would close the window forever.
-void run_history(std::uint64_t seed) {
+void run_window_history(std::uint64_t seed) {
   SCOPED_TRACE(seed);
   Random random(seed, "inflights");
   const Inflights::Limits limits{.messages_max = 1 + random.below(40),
@@ -105,7 +105,8 @@ void run_history(std::uint64_t seed) {
 }
 
 TEST(Inflights, MatchesModelUnderRandomOperations) {
-  for (std::uint64_t seed = 1; seed <= 200; ++seed) ASSERT_NO_FATAL_FAILURE(run_history(seed));
+  for (std::uint64_t seed = 1; seed <= 200; ++seed)
+    ASSERT_NO_FATAL_FAILURE(run_window_history(seed));
 }
 
 }  // namespace

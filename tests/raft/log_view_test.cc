@@ -200,9 +200,10 @@ TEST(LogViewDeathTest, RejectsOutOfRangeTruncationAndCompaction) {
 
 // Runs random operations against a model: a map from index to term, the submitted flushes, and the
 // disk contents.
-class Life {
+class LogViewLife {
  public:
-  explicit Life(std::uint64_t seed) : random_(seed, "log view"), view_(LogId{}, LogId{}, {}) {
+  explicit LogViewLife(std::uint64_t seed)
+      : random_(seed, "log view"), view_(LogId{}, LogId{}, {}) {
     terms_[Index(0)] = Term(0);
   }
 
@@ -331,7 +332,7 @@ class Life {
 TEST(LogView, MatchesModelUnderRandomOperations) {
   for (std::uint64_t seed = 1; seed <= 300; ++seed) {
     SCOPED_TRACE(seed);
-    Life(seed).run();
+    LogViewLife(seed).run();
     if (::testing::Test::HasFailure()) return;
   }
 }

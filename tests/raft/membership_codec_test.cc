@@ -23,7 +23,7 @@ using ::testing::HasSubstr;
 using Buffer = std::vector<std::byte>;
 
 // Returns a configuration that uses every field.
-Membership example() {
+Membership joint_membership() {
   return {.voters = {member(2), member(3, 0x1122334455667788)},
           .outgoing = members_of({1, 2}),
           .learners = {member(7, 9)},
@@ -32,7 +32,7 @@ Membership example() {
           .recovery = 5};
 }
 
-// The encoding of example(), produced by an independent program.
+// The encoding of joint_membership(), produced by an independent program.
 constexpr std::string_view kExampleHex =
     "4c4c4c43e4bb0d39"
     "01010000020201010500000000000000"
@@ -54,7 +54,7 @@ std::string hex_of(Bytes bytes) {
 }
 
 Buffer example_bytes() {
-  const Payload payload = encode(example());
+  const Payload payload = encode(joint_membership());
   return {payload.bytes().begin(), payload.bytes().end()};
 }
 
@@ -68,22 +68,22 @@ void seal(Buffer& bytes) {
   for (std::size_t i = 0; i < 4; ++i) bytes[4 + i] = std::byte(~crc >> (8 * i));
 }
 
-Error refusal(const Buffer& bytes) {
+Error decode_error(const Buffer& bytes) {
   const auto decoded = decode_membership(bytes);
   EXPECT_FALSE(decoded);
   return decoded ? Error(Errc::kInternal, "") : decoded.error();
 }
 
 TEST(MembershipCodec, WritesTheDocumentedBytes) {
-  EXPECT_EQ(hex_of(encode(example()).bytes()), kExampleHex);
-  EXPECT_EQ(decode_membership(example_bytes()), example());
+  EXPECT_EQ(hex_of(encode(joint_membership()).bytes()), kExampleHex);
+  EXPECT_EQ(decode_membership(example_bytes()), joint_membership());
 }
 
 TEST(MembershipCodec, DetectsEveryFlippedBit) {
   Buffer bytes = example_bytes();
   for (std::size_t bit = 0; bit < 8 * bytes.size(); ++bit) {
     bytes[bit / 8] ^= std::byte(1U << (bit % 8));
-    EXPECT_EQ(refusal(bytes).code(), Errc::kCorrupt) << bit;
+    EXPECT_EQ(decode_error(bytes).code(), Errc::kCorrupt) << bit;
     bytes[bit / 8] ^= std::byte(1U << (bit % 8));
   }
 }
@@ -92,26 +92,26 @@ TEST(MembershipCodec, RejectsWrongLength) {
   const Buffer bytes = example_bytes();
   for (std::size_t size = 0; size < bytes.size(); ++size) {
     Buffer cut(bytes.begin(), bytes.begin() + static_cast<std::ptrdiff_t>(size));
-    EXPECT_EQ(refusal(cut).code(), Errc::kCorrupt) << size;
+    EXPECT_EQ(decode_error(cut).code(), Errc::kCorrupt) << size;
     if (size < 8) continue;
     seal(cut);
-    EXPECT_EQ(refusal(cut).code(), Errc::kCorrupt) << size;
+    EXPECT_EQ(decode_error(cut).code(), Errc::kCorrupt) << size;
   }
   Buffer longer = bytes;
   longer.resize(bytes.size() + 12);
   seal(longer);
-  EXPECT_THAT(refusal(longer).message(), HasSubstr("trailing bytes"));
+  EXPECT_THAT(decode_error(longer).message(), HasSubstr("trailing bytes"));
 }
 
 TEST(MembershipCodec, NewerVersionIsUnsupportedNotCorrupt) {
   Buffer bytes = example_bytes();
   bytes[8] = std::byte{2};
   seal(bytes);
-  EXPECT_EQ(refusal(bytes).code(), Errc::kUnsupported);
-  EXPECT_THAT(refusal(bytes).message(), HasSubstr("version 2"));
+  EXPECT_EQ(decode_error(bytes).code(), Errc::kUnsupported);
+  EXPECT_THAT(decode_error(bytes).message(), HasSubstr("version 2"));
   bytes[8] = std::byte{0};
   seal(bytes);
-  EXPECT_EQ(refusal(bytes).code(), Errc::kCorrupt);
+  EXPECT_EQ(decode_error(bytes).code(), Errc::kCorrupt);
 }
 
 TEST(MembershipCodec, RejectsInvalidFields) {
@@ -119,18 +119,18 @@ TEST(MembershipCodec, RejectsInvalidFields) {
     Buffer bytes = example_bytes();
     bytes[at] = std::byte{2};
     seal(bytes);
-    EXPECT_EQ(refusal(bytes).code(), Errc::kCorrupt) << at;
+    EXPECT_EQ(decode_error(bytes).code(), Errc::kCorrupt) << at;
   }
   // The first voter is raised above the second.
   Buffer unordered = example_bytes();
   unordered[24] = std::byte{4};
   seal(unordered);
-  EXPECT_THAT(refusal(unordered).message(), HasSubstr("ascending order"));
+  EXPECT_THAT(decode_error(unordered).message(), HasSubstr("ascending order"));
   Buffer nobody(24);
   const Buffer head = example_bytes();
   for (std::size_t i = 0; i < 9; ++i) nobody[i] = head[i];
   seal(nobody);
-  EXPECT_THAT(refusal(nobody).message(), HasSubstr("no voters"));
+  EXPECT_THAT(decode_error(nobody).message(), HasSubstr("no voters"));
 }
 
 TEST(MembershipCodec, LargestConfigurationRoundTrips) {

@@ -44,7 +44,7 @@ Result<Membership> jointly(const Membership& current, const Changes& changes,
 
 // Returns the error message, or an empty string on success.
 template <class Value>
-std::string refusal(const Result<Value>& result) {
+std::string error_message(const Result<Value>& result) {
   if (result) return {};
   EXPECT_EQ(result.error().code(), Errc::kInvalidArgument);
   return result.error().message();
@@ -77,10 +77,10 @@ TEST(Membership, SimpleChangeAltersAtMostOneVoter) {
             (Membership{.voters = members_of({1}), .learners = members_of({2}), .recovery = 4}));
   EXPECT_EQ(simply(two, {learner(2), voter(2)}), two);
   EXPECT_EQ(simply(two, {none(9)}), two);
-  EXPECT_THAT(refusal(simply(two, {none(1), voter(3)})), HasSubstr("more than one voter"));
-  EXPECT_THAT(refusal(simply(two, {voter(3), voter(4)})), HasSubstr("more than one voter"));
-  EXPECT_THAT(refusal(simply(two, {none(1), none(2)})), HasSubstr("would have no voters"));
-  EXPECT_THAT(refusal(simply(*jointly(two, {voter(3)}), {learner(4)})), HasSubstr("joint"));
+  EXPECT_THAT(error_message(simply(two, {none(1), voter(3)})), HasSubstr("more than one voter"));
+  EXPECT_THAT(error_message(simply(two, {voter(3), voter(4)})), HasSubstr("more than one voter"));
+  EXPECT_THAT(error_message(simply(two, {none(1), none(2)})), HasSubstr("would have no voters"));
+  EXPECT_THAT(error_message(simply(*jointly(two, {voter(3)}), {learner(4)})), HasSubstr("joint"));
 }
 
 TEST(Membership, AJointConfigurationHoldsOldAndNewVoters) {
@@ -113,10 +113,10 @@ TEST(Membership, JointConfigurationsDoNotNest) {
   const Membership one{.voters = members_of({1})};
   const auto joint = jointly(one, {});
   ASSERT_TRUE(joint);
-  EXPECT_THAT(refusal(jointly(*joint, {})), HasSubstr("joint already"));
-  EXPECT_THAT(refusal(leave_joint(one)), HasSubstr("not joint"));
-  EXPECT_THAT(refusal(jointly({}, {voter(1)})), HasSubstr("without existing voters"));
-  EXPECT_THAT(refusal(jointly(one, {learner(1)})), HasSubstr("would have no voters"));
+  EXPECT_THAT(error_message(jointly(*joint, {})), HasSubstr("joint already"));
+  EXPECT_THAT(error_message(leave_joint(one)), HasSubstr("not joint"));
+  EXPECT_THAT(error_message(jointly({}, {voter(1)})), HasSubstr("without existing voters"));
+  EXPECT_THAT(error_message(jointly(one, {learner(1)})), HasSubstr("would have no voters"));
 }
 
 TEST(Membership, EnforcesMemberLimit) {
@@ -124,14 +124,16 @@ TEST(Membership, EnforcesMemberLimit) {
   for (std::uint32_t node = 1; node <= kMembersMax; ++node) full.learners.push_back(member(node));
   full.voters = {full.learners.back()};
   full.learners.pop_back();
-  EXPECT_EQ(refusal(validate(full)), "");
-  EXPECT_THAT(refusal(simply(full, {learner(100)})), HasSubstr("more than 64"));
-  EXPECT_THAT(refusal(jointly(full, {voter(100)})), HasSubstr("more than 64"));
-  EXPECT_EQ(refusal(simply(full, {none(1), learner(100)})), "");
+  EXPECT_EQ(error_message(validate(full)), "");
+  EXPECT_THAT(error_message(simply(full, {learner(100)})), HasSubstr("more than 64"));
+  EXPECT_THAT(error_message(jointly(full, {voter(100)})), HasSubstr("more than 64"));
+  EXPECT_EQ(error_message(simply(full, {none(1), learner(100)})), "");
 }
 
 TEST(Membership, ValidationNamesViolatedConstraint) {
-  const auto said = [](const Membership& membership) { return refusal(validate(membership)); };
+  const auto said = [](const Membership& membership) {
+    return error_message(validate(membership));
+  };
   const auto one = members_of({1});
   EXPECT_THAT(said({}), HasSubstr("no voters"));
   EXPECT_THAT(said({.voters = members_of({2, 1})}), HasSubstr("ascending order"));
@@ -148,9 +150,9 @@ TEST(Membership, ValidationNamesViolatedConstraint) {
 }
 
 // Applies random changes and compares the voters and learners with plain sets.
-class Life {
+class MembershipLife {
  public:
-  explicit Life(std::uint64_t seed) : random_(seed, "membership") {}
+  explicit MembershipLife(std::uint64_t seed) : random_(seed, "membership") {}
 
   void run() {
     for (int step = 0; step < 60 && !::testing::Test::HasFatalFailure(); ++step) act();
@@ -193,7 +195,7 @@ class Life {
     const auto joint = jointly(current_, changes);
     ASSERT_EQ(joint.has_value(), !next.voters.empty());
     if (!joint) return;
-    ASSERT_EQ(refusal(validate(*joint)), "");
+    ASSERT_EQ(error_message(validate(*joint)), "");
     ASSERT_EQ(joint->outgoing, current_.voters);
     for (std::uint32_t node = 1; node <= 6; ++node) {
       const bool votes = sets_.voters.contains(node) || next.voters.contains(node);
@@ -219,7 +221,7 @@ class Life {
 
   void settle(const Sets& next) {
     sets_ = next;
-    ASSERT_EQ(refusal(validate(current_)), "");
+    ASSERT_EQ(error_message(validate(current_)), "");
     ASSERT_FALSE(current_.joint());
     for (std::uint32_t node = 1; node <= 6; ++node) {
       ASSERT_EQ(current_.is_voter(member(node)), sets_.voters.contains(node));
@@ -236,7 +238,7 @@ class Life {
 TEST(Membership, MatchesSetModelUnderRandomChanges) {
   for (std::uint64_t seed = 1; seed <= 500; ++seed) {
     SCOPED_TRACE(seed);
-    Life(seed).run();
+    MembershipLife(seed).run();
     if (::testing::Test::HasFailure()) return;
   }
 }

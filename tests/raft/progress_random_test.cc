@@ -48,9 +48,9 @@ LogView grown(Random& random, std::uint64_t parity, LogView log, std::uint64_t e
   return log;
 }
 
-class Life {
+class ProgressLife {
  public:
-  explicit Life(std::uint64_t seed)
+  explicit ProgressLife(std::uint64_t seed)
       : random_(seed, "progress"),
         leader_(LogId{}, LogId{}, {}),
         follower_(leader_),
@@ -250,7 +250,7 @@ class Life {
 TEST(ProgressRandomTest, MatchIsAccurateAndMonotonicAndConverges) {
   for (std::uint64_t seed = 1; seed <= 2000; ++seed) {
     SCOPED_TRACE(seed);
-    Life(seed).run();
+    ProgressLife(seed).run();
     if (::testing::Test::HasFailure()) return;
   }
 }

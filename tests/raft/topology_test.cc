@@ -28,10 +28,10 @@ namespace {
 
 using testing::ModelCluster;
 
-constexpr Ticks kElectionTicks = 10;
+constexpr Ticks kElectionTimeout = 10;
 // Ten maximum election timeouts.
-constexpr int kPatience = 10 * 2 * static_cast<int>(kElectionTicks);
-constexpr int kRounds = 6;
+constexpr int kCommitPatience = 10 * 2 * static_cast<int>(kElectionTimeout);
+constexpr int kDeliveryRounds = 6;
 
 // links[a][b]: a's messages reach b.
 using Links = std::vector<std::vector<bool>>;
@@ -59,13 +59,13 @@ Links undirected(std::size_t size, std::uint32_t bits) {
   return links;
 }
 
-ReplicaId replica(std::size_t number) {
+ReplicaId replica_at(std::size_t number) {
   return testing::replica(static_cast<std::uint32_t>(number));
 }
 
 std::vector<ReplicaId> replicas(std::size_t size) {
   std::vector<ReplicaId> ids;
-  for (std::size_t i = 0; i < size; ++i) ids.push_back(replica(i));
+  for (std::size_t i = 0; i < size; ++i) ids.push_back(replica_at(i));
   return ids;
 }
 
@@ -80,11 +80,11 @@ void impose(ModelCluster& cluster, const Links& links) {
 bool owes_progress(ModelCluster& cluster, const Links& links) {
   const std::size_t size = links.size();
   for (std::size_t a = 0; a < size; ++a) {
-    const LogId own = cluster.core(replica(a)).last();
+    const LogId own = cluster.core(replica_at(a)).last();
     std::size_t reached = 1;
     for (std::size_t b = 0; b < size; ++b) {
       if (a == b || !links[a][b] || !links[b][a]) continue;
-      if (cluster.core(replica(b)).last() <= own) ++reached;
+      if (cluster.core(replica_at(b)).last() <= own) ++reached;
     }
     if (reached >= size / 2 + 1) return true;
   }
@@ -112,12 +112,12 @@ bool someone_reaches_a_majority(const Links& links) {
 bool commits_something(ModelCluster& cluster, const Links& links) {
   const std::size_t before = cluster.committed();
   const bool everybody = !someone_reaches_a_majority(links);
-  for (int tick = 0; tick < kPatience; ++tick) {
+  for (int tick = 0; tick < kCommitPatience; ++tick) {
     for (std::size_t i = 0; i < links.size(); ++i) {
-      if (cluster.core(replica(i)).role() != Role::kLeader) continue;
-      if (everybody || reaches_a_majority(links, i)) cluster.propose_on(replica(i));
+      if (cluster.core(replica_at(i)).role() != Role::kLeader) continue;
+      if (everybody || reaches_a_majority(links, i)) cluster.propose_on(replica_at(i));
     }
-    cluster.pass_tick(kRounds);
+    cluster.pass_tick(kDeliveryRounds);
     if (cluster.committed() > before) return true;
   }
   return false;
@@ -127,10 +127,10 @@ void run_with_equal_logs(const Links& links, std::uint64_t seed) {
   const std::size_t size = links.size();
   // The outcome must not depend on the initial leader.
   for (std::size_t leader = 0; leader < size; ++leader) {
-    ModelCluster cluster(seed, replicas(size), {.election_ticks = kElectionTicks});
-    cluster.core(replica(leader)).campaign();
-    ASSERT_TRUE(cluster.heal(kPatience));
-    ASSERT_EQ(cluster.leader(), replica(leader));
+    ModelCluster cluster(seed, replicas(size), {.election_ticks = kElectionTimeout});
+    cluster.core(replica_at(leader)).campaign();
+    ASSERT_TRUE(cluster.heal(kCommitPatience));
+    ASSERT_EQ(cluster.leader(), replica_at(leader));
     impose(cluster, links);
     EXPECT_EQ(commits_something(cluster, links), someone_reaches_a_majority(links))
         << "led by " << leader << "\n"
@@ -140,10 +140,10 @@ void run_with_equal_logs(const Links& links, std::uint64_t seed) {
 
 void run_with_unequal_logs(const Links& links, std::uint64_t seed) {
   const std::size_t size = links.size();
-  ModelCluster cluster(seed, replicas(size), {.election_ticks = kElectionTicks});
+  ModelCluster cluster(seed, replicas(size), {.election_ticks = kElectionTimeout});
   for (int step = 0; step < 400; ++step) cluster.act(ModelCluster::Scope::kFixedMembers);
   cluster.connect([](const ReplicaId&, const ReplicaId&) { return false; });
-  cluster.settle(kRounds);
+  cluster.settle(kDeliveryRounds);
   impose(cluster, links);
   const bool owed = owes_progress(cluster, links);
   const bool committed = commits_something(cluster, links);
@@ -189,12 +189,12 @@ TEST(Topology, EveryUndirectedNetworkOfFiveWithUnequalLogs) {
 
 // The caller may query peer activity at any tick.
 TEST(Topology, ResponsivePeerIsAlwaysRecentlyActive) {
-  ModelCluster cluster(1, {replica(0), replica(1), replica(2)},
-                       {.election_ticks = kElectionTicks, .heartbeat_ticks = 3});
-  ASSERT_TRUE(cluster.heal(kPatience));
+  ModelCluster cluster(1, {replica_at(0), replica_at(1), replica_at(2)},
+                       {.election_ticks = kElectionTimeout, .heartbeat_ticks = 3});
+  ASSERT_TRUE(cluster.heal(kCommitPatience));
   const ReplicaId leader = cluster.leader().value();
-  for (int tick = 0; tick < kPatience; ++tick) {
-    cluster.pass_tick(kRounds);
+  for (int tick = 0; tick < kCommitPatience; ++tick) {
+    cluster.pass_tick(kDeliveryRounds);
     for (const PeerStatus& peer : cluster.core(leader).peers()) {
       ASSERT_TRUE(peer.recently_active) << "at tick " << tick;
     }

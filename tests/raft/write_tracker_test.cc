@@ -223,9 +223,10 @@ void store(Stored& disk, const PersistOp& op) {
   }
 }
 
-class Life {
+class WriteTrackerLife {
  public:
-  explicit Life(std::uint64_t seed) : random_(seed, "write tracker"), writes_(HardState{}) {}
+  explicit WriteTrackerLife(std::uint64_t seed)
+      : random_(seed, "write tracker"), writes_(HardState{}) {}
 
   void run() {
     for (int step = 0; step < 300 && !::testing::Test::HasFatalFailure(); ++step) {
@@ -344,7 +345,7 @@ class Life {
 TEST(WriteTracker, DiskMatchesAcceptedStateUnderRandomWrites) {
   for (std::uint64_t seed = 1; seed <= 500; ++seed) {
     SCOPED_TRACE(seed);
-    Life(seed).run();
+    WriteTrackerLife(seed).run();
     if (::testing::Test::HasFailure()) return;
   }
 }

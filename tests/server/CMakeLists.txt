@@ -22,7 +22,7 @@ lignum_test(server_replica_tests
     replica/disk_watchdog_test.cc
     replica/snapshot_fetcher_test.cc
     replica/snapshot_throttle_test.cc
-  SEPARATE replica/replica_test.cc
+    replica/replica_test.cc
   LIBRARIES lignum_group lignum_sim LABELS server)
 lignum_test(server_peer_tests
   SOURCES peer/clock_offset_monitor_test.cc group/membership_reconciler_test.cc
@@ -39,10 +39,9 @@ lignum_test(server_node_tests
   LABELS server)
 lignum_test(server_cluster_tests
   SOURCES group/address_test.cc group/age_retention_test.cc group/cluster_random_test.cc
-    service/user_cluster_test.cc
-  SEPARATE group/clock_skew_test.cc group/cluster_test.cc group/full_disks_test.cc
-    group/leader_spread_test.cc group/lost_quorum_test.cc group/replica_allocator_test.cc
-    replica/stuck_disk_test.cc
+    service/user_cluster_test.cc group/clock_skew_test.cc group/cluster_test.cc
+    group/full_disks_test.cc group/leader_spread_test.cc group/lost_quorum_test.cc
+    group/replica_allocator_test.cc replica/stuck_disk_test.cc
   LIBRARIES lignum_service lignum_client lignum_sim lignum_peer
   LABELS server stress)
 lignum_test(server_move_tests
@@ -54,8 +53,7 @@ lignum_test(server_erase_tests
   LIBRARIES lignum_service lignum_client lignum_sim lignum_peer
   LABELS server)
 lignum_test(server_compaction_tests
-  SOURCES state/compaction_test.cc
-  SEPARATE group/compacted_log_reader_test.cc
+  SOURCES state/compaction_test.cc group/compacted_log_reader_test.cc
   LIBRARIES lignum_group
   LABELS unit)
 lignum_test(server_eviction_tests
@@ -100,7 +98,9 @@ lignum_test(server_state_tests
     state/replica_placement_test.cc
     state/retention_test.cc
     state/user_table_test.cc
-  SEPARATE state/producer_eviction_test.cc state/shard_state_test.cc state/state_random_test.cc
+    state/producer_eviction_test.cc
+    state/shard_state_test.cc
+    state/state_random_test.cc
   LIBRARIES lignum_state LABELS "unit;stress")
 
 lignum_test(server_alerts_tests
@@ -117,13 +117,12 @@ lignum_test(server_search_tests
   SOURCES search/search_test.cc LIBRARIES lignum_search lignum_sim fmt::fmt LABELS "unit;stress")
 lignum_test(server_space_tests
   SOURCES group/resource_exhaustion_test.cc group/size_retention_test.cc
-  SEPARATE group/space_reclamation_test.cc
+    group/space_reclamation_test.cc
   LIBRARIES lignum_service lignum_sim
   LABELS server)
 lignum_test(server_disk_tests
   SOURCES replica/checkpoint_backlog_test.cc group/corruption_test.cc group/truncated_log_test.cc
-          service/read_gap_test.cc
-  SEPARATE group/disk_fault_test.cc group/rollback_test.cc
+    service/read_gap_test.cc group/disk_fault_test.cc group/rollback_test.cc
   LIBRARIES lignum_service lignum_sim
   LABELS server stress)
 

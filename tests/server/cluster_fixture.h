@@ -27,6 +27,7 @@ namespace lignum::server::testing {
 inline constexpr GroupId kData{1};
 // Ten ticks.
 inline constexpr Duration kElection = 500 * kMillisecond;
+inline constexpr Duration kYear = 365 * kDay;
 
 class ClusterTest : public ::testing::Test {
  protected:

@@ -1,23 +1,21 @@
 lignum_test(disk_reserve_tests SOURCES io/disk_reserve_test.cc LIBRARIES lignum_sim LABELS unit)
 lignum_test(formats_tests
   SOURCES format/checksum_test.cc format/compression_test.cc format/level_test.cc
-  SEPARATE format/record_batch_test.cc format/record_erasure_test.cc
+    format/record_batch_test.cc format/record_erasure_test.cc
   LIBRARIES lignum_formats LABELS unit)
 lignum_test(files_tests
   SOURCES node/hard_state_test.cc node/snapshot_file_transfer_test.cc io/posix_file_test.cc
-    node/replica_list_test.cc node/snapshot_file_test.cc
-  SEPARATE node/identity_test.cc
+    node/replica_list_test.cc node/snapshot_file_test.cc node/identity_test.cc
   LIBRARIES lignum_files lignum_sim Threads::Threads
   LABELS "unit;threads;stress")
 lignum_test(state_store_tests
   SOURCES node/state_store_test.cc LIBRARIES lignum_files leveldb::leveldb LABELS "unit;stress")
 
 lignum_test(log_tests
-  SOURCES log/log_crash_test.cc log/log_flush_test.cc log/log_random_test.cc
-    log/log_rebuild_test.cc log/log_files_test.cc log/log_read_corruption_test.cc
-    log/log_repair_test.cc log/log_restore_test.cc log/segment_preallocator_test.cc
-    log/segmented_log_test.cc
-  SEPARATE log/log_corruption_test.cc
+  SOURCES log/log_crash_test.cc log/log_flush_test.cc log/log_random_test.cc log/log_rebuild_test.cc
+    log/log_files_test.cc log/log_read_corruption_test.cc log/log_repair_test.cc
+    log/log_restore_test.cc log/segment_preallocator_test.cc log/segmented_log_test.cc
+    log/log_corruption_test.cc
   LIBRARIES lignum_log lignum_sim
   LABELS "unit;stress")
 lignum_test(compressed_segment_tests
@@ -40,6 +38,5 @@ lignum_test(pipeline_tests
     query/pipeline/stage_parser_test.cc query/pipeline/stages_test.cc
   LIBRARIES lignum_pipeline lignum_formats LABELS unit)
 lignum_test(parse_tests
-  SOURCES parse/container_log_parser_test.cc parse/json_record_test.cc
-  SEPARATE parse/line_parser_test.cc
+  SOURCES parse/container_log_parser_test.cc parse/json_record_test.cc parse/line_parser_test.cc
   LIBRARIES lignum_parse LABELS unit)

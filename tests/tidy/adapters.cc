@@ -10,8 +10,6 @@ namespace lignum::tidy {
 
 namespace {
 
-using Names = std::vector<std::string_view>;
-
 // A source of nondeterminism: the words that access it, and the adapters that may use them.
 struct Restriction {
   std::string_view what;
@@ -53,11 +51,6 @@ const Names kServerAdapters = {"server/alerts/alert_service.",
                                "server/syslog/message_writer.",
                                "server/syslog/udp_receiver."};
 const Names kTools = {"cli/", "jepsen/live/", "jepsen/seed_runner.", "tests/"};
-
-Names operator+(Names left, const Names& right) {
-  left.insert(left.end(), right.begin(), right.end());
-  return left;
-}
 
 const std::vector<Restriction>& restrictions() {
   static const std::vector<Restriction> kRestrictions = {

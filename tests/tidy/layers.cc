@@ -11,8 +11,6 @@ namespace lignum::tidy {
 
 namespace {
 
-using Names = std::vector<std::string_view>;
-
 // A name matches every path that starts with it: the path itself, a directory ("net/"), or a prefix
 // of file names ("storage/format/record" matches storage/format/record_batch.cc).
 bool matches(std::string_view path, const Names& names) {
@@ -51,11 +49,6 @@ struct Layer {
   Names project;
   Names third_parties;
 };
-
-Names operator+(Names left, const Names& right) {
-  left.insert(left.end(), right.begin(), right.end());
-  return left;
-}
 
 const std::vector<Layer>& layers() {
   static const std::vector<Layer> kLayers = {

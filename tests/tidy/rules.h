@@ -3,6 +3,7 @@
 // The mechanical rules of docs/STYLE.md that clang-tidy and clang-format cannot check. Each rule is
 // a function from the repository to its findings, and lists its own exceptions with their reasons.
 
+#include <string_view>
 #include <vector>
 
 #include "tests/tidy/tree.h"
@@ -10,6 +11,13 @@
 namespace lignum::tidy {
 
 using Findings = std::vector<Finding>;
+// The paths or words that a rule lists.
+using Names = std::vector<std::string_view>;
+
+inline Names operator+(Names left, const Names& right) {
+  left.insert(left.end(), right.begin(), right.end());
+  return left;
+}
 
 // Files have at most 1,000 lines, lines at most 100 columns, and functions at most 70 lines.
 Findings check_sizes(const Tree& tree);

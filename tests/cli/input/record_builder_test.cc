@@ -35,7 +35,7 @@ std::string value_of(const Record& record) {
   return {reinterpret_cast<const char*>(record.value.data()), record.value.size()};
 }
 
-std::vector<std::string> fields_of(const Record& record) {
+std::vector<std::string> built_fields(const Record& record) {
   std::vector<std::string> fields;
   for (const Field& field : record.fields) fields.push_back(field.name + "=" + field.value);
   return fields;
@@ -90,16 +90,16 @@ TEST(RecordBuilderTest, KeepsInvalidJsonWithParseError) {
   EXPECT_EQ(read.records[0].level, Level::kWarn);
   EXPECT_EQ(read.records[1].level, Level::kFatal);
   EXPECT_EQ(read.records[2].level, Level::kNotice);
-  EXPECT_THAT(fields_of(read.records[0]), IsEmpty());
-  EXPECT_THAT(fields_of(read.records[1]), ElementsAre(StartsWith("parse_error=not JSON: ")));
-  EXPECT_THAT(fields_of(read.records[2]), ElementsAre("parse_error=not a JSON object"));
-  EXPECT_THAT(fields_of(read.records[3]), ElementsAre(StartsWith("parse_error=not JSON: ")));
+  EXPECT_THAT(built_fields(read.records[0]), IsEmpty());
+  EXPECT_THAT(built_fields(read.records[1]), ElementsAre(StartsWith("parse_error=not JSON: ")));
+  EXPECT_THAT(built_fields(read.records[2]), ElementsAre("parse_error=not a JSON object"));
+  EXPECT_THAT(built_fields(read.records[3]), ElementsAre(StartsWith("parse_error=not JSON: ")));
 }
 
 TEST(RecordBuilderTest, KeepsLineWithoutSyslogPriority) {
   const Read read = read_all("<11>broken\nplain\n", {.syslog = true});
   EXPECT_THAT(read.values(), ElementsAre("broken", "plain"));
-  EXPECT_THAT(fields_of(read.records[1]),
+  EXPECT_THAT(built_fields(read.records[1]),
               ElementsAre(StartsWith("parse_error=no syslog priority")));
 }
 
@@ -111,7 +111,7 @@ TEST(RecordBuilderTest, KeepsDuplicateMembers) {
   EXPECT_THAT(read.values(), ElementsAre("one"));
   EXPECT_EQ(read.records[0].level, Level::kInfo);
   EXPECT_EQ(*read.records[0].key, to_bytes("a1"));
-  EXPECT_THAT(fields_of(read.records[0]),
+  EXPECT_THAT(built_fields(read.records[0]),
               ElementsAre("req=a1", "msg=two", "req=a2", "level_=warn", R"(o={"x":1,"x":2})"));
 }
 
@@ -125,8 +125,8 @@ TEST(RecordBuilderTest, UnknownLevelsAndTimesBecomeFields) {
   EXPECT_THAT(read.values(), ElementsAre("a", "b", "c"));
   EXPECT_EQ(read.records[0].level, std::nullopt);
   EXPECT_EQ(read.records[0].time, std::nullopt);
-  EXPECT_THAT(fields_of(read.records[0]), ElementsAre("level_=success", "ts=soon"));
-  EXPECT_THAT(fields_of(read.records[1]), ElementsAre("level_={\"no\":1}", "ts=[2]"));
+  EXPECT_THAT(built_fields(read.records[0]), ElementsAre("level_=success", "ts=soon"));
+  EXPECT_THAT(built_fields(read.records[1]), ElementsAre("level_={\"no\":1}", "ts=[2]"));
   EXPECT_EQ(read.records[2].level, Level::kError);
 }
 
@@ -136,7 +136,7 @@ TEST(RecordBuilderTest, LevelNumbersOfAnUnknownScaleAreReported) {
   const auto taken = builder.take({.text = R"({"msg":"a","level":3})"});
   ASSERT_TRUE(taken);
   EXPECT_EQ(taken->records.front().level, std::nullopt);
-  EXPECT_THAT(fields_of(taken->records.front()), ElementsAre("level_=3"));
+  EXPECT_THAT(built_fields(taken->records.front()), ElementsAre("level_=3"));
   EXPECT_EQ(taken->warning, std::nullopt);
   ASSERT_TRUE(taken->unknown_level_scale);
   EXPECT_THAT(taken->unknown_level_scale->message(),
@@ -170,7 +170,7 @@ TEST(RecordBuilderTest, PreservesInvalidUtf8) {
       read_all("{\"msg\":\"caf\xe9\",\"level\":\"error\",\"a\":\"\xff\\n\"}\n", options);
   EXPECT_THAT(read.values(), ElementsAre("caf\xe9"));
   EXPECT_EQ(read.records[0].level, Level::kError);
-  EXPECT_THAT(fields_of(read.records[0]), ElementsAre("a=\xff\n"));
+  EXPECT_THAT(built_fields(read.records[0]), ElementsAre("a=\xff\n"));
 }
 
 TEST(RecordBuilderTest, KeepsTooDeepOrTooWideJsonAsText) {
@@ -182,7 +182,7 @@ TEST(RecordBuilderTest, KeepsTooDeepOrTooWideJsonAsText) {
   const Read read = read_all(deep + "\n" + many + "\n", options);
   EXPECT_THAT(read.values(), ElementsAre(deep, many));
   for (const Record& record : read.records) {
-    EXPECT_THAT(fields_of(record), ElementsAre(StartsWith("parse_error=")));
+    EXPECT_THAT(built_fields(record), ElementsAre(StartsWith("parse_error=")));
   }
 }
 
@@ -191,7 +191,7 @@ std::string join(const std::vector<Record>& parts) {
   std::string text;
   for (std::size_t i = 0; i < parts.size(); ++i) {
     EXPECT_LT(parts[i].value.size(), kRecordBytesMax);
-    const auto fields = fields_of(parts[i]);
+    const auto fields = built_fields(parts[i]);
     EXPECT_THAT(fields, Contains("partial_message=true"));
     EXPECT_THAT(fields, Contains("partial_id=w-1"));
     EXPECT_THAT(fields, Contains("partial_ordinal=" + std::to_string(i + 1)));
@@ -210,13 +210,13 @@ TEST(RecordBuilderTest, SplitsOversizedLineIntoJoinableParts) {
   ASSERT_EQ(read.records.size(), 5U);
   EXPECT_EQ(value_of(read.records.front()), "before");
   EXPECT_EQ(value_of(read.records.back()), "after");
-  EXPECT_THAT(fields_of(read.records.back()), ElementsAre("host=web1"));
+  EXPECT_THAT(built_fields(read.records.back()), ElementsAre("host=web1"));
   EXPECT_THAT(read.numbers, ElementsAre(1U, 2U, 2U, 2U, 3U));
   const std::vector<Record> parts(read.records.begin() + 1, read.records.end() - 1);
   EXPECT_EQ(join(parts), line);
   for (const Record& part : parts) {
     EXPECT_EQ(part.value.size() % 3, 0U);
-    EXPECT_THAT(fields_of(part), Contains("host=web1"));
+    EXPECT_THAT(built_fields(part), Contains("host=web1"));
   }
 }
 
@@ -236,7 +236,7 @@ TEST(RecordBuilderTest, SplitMessageKeepsLevelAndFields) {
   EXPECT_EQ(join(read.records), text);
   for (const Record& part : read.records) {
     EXPECT_EQ(part.level, Level::kError);
-    EXPECT_THAT(fields_of(part), Contains("a=1"));
+    EXPECT_THAT(built_fields(part), Contains("a=1"));
   }
 }
 
@@ -259,7 +259,8 @@ TEST(RecordBuilderTest, MasksKeyMessageAndFieldsButNotThoseOfTheOptions) {
                                       .key_field = "id"}));
   EXPECT_THAT(read.values(), ElementsAre("password=*** b"));
   EXPECT_EQ(read.records[0].key, to_bytes("password=***"));
-  EXPECT_THAT(fields_of(read.records[0]), ElementsAre("own=12", "id=password=***", "password=***"));
+  EXPECT_THAT(built_fields(read.records[0]),
+              ElementsAre("own=12", "id=password=***", "password=***"));
 }
 
 TEST(RecordBuilderTest, MasksAfterTheSyslogPriority) {
@@ -276,7 +277,7 @@ TEST(RecordBuilderTest, MasksExportedRecordsAfterDecodingBase64) {
   EXPECT_THAT(read.values(), ElementsAre("password=***"));
   EXPECT_EQ(read.records[0].key, to_bytes("***"));
   EXPECT_EQ(read.records[0].time, 5);
-  EXPECT_THAT(fields_of(read.records[0]), ElementsAre("password=***"));
+  EXPECT_THAT(built_fields(read.records[0]), ElementsAre("password=***"));
   ingest::RecordBuilder builder(options, "w");
   EXPECT_THAT(builder.take({.text = R"({"level":"password=x"})"}).error().message(),
               HasSubstr("password=***"));

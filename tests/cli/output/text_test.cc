@@ -30,7 +30,7 @@ using std::chrono::seconds;
 using testing::HasSubstr;
 
 // 2023-11-14T22:13:20Z
-constexpr WallTime kNow = wall_time(1'700'000'000'000'000);
+constexpr WallTime kSampleTime = wall_time(1'700'000'000'000'000);
 
 // Sets a time zone east of Greenwich without daylight saving time, so that local and UTC days
 // differ.
@@ -87,42 +87,43 @@ TEST(DurationText, RejectsMissingOrInvalidUnit) {
 }
 
 TEST(TimeText, ParsesRfc3339) {
-  EXPECT_EQ(parse_time("2023-11-14T22:13:20Z", WallTime()), kNow);
-  EXPECT_EQ(parse_time("2023-11-14T22:13:20.5Z", WallTime()), kNow + kSecond / 2);
-  EXPECT_EQ(parse_time("2023-11-14T22:13:20.000001Z", WallTime()), kNow + Duration(1));
-  EXPECT_EQ(parse_time("2023-11-15T00:13:20+02:00", WallTime()), kNow);
-  EXPECT_EQ(parse_time("2023-11-14T16:43:20-05:30", WallTime()), kNow);
+  EXPECT_EQ(parse_time("2023-11-14T22:13:20Z", WallTime()), kSampleTime);
+  EXPECT_EQ(parse_time("2023-11-14T22:13:20.5Z", WallTime()), kSampleTime + kSecond / 2);
+  EXPECT_EQ(parse_time("2023-11-14T22:13:20.000001Z", WallTime()), kSampleTime + Duration(1));
+  EXPECT_EQ(parse_time("2023-11-15T00:13:20+02:00", WallTime()), kSampleTime);
+  EXPECT_EQ(parse_time("2023-11-14T16:43:20-05:30", WallTime()), kSampleTime);
   EXPECT_EQ(parse_time("1969-12-31T23:59:59Z", WallTime()), WallTime(-kSecond));
 }
 
 TEST(TimeText, ParsesEpochSecondsAndRelativeTimes) {
-  EXPECT_EQ(parse_time("@1700000000", WallTime()), kNow);
-  EXPECT_EQ(parse_time("@1700000000.25", WallTime()), kNow + kSecond / 4);
-  EXPECT_EQ(parse_time("5m", kNow), kNow - 300 * kSecond);
-  EXPECT_EQ(parse_time("2h", kNow), kNow - 7200 * kSecond);
-  EXPECT_EQ(parse_time("1000000h", kNow), WallTime());
-  EXPECT_FALSE(parse_time("@253402300800", kNow));
-  EXPECT_EQ(parse_time("now", kNow), kNow);
+  EXPECT_EQ(parse_time("@1700000000", WallTime()), kSampleTime);
+  EXPECT_EQ(parse_time("@1700000000.25", WallTime()), kSampleTime + kSecond / 4);
+  EXPECT_EQ(parse_time("5m", kSampleTime), kSampleTime - 300 * kSecond);
+  EXPECT_EQ(parse_time("2h", kSampleTime), kSampleTime - 7200 * kSecond);
+  EXPECT_EQ(parse_time("1000000h", kSampleTime), WallTime());
+  EXPECT_FALSE(parse_time("@253402300800", kSampleTime));
+  EXPECT_EQ(parse_time("now", kSampleTime), kSampleTime);
 }
 
 TEST_F(LocalTime, TimesWithoutZoneAreLocal) {
-  EXPECT_EQ(parse_time("2023-11-15 03:43:20", WallTime()), kNow);
-  EXPECT_EQ(parse_time("2023-11-15 03:43", WallTime()), kNow - 20 * kSecond);
+  EXPECT_EQ(parse_time("2023-11-15 03:43:20", WallTime()), kSampleTime);
+  EXPECT_EQ(parse_time("2023-11-15 03:43", WallTime()), kSampleTime - 20 * kSecond);
   EXPECT_EQ(parse_time("2023-11-15", WallTime()), parse_time("2023-11-14T18:30:00Z", WallTime()));
-  EXPECT_EQ(parse_time("today", kNow), parse_time("2023-11-15", WallTime()));
-  EXPECT_EQ(parse_time("yesterday", kNow), parse_time("2023-11-14", WallTime()));
-  EXPECT_EQ(rfc3339(kNow, Zone::kLocal), "2023-11-15T03:43:20.000000+05:30");
-  EXPECT_EQ(short_time(kNow, Zone::kLocal), "Nov 15 03:43:20.000");
+  EXPECT_EQ(parse_time("today", kSampleTime), parse_time("2023-11-15", WallTime()));
+  EXPECT_EQ(parse_time("yesterday", kSampleTime), parse_time("2023-11-14", WallTime()));
+  EXPECT_EQ(rfc3339(kSampleTime, Zone::kLocal), "2023-11-15T03:43:20.000000+05:30");
+  EXPECT_EQ(short_time(kSampleTime, Zone::kLocal), "Nov 15 03:43:20.000");
 }
 
 TEST_F(LocalTime, TimeOfDayRefersToToday) {
   // The local time is 03:43:20.
-  EXPECT_EQ(parse_time("03:43", kNow), kNow - 20 * kSecond);
-  EXPECT_EQ(parse_time("00:00:00", kNow), parse_time("today", kNow));
-  EXPECT_EQ(parse_time("today 03:43", kNow), kNow - 20 * kSecond);
-  EXPECT_EQ(parse_time("yesterday 18:00", kNow), parse_time("2023-11-14 18:00", kNow));
-  EXPECT_EQ(parse_time("23:00 UTC", kNow), parse_time("2023-11-14T23:00:00Z", kNow));
-  EXPECT_EQ(parse_time("Nov 15 03:43:20.000", kNow), kNow);
+  EXPECT_EQ(parse_time("03:43", kSampleTime), kSampleTime - 20 * kSecond);
+  EXPECT_EQ(parse_time("00:00:00", kSampleTime), parse_time("today", kSampleTime));
+  EXPECT_EQ(parse_time("today 03:43", kSampleTime), kSampleTime - 20 * kSecond);
+  EXPECT_EQ(parse_time("yesterday 18:00", kSampleTime),
+            parse_time("2023-11-14 18:00", kSampleTime));
+  EXPECT_EQ(parse_time("23:00 UTC", kSampleTime), parse_time("2023-11-14T23:00:00Z", kSampleTime));
+  EXPECT_EQ(parse_time("Nov 15 03:43:20.000", kSampleTime), kSampleTime);
   EXPECT_TRUE(is_time_of_day("23:00"));
   EXPECT_FALSE(is_time_of_day("2023-11-14 23:00"));
 }
@@ -130,20 +131,20 @@ TEST_F(LocalTime, TimeOfDayRefersToToday) {
 TEST(TimeText, ParsesInformalTimes) {
   for (const std::string_view text :
        {"1h", "-1h", "1 hour ago", "1h ago", "60min", "60 minutes ago", "30 min 30 min ago"}) {
-    EXPECT_EQ(parse_time(text, kNow), kNow - 3600 * kSecond) << text;
+    EXPECT_EQ(parse_time(text, kSampleTime), kSampleTime - 3600 * kSecond) << text;
   }
-  EXPECT_EQ(parse_time("2 days ago", kNow), kNow - kSecond * 48 * 3600);
-  EXPECT_EQ(parse_time("1700000000", kNow), kNow);
-  EXPECT_EQ(parse_time("1700000000000", kNow), kNow);
-  EXPECT_EQ(parse_time("2023-11-14T22:13:20+0000", kNow), kNow);
-  EXPECT_EQ(parse_time("2023-11-14 22:13:20 UTC", kNow), kNow);
+  EXPECT_EQ(parse_time("2 days ago", kSampleTime), kSampleTime - kSecond * 48 * 3600);
+  EXPECT_EQ(parse_time("1700000000", kSampleTime), kSampleTime);
+  EXPECT_EQ(parse_time("1700000000000", kSampleTime), kSampleTime);
+  EXPECT_EQ(parse_time("2023-11-14T22:13:20+0000", kSampleTime), kSampleTime);
+  EXPECT_EQ(parse_time("2023-11-14 22:13:20 UTC", kSampleTime), kSampleTime);
 }
 
 TEST(TimeText, RejectsMalformedTimes) {
   for (const std::string_view text :
        {"", "soon", "2023-13-01", "2023-11-14T22:13:20Zx", "2023-11-14T22:13:20+2", "@", "@x",
         "2023-11-14 22", "25:00", "20231114", "-", "ago", "5", "1 fortnight ago", "yesterdays"}) {
-    const auto time = parse_time(text, kNow);
+    const auto time = parse_time(text, kSampleTime);
     ASSERT_FALSE(time) << text;
     EXPECT_EQ(time.error().code(), Errc::kInvalidArgument);
     EXPECT_THAT(time.error().message(), HasSubstr("yesterday"));
@@ -154,7 +155,7 @@ TEST(TimeText, RejectsNonexistentDatesAndTimes) {
   for (const std::string_view text :
        {"2026-02-30", "2026-02-29", "2025-02-29", "1900-02-29", "2026-04-31", "2026-06-31 10:00",
         "2026-02-30T10:00:00Z", "2026-02-30T10:00:00+02:00", "2026-01-01T00:00:61Z"}) {
-    const auto time = parse_time(text, kNow);
+    const auto time = parse_time(text, kSampleTime);
     ASSERT_FALSE(time) << text;
     EXPECT_EQ(time.error().code(), Errc::kInvalidArgument);
     EXPECT_THAT(time.error().message(), HasSubstr("calendar")) << text;
@@ -163,20 +164,21 @@ TEST(TimeText, RejectsNonexistentDatesAndTimes) {
        {"2026-13-01", "2026-00-01", "2026-01-00", "2026-01-32", "2026-01-01T25:00:00Z",
         "2026-01-01T24:00:00Z", "2026-01-01T10:60:00Z", "2026-01-01T10:00:00+24:00",
         "2026-01-01T10:00:00+01:60"}) {
-    EXPECT_FALSE(parse_time(text, kNow)) << text;
+    EXPECT_FALSE(parse_time(text, kSampleTime)) << text;
   }
-  EXPECT_TRUE(parse_time("2024-02-29", kNow));
-  EXPECT_TRUE(parse_time("2000-02-29T23:59:59Z", kNow));
+  EXPECT_TRUE(parse_time("2024-02-29", kSampleTime));
+  EXPECT_TRUE(parse_time("2000-02-29T23:59:59Z", kSampleTime));
   // A leap second maps to the first second of the next minute.
   EXPECT_EQ(parse_time("2016-12-31T23:59:60Z", WallTime()),
             parse_time("2017-01-01T00:00:00Z", WallTime()));
 }
 
 TEST(TimeText, FormattedTimesRoundTrip) {
-  EXPECT_EQ(rfc3339(kNow + Duration(123456), Zone::kUtc), "2023-11-14T22:13:20.123456Z");
+  EXPECT_EQ(rfc3339(kSampleTime + Duration(123456), Zone::kUtc), "2023-11-14T22:13:20.123456Z");
   EXPECT_EQ(rfc3339(wall_time(-1), Zone::kUtc), "1969-12-31T23:59:59.999999Z");
-  EXPECT_EQ(short_time(kNow + 7 * kMillisecond, Zone::kUtc), "Nov 14 22:13:20.007");
-  for (const WallTime time : {kNow, kNow + Duration(1), WallTime(), wall_time(-123456789)}) {
+  EXPECT_EQ(short_time(kSampleTime + 7 * kMillisecond, Zone::kUtc), "Nov 14 22:13:20.007");
+  for (const WallTime time :
+       {kSampleTime, kSampleTime + Duration(1), WallTime(), wall_time(-123456789)}) {
     EXPECT_EQ(parse_time(rfc3339(time, Zone::kUtc), WallTime()), time);
   }
 }

@@ -9,11 +9,10 @@
 #include "jepsen/check/linearizability_checker.h"
 #include "jepsen/check/violation.h"
 #include "raft/base/types.h"
+#include "tests/jepsen/check/history_mutations.h"
 
 namespace lignum::jepsen {
 namespace {
-
-constexpr ShardKey kShard{.stream = StreamId(1), .shard = ShardNumber(0)};
 
 // Client 1 appended three records starting at offset 5.
 ShardHistory appended() {

@@ -15,12 +15,11 @@
 #include "raft/base/random.h"
 #include "raft/base/types.h"
 #include "tests/jepsen/check/history_builder.h"
+#include "tests/jepsen/check/history_mutations.h"
 #include "tests/support/stress.h"
 
 namespace lignum::jepsen {
 namespace {
-
-constexpr ShardKey kShard{.stream = StreamId(1), .shard = ShardNumber(0)};
 
 std::uint64_t wanted(std::uint64_t quick, std::uint64_t full) {
   return full_stress() ? full : kSanitized ? quick / 10 : quick;

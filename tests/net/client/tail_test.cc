@@ -841,7 +841,7 @@ TEST_P(TailTest, RunningTailFailsAfterRollback) {
 // ---------------------------------------------------------------- reading ahead
 
 // The model ignores the query, but suggests splits for it.
-TailOptions search() {
+TailOptions search_options() {
   TailOptions options = from(TailStart::Kind::kEarliest);
   options.query = "any";
   // A count reads ahead from the start. The model returns records for it, too.
@@ -855,7 +855,7 @@ TEST_P(TailTest, SearchThatReadsAheadReturnsEachRecordOnceAndInOrder) {
     const auto number = static_cast<std::uint64_t>(seed);
     TailFixture world(number, {.lose_connection = seed % 2 * 20, .refuse = seed % 3 * 20});
     world.fill(200, number);
-    TailOptions options = search();
+    TailOptions options = search_options();
     if (seed % 5 == 0) options.count.reset();
     options.buffer_bytes_max >>= static_cast<unsigned>(seed % 7);
     // A cursor must not pass the records that were only read ahead.
@@ -876,7 +876,7 @@ TEST_P(TailTest, SearchReadsLaterRangesWhileOneIsUnanswered) {
     requested.insert(request.read().from_offset());
     return request.read().from_offset() == 3;
   };
-  world.open(search());
+  world.open(search_options());
   world.read(SIZE_MAX, kSecond);
   if (GetParam() == Width::kNarrow) {
     EXPECT_THAT(requested, testing::IsSupersetOf({3, 6, 9}));
@@ -889,7 +889,7 @@ TEST_P(TailTest, SearchReportsCorruptionInALaterRangeAfterTheRecordsBeforeIt) {
   for (int i = 0; i < 12; ++i) world.append(world.app, 0, std::to_string(i));
   world.world.cluster.shard(world.app, 0).corrupt_from = Offset(6);
   world.world.cluster.shard(world.app, 0).corrupt_to = Offset(10);
-  TailOptions options = search();
+  TailOptions options = search_options();
   world.open(options);
   world.read();
   EXPECT_EQ(world.error.value_or(Error(Errc::kInternal, "")).code(), Errc::kCorrupt);

@@ -30,10 +30,9 @@ using testing::ClusterTest;
 using ::testing::Contains;
 using testing::create_request;
 using ::testing::HasSubstr;
+using testing::kYear;
 using testing::make_batch;
 using testing::NodeTest;
-
-constexpr Duration kYear = 365 * kDay;
 
 wire::Request offsets_request(std::uint64_t stream) {
   wire::Request request;

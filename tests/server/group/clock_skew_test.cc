@@ -31,11 +31,10 @@ using testing::append_request;
 using testing::ClusterTest;
 using testing::code_of;
 using testing::create_request;
+using testing::kYear;
 using testing::make_batch;
 using testing::NodeTest;
 using testing::read_request;
-
-constexpr Duration kYear = 365 * kDay;
 
 // The request that a merging reader sends to a shard with no pending records.
 wire::Request close_request(std::uint64_t stream, std::uint32_t shard, WallTime target) {

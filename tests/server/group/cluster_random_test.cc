@@ -22,6 +22,7 @@
 #include "server/replica/replica.h"
 #include "server/service/call.h"
 #include "tests/server/batches.h"
+#include "tests/server/cluster_fixture.h"
 #include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
 
@@ -30,12 +31,11 @@ namespace {
 
 using testing::append_request;
 using testing::create_request;
+using testing::kData;
 using testing::make_batch;
 using testing::Pending;
 using testing::read_request;
 using testing::SimCluster;
-
-constexpr GroupId kData{1};
 
 enum class Kind : std::uint8_t { kUntrimmed, kTrimmed };
 

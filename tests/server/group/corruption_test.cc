@@ -46,13 +46,14 @@ using testing::Pending;
 using testing::read_request;
 using testing::SimNode;
 
-constexpr std::size_t kSegment = std::size_t{128} << 10;
+constexpr std::size_t kLargeSegment = std::size_t{128} << 10;
 constexpr std::uint64_t kNoLimit = std::uint64_t{1} << 40;
 
 class CorruptionTest : public ::testing::Test {
  protected:
   CorruptionTest() {
-    const SegmentStoreOptions options{.segment_bytes_min = kSegment, .segment_bytes_max = kSegment};
+    const SegmentStoreOptions options{.segment_bytes_min = kLargeSegment,
+                                      .segment_bytes_max = kLargeSegment};
     cell.logs = {.make = make_segmented_log(options), .open = open_segmented_log(options)};
     cell.groups = 1;
     start();

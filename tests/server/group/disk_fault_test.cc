@@ -47,7 +47,7 @@ using testing::SimNode;
 
 constexpr std::size_t kSegment = std::size_t{64} << 10;
 constexpr std::uint64_t kBlock = 4096;
-constexpr std::uint64_t kNoLimit = std::uint64_t{1} << 40;
+constexpr std::uint64_t kAmpleCapacity = std::uint64_t{1} << 40;
 
 Cell make_cell() {
   Cell cell;
@@ -157,7 +157,7 @@ void work(SimNode& node, Known& known) {
 std::string after_power_cut(const Cell& cell, Known known) {
   Cell after = cell;
   after.disk = cell.disk->crash(1, {.data = Survival::kNone, .names = Survival::kNone});
-  after.disk->set_capacity(kNoLimit);
+  after.disk->set_capacity(kAmpleCapacity);
   after.store = std::make_shared<storage::MemoryStateStore>(*cell.store);
   SimNode node(after);
   if (!node.start()) return "no start: " + node.error;
@@ -302,7 +302,7 @@ class FullDisk : public ::testing::Test {
     ASSERT_FALSE(node->world.dead) << node->world.death;
   }
   void expect_heals() {
-    cell.disk->set_capacity(kNoLimit);
+    cell.disk->set_capacity(kAmpleCapacity);
     node->world.advance(10 * kSecond);
     EXPECT_TRUE(client->append_after_error(5000));
     EXPECT_EQ(client->missing(), "");

@@ -32,6 +32,7 @@
 #include "storage/io/file.h"
 #include "storage/node/state_store.h"
 #include "tests/server/batches.h"
+#include "tests/server/cluster_fixture.h"
 #include "tests/server/move_fixture.h"
 #include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
@@ -43,13 +44,13 @@ using testing::append_request;
 using testing::Cell;
 using testing::create_request;
 using ::testing::HasSubstr;
+using testing::kData;
 using testing::make_batch;
 using ::testing::Not;
 using testing::Pending;
 using testing::read_request;
 using testing::SimCluster;
 
-constexpr GroupId kData{1};
 const SegmentStoreOptions kSegments{.segment_bytes_min = 64 << 10, .segment_bytes_max = 256 << 10};
 
 using SurvivorsByGroup = std::map<GroupId, std::vector<raft::Survivor>>;

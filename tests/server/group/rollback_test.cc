@@ -35,13 +35,14 @@ using testing::make_batch;
 using testing::read_request;
 using testing::SimNode;
 
-constexpr std::size_t kSegment = std::size_t{64} << 10;
+constexpr std::size_t kRollbackSegment = std::size_t{64} << 10;
 
 class RollbackTest : public ::testing::Test {
  protected:
   RollbackTest() {
-    const SegmentStoreOptions options{
-        .segment_bytes_min = kSegment, .segment_bytes_max = kSegment, .early_flush_bytes = 1};
+    const SegmentStoreOptions options{.segment_bytes_min = kRollbackSegment,
+                                      .segment_bytes_max = kRollbackSegment,
+                                      .early_flush_bytes = 1};
     cell.logs = {.make = make_segmented_log(options), .open = open_segmented_log(options)};
     start();
   }

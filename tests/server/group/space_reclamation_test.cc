@@ -31,12 +31,13 @@ using testing::make_batch;
 using testing::read_request;
 using testing::SimNode;
 
-constexpr std::size_t kSegment = std::size_t{64} << 10;
+constexpr std::size_t kSmallSegment = std::size_t{64} << 10;
 
 class SpaceTest : public ::testing::Test {
  protected:
   SpaceTest() {
-    const SegmentStoreOptions options{.segment_bytes_min = kSegment, .segment_bytes_max = kSegment};
+    const SegmentStoreOptions options{.segment_bytes_min = kSmallSegment,
+                                      .segment_bytes_max = kSmallSegment};
     cell.logs = {.make = make_segmented_log(options), .open = open_segmented_log(options)};
     cell.groups = 1;
   }
@@ -81,13 +82,13 @@ TEST_F(SpaceTest, ReclaimsTrimmedRecords) {
   const auto stream = create("app");
   fill(stream);
   const auto full = bytes();
-  EXPECT_GE(full, 8 * kSegment);
+  EXPECT_GE(full, 8 * kSmallSegment);
   wire::Request trim;
   trim.mutable_trim()->set_stream(stream);
   trim.mutable_trim()->set_before_offset(60);
   EXPECT_EQ(node->call(trim)->response.trim().start_offset(), 60U);
   node->world.advance(30 * kSecond);
-  EXPECT_LE(bytes(), 3 * kSegment);
+  EXPECT_LE(bytes(), 3 * kSmallSegment);
   EXPECT_EQ(node->call(read_request(stream, 0, 60))->response.read().next_offset(), 64U);
 }
 
@@ -100,9 +101,9 @@ TEST_F(SpaceTest, ReclaimsDeletedStreamAfterRestart) {
   EXPECT_TRUE(node->stop());
   node.reset();
   start();
-  EXPECT_GE(bytes(), 8 * kSegment);
+  EXPECT_GE(bytes(), 8 * kSmallSegment);
   node->world.advance(30 * kSecond);
-  EXPECT_LE(bytes(), 3 * kSegment);
+  EXPECT_LE(bytes(), 3 * kSmallSegment);
 }
 
 // Dropping a shard may be what frees the space.
@@ -147,7 +148,7 @@ TEST_F(SpaceTest, ReclaimsRecordsBeyondSizeLimit) {
   const auto stream = create("app", 100'000);
   fill(stream);
   node->world.advance(30 * kSecond);
-  EXPECT_LE(bytes(), 5 * kSegment);
+  EXPECT_LE(bytes(), 5 * kSmallSegment);
   const auto read = node->call(read_request(stream, 0, 63));
   EXPECT_EQ(read->response.read().batches_size(), 1);
   EXPECT_GT(read->response.read().start_offset(), 40U);

@@ -1,18 +1,18 @@
 lignum_test(http_formats_tests
   SOURCES logql_test.cc loki_push_test.cc loki_replies_test.cc metrics_writer_test.cc
-  SEPARATE logql_metric_test.cc otlp_test.cc
+    logql_metric_test.cc otlp_test.cc
   LIBRARIES lignum_http_formats lignum_query LABELS unit)
 lignum_test(http_service_tests
   SOURCES access_test.cc certificate_test.cc authenticator_test.cc http_service_test.cc
-    loki_read_test.cc record_sender_test.cc repeated_push_test.cc
-  SEPARATE http_client.cc
+    loki_read_test.cc record_sender_test.cc repeated_push_test.cc http_client.cc
   LIBRARIES lignum_app lignum_formats fmt::fmt
   LABELS server threads)
+# The WebSocket of Boost 1.83 uses std::aligned_storage, which C++23 deprecates.
+target_compile_options(http_service_tests PRIVATE -Wno-deprecated-declarations)
 # This test replaces operator new, which conflicts with the sanitizers.
 if(NOT LIGNUM_SANITIZE)
   lignum_test(http_memory_tests
-    SOURCES request_memory_test.cc
-    SEPARATE http_client.cc
+    SOURCES request_memory_test.cc http_client.cc
     LIBRARIES lignum_app lignum_formats fmt::fmt LABELS server threads)
 endif()
 
@@ -38,6 +38,3 @@ if(PYTHON3 AND TARGET logd)
     COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/reference_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
   set_tests_properties(http_reference PROPERTIES LABELS "http;e2e;stress" TIMEOUT 600)
 endif()
-# The WebSocket of Boost 1.83 uses std::aligned_storage, which C++23 deprecates.
-set_source_files_properties(http_service_test.cc PROPERTIES
-  COMPILE_OPTIONS -Wno-deprecated-declarations)

@@ -37,6 +37,8 @@ bool take_chunks(std::string_view framed, std::string& body) {
   }
 }
 
+}  // namespace
+
 std::size_t count(std::string_view text, std::string_view part) {
   std::size_t times = 0;
   for (std::size_t at = text.find(part); at != std::string_view::npos;
@@ -45,8 +47,6 @@ std::size_t count(std::string_view text, std::string_view part) {
   }
   return times;
 }
-
-}  // namespace
 
 HttpClient::HttpClient(std::uint16_t port) : socket_(::socket(AF_INET, SOCK_STREAM, 0)) {
   CHECK(socket_ >= 0);

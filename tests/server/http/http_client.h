@@ -2,12 +2,16 @@
 
 // A minimal blocking HTTP/1.1 client for tests.
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
 
 namespace lignum::server::http {
+
+// Returns how often `part` occurs in `text`.
+[[nodiscard]] std::size_t count(std::string_view text, std::string_view part);
 
 struct HttpReply {
   int status = 0;

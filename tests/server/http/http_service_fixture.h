@@ -5,7 +5,6 @@
 #include <gtest/gtest.h>
 #include <stdlib.h>
 
-#include <cstddef>
 #include <filesystem>
 #include <memory>
 #include <string>
@@ -21,15 +20,6 @@ inline constexpr std::string_view kJson = "Content-Type: application/json\r\n";
 inline constexpr std::string_view kLines = "Content-Type: application/x-ndjson\r\n";
 inline constexpr std::string_view kEvents = "Accept: text/event-stream\r\n";
 inline constexpr const char* kRecords = "/v1/streams/app/records";
-
-inline std::size_t count(std::string_view text, std::string_view part) {
-  std::size_t times = 0;
-  for (std::size_t at = text.find(part); at != std::string_view::npos;
-       at = text.find(part, at + 1)) {
-    ++times;
-  }
-  return times;
-}
 
 class HttpServiceTest : public ::testing::Test {
  protected:

@@ -23,8 +23,8 @@
 namespace lignum::server::http {
 namespace {
 
-std::vector<PushRecord> read(std::string_view body, Encoding encoding,
-                             std::optional<std::string_view> stream = std::nullopt) {
+std::vector<PushRecord> read_export(std::string_view body, Encoding encoding,
+                                    std::optional<std::string_view> stream = std::nullopt) {
   auto records = read_otlp_logs(body, encoding, stream);
   EXPECT_TRUE(records) << records.error().describe();
   return records ? std::move(records->records) : std::vector<PushRecord>();
@@ -44,13 +44,13 @@ std::string request(std::string_view resource, std::string_view scope,
   return field(1, field(1, resource) + field(2, scope_logs));
 }
 Record only_record(const std::string& log) {
-  const auto records = read(request("", "", {log}), Encoding::kProtobuf);
+  const auto records = read_export(request("", "", {log}), Encoding::kProtobuf);
   EXPECT_EQ(records.size(), 1U);
   return records.empty() ? Record() : records.front().record;
 }
 
 TEST(OtlpLogs, DecodesPythonSdkRequest) {
-  const auto records = read(from_hexadecimal(kPythonOtlp), Encoding::kProtobuf);
+  const auto records = read_export(from_hexadecimal(kPythonOtlp), Encoding::kProtobuf);
   ASSERT_EQ(records.size(), 2U);
   const Record& warning = records[0].record;
   EXPECT_EQ(records[0].stream, "shop-api");
@@ -103,7 +103,7 @@ TEST(OtlpLogs, KeepsAttributesWithTheSameName) {
   const std::string scope = field(3, pair("host", text_value("b")));
   const std::string log = field(6, pair("host", text_value("c"))) +
                           field(6, pair("level", text_value("3"))) + field(12, "started");
-  const auto records = read(request(resource, scope, {log}), Encoding::kProtobuf, "app");
+  const auto records = read_export(request(resource, scope, {log}), Encoding::kProtobuf, "app");
   ASSERT_EQ(records.size(), 1U);
   EXPECT_EQ(records[0].stream, "app");
   EXPECT_EQ(fields_of(records[0].record), "host=c level_=3 event_name=started host=b host=a");
@@ -142,9 +142,10 @@ TEST(OtlpLogs, KeepsResourcesAndScopesApart) {
       field(2, field(1, field(1, "pay")) + log("3")) + field(2, log("4"));
   const std::string web = resource({pair("service.name", text_value("web"))}) + field(2, log("5"));
   const std::string none = field(2, log("6", field(6, pair("b", text_value("2")))));
-  EXPECT_EQ(shown(read(field(1, shop) + field(1, web) + field(1, none), Encoding::kProtobuf)),
-            kWant);
-  EXPECT_EQ(shown(read(R"({"resourceLogs":[
+  EXPECT_EQ(
+      shown(read_export(field(1, shop) + field(1, web) + field(1, none), Encoding::kProtobuf)),
+      kWant);
+  EXPECT_EQ(shown(read_export(R"({"resourceLogs":[
     {"resource":{"attributes":[{"key":"service.name","value":{"stringValue":"shop"}},
                                {"key":"host","value":{"stringValue":"h1"}}]},
      "scopeLogs":[
@@ -158,7 +159,7 @@ TEST(OtlpLogs, KeepsResourcesAndScopesApart) {
      "scopeLogs":[{"logRecords":[{"body":{"stringValue":"5"}}]}]},
     {"scopeLogs":[{"logRecords":[{"body":{"stringValue":"6"},
                                   "attributes":[{"key":"b","value":{"intValue":"2"}}]}]}]}]})",
-                       Encoding::kJson)),
+                              Encoding::kJson)),
             kWant);
 }
 
@@ -194,7 +195,7 @@ TEST(OtlpLogs, RejectsMalformedBodies) {
     ASSERT_FALSE(records);
     EXPECT_EQ(records.error().code(), Errc::kInvalidArgument);
   }
-  EXPECT_TRUE(read("", Encoding::kProtobuf).empty());
+  EXPECT_TRUE(read_export("", Encoding::kProtobuf).empty());
   EXPECT_FALSE(read_otlp_logs(field(3, "x"), Encoding::kProtobuf, std::nullopt));
 }
 
@@ -208,12 +209,12 @@ TEST(OtlpLogs, RejectsSpansSentAsLogs) {
 
 TEST(OtlpLogs, DecodesLegacyInstrumentationLibraryLogs) {
   const std::string logs = field(1, field(1, "lib")) + field(2, field(5, text_value("old")));
-  const auto protobuf = read(field(1, field(1000, logs)), Encoding::kProtobuf);
+  const auto protobuf = read_export(field(1, field(1000, logs)), Encoding::kProtobuf);
   ASSERT_EQ(protobuf.size(), 1U);
   EXPECT_EQ(value_of(protobuf[0].record), "old");
-  const auto json = read(R"({"resourceLogs":[{"instrumentationLibraryLogs":[{
+  const auto json = read_export(R"({"resourceLogs":[{"instrumentationLibraryLogs":[{
       "instrumentationLibrary":{"name":"lib"},"logs":[{"body":{"stringValue":"old"}}]}]}]})",
-                         Encoding::kJson);
+                                Encoding::kJson);
   ASSERT_EQ(json.size(), 1U);
   EXPECT_EQ(fields_of(json[0].record), "otel.scope.name=lib");
 }
@@ -257,7 +258,7 @@ constexpr std::string_view kJson = R"({"resourceLogs":[{
     }]}]}]})";
 
 TEST(OtlpLogs, DecodesSpecificationJsonExample) {
-  const auto records = read(kJson, Encoding::kJson);
+  const auto records = read_export(kJson, Encoding::kJson);
   ASSERT_EQ(records.size(), 1U);
   const Record& record = records[0].record;
   EXPECT_EQ(records[0].stream, "my.service");
@@ -276,9 +277,9 @@ TEST(OtlpLogs, DecodesSpecificationJsonExample) {
 
 // Decodes one JSON log record and returns its text, level and fields.
 std::string read_json_record(std::string_view log) {
-  const auto records =
-      read(fmt::format(R"({{"resourceLogs":[{{"scopeLogs":[{{"logRecords":[{}]}}]}}]}})", log),
-           Encoding::kJson);
+  const auto records = read_export(
+      fmt::format(R"({{"resourceLogs":[{{"scopeLogs":[{{"logRecords":[{}]}}]}}]}})", log),
+      Encoding::kJson);
   if (records.size() != 1) return "no record";
   const Record& record = records[0].record;
   return fmt::format("{} | {} | {}", value_of(record),
@@ -345,7 +346,7 @@ TEST(OtlpLogs, WarnsIfResourceIsNotAnObject) {
 }
 
 TEST(OtlpLogs, AcceptsSnakeCaseJsonNames) {
-  const auto records = read(
+  const auto records = read_export(
       R"({"resource_logs":[{"scope_logs":[{"log_records":[
         {"time_unix_nano":1544712660300000000,"severity_number":"SEVERITY_NUMBER_WARN2",
          "body":{"int_value":7},"span_id":"0000000000000000"}, {}]}]}]})",
@@ -365,7 +366,7 @@ TEST(OtlpLogs, RejectsInvalidJson) {
     ASSERT_FALSE(records) << body;
     EXPECT_EQ(records.error().code(), Errc::kInvalidArgument);
   }
-  EXPECT_TRUE(read("{}", Encoding::kJson).empty());
+  EXPECT_TRUE(read_export("{}", Encoding::kJson).empty());
 }
 
 // No record can be stored, so the request fails with a message that names the problem.
@@ -396,7 +397,7 @@ TEST(OtlpLogs, AcceptsValidRequestsWithoutRecords) {
        {R"({"resourceLogs":[]})", R"({"resourceLogs":null})", R"({"resourceLogs":[{}]})",
         R"({"resourceLogs":[{"resource":{"attributes":[]},"schemaUrl":"x"}]})",
         R"({"resourceLogs":[{"scopeLogs":[{"scope":{},"logRecords":[]}]}]})"}) {
-    EXPECT_TRUE(read(body, Encoding::kJson).empty()) << body;
+    EXPECT_TRUE(read_export(body, Encoding::kJson).empty()) << body;
   }
 }
 

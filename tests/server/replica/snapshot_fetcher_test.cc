@@ -25,7 +25,7 @@
 namespace lignum::server {
 namespace {
 
-constexpr ReplicaId kSelf{.node = NodeId(1), .incarnation = NodeIncarnation(1)};
+constexpr ReplicaId kFetchingReplica{.node = NodeId(1), .incarnation = NodeIncarnation(1)};
 constexpr ReplicaId kFirstPeer{.node = NodeId(2), .incarnation = NodeIncarnation(2)};
 constexpr ReplicaId kSecondPeer{.node = NodeId(3), .incarnation = NodeIncarnation(3)};
 
@@ -39,7 +39,7 @@ class SnapshotFetcherTest : public ::testing::Test {
   }
   [[nodiscard]] net::RepairSnapshotFile answer(std::uint64_t recovery, Index index) const {
     return {.from = asked.back().to,
-            .to = kSelf,
+            .to = kFetchingReplica,
             .number = asked.back().number,
             .recovery = recovery,
             .snapshot_file = {.term = Term(1), .index = index},
@@ -57,7 +57,7 @@ class SnapshotFetcherTest : public ::testing::Test {
   SnapshotFetcher fetch{
       {.group = GroupId(1),
        .incarnation = GroupIncarnation(7),
-       .self = kSelf,
+       .self = kFetchingReplica,
        .recovery = 5,
        .env = *env,
        .directory = []() -> Result<std::shared_ptr<storage::Directory>> {

@@ -25,27 +25,27 @@ using testing::at;
 using testing::batch_entry;
 using testing::command_entry;
 
-constexpr ShardKey kShard{.stream = StreamId(1), .shard = ShardNumber(0)};
+constexpr ShardKey kTarget{.stream = StreamId(1), .shard = ShardNumber(0)};
 constexpr ShardKey kOther{.stream = StreamId(1), .shard = ShardNumber(1)};
 
-AdmissionRequest plain(std::uint32_t records, ShardKey shard = kShard) {
+AdmissionRequest plain(std::uint32_t records, ShardKey shard = kTarget) {
   return {.shard = shard, .record_count = records};
 }
 AdmissionRequest produced(std::int32_t sequence, std::uint32_t records, std::int16_t epoch = 0,
                           std::int64_t producer = 5) {
-  return {.shard = kShard,
+  return {.shard = kTarget,
           .record_count = records,
           .producer =
               ProducerInfo{.id = ProducerId(producer), .epoch = epoch, .base_sequence = sequence}};
 }
 AdmissionRequest expecting(std::uint64_t offset) {
-  return {.shard = kShard, .record_count = 1, .expected_offset = Offset(offset)};
+  return {.shard = kTarget, .record_count = 1, .expected_offset = Offset(offset)};
 }
 
 class AdmissionTest : public ::testing::Test {
  protected:
   AdmissionTest() : admission(state) {
-    apply(command_entry(at(++last), encode_open_shard({.key = kShard, .start = Offset(100)})));
+    apply(command_entry(at(++last), encode_open_shard({.key = kTarget, .start = Offset(100)})));
     apply(command_entry(at(++last), encode_open_shard({.key = kOther})));
     admission.begin();
   }
@@ -104,7 +104,7 @@ TEST_F(AdmissionTest, OffsetsAreDenseOverWhatIsInFlight) {
   commit();
   EXPECT_EQ(admitted(plain(1)), Offset(109));
   commit();
-  EXPECT_EQ(state.find(kShard)->next, Offset(110));
+  EXPECT_EQ(state.find(kTarget)->next, Offset(110));
 }
 
 TEST_F(AdmissionTest, DecidingAloneChangesNothing) {
@@ -157,7 +157,7 @@ TEST_F(AdmissionTest, AppliedDuplicateReturnsOriginal) {
   EXPECT_EQ(batch.base_offset, Offset(100));
   EXPECT_EQ(batch.append_time,
             WallTime(static_cast<std::int64_t>(original.index.value()) * kMillisecond));
-  EXPECT_EQ(batch.chain, state.find(kShard)->chain);
+  EXPECT_EQ(batch.chain, state.find(kTarget)->chain);
 }
 
 TEST_F(AdmissionTest, AContentIsAppendedAgainOnlyAfterItsRecordsWereDeleted) {
@@ -166,7 +166,7 @@ TEST_F(AdmissionTest, AContentIsAppendedAgainOnlyAfterItsRecordsWereDeleted) {
   EXPECT_TRUE(std::holds_alternative<DuplicateInFlight>(append(content)));
   commit();
   EXPECT_TRUE(std::holds_alternative<DuplicateApplied>(append(content)));
-  apply(command_entry(at(++last), encode_trim_shard(kShard, Offset(102))));
+  apply(command_entry(at(++last), encode_trim_shard(kTarget, Offset(102))));
   EXPECT_EQ(admitted(content), Offset(102));
   EXPECT_TRUE(std::holds_alternative<DuplicateInFlight>(append(content)));
   commit();
@@ -237,20 +237,20 @@ TEST_F(AdmissionTest, ARepeatedConditionalAppendIsADuplicateFirst) {
 
 TEST_F(AdmissionTest, RejectsAppendsAfterPendingDrop) {
   admitted(plain(1));
-  const Entry drop = command_entry(at(++last), encode_drop_shard(kShard));
-  admission.dropping(kShard, drop.header.id());
+  const Entry drop = command_entry(at(++last), encode_drop_shard(kTarget));
+  admission.dropping(kTarget, drop.header.id());
   EXPECT_EQ(refused(plain(1)).error.code(), Errc::kUnavailable);
   EXPECT_EQ(admitted(plain(1, kOther)), Offset(0));
   commit();
   apply(drop);
   EXPECT_EQ(refused(plain(1)).error.code(), Errc::kUnavailable);
   commit();
-  apply(command_entry(at(++last), encode_open_shard({.key = kShard, .start = Offset(7)})));
+  apply(command_entry(at(++last), encode_open_shard({.key = kTarget, .start = Offset(7)})));
   EXPECT_EQ(admitted(plain(1)), Offset(7));
 }
 
 TEST_F(AdmissionTest, ADropThatWasReplacedIsForgotten) {
-  admission.dropping(kShard, at(++last));
+  admission.dropping(kTarget, at(++last));
   admission.end();
   admission.begin();
   EXPECT_EQ(admitted(plain(1)), Offset(100));

@@ -33,15 +33,15 @@ using testing::Pairs;
 using testing::pairs_of;
 using testing::restore_all;
 
-constexpr ShardKey kShard{.stream = StreamId(1), .shard = ShardNumber(0)};
+constexpr ShardKey kCrowdedShard{.stream = StreamId(1), .shard = ShardNumber(0)};
 constexpr std::size_t kSessions = 3;
 constexpr std::size_t kClients = 5;
 
-class History {
+class EvictionHistory {
  public:
-  explicit History(std::uint64_t seed)
+  explicit EvictionHistory(std::uint64_t seed)
       : random_(seed, "evictions"), state_(std::make_unique<ShardState>(kSessions)) {
-    log_.push_back(command_entry(at(1), encode_open_shard({.key = kShard})));
+    log_.push_back(command_entry(at(1), encode_open_shard({.key = kCrowdedShard})));
     lead();
     for (std::size_t i = 0; i < kClients; ++i) clients_.push_back(fresh());
   }
@@ -92,7 +92,7 @@ class History {
 
   AdmissionOutcome decide(const ProducerSequence& position) {
     const AdmissionRequest request{
-        .shard = kShard,
+        .shard = kCrowdedShard,
         .record_count = 1,
         .producer = ProducerInfo{
             .id = ProducerId(position.first), .epoch = 0, .base_sequence = position.second}};
@@ -103,7 +103,8 @@ class History {
       const LogId id = at(log_.size() + 1);
       admission_->accepted(request, admitted->base_offset, id);
       log_.push_back(batch_entry(
-          id, {.shard = kShard, .base = admitted->base_offset, .producer = request.producer}));
+          id,
+          {.shard = kCrowdedShard, .base = admitted->base_offset, .producer = request.producer}));
       return AdmissionOutcome::kAdmitted;
     }
     if (const auto* refused = std::get_if<Refused>(&verdict)) {
@@ -175,7 +176,7 @@ TEST(Eviction, RetriesNeverAppendTwice) {
   int duplicates = 0;
   for (std::uint64_t seed = 1; seed <= 300 && !::testing::Test::HasFailure(); ++seed) {
     SCOPED_TRACE(seed);
-    History history(seed);
+    EvictionHistory history(seed);
     history.run();
     forgotten += history.forgotten();
     duplicates += history.duplicates();

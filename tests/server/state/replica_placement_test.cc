@@ -243,13 +243,13 @@ class World {
   Groups now_;
 };
 
-int seeds() {
+int placement_seeds() {
   const char* stress = std::getenv("LIGNUM_STRESS");
   return stress != nullptr && std::string_view(stress) == "full" ? 20'000 : 200;
 }
 
 TEST(ReplicaPlacement, ConvergesUnderRandomNodeChanges) {
-  for (int seed = 1; seed <= seeds(); ++seed) {
+  for (int seed = 1; seed <= placement_seeds(); ++seed) {
     SCOPED_TRACE(seed);
     Random random(static_cast<std::uint64_t>(seed), "placement");
     World world(1 + random.below(60));

@@ -41,7 +41,7 @@ using testing::restore_all;
 
 constexpr ShardKey kShard{.stream = StreamId(1), .shard = ShardNumber(2)};
 
-ProducerInfo producer_info(std::int64_t id, std::int32_t sequence) {
+ProducerInfo from_producer(std::int64_t id, std::int32_t sequence) {
   return {.id = ProducerId(id), .epoch = 0, .base_sequence = sequence};
 }
 
@@ -175,7 +175,7 @@ TEST_F(ShardStateTest, ATrimRaisesTheStartAndNothingElse) {
 }
 
 TEST_F(ShardStateTest, ADroppedShardLeavesNothingBehind) {
-  append(1, producer_info(5, 0));
+  append(1, from_producer(5, 0));
   Pairs kept;
   const auto persist = [&] {
     for (const storage::StateWrite& write : state.take_changes()) {
@@ -188,7 +188,7 @@ TEST_F(ShardStateTest, ADroppedShardLeavesNothingBehind) {
   };
   persist();
   EXPECT_EQ(kept.size(), 2U);
-  append(1, producer_info(6, 0));
+  append(1, from_producer(6, 0));
   take(command_entry(at(++last), encode_drop_shard(kShard)));
   EXPECT_EQ(state.find(kShard), nullptr);
   persist();
@@ -209,7 +209,7 @@ TEST_F(ShardStateTest, AnEvictedProducerIsDeletedFromTheCheckpointToo) {
     }
   };
   for (std::size_t id = 0; id < ProducerTable::kSessionsMax + 3; ++id) {
-    append(1, producer_info(static_cast<std::int64_t>(id), 0));
+    append(1, from_producer(static_cast<std::int64_t>(id), 0));
     if (id % 1000 == 7) persist();
   }
   persist();
@@ -228,7 +228,7 @@ TEST_F(ShardStateTest, HighestEvictedIdIsPersisted) {
   for (std::uint64_t i = 0; i < 5; ++i) {
     ASSERT_TRUE(few.apply(batch_entry(
         at(2 + i),
-        {.shard = kShard, .base = Offset(i), .producer = producer_info(7 + std::int64_t(i), 0)})));
+        {.shard = kShard, .base = Offset(i), .producer = from_producer(7 + std::int64_t(i), 0)})));
     for (const storage::StateWrite& write : few.take_changes()) {
       if (write.value) {
         checkpoint[write.key] = *write.value;
@@ -245,9 +245,9 @@ TEST_F(ShardStateTest, HighestEvictedIdIsPersisted) {
 }
 
 TEST_F(ShardStateTest, PairsRestoreToTheSameState) {
-  append(4, producer_info(5, 0));
-  append(4, producer_info(-1 + (std::int64_t{1} << 62), 0));
-  append(2, producer_info(5, 4));
+  append(4, from_producer(5, 0));
+  append(4, from_producer(-1 + (std::int64_t{1} << 62), 0));
+  append(2, from_producer(5, 4));
   take(command_entry(at(++last), encode_trim_shard(kShard, Offset(12))));
   take(command_entry(
       at(++last), encode_open_shard({.key = {.stream = StreamId(300), .shard = ShardNumber(0)}})));
@@ -265,7 +265,7 @@ TEST_F(ShardStateTest, PairsRestoreToTheSameState) {
 }
 
 TEST_F(ShardStateTest, ProducerStateWithoutShardIsCorruption) {
-  append(1, producer_info(5, 0));
+  append(1, from_producer(5, 0));
   Pairs pairs = pairs_of(state);
   pairs.erase(encode_shard_state_key(kShard));
   ShardState other;
@@ -274,9 +274,9 @@ TEST_F(ShardStateTest, ProducerStateWithoutShardIsCorruption) {
 
 // Restoring a corrupt pair yields kCorrupt or a working state.
 TEST_F(ShardStateTest, CorruptPairsAreRejectedOrHarmless) {
-  append(4, producer_info(5, 0));
-  append(4, producer_info(6, 0));
-  append(2, producer_info(5, 4));
+  append(4, from_producer(5, 0));
+  append(4, from_producer(6, 0));
+  append(2, from_producer(5, 4));
   const Pairs pairs = pairs_of(state);
   Random random(11, "damage");
   int refused = 0;
@@ -295,7 +295,7 @@ TEST_F(ShardStateTest, CorruptPairsAreRejectedOrHarmless) {
     }
     const auto& [first, shard] = *other.shards().begin();
     const auto applied = other.apply(batch_entry(
-        at(100), {.shard = first, .base = shard.next, .producer = producer_info(5, 6)}));
+        at(100), {.shard = first, .base = shard.next, .producer = from_producer(5, 6)}));
     EXPECT_TRUE(applied);
     EXPECT_FALSE(pairs_of(other).empty());
   }

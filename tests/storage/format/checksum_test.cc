@@ -20,7 +20,7 @@
 namespace lignum {
 namespace {
 
-Bytes bytes_of(std::string_view text) { return std::as_bytes(std::span(text)); }
+Bytes ascii_bytes(std::string_view text) { return std::as_bytes(std::span(text)); }
 
 std::vector<std::byte> random_bytes(std::mt19937_64& random, std::size_t count) {
   std::vector<std::byte> bytes(count);
@@ -37,7 +37,7 @@ std::uint32_t oracle(Bytes bytes) {
 }
 
 TEST(Crc32c, KnownValues) {
-  EXPECT_EQ(crc32c(bytes_of("123456789")), 0xE3069283U);
+  EXPECT_EQ(crc32c(ascii_bytes("123456789")), 0xE3069283U);
   EXPECT_EQ(crc32c({}), 0U);
   // RFC 3720, B.4: 32 bytes of zeros, of ones.
   EXPECT_EQ(crc32c(std::vector<std::byte>(32, std::byte{0})), 0x8A9136AAU);
@@ -105,7 +105,7 @@ TEST(Chain, DependsOnEveryInput) {
   EXPECT_EQ(shard_chain(start, link, batch), value) << "bytes 0..20 are patched on their way";
   batch[21] = std::byte{0};
   EXPECT_NE(shard_chain(start, link, batch), value);
-  EXPECT_NE(group_chain(bytes_of("a")), group_chain(bytes_of("b")));
+  EXPECT_NE(group_chain(ascii_bytes("a")), group_chain(ascii_bytes("b")));
 }
 
 // These values are stored on disk, so a change of library or layout must not alter them.

@@ -87,7 +87,7 @@ Verdict judge(SimDisk& disk, const LogModel& model) {
   return {.wrong = difference(world.log(), before), .finding = Finding::kCutNamed};
 }
 
-struct Tally {
+struct VerdictTally {
   std::uint64_t cases = 0;
   std::uint64_t harmless = 0;
   std::uint64_t cut = 0;
@@ -106,7 +106,7 @@ class LogCorruption : public ::testing::TestWithParam<Ending> {};
 TEST_P(LogCorruption, FlippedByteIsHarmlessOrReported) {
   const Directories made = make_directory(GetParam());
   const std::uint64_t step = full_stress() ? 1 : 211;
-  Tally tally;
+  VerdictTally tally;
   std::uint64_t zeros_and_unused = 0;
   for (const SimDisk::FileInfo& file : made.disk->files()) {
     for (std::uint64_t byte = 0; byte < file.bytes; byte += step) {
@@ -127,7 +127,7 @@ TEST_P(LogCorruption, FlippedByteIsHarmlessOrReported) {
 
 TEST_P(LogCorruption, TruncatedOrDeletedFileIsHarmlessOrReported) {
   const Directories made = make_directory(GetParam());
-  Tally tally;
+  VerdictTally tally;
   for (const SimDisk::FileInfo& file : made.disk->files()) {
     const std::uint64_t step = full_stress() ? 61 : 4003;
     for (std::uint64_t length = 0; length < file.bytes; length += step) {

@@ -25,7 +25,7 @@ namespace {
 
 using jepsen::SimDisk;
 
-NodeIdentity sample() {
+NodeIdentity sample_identity() {
   NodeIdentity identity{.node = NodeId(3), .incarnation = NodeIncarnation(0x123456789ABCDEF0)};
   for (std::size_t i = 0; i < identity.cluster.bytes.size(); ++i) {
     identity.cluster.bytes.at(i) = static_cast<std::byte>(i * 17);
@@ -37,10 +37,10 @@ TEST(Identity, IsWrittenOnce) {
   SimDisk disk;
   const auto root = disk.root();
   EXPECT_EQ(load_identity(*root).value(), std::nullopt);
-  ASSERT_TRUE(store_identity(*root, sample()));
-  EXPECT_EQ(load_identity(*root).value(), sample());
-  EXPECT_EQ(errc_of(store_identity(*root, sample())), Errc::kAlreadyExists);
-  EXPECT_EQ(sample().cluster.text(), "00112233445566778899aabbccddeeff");
+  ASSERT_TRUE(store_identity(*root, sample_identity()));
+  EXPECT_EQ(load_identity(*root).value(), sample_identity());
+  EXPECT_EQ(errc_of(store_identity(*root, sample_identity())), Errc::kAlreadyExists);
+  EXPECT_EQ(sample_identity().cluster.text(), "00112233445566778899aabbccddeeff");
 }
 
 TEST(Identity, IsIntactOrAbsentAfterEveryCrash) {
@@ -48,15 +48,15 @@ TEST(Identity, IsIntactOrAbsentAfterEveryCrash) {
     SimDisk disk;
     disk.crash_at(at);
     const auto root = disk.root();
-    const bool acked = store_identity(*root, sample()).has_value();
+    const bool acked = store_identity(*root, sample_identity()).has_value();
     for_each_crash_image(disk, [&](std::unique_ptr<SimDisk> after) {
       const auto other = after->root();
       const auto loaded = load_identity(*other);
       ASSERT_TRUE(loaded) << loaded.error().describe();
-      ASSERT_TRUE(*loaded == sample() || (!acked && !*loaded)) << "crash at call " << at;
+      ASSERT_TRUE(*loaded == sample_identity() || (!acked && !*loaded)) << "crash at call " << at;
       if (!*loaded) {
-        ASSERT_TRUE(store_identity(*other, sample()));
-        ASSERT_EQ(load_identity(*other).value(), sample());
+        ASSERT_TRUE(store_identity(*other, sample_identity()));
+        ASSERT_EQ(load_identity(*other).value(), sample_identity());
       }
     });
     if (acked) {
@@ -68,14 +68,14 @@ TEST(Identity, IsIntactOrAbsentAfterEveryCrash) {
 
 TEST(Identity, FlipsAndTruncationsAreRepairedOrReported) {
   SimDisk disk;
-  ASSERT_TRUE(store_identity(*disk.root(), sample()));
+  ASSERT_TRUE(store_identity(*disk.root(), sample_identity()));
   const auto good = disk.contents(kIdentityFileName);
   for (std::size_t at = 0; at < good.size(); ++at) {
     const auto corrupt = disk.clone();
     corrupt->flip(kIdentityFileName, at, 0x10);
     const auto loaded = load_identity(*corrupt->root());
     ASSERT_TRUE(loaded) << at;
-    ASSERT_EQ(*loaded, sample());
+    ASSERT_EQ(*loaded, sample_identity());
     ASSERT_EQ(corrupt->contents(kIdentityFileName), good);
   }
   for (std::size_t length = 0; length < good.size(); ++length) {
@@ -84,7 +84,7 @@ TEST(Identity, FlipsAndTruncationsAreRepairedOrReported) {
     const auto loaded = load_identity(*cut->root());
     ASSERT_EQ(loaded.has_value(), length >= good.size() / 2) << length;
     if (loaded) {
-      ASSERT_EQ(*loaded, sample());
+      ASSERT_EQ(*loaded, sample_identity());
       ASSERT_EQ(cut->contents(kIdentityFileName), good);
     } else {
       ASSERT_EQ(errc_of(loaded), Errc::kCorrupt);
@@ -95,7 +95,7 @@ TEST(Identity, FlipsAndTruncationsAreRepairedOrReported) {
 
 TEST(Identity, UnreadableCopyIsRepairedFromTheOther) {
   SimDisk disk;
-  ASSERT_TRUE(store_identity(*disk.root(), sample()));
+  ASSERT_TRUE(store_identity(*disk.root(), sample_identity()));
   const auto good = disk.contents(kIdentityFileName);
   const auto refuse = [](SimDisk& failing, std::uint64_t byte) {
     failing.fail({.op = jepsen::DiskOp::kRead,
@@ -110,7 +110,7 @@ TEST(Identity, UnreadableCopyIsRepairedFromTheOther) {
     refuse(*failing, byte);
     const auto loaded = load_identity(*failing->root());
     ASSERT_TRUE(loaded) << loaded.error().describe();
-    EXPECT_EQ(*loaded, sample());
+    EXPECT_EQ(*loaded, sample_identity());
     EXPECT_EQ(failing->contents(kIdentityFileName), good);
 
     // The other copy is corrupt. The file is left alone, because this copy may become readable.
@@ -121,13 +121,13 @@ TEST(Identity, UnreadableCopyIsRepairedFromTheOther) {
     EXPECT_EQ(errc_of(load_identity(*hopeless->root())), Errc::kIo);
     EXPECT_EQ(hopeless->contents(kIdentityFileName), before);
     hopeless->clear_faults();
-    EXPECT_EQ(load_identity(*hopeless->root()).value(), sample());
+    EXPECT_EQ(load_identity(*hopeless->root()).value(), sample_identity());
   }
 }
 
 TEST(Identity, CrashDuringRepairLosesNothing) {
   SimDisk disk;
-  ASSERT_TRUE(store_identity(*disk.root(), sample()));
+  ASSERT_TRUE(store_identity(*disk.root(), sample_identity()));
   disk.flip(kIdentityFileName, 9, 0x01);
   for (std::uint64_t at = 1; at <= 6; ++at) {
     const auto corrupt = disk.clone();
@@ -135,27 +135,27 @@ TEST(Identity, CrashDuringRepairLosesNothing) {
     const auto root = corrupt->root();
     EXPECT_EQ(load_identity(*root).has_value(), !corrupt->crashed());
     for_each_crash_image(*corrupt, [&](std::unique_ptr<SimDisk> after) {
-      ASSERT_EQ(load_identity(*after->root()).value(), sample());
+      ASSERT_EQ(load_identity(*after->root()).value(), sample_identity());
     });
   }
 }
 
 TEST(Identity, FullDiskDefersRepair) {
   SimDisk disk;
-  ASSERT_TRUE(store_identity(*disk.root(), sample()));
+  ASSERT_TRUE(store_identity(*disk.root(), sample_identity()));
   disk.flip(kIdentityFileName, 9, 0x01);
   disk.set_capacity(disk.used_bytes());
-  EXPECT_EQ(load_identity(*disk.root()).value(), sample());
+  EXPECT_EQ(load_identity(*disk.root()).value(), sample_identity());
   EXPECT_FALSE(read_identity(*disk.root()).value()->good[0]);
   disk.set_capacity(2 * disk.used_bytes());
-  EXPECT_EQ(load_identity(*disk.root()).value(), sample());
+  EXPECT_EQ(load_identity(*disk.root()).value(), sample_identity());
   EXPECT_TRUE(read_identity(*disk.root()).value()->good[0]);
 }
 
 TEST(Identity, RaisedFeatureLevelStaysAndOlderBuildRefusesItUnchanged) {
   SimDisk disk;
   const auto root = disk.root();
-  ASSERT_TRUE(store_identity(*root, sample()));
+  ASSERT_TRUE(store_identity(*root, sample_identity()));
   ASSERT_TRUE(raise_feature_level(*root, kTestFeatureLevel));
   EXPECT_EQ(errc_of(raise_feature_level(*root, kFirstFeatureLevel)), Errc::kUnsupported);
 
@@ -167,7 +167,7 @@ TEST(Identity, RaisedFeatureLevelStaysAndOlderBuildRefusesItUnchanged) {
   EXPECT_THAT(refused.error().message(), testing::HasSubstr("install Lignum next (test) or later"));
   EXPECT_EQ(disk.contents(kIdentityFileName), before);
 
-  NodeIdentity raised = sample();
+  NodeIdentity raised = sample_identity();
   raised.feature_level = kTestFeatureLevel;
   EXPECT_EQ(load_identity(*root, kTestFeatureLevel).value(), raised);
   EXPECT_EQ(errc_of(load_identity(*root)), Errc::kUnsupported) << "the repair keeps the level";
@@ -177,14 +177,14 @@ TEST(Identity, RaisingFeatureLevelLosesNothingInACrash) {
   for (std::uint64_t at = 1;; ++at) {
     SimDisk disk;
     const auto root = disk.root();
-    ASSERT_TRUE(store_identity(*root, sample()));
+    ASSERT_TRUE(store_identity(*root, sample_identity()));
     const auto raising = disk.clone();
     raising->crash_at(at);
     const bool raised = raise_feature_level(*raising->root(), kTestFeatureLevel).has_value();
     for_each_crash_image(*raising, [&](std::unique_ptr<SimDisk> after) {
       const auto loaded = load_identity(*after->root(), kTestFeatureLevel);
       ASSERT_TRUE(loaded && *loaded) << "crash at call " << at;
-      ASSERT_EQ((*loaded)->node, sample().node);
+      ASSERT_EQ((*loaded)->node, sample_identity().node);
       if (raised) ASSERT_EQ((*loaded)->feature_level, kTestFeatureLevel);
     });
     if (raised) {
@@ -196,7 +196,7 @@ TEST(Identity, RaisingFeatureLevelLosesNothingInACrash) {
 
 TEST(Identity, RefusesOtherLayoutsAndContradictions) {
   SimDisk disk;
-  ASSERT_TRUE(store_identity(*disk.root(), sample()));
+  ASSERT_TRUE(store_identity(*disk.root(), sample_identity()));
   for (const std::uint32_t version : {2U, 15U, 17U}) {
     auto other = disk.contents(kIdentityFileName);
     for (const std::size_t copy : {std::size_t{0}, kBlockBytes}) {
@@ -211,7 +211,7 @@ TEST(Identity, RefusesOtherLayoutsAndContradictions) {
   }
 
   SimDisk two;
-  ASSERT_TRUE(store_identity(*two.root(), sample()));
+  ASSERT_TRUE(store_identity(*two.root(), sample_identity()));
   auto bytes = two.contents(kIdentityFileName);
   store_le<std::uint32_t>(bytes, 24, 4);
   store_le<std::uint32_t>(bytes, 4092, crc32c(Bytes(bytes).first(4092)));

@@ -20,10 +20,10 @@ namespace lignum::storage {
 namespace {
 
 // 2026-12-21T04:00:00Z
-constexpr WallTime kNow = wall_time(1'797'825'600'000'000);
+constexpr WallTime kReadTime = wall_time(1'797'825'600'000'000);
 
 // The line and its expected level and time. An empty string means none.
-using Row = std::tuple<std::string_view, std::string_view, std::string_view>;
+using LineRow = std::tuple<std::string_view, std::string_view, std::string_view>;
 
 class LineParserTest : public testing::Test {
  protected:
@@ -36,12 +36,12 @@ class LineParserTest : public testing::Test {
     ::tzset();
   }
 
-  static void check(const std::vector<Row>& rows) {
-    const FieldMappingOptions options{.now = kNow};
+  static void check(const std::vector<LineRow>& rows) {
+    const FieldMappingOptions options{.now = kReadTime};
     for (const auto& [line, level, time] : rows) {
       const LineInfo facts = parse_level_and_time(line, options);
       EXPECT_EQ(facts.level ? level_name(*facts.level) : "", level) << line;
-      EXPECT_EQ(facts.time, read_time(time, kNow)) << line;
+      EXPECT_EQ(facts.time, read_time(time, kReadTime)) << line;
     }
   }
 };
