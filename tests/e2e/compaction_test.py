@@ -6,6 +6,7 @@
 
 import contextlib
 import json
+import os
 import random
 import re
 import subprocess
@@ -353,4 +354,5 @@ class ColumnFiles(CompactionCase):
 
 
 if __name__ == "__main__":
+    random.seed(int(os.environ.get("LIGNUM_SEED", 1)))
     main()

@@ -103,7 +103,7 @@ TEST_F(Live, InterruptedRunLeavesNoProcesses) {
   const TemporaryDirectory directory;
   const std::string variable = "LIGNUM_LIVE_TEST=" + directory.path().string();
   for (const int signal : {SIGINT, SIGKILL}) {
-    ProcessOptions options = live(directory, {"--faults", "kill"});
+    ProcessOptions options = live(directory, {"--faults", "kill", "--seed", "1"});
     options.environment = {variable};
     Process run(options);
     ASSERT_TRUE(run.read_until("the faults begin")) << read_file(directory.path() / "errors");

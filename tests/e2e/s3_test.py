@@ -210,4 +210,5 @@ def main():
 
 
 if __name__ == "__main__":
+    random.seed(int(os.environ.get("LIGNUM_SEED", 1)))
     sys.exit(main())
