@@ -306,8 +306,8 @@ std::tm local_time(std::time_t seconds) {
 
 std::optional<WallTime> moment_in(const ParsedTime& written, int year) {
   if (!exists(written, year)) return std::nullopt;
-  std::int64_t seconds =
-      days_of(written, year) * 86400 + written.hour * 3600 + written.minute * 60 + written.second;
+  std::int64_t seconds = days_of(written, year) * 86400 + std::int64_t{written.hour} * 3600 +
+                         std::int64_t{written.minute} * 60 + written.second;
   if (written.offset) {
     seconds -= std::int64_t{*written.offset} * 60;
   } else {
@@ -364,6 +364,7 @@ std::optional<WallTime> to_timestamp(const ParsedTime& written, WallTime now) {
 std::optional<WallTime> unix_time(std::string_view number) {
   double value = 0;
   const char* const end = number.data() + number.size();
+  // NOLINTNEXTLINE(bugprone-suspicious-stringview-data-usage): the end is passed too.
   const auto [rest, error] = std::from_chars(number.data(), end, value);
   if (error != std::errc{} || rest != end) return std::nullopt;
   // Each unit has the years from 1973 to 5138, so that no number has two meanings.

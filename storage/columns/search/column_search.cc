@@ -127,17 +127,18 @@ class RepeatedRows {
     std::uint64_t repeats = 0;
   };
 
-  // Returns false if the combination is not known.
-  bool count(std::uint64_t combination) {
-    const auto found = positions_.find(combination);
+  // Returns false if the combination is absent or not known.
+  bool count(std::optional<std::uint64_t> combination) {
+    if (!combination) return false;
+    const auto found = positions_.find(*combination);
     if (found != positions_.end()) ++rows_[found->second].repeats;
     return found != positions_.end();
   }
-  void remember(std::uint64_t combination, std::size_t row) {
+  void remember(std::optional<std::uint64_t> combination, std::size_t row) {
     // About 100 KiB.
     constexpr std::size_t kCombinationsMax = 2048;
-    if (rows_.size() == kCombinationsMax) return;
-    positions_.emplace(combination, rows_.size());
+    if (!combination || rows_.size() == kCombinationsMax) return;
+    positions_.emplace(*combination, rows_.size());
     rows_.push_back({.row = row});
   }
   [[nodiscard]] const std::vector<Row>& rows() const { return rows_; }
@@ -210,11 +211,11 @@ Result<void> ColumnSearch::read(const Run& run, std::span<const Offset> offsets,
     CHECK(offset >= run.first && offset < run.end);
     const std::size_t row = located.first_row + (offset - run.first);
     const auto combination = projection.repeat ? columns.combination(row) : std::nullopt;
-    if (combination && repeated.count(*combination)) continue;
+    if (repeated.count(combination)) continue;
     Result<bool> known = columns.read(row, attributes);
     if (!known) return std::unexpected(with_refusal(std::move(known)).error());
     if (*known && projection.accept(attributes, columns.values())) {
-      if (combination) repeated.remember(*combination, row);
+      repeated.remember(combination, row);
       continue;
     }
     TRY_ASSIGN(record, record_at(run, located, offset));

@@ -101,6 +101,7 @@ std::optional<std::span<const std::string>> PipelineExecutor::projection() const
 }
 
 ReadRecord PipelineExecutor::projected_row(const ReadRecord& attributes, CellViews values) {
+  CHECK(projection_.has_value());
   projected_fields_.clear();
   for (std::size_t i = 1; i < values.size(); ++i) {
     const std::optional<std::string_view>& value = values[i];
