@@ -8,7 +8,6 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/backup/backup_job.h"
 #include "net/client/backup/repository.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"

@@ -1,6 +1,5 @@
 #include "net/client/backup/cluster_reader.h"
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <expected>

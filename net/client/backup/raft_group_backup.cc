@@ -133,6 +133,14 @@ Result<void> other_records(ShardKey shard) {
                                                shard.stream.value(), shard.shard.value()));
 }
 
+// Returns true if `covered` includes all offsets of the shard, and ends where the shard does.
+bool covers_shard(const ListCoverage& covered, ShardKey key, const schema::ShardEnd& end) {
+  if (end.start() == end.next()) return true;
+  const auto found = covered.find(key);
+  return found != covered.end() && found->second.first.value() <= end.start() &&
+         found->second.end.value() == end.next();
+}
+
 // Advances a shard's start past the missing records, and returns their description.
 std::string truncate_to_coverage(const ListCoverage& covered, schema::ShardEnd& shard) {
   const auto found = covered.find(key_of(shard));
@@ -330,21 +338,7 @@ Result<RaftGroupBackup::Copied> RaftGroupBackup::copy(const Last& last,
     return fail(Errc::kOtherHistory, "its log ends before the last backup");
   }
   TRY(check_newest_batch(last.list));
-  const std::vector<bool> again = choose(last.list);
-  Bundles old;
-  for (int i = 0; i < count; ++i) {
-    const schema::BundleRecord& bundle = last.list.bundles(i);
-    if (again[static_cast<std::size_t>(i)]) {
-      old.push_back(bundle);
-      if (i + 1 < count && again[static_cast<std::size_t>(i) + 1]) continue;
-      TRY_ASSIGN(bundles, copy_again(std::exchange(old, {})));
-      for (const schema::BundleRecord& each : bundles) append(each);
-    } else if (live_bytes(bundle) == 0) {
-      append(empty_bundle(wall_time(bundle.after_us()), wall_time(bundle.until_us())));
-    } else {
-      append(bundle);
-    }
-  }
+  TRY(carry_over(last.list));
   if (known_until_ < moment) {
     TRY_ASSIGN(bundles, copy_range(known_until_, moment));
     for (const schema::BundleRecord& each : bundles) append(each);
@@ -356,6 +350,26 @@ Result<RaftGroupBackup::Copied> RaftGroupBackup::copy(const Last& last,
   TRY(settle(copied));
   copied.warnings = std::move(warnings_);
   return copied;
+}
+
+Result<void> RaftGroupBackup::carry_over(const schema::BundleList& last) {
+  const int count = last.bundles_size();
+  const std::vector<bool> again = choose(last);
+  Bundles old;
+  for (int i = 0; i < count; ++i) {
+    const schema::BundleRecord& bundle = last.bundles(i);
+    if (again[static_cast<std::size_t>(i)]) {
+      old.push_back(bundle);
+      if (i + 1 < count && again[static_cast<std::size_t>(i) + 1]) continue;
+      TRY_ASSIGN(bundles, copy_again(std::exchange(old, {})));
+      for (const schema::BundleRecord& each : bundles) append(each);
+    } else if (live_bytes(bundle) == 0) {
+      append(empty_bundle(wall_time(bundle.after_us()), wall_time(bundle.until_us())));
+    } else {
+      append(bundle);
+    }
+  }
+  return {};
 }
 
 Result<void> RaftGroupBackup::check_newest_batch(const schema::BundleList& last) {
@@ -412,11 +426,7 @@ Result<void> RaftGroupBackup::settle(Copied& copied) {
   for (const schema::BundleRecord& bundle : copied.list.bundles()) cover(covered, bundle);
   std::map<ShardKey, schema::ShardEnd> ends = chain_tracker_.ends();
   const auto is_fully_covered = [&](const auto& each) {
-    const auto& [key, end] = each;
-    if (end.start() == end.next()) return true;
-    const auto found = covered.find(key);
-    return found != covered.end() && found->second.first.value() <= end.start() &&
-           found->second.end.value() == end.next();
+    return covers_shard(covered, each.first, each.second);
   };
   if (deps_.has_compacted_shards || !std::ranges::all_of(ends, is_fully_covered)) {
     // Records, or entire streams, may have been deleted during the copy.
@@ -435,7 +445,7 @@ Result<void> RaftGroupBackup::settle(Copied& copied) {
     }
     for (auto& [key, end] : ends) {
       // Records that were copied stay in the backup.
-      if (is_fully_covered(std::pair(key, end))) continue;
+      if (covers_shard(covered, key, end)) continue;
       end.set_start(std::clamp(starts_.at(key).value(), end.start(), end.next()));
     }
   }

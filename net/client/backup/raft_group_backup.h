@@ -140,6 +140,9 @@ class RaftGroupBackup {
   [[nodiscard]] Result<Bundles> copy_again(const Bundles& old);
   [[nodiscard]] bool has_all(const Bundles& bundles, const Bundles& old) const;
   void append(const schema::BundleRecord& bundle);
+  // Appends the bundles of the last backup to list_. Those that choose() selects are copied again,
+  // and those whose records have all been deleted are replaced by empty ones.
+  [[nodiscard]] Result<void> carry_over(const schema::BundleList& last);
   // Reads the shards' current start offsets.
   [[nodiscard]] Result<void> read_starts();
   // Fails with kOtherHistory if the group lacks the newest batch of `last` that it should still

@@ -12,7 +12,6 @@
 #include "net/client/backup/backup_crypto.h"
 #include "net/client/backup/repository.h"
 #include "net/proto/backup.pb.h"
-#include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"

@@ -58,34 +58,23 @@ Result<std::optional<Item>> ItemReader::cut() {
     }
     const std::string_view buffer = buffer_;
     const std::size_t end = std::min(buffer.find(delimiter_, searched_), buffer.size());
-    if (skips_nul_) {
-      const std::size_t run = buffer.substr(0, end).find(kNulRun, searched_);
-      if (run != std::string_view::npos) return take(run - position_);
-    }
-    if (end < buffer.size()) {
-      Item item = take(end - position_);
-      if (!is_raw_ && item.text.ends_with('\r')) item.text.remove_suffix(1);
-      searched_ = ++position_;
-      ++ended_items_;
-      return item;
-    }
+    if (const auto run = find_nul_run(end)) return take(*run - position_);
+    if (end < buffer.size()) return take_delimited(end - position_);
     const std::size_t unread = end - position_;
-    if (ended_) {
-      if (unread == 0) return std::nullopt;
-      return take(unread);
-    }
-    if (unread > bytes_max_) {
-      if (strict_) {
-        return fail(Errc::kTooLarge, fmt::format("it is longer than {} bytes", bytes_max_));
-      }
-      Item chunk = take(utf8_boundary(buffer.substr(position_), bytes_max_));
-      chunk.continues = true;
-      return chunk;
-    }
+    if (ended_ && unread == 0) return std::nullopt;
+    if (ended_) return take(unread);
+    if (unread > bytes_max_) return take_fragment();
     // A run of NUL bytes may begin in the last bytes.
     searched_ = std::max(position_, end - std::min(end, kNulRun.size() - 1));
     TRY(read_more());
   }
+}
+
+std::optional<std::size_t> ItemReader::find_nul_run(std::size_t end) const {
+  if (!skips_nul_) return std::nullopt;
+  const std::size_t run = std::string_view(buffer_).substr(0, end).find(kNulRun, searched_);
+  if (run == std::string_view::npos) return std::nullopt;
+  return run;
 }
 
 bool ItemReader::skip_nul_run() {
@@ -115,6 +104,21 @@ Item ItemReader::take(std::size_t bytes) {
   searched_ = position_;
   number_ = ended_items_ + 1;
   return item;
+}
+
+Item ItemReader::take_delimited(std::size_t bytes) {
+  Item item = take(bytes);
+  if (!is_raw_ && item.text.ends_with('\r')) item.text.remove_suffix(1);
+  searched_ = ++position_;
+  ++ended_items_;
+  return item;
+}
+
+Result<std::optional<Item>> ItemReader::take_fragment() {
+  if (strict_) return fail(Errc::kTooLarge, fmt::format("it is longer than {} bytes", bytes_max_));
+  Item fragment = take(utf8_boundary(std::string_view(buffer_).substr(position_), bytes_max_));
+  fragment.continues = true;
+  return fragment;
 }
 
 Result<void> ItemReader::read_more() {

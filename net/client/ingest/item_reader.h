@@ -88,10 +88,16 @@ class ItemReader {
 
  private:
   [[nodiscard]] Result<std::optional<Item>> cut();
+  // Returns the position of the next run of NUL bytes to drop, if there is one before `end`.
+  [[nodiscard]] std::optional<std::size_t> find_nul_run(std::size_t end) const;
   // Skips a run of NUL bytes; false if its end has not been read yet.
   bool skip_nul_run();
   // Returns the next `bytes` bytes as an item.
   [[nodiscard]] Item take(std::size_t bytes);
+  // Like take(), but also consumes the delimiter that follows the item.
+  [[nodiscard]] Item take_delimited(std::size_t bytes);
+  // Returns the next fragment of an item that exceeds the limit, or kTooLarge in strict mode.
+  [[nodiscard]] Result<std::optional<Item>> take_fragment();
   [[nodiscard]] Result<void> read_more();
 
   Source source_;

@@ -10,7 +10,6 @@
 #include <cstdint>
 #include <cstring>
 #include <string_view>
-#include <type_traits>
 #include <variant>
 
 #include "net/client/logger/log_field.h"
@@ -60,6 +59,7 @@ template <class T>
 T take(std::string_view& encoded) {
   CHECK(encoded.size() >= sizeof(T));
   T value;
+  // NOLINTNEXTLINE(bugprone-suspicious-stringview-data-usage): the size is checked above.
   std::memcpy(&value, encoded.data(), sizeof(T));
   encoded.remove_prefix(sizeof(T));
   return value;

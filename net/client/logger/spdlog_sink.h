@@ -15,7 +15,6 @@
 #include <memory>
 #include <string>
 #include <string_view>
-#include <utility>
 #include <vector>
 
 #include <spdlog/common.h>
@@ -31,7 +30,7 @@ namespace lignum {
 // May be shared by loggers and used from any thread.
 class SpdlogSink final : public spdlog::sinks::sink {
  public:
-  explicit SpdlogSink(Logger logger) : logger_(std::move(logger)) {}
+  explicit SpdlogSink(const Logger& logger) : logger_(logger) {}
 
   void log(const spdlog::details::log_msg& message) override {
     std::vector<LogField> fields;

@@ -56,6 +56,21 @@ bool names_a_version(std::string_view text) {
   return number<std::uint32_t>(cut(text, ':').substr(1)).has_value();
 }
 
+// Returns the error for a cursor that does not begin with kVersion.
+std::unexpected<Error> cursor_version_error(std::string_view text) {
+  if (is_time_cursor(text)) {
+    return fail(Errc::kUnsupported,
+                "this cursor holds a time instead of offsets, because the HTTP API created it "
+                "for more than 256 shards; pass it to the HTTP API");
+  }
+  if (names_a_version(text)) {
+    return fail(Errc::kUnsupported,
+                "the cursor begins with '" + std::string(text.substr(0, text.find(':'))) +
+                    ":', which is not supported; it may come from a newer version of Lignum");
+  }
+  return malformed(text, text, "the beginning of a cursor, 'v2:'");
+}
+
 }  // namespace
 
 std::string format_cursor(const TailPositions& positions) {
@@ -75,19 +90,7 @@ std::string format_cursor(const TailPositions& positions) {
 }
 
 Result<TailPositions> parse_cursor(const std::string_view text) {
-  if (!text.starts_with(kVersion)) {
-    if (is_time_cursor(text)) {
-      return fail(Errc::kUnsupported,
-                  "this cursor holds a time instead of offsets, because the HTTP API created it "
-                  "for more than 256 shards; pass it to the HTTP API");
-    }
-    if (names_a_version(text)) {
-      return fail(Errc::kUnsupported,
-                  "the cursor begins with '" + std::string(text.substr(0, text.find(':'))) +
-                      ":', which is not supported; it may come from a newer version of Lignum");
-    }
-    return malformed(text, text, "the beginning of a cursor, 'v2:'");
-  }
+  if (!text.starts_with(kVersion)) return cursor_version_error(text);
   if (text.ends_with(',') || text.ends_with(';')) {
     return malformed(text, text.substr(text.size() - 1), "the end of a cursor");
   }
