@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -79,6 +80,7 @@ void RuleWindow::trim_for(std::int64_t evaluation) {
     trim(timeline.intervals);
     trim(timeline.blocks);
   }
+  // NOLINTNEXTLINE(misc-include-cleaner): this overload is in <map>, but the check wants <vector>.
   std::erase_if(timelines_, [](const auto& each) { return each.second.intervals.empty(); });
   trim(late_);
   trim(errors_);

@@ -41,6 +41,19 @@ bool changes_voters(const DesiredMembers& wanted) {
   return wanted.single_voter || wanted.voters.size() >= kVotersMin;
 }
 
+// Returns the changes that add the missing members. Each joins as a learner, even a future voter.
+std::vector<raft::MemberChange> learner_additions(const raft::Membership& now,
+                                                  const DesiredMembers& wanted) {
+  std::vector<raft::MemberChange> changes;
+  for (const auto* const list : {&wanted.voters, &wanted.learners}) {
+    for (const ReplicaId& replica : *list) {
+      if (now.contains(replica)) continue;
+      changes.push_back({.replica = replica, .role = raft::MemberRole::kLearner});
+    }
+  }
+  return changes;
+}
+
 }  // namespace
 
 DesiredMembers keep_members(DesiredMembers wanted, const raft::Membership& now,
@@ -64,13 +77,7 @@ std::vector<raft::MemberChange> next_member_changes(const raft::Membership& now,
                                                     std::span<const raft::PeerStatus> peers,
                                                     Index last, std::uint64_t lag_max) {
   const DesiredMembers wanted = keep_members(metadata, now, peers);
-  std::vector<raft::MemberChange> changes;
-  for (const auto* const list : {&wanted.voters, &wanted.learners}) {
-    for (const ReplicaId& replica : *list) {
-      if (now.contains(replica)) continue;
-      changes.push_back({.replica = replica, .role = raft::MemberRole::kLearner});
-    }
-  }
+  std::vector<raft::MemberChange> changes = learner_additions(now, wanted);
   if (!changes.empty() || !changes_voters(wanted)) return changes;
   if (wanted.single_voter) {
     // The leader itself is not among its peers.

@@ -6,12 +6,13 @@
 #include <cstdint>
 #include <expected>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
-#include <string_view>
 #include "net/client/call.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"

@@ -39,6 +39,7 @@ Result<std::string> unescape(std::string_view text, bool plus_is_space) {
       unsigned value = 0;
       const std::string_view digits = text.substr(i + 1, 2);
       const char* const last = digits.data() + digits.size();
+      // NOLINTNEXTLINE(bugprone-suspicious-stringview-data-usage): the end is passed too.
       const auto [end, error] = std::from_chars(digits.data(), last, value, kHex);
       if (digits.size() < 2 || error != std::errc{} || end != last) {
         return fail(

@@ -101,13 +101,14 @@ void OutboundSession::release_idle() {
 bool OutboundSession::advance() {
   while (!broken_) {
     const auto next = reader_.next();
-    if (next && !*next) return false;
     if (!next) {
       refuse(next.error());
       break;
     }
+    const auto& message = *next;
+    if (!message) return false;
     wire::Response response;
-    const Bytes header = (*next)->header;
+    const Bytes header = message->header;
     if (!response.ParseFromArray(header.data(), static_cast<int>(header.size()))) {
       refuse(Error(Errc::kProtocol, "malformed reply to the hello"));
     } else if (response.has_failure()) {

@@ -1,7 +1,6 @@
 #include "server/replica/log_writer.h"
 
 #include <algorithm>
-#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <optional>

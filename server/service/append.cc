@@ -69,6 +69,18 @@ Result<Payload> with_times(Bytes batch, TimeMs now) {
   return Payload(std::move(built));
 }
 
+// Validates the batch of `call`. If a Kafka client sent records without a timestamp, replaces the
+// batch with one in which they have the current time.
+Result<BatchSummary> validate_and_timestamp(const Router& router, Call& call) {
+  TRY_ASSIGN(summary, validate_batch(call.payload.bytes()));
+  if (!call.from_kafka || summary.event_time_min > kNoTimestamp) return summary;
+  TRY_ASSIGN(timed, with_times(call.payload.bytes(), to_millis(router.now().wall)));
+  if (call.memory && timed.size() > call.payload.size())
+    call.memory->overdraw(timed.size() - call.payload.size());
+  call.payload = std::move(timed);
+  return validate_batch(call.payload.bytes());
+}
+
 // Compaction keeps the newest record of each key, so a record without one has no meaning there.
 Result<void> check_keys(const net::StreamRoute& stream, Bytes batch) {
   if (!requires_keys(stream)) return {};
@@ -95,15 +107,7 @@ void serve_append(const ServiceContext& context, Call call, Respond respond) {
     return refuse_unknown_shard(router, shard, stream.error(), call.deadline, std::move(respond));
   const net::Section section =
       call.section ? *call.section : router.newest_section(**stream, shard.shard);
-  auto summary = validate_batch(call.payload.bytes());
-  if (call.from_kafka && summary && summary->event_time_min <= kNoTimestamp) {
-    auto timed = with_times(call.payload.bytes(), to_millis(router.now().wall));
-    if (!timed) return respond(failure(timed.error()));
-    if (call.memory && timed->size() > call.payload.size())
-      call.memory->overdraw(timed->size() - call.payload.size());
-    call.payload = *std::move(timed);
-    summary = validate_batch(call.payload.bytes());
-  }
+  const auto summary = validate_and_timestamp(router, call);
   if (!summary) return respond(failure(summary.error()));
   // The batch was admitted with its compressed size.
   if (!call.caller.acts_for_others) {

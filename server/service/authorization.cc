@@ -10,6 +10,7 @@
 #include <string_view>
 #include <utility>
 
+#include "net/proto/access.pb.h"
 #include "net/proto/alerts.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/moves.pb.h"

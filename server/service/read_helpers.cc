@@ -10,7 +10,6 @@
 #include <string>
 #include <utility>
 
-#include "net/client/client.h"
 #include "net/proto/backup.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
@@ -35,6 +34,7 @@
 #include "server/service/search.h"
 #include "server/state/meta/stream_config.h"
 #include "storage/format/feature_level.h"
+#include "storage/query/count_types.h"
 
 namespace lignum::server {
 

@@ -85,9 +85,10 @@ void encode_status(const std::expected<ShardStatusOutcome, Refusal>& outcome, st
                                  bounds.compacted->records);
   compaction.set_dirty_bytes(outcome->dirty_bytes);
   compaction.set_finished_us(to_micros(outcome->compaction_finished));
-  if (!outcome->compacting) return;
-  compaction.set_running_below(outcome->compacting->to.value());
-  compaction.set_running_offset(outcome->compacting->from.value());
+  const auto& running = outcome->compacting;
+  if (!running) return;
+  compaction.set_running_below(running->to.value());
+  compaction.set_running_offset(running->from.value());
 }
 
 }  // namespace

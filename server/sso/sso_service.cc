@@ -337,9 +337,8 @@ Result<wire::UsersReply> SsoService::commit(wire::ExternalLogin login) {
                 "cannot record the login now" + (error ? ": " + error->message() : "; retry"));
   }
   const auto current = await_callback<Result<void>>(stopping_, [&router](auto done) {
-    router.on_meta([deadline = router.now().monotonic + kCommitWithin, done](MetaGroup& meta) {
-      meta.when_current(deadline, done);
-    });
+    router.on_meta([deadline = router.now().monotonic + kCommitWithin, done = std::move(done)](
+                       MetaGroup& meta) { meta.when_current(deadline, done); });
   });
   if (current && *current) return std::move(*result->response.mutable_users());
   return fail(Errc::kUnavailable, "this node cannot reach a quorum of the metadata group; retry");

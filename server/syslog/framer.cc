@@ -34,6 +34,7 @@ bool Framer::begin_frame() {
     if (after.empty() || after == " ") return false;
     // A line without a priority may begin with a number, too.
     if (after.starts_with(has_seen_count_ ? " " : " <")) {
+      // NOLINTNEXTLINE(bugprone-suspicious-stringview-data-usage): the end is passed too.
       std::from_chars(text.data(), text.data() + digits, remaining_);
       start_ += digits + 1;
       has_seen_count_ = true;

@@ -126,6 +126,15 @@ std::optional<std::string> take_sd_value(std::string_view& text) {
   return std::nullopt;
 }
 
+// Takes an SD-PARAM, and returns it as a field whose name is prefixed with `element`.
+std::optional<Field> take_sd_parameter(std::string_view& text, const std::string& element) {
+  const std::string_view name = take_sd_name(text);
+  if (name.empty() || !skip(text, "=\"")) return std::nullopt;
+  auto value = take_sd_value(text);
+  if (!value) return std::nullopt;
+  return Field{.name = element + "." + std::string(name), .value = *std::move(value)};
+}
+
 // Section 6.3. The prefix "sd." keeps a sender from setting fields such as "sender".
 Result<std::vector<Field>> take_structured_data(std::string_view& text) {
   constexpr std::size_t kFieldsMax = 256;
@@ -138,10 +147,9 @@ Result<std::vector<Field>> take_structured_data(std::string_view& text) {
     const std::string element = "sd." + std::string(id);
     if (text.starts_with(']')) fields.push_back({.name = element, .value = {}});
     while (fields.size() <= kFieldsMax && skip(text, " ")) {
-      const std::string_view name = take_sd_name(text);
-      auto value = !name.empty() && skip(text, "=\"") ? take_sd_value(text) : std::nullopt;
-      if (!value) return malformed();
-      fields.push_back({.name = element + "." + std::string(name), .value = *std::move(value)});
+      auto field = take_sd_parameter(text, element);
+      if (!field) return malformed();
+      fields.push_back(*std::move(field));
     }
     if (fields.size() > kFieldsMax) {
       return fail(Errc::kTooLarge, "more than 256 parameters of structured data");

@@ -172,12 +172,7 @@ Result<void> MessageWriter::append(Messages& messages) {
   // Checking this every time reveals a missing permission at once, not with the first odd message.
   TRY(check_writable(deps_.fallback_stream));
   TRY_ASSIGN(client, connect());
-  std::map<std::string_view, std::string> destinations;
-  for (const Message* const message : messages) {
-    if (destinations.contains(message->stream)) continue;
-    TRY_ASSIGN(destination, destination_of(*message, *client));
-    destinations.emplace(message->stream, std::move(destination));
-  }
+  TRY_ASSIGN(destinations, destinations_of(messages, *client));
   AttemptOutcomes listener(messages.size());
   for (std::uint64_t tag = 0; tag < messages.size(); ++tag) {
     const Record& record = messages[tag]->record;
@@ -243,6 +238,17 @@ Result<void> MessageWriter::check_writable(const std::string& name) const {
               fmt::format("the user '{0}' of syslog.user does not exist; create it with: logctl "
                           "users add {0} --write STREAM",
                           deps_.user));
+}
+
+Result<std::map<std::string_view, std::string>> MessageWriter::destinations_of(
+    const Messages& messages, net::AsioClient& client) {
+  std::map<std::string_view, std::string> destinations;
+  for (const Message* const message : messages) {
+    if (destinations.contains(message->stream)) continue;
+    TRY_ASSIGN(destination, destination_of(*message, client));
+    destinations.emplace(message->stream, std::move(destination));
+  }
+  return destinations;
 }
 
 Result<std::string> MessageWriter::destination_of(const Message& message, net::AsioClient& client) {

@@ -5,6 +5,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -71,6 +72,9 @@ class MessageWriter {
   [[nodiscard]] Result<void> append(Messages& messages) EXCLUDES(mutex_);
   // Returns the client, which is new if the last one has failed or its credentials are outdated.
   [[nodiscard]] Result<std::shared_ptr<net::AsioClient>> connect() EXCLUDES(mutex_);
+  // Maps each stream that the messages name to its destination. The keys point into the messages.
+  [[nodiscard]] Result<std::map<std::string_view, std::string>> destinations_of(
+      const Messages& messages, net::AsioClient& client);
   // Returns the stream that receives the message, which exists afterwards.
   [[nodiscard]] Result<std::string> destination_of(const Message& message, net::AsioClient& client);
   // Checks that the user may write to the stream.

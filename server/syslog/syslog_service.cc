@@ -102,7 +102,8 @@ class SyslogService::Impl {
 
   void on_tick() {
     constexpr int kTicksPerReport = 60;
-    if (ticks_to_report_ > 0 && --ticks_to_report_ > 0) return;
+    if (ticks_to_report_ > 0) --ticks_to_report_;
+    if (ticks_to_report_ > 0) return;
     if (report_drops()) ticks_to_report_ = kTicksPerReport;
   }
 

@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/wire/resource_budget.h"
 #include "net/wire/session.h"
 #include "net/wire/session_resources.h"
 #include "raft/base/check.h"

@@ -305,9 +305,10 @@ void Compactor::process(const std::vector<Entry>& batches) {
 }
 
 void Compactor::propose_begin() {
-  CHECK(attempt_->tombstones_below.has_value());
+  const auto tombstones_below = attempt_->tombstones_below;
+  CHECK(tombstones_below.has_value());
   const auto id = deps_.propose(
-      encode_begin_compaction(attempt_->key, attempt_->job.range(), *attempt_->tombstones_below),
+      encode_begin_compaction(attempt_->key, attempt_->job.range(), *tombstones_below),
       EntryUse::kTakesSpace);
   if (!id) return retry(id.error());
   const auto waits = deps_.replica.wait_for(

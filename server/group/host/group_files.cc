@@ -17,7 +17,6 @@
 #include "server/base/env.h"
 #include "server/base/state_machine.h"
 #include "server/group/host/data_directory.h"
-#include "server/group/host/group_host.h"
 #include "server/group/host/host_context.h"
 #include "server/replica/initial_state.h"
 #include "server/replica/snapshot/checkpoints.h"

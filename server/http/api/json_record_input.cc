@@ -49,29 +49,33 @@ void skip(std::string_view& text, std::string_view characters) {
   text.remove_prefix(std::min(text.size(), text.find_first_not_of(characters)));
 }
 
+// Returns the position of the quote that closes the string opened at `open`, or npos.
+std::size_t find_closing_quote(std::string_view text, std::size_t open) {
+  for (std::size_t i = open + 1; i < text.size(); ++i) {
+    if (text[i] == '"') return i;
+    if (text[i] == '\\') ++i;
+  }
+  return std::string_view::npos;
+}
+
 // Length of the value at the front; 0 if it does not end.
 std::size_t value_length(std::string_view text) {
   std::size_t depth = 0;
-  bool in_string = false;
   for (std::size_t i = 0; i < text.size(); ++i) {
     const char c = text[i];
-    if (in_string) {
-      if (c == '\\') ++i;
-      if (c != '"') continue;
-      in_string = false;
+    const bool closes = c == '}' || c == ']';
+    if (depth == 0 && (closes || c == ',' || kSpace.contains(c))) return i;
+    if (c == '"') {
+      i = find_closing_quote(text, i);
+      if (i == std::string_view::npos) return 0;
       if (depth == 0) return i + 1;
-    } else if (c == '"') {
-      in_string = true;
     } else if (c == '{' || c == '[') {
       ++depth;
-    } else if (c == '}' || c == ']') {
-      if (depth == 0) return i;
-      if (--depth == 0) return i + 1;
-    } else if (depth == 0 && (c == ',' || kSpace.contains(c))) {
-      return i;
+    } else if (closes && --depth == 0) {
+      return i + 1;
     }
   }
-  return depth == 0 && !in_string ? text.size() : 0;
+  return depth == 0 ? text.size() : 0;
 }
 
 }  // namespace

@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/client.h"
+#include "net/client/admin/admin_types.h"
 #include "net/client/proto_convert.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"

@@ -5,7 +5,6 @@
 #include <string>
 #include <utility>
 
-#include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/http/api/admin_request.h"

@@ -290,6 +290,10 @@ void RecordSender::run() {
       rest(std::get<Tail::Idle>(*item));
     }
   }
+  finish();
+}
+
+void RecordSender::finish() {
   flush(tail_.short_cursor());
   send_warnings();
   if (options_.summary) exchange_.write(options_.summary());

@@ -101,6 +101,9 @@ class RecordSender {
   void send_event(std::string_view event, std::string_view data);
   // Sends the warnings of the pipeline, unless that has been done.
   void send_warnings();
+  // Sends the remaining records and the warnings, then the summary and the cursor if they were
+  // requested, and ends the response.
+  void finish();
   void rest(const Tail::Idle& idle);
   void fail_with(const Error& error);
   // Ends the reply with an error, and without a new cursor.

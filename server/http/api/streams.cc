@@ -59,11 +59,41 @@ Result<void> take_milliseconds(std::string_view name, const json::value& value,
   return {};
 }
 
+// Reads the age limit, such as "7d". null and "forever" remove it.
+Result<void> take_retention(const json::value& value, StreamOptions& options) {
+  const std::string text = text_of(value);
+  options.retention = std::chrono::milliseconds(-1);
+  if (value.is_null() || text == "forever") return {};
+  TRY_ASSIGN(duration, parse_duration(text));
+  if (duration == Duration::zero()) {
+    return fail(Errc::kInvalidArgument,
+                "a retention of 0 would keep nothing; write forever for no limit");
+  }
+  options.retention = std::chrono::ceil<std::chrono::milliseconds>(duration);
+  return {};
+}
+
+// Reads the size limit. null and "unlimited" remove it.
+Result<void> take_retention_bytes(const json::value& value, StreamOptions& options) {
+  const std::string text = text_of(value);
+  options.retention_bytes = -1;
+  if (value.is_null() || text == "unlimited") return {};
+  TRY_ASSIGN(bytes, parse_size_limit(text));
+  if (bytes == 0) {
+    return fail(Errc::kInvalidArgument,
+                "a retention of 0 bytes would keep nothing; write unlimited for no limit");
+  }
+  options.retention_bytes = static_cast<std::int64_t>(bytes);
+  return {};
+}
+
 // Reads one member of the body of PUT or PATCH. null removes a limit.
 Result<void> take_setting(std::string_view name, const json::value& value, StreamOptions& options) {
   if (name == "retention_ms" || name == "evict_after_ms") {
     return take_milliseconds(name, value, options);
   }
+  if (name == "retention") return take_retention(value, options);
+  if (name == "retention_bytes") return take_retention_bytes(value, options);
   const std::string text = text_of(value);
   if (name == "shard_count") {
     const auto shards = parse_size(text);
@@ -72,24 +102,6 @@ Result<void> take_setting(std::string_view name, const json::value& value, Strea
                   fmt::format("shard_count: '{}' is not a valid shard count", text));
     }
     options.shards = static_cast<std::uint32_t>(*shards);
-  } else if (name == "retention") {
-    options.retention = std::chrono::milliseconds(-1);
-    if (value.is_null() || text == "forever") return {};
-    TRY_ASSIGN(duration, parse_duration(text));
-    if (duration == Duration::zero()) {
-      return fail(Errc::kInvalidArgument,
-                  "a retention of 0 would keep nothing; write forever for no limit");
-    }
-    options.retention = std::chrono::ceil<std::chrono::milliseconds>(duration);
-  } else if (name == "retention_bytes") {
-    options.retention_bytes = -1;
-    if (value.is_null() || text == "unlimited") return {};
-    TRY_ASSIGN(bytes, parse_size_limit(text));
-    if (bytes == 0) {
-      return fail(Errc::kInvalidArgument,
-                  "a retention of 0 bytes would keep nothing; write unlimited for no limit");
-    }
-    options.retention_bytes = static_cast<std::int64_t>(bytes);
   } else if (name == "evict") {
     options.evict_after = kNeverEvict;
     if (value.is_null()) return {};

@@ -17,7 +17,7 @@
 
 #include "net/client/admin/access_admin.h"
 #include "net/client/admin/admin_json.h"
-#include "net/client/client.h"
+#include "net/client/admin/admin_types.h"
 #include "net/client/connection_string.h"
 #include "raft/base/error.h"
 #include "server/access/access_table.h"

@@ -15,7 +15,7 @@
 #include "server/http/loki/replies.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
-#include "server/logql/metric_expr.h"
+#include "server/logql/metric_expr.h"  // IWYU pragma: keep
 
 namespace lignum::server::http {
 

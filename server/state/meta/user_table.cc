@@ -17,7 +17,6 @@
 #include <vector>
 
 #include "net/proto/commands.pb.h"
-#include "net/routing/routing_table.h"
 #include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"

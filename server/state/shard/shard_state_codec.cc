@@ -13,15 +13,12 @@
 #include <vector>
 
 #include "net/proto/commands.pb.h"
-#include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
-#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/state/shard/compaction_state.h"
-#include "server/state/shard/consumer_table.h"
 #include "server/state/shard/producer_table.h"
 #include "server/state/shard/record_age_tracker.h"
 #include "server/state/shard/shard_state.h"
