@@ -123,6 +123,7 @@ std::string unit_pattern(const std::string& unit) {
 }  // namespace
 
 Result<void> check_journal(const FollowOptions& options) {
+  CHECK(options.journal.has_value());
   const std::string& directory = options.journal->directory;
   std::vector<std::string> candidates =
       directory.empty() ? local_directories() : std::vector{directory};
