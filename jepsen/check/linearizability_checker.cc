@@ -139,17 +139,20 @@ class ShardCheck {
         found_.add(Rule::kHistory, tail.from,
                    [&] { return describe(tail) + " went on without a start"; });
       }
-      if (entry->second != tail.from) {
-        found_.add(Rule::kTail, tail.from, [&] {
-          return describe(tail) + (tail.from < entry->second ? " stepped back" : " skipped") +
-                 " to " + describe(tail.from) + " where " + describe(entry->second) +
-                 " was expected";
-        });
-      }
+      check_tail_position(tail, entry->second);
       if (tail.event == TailEvent::kEnd) continue;
       entry->second = tail.event == TailEvent::kRecords ? tail.from + tail.count : tail.to;
       if (tail.count > 0 && agrees(tail)) bound_below(tail.from.value() + tail.count, tail.at);
     }
+  }
+
+  // Reports a tail that does not continue at the offset `expected`.
+  void check_tail_position(const ShardHistory::TailRecords& tail, Offset expected) {
+    if (tail.from == expected) return;
+    found_.add(Rule::kTail, tail.from, [&] {
+      return describe(tail) + (tail.from < expected ? " stepped back" : " skipped") + " to " +
+             describe(tail.from) + " where " + describe(expected) + " was expected";
+    });
   }
 
   void check_watermarks() {

@@ -20,7 +20,6 @@
 #include "jepsen/sim/nemesis/sim_nemesis.h"
 #include "jepsen/sim/workload/workload.h"
 #include "net/peer/snapshot_messages.h"
-#include "raft/base/error.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/options.h"

@@ -24,9 +24,9 @@
 #include "jepsen/live/operator.h"
 #include "jepsen/live/process.h"
 #include "jepsen/live/workload.h"
-#include "net/client/client.h"
 #include "net/client/connection_string.h"
 #include "raft/base/error.h"
+#include "storage/format/decoded_record.h"
 
 namespace lignum::jepsen::live {
 

@@ -1,7 +1,6 @@
 #include "jepsen/sim/checker/table_checker.h"
 
 #include <algorithm>
-#include <cstddef>
 #include <map>
 #include <optional>
 #include <span>

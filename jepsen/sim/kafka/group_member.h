@@ -59,7 +59,7 @@ class GroupMember {
     membership_in_flight_ = true;
     client_.send(
         coordinator_target(), std::move(request), api,
-        [this, done](const Request::Response* response) {
+        [this, done = std::move(done)](const Request::Response* response) {
           membership_in_flight_ = false;
           if (is_answer(response == nullptr ? std::nullopt : std::optional(response->error))) {
             done(*response);

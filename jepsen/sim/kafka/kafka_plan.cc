@@ -1,6 +1,5 @@
 #include "jepsen/sim/kafka/kafka_plan.h"
 
-#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <optional>

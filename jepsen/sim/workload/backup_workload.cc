@@ -201,14 +201,7 @@ void BackupWorkload::verify(const net::BackupResult& outcome, MonotonicTime invo
     world_.violate(Verdict::kSafety, "a backup cannot be restored: " + why);
   };
   intact_.insert(net::backup_time(net::backup_name_time(outcome.backup)));
-  const auto checked = net::verify_backups(store_, [](const auto&) { return Result<void>(); });
-  if (!checked) return violation(checked.error().message());
-  for (const std::string& corruption : checked->corruption) {
-    const auto is_named = [&corruption](const std::string& time) {
-      return corruption.contains(time);
-    };
-    if (std::ranges::any_of(intact_, is_named)) return violation(corruption);
-  }
+  if (const auto problem = find_corruption()) return violation(*problem);
   net::BackupRepository repository(store_, net::cluster_name(outcome.backup.cluster_id()));
   const auto disk = restore(repository, outcome.backup);
   if (!disk) return violation(disk.error().message());
@@ -233,6 +226,18 @@ void BackupWorkload::verify(const net::BackupResult& outcome, MonotonicTime invo
     const auto read = read_shard(shard, sections, **disk, invoked);
     if (!read) return violation(read.error().message());
   }
+}
+
+std::optional<std::string> BackupWorkload::find_corruption() {
+  const auto checked = net::verify_backups(store_, [](const auto&) { return Result<void>(); });
+  if (!checked) return checked.error().message();
+  for (const std::string& corruption : checked->corruption) {
+    const auto is_named = [&corruption](const std::string& time) {
+      return corruption.contains(time);
+    };
+    if (std::ranges::any_of(intact_, is_named)) return corruption;
+  }
+  return std::nullopt;
 }
 
 Result<std::size_t> BackupWorkload::groups_on(const SimDisk& disk) const {

@@ -9,6 +9,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -140,6 +141,9 @@ class BackupWorkload {
   [[nodiscard]] MemoryStore::Fault draw_fault(MemoryStore::Call call, const std::string& name);
   void lose_object();
   void verify(const net::BackupResult& outcome, MonotonicTime invoked);
+  // Verifies the store. Describes the first corruption in a backup that must be intact, or the
+  // error that stopped the verification.
+  [[nodiscard]] std::optional<std::string> find_corruption();
   // Returns a disk with the restored backup, after a power failure.
   [[nodiscard]] Result<std::unique_ptr<SimDisk>> restore(net::BackupRepository& repository,
                                                          const schema::BackupRecord& backup);

@@ -367,7 +367,10 @@ void CompactionWorkload::on_tail_update(SimTail& tail, TailCheck& check) {
                   .value = record->null_value ? std::nullopt : std::optional(record->value),
                   .append_time = record->append_time});
   }
-  if (std::exchange(tail.closed, true)) return;
+  if (!std::exchange(tail.closed, true)) finish_tail(check);
+}
+
+void CompactionWorkload::finish_tail(TailCheck& check) {
   for (auto& reader : check.readers) {
     if (!reader) continue;
     checker_.pass(*reader, check.ends.at(reader->shard.value()));

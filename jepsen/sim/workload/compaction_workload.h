@@ -82,6 +82,8 @@ class CompactionWorkload {
   [[nodiscard]] Result<void> see_batch(TableChecker::Reader& reader, const Entry& batch);
   void open_tail();
   void on_tail_update(SimTail& tail, TailCheck& check);
+  // Checks that a tail that has caught up has missed no record before the ends of its shards.
+  void finish_tail(TailCheck& check);
 
   World& world_;
   const std::vector<SimNode*> nodes_;
