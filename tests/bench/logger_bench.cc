@@ -3,6 +3,7 @@
 // affect.
 
 #include <fmt/format.h>
+#include <time.h>
 
 #include <algorithm>
 #include <chrono>
@@ -13,7 +14,6 @@
 #include <thread>
 #include <vector>
 
-#include "net/client/client.h"
 #include "net/client/logger/logger.h"
 
 namespace lignum {
@@ -54,6 +54,7 @@ void run(const std::string& endpoint) {
                     .buffer_bytes_max = std::size_t{64} << 20});
   log.info("first");
   if (!log.flush()) return;  // The logger reports the reason.
+  // NOLINTBEGIN(modernize-use-designated-initializers): the logger takes {name, value} pairs.
   measure("debug, below the level", log, [&](int i) { log.debug("cache miss", {{"key", i}}); });
   measure("info", log, [&](int) { log.info("user logged in"); });
   measure("info with two fields", log,
@@ -61,6 +62,7 @@ void run(const std::string& endpoint) {
   std::thread other([&] { static_cast<void>(nanoseconds_of([&](int) { log.info("other"); })); });
   measure("the same with a concurrent thread", log,
           [&](int i) { log.info("user logged in", {{"user", "ada"}, {"attempt", i}}); });
+  // NOLINTEND(modernize-use-designated-initializers)
   other.join();
   fmt::print("dropped: {}\n", log.dropped());
 }

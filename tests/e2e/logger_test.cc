@@ -38,7 +38,7 @@ TEST(LoggerOnANode, LosesNothingWhenNodeIsKilled) {
     log_some();
     ASSERT_TRUE(node.start()) << node.errors();
     log_some();
-    log.warn("disk is hot", {{"host", "web1"}});
+    log.warn("disk is hot", {{.name = "host", .value = "web1"}});
   }
   EXPECT_EQ(node.logctl({"read", "app", "-o", "cat"}).out, all + "disk is hot\n");
   EXPECT_THAT(node.logctl({"tail", "app", "-n", "1"}).out,

@@ -13,7 +13,7 @@
 #include <cstdint>
 #include <filesystem>
 #include <fstream>
-#include <memory>
+#include <ostream>
 #include <random>
 #include <string>
 #include <system_error>

@@ -17,7 +17,6 @@
 #include "jepsen/live/process.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/message_framing.h"
-#include "net/wire/server_session.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
 

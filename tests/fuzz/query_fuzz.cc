@@ -3,11 +3,14 @@
 
 #include <algorithm>
 #include <array>
+#include <optional>
+#include <string>
 #include <string_view>
 
 #include "net/client/client.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
+#include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "storage/query/query.h"
 #include "tests/fuzz/fuzz.h"

@@ -181,27 +181,26 @@ wire::Response ModelCluster::append(Shard& shard, const wire::Request& request, 
   if (!summary) {
     return refuse(summary.error().code());
   }
-  const ProducerInfo next_append_time = *summary->producer;
-  auto session = shard.sessions.find(next_append_time.id);
-  const bool forgotten = shard.evicted && next_append_time.id <= *shard.evicted;
-  if (session == shard.sessions.end() && (next_append_time.base_sequence != 0 || forgotten)) {
+  const ProducerInfo producer = *summary->producer;
+  auto session = shard.sessions.find(producer.id);
+  const bool forgotten = shard.evicted && producer.id <= *shard.evicted;
+  if (session == shard.sessions.end() && (producer.base_sequence != 0 || forgotten)) {
     return refuse(Errc::kUnknownProducer);
   }
-  if (session != shard.sessions.end() && next_append_time.epoch < session->second.epoch) {
+  if (session != shard.sessions.end() && producer.epoch < session->second.epoch) {
     return refuse(Errc::kProducerFenced);
   }
-  if (session != shard.sessions.end() && next_append_time.epoch > session->second.epoch) {
-    if (next_append_time.base_sequence != 0) return refuse(Errc::kOutOfSequence);
+  if (session != shard.sessions.end() && producer.epoch > session->second.epoch) {
+    if (producer.base_sequence != 0) return refuse(Errc::kOutOfSequence);
   } else if (session != shard.sessions.end()) {
-    for (const auto& done : session->second.window) {
-      if (done.first == next_append_time.base_sequence && done.count == summary->record_count) {
-        response.mutable_append()->set_base_offset(done.base.value());
-        response.mutable_append()->set_append_time_us(to_micros(done.time));
-        response.mutable_append()->set_duplicate(true);
-        return response;
-      }
+    if (const auto* const done =
+            session->second.find(producer.base_sequence, summary->record_count)) {
+      response.mutable_append()->set_base_offset(done->base.value());
+      response.mutable_append()->set_append_time_us(to_micros(done->time));
+      response.mutable_append()->set_duplicate(true);
+      return response;
     }
-    if (session->second.next_sequence != next_append_time.base_sequence) {
+    if (session->second.next_sequence != producer.base_sequence) {
       return refuse(Errc::kOutOfSequence);
     }
   }
@@ -209,14 +208,13 @@ wire::Response ModelCluster::append(Shard& shard, const wire::Request& request, 
       Offset(request.append().expected_offset()) != shard.next) {
     return refuse(Errc::kOffsetMismatch);
   }
-  auto& state = shard.sessions[next_append_time.id];
-  if (next_append_time.epoch != state.epoch) state = {};
-  state.epoch = next_append_time.epoch;
+  auto& state = shard.sessions[producer.id];
+  if (producer.epoch != state.epoch) state = {};
+  state.epoch = producer.epoch;
   const Offset base = store(shard, {payload.begin(), payload.end()}, *summary);
   state.next_sequence = static_cast<std::int32_t>(
-      (static_cast<std::uint64_t>(next_append_time.base_sequence) + summary->record_count) &
-      0x7FFFFFFFU);
-  state.window.push_back({.first = next_append_time.base_sequence,
+      (static_cast<std::uint64_t>(producer.base_sequence) + summary->record_count) & 0x7FFFFFFFU);
+  state.window.push_back({.first = producer.base_sequence,
                           .count = summary->record_count,
                           .base = base,
                           .time = shard.batches.back().append_time});
@@ -273,6 +271,13 @@ std::optional<ModelCluster::ModelReply> ModelCluster::read(Shard& shard,
   if (from == shard.next && body.wait_ms() > 0 && !body.has_close_us()) {
     return std::nullopt;
   }
+  return read_batches(shard, request);
+}
+
+ModelCluster::ModelReply ModelCluster::read_batches(const Shard& shard,
+                                                    const wire::Request& request) {
+  const wire::ReadRequest& body = request.read();
+  const Offset from(body.from_offset());
   ModelReply answer;
   answer.response.set_id(request.id());
   wire::ReadReply& reply = *answer.response.mutable_read();

@@ -54,6 +54,14 @@ class ModelCluster {
         WallTime time;
       };
       std::deque<Done> window;
+
+      // Returns the recent batch with this first sequence number and record count, or null.
+      [[nodiscard]] const Done* find(std::int32_t first, std::uint32_t count) const {
+        for (const Done& done : window) {
+          if (done.first == first && done.count == count) return &done;
+        }
+        return nullptr;
+      }
     };
     std::map<ProducerId, Session> sessions;
     // The highest evicted producer ID.
@@ -103,6 +111,8 @@ class ModelCluster {
   // Append time of the record before `offset`.
   [[nodiscard]] static std::optional<WallTime> time_before(const Shard& shard, Offset offset);
   std::optional<ModelReply> read(Shard& shard, const wire::Request& request);
+  // Builds the reply to a read that is valid and need not wait.
+  ModelReply read_batches(const Shard& shard, const wire::Request& request);
   wire::Response offsets(Shard& shard, const wire::Request& request);
   ModelReply bulk(const wire::Request& request);
   void bulk_read(const wire::BulkRequest& request, const wire::BulkShard& wanted, Shard& shard,

@@ -13,6 +13,7 @@
 #include "net/proto/client.pb.h"
 #include "net/rpc/rpc_server.h"
 #include "net/tls/tls_server.h"
+#include "net/wire/rpc_session.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"

@@ -50,78 +50,74 @@ struct Layer {
   Names third_parties;
 };
 
-const std::vector<Layer>& layers() {
-  static const std::vector<Layer> kLayers = {
-      {.name = "base", .files = kBase, .project = kBase, .third_parties = {}},
-      {.name = "raft core", .files = {"raft/"}, .project = {"raft/"}, .third_parties = {}},
-      {.name = "formats",
-       .files = kFormats,
-       .project = kBase + kFormats + Names{"raft/entry.h"},
-       .third_parties = kCompression + Names{"fmt/"}},
-      {.name = "query",
-       .files = kQuery,
-       .project = kBase + kFormats + kQuery,
-       .third_parties = {"fmt/", "boost/", "re2/", "utf8proc.h", "cctz/"}},
-      {.name = "object stores",
-       .files = {"storage/object/"},
-       .project = kBase + kFormats + Names{"storage/io/", "storage/object/", "storage/text/"},
-       .third_parties = {"fmt/", "boost/property_tree/", "curl/", "openssl/"}},
-      {.name = "column search",
-       .files = {"storage/columns/search/"},
-       .project = kBase + kFormats + kQuery + Names{"raft/entry.h", "storage/columns/"},
-       .third_parties = {"boost/container_hash/", "boost/unordered/", "re2/", "utf8proc.h",
-                         "xxhash.h"}},
-      // The log may use column files, so they know only the format of its segments.
-      {.name = "columns",
-       .files = {"storage/columns/"},
-       .project = kBase + kFormats +
-                  Names{"raft/entry.h", "storage/columns/", "storage/log/frame_codec.h",
-                        "storage/log/segment_index.h"},
-       .third_parties = kCompression + Names{"fmt/", "boost/unordered/"}},
-      {.name = "storage",
-       .files = {"storage/"},
-       // output.h for the hard state, which storage keeps.
-       .project =
-           kBase + kFormats + kLog + Names{"raft/entry.h", "raft/hard_state.h", "raft/output.h"},
-       .third_parties = kCompression + Names{"fmt/", "leveldb/", "utf8proc.h"}},
-      // Compiled by programs that use spdlog, not by the library.
-      {.name = "spdlog sink",
-       .files = {"net/client/logger/spdlog_sink.h"},
-       .project = {"storage/format/level.h", "net/client/logger/"},
-       .third_parties = {"spdlog/"}},
-      {.name = "net",
-       .files = {"net/"},
-       .project =
-           kBase + kFormats + kQuery +
-           Names{"raft/entry.h", "raft/membership.h", "raft/messages.h", "storage/io/sleep.h",
-                 "storage/log/log_position.h", "storage/object/", "net/"},
-       .third_parties = {"fmt/", "boost/", "google/", "openssl/", "xxhash.h"}},
-      {.name = "server core",
-       .files = kServerCore,
-       .project = Names{"raft/", "storage/text/units."} + kFormats + kLog + kServerCore + kPureNet,
-       .third_parties = {"fmt/", "google/", "xxhash.h"}},
-      {.name = "server front ends",
-       .files = {"server/http/", "server/kafka/"},
-       .project = {"raft/", "storage/", "net/", "server/"},
-       .third_parties = kCompression + Names{"fmt/", "boost/", "google/", "openssl/", "re2/"}},
-      {.name = "LogQL",
-       .files = {"server/logql/"},
-       .project = {"raft/base/", "storage/", "net/", "server/logql/"},
-       .third_parties = {"fmt/", "boost/", "re2/"}},
-      {.name = "server",
-       .files = {"server/"},
-       .project = {"raft/", "storage/", "net/", "server/"},
-       .third_parties = {"fmt/", "boost/", "google/", "CLI/", "toml++/", "openssl/", "curl/",
-                         "cjose/"}},
-      {.name = "cli",
-       .files = {"cli/"},
-       .project = kBase + Names{"raft/entry.h", "storage/", "net/", "cli/"},
-       // The baseline of the benchmark speaks the wire protocol; Boost.JSON reports by error_code.
-       .third_parties = {"fmt/", "boost/json", "boost/system/", "google/", "CLI/", "toml++/",
-                         "curl/", "re2/", "systemd/", "xxhash.h", "yaml-cpp/"}},
-  };
-  return kLayers;
-}
+const std::vector<Layer> kLayers = {
+    {.name = "base", .files = kBase, .project = kBase, .third_parties = {}},
+    {.name = "raft core", .files = {"raft/"}, .project = {"raft/"}, .third_parties = {}},
+    {.name = "formats",
+     .files = kFormats,
+     .project = kBase + kFormats + Names{"raft/entry.h"},
+     .third_parties = kCompression + Names{"fmt/"}},
+    {.name = "query",
+     .files = kQuery,
+     .project = kBase + kFormats + kQuery,
+     .third_parties = {"fmt/", "boost/", "re2/", "utf8proc.h", "cctz/"}},
+    {.name = "object stores",
+     .files = {"storage/object/"},
+     .project = kBase + kFormats + Names{"storage/io/", "storage/object/", "storage/text/"},
+     .third_parties = {"fmt/", "boost/property_tree/", "curl/", "openssl/"}},
+    {.name = "column search",
+     .files = {"storage/columns/search/"},
+     .project = kBase + kFormats + kQuery + Names{"raft/entry.h", "storage/columns/"},
+     .third_parties = {"boost/container_hash/", "boost/unordered/", "re2/", "utf8proc.h",
+                       "xxhash.h"}},
+    // The log may use column files, so they know only the format of its segments.
+    {.name = "columns",
+     .files = {"storage/columns/"},
+     .project = kBase + kFormats +
+                Names{"raft/entry.h", "storage/columns/", "storage/log/frame_codec.h",
+                      "storage/log/segment_index.h"},
+     .third_parties = kCompression + Names{"fmt/", "boost/unordered/"}},
+    {.name = "storage",
+     .files = {"storage/"},
+     // output.h for the hard state, which storage keeps.
+     .project =
+         kBase + kFormats + kLog + Names{"raft/entry.h", "raft/hard_state.h", "raft/output.h"},
+     .third_parties = kCompression + Names{"fmt/", "leveldb/", "utf8proc.h"}},
+    // Compiled by programs that use spdlog, not by the library.
+    {.name = "spdlog sink",
+     .files = {"net/client/logger/spdlog_sink.h"},
+     .project = {"storage/format/level.h", "net/client/logger/"},
+     .third_parties = {"spdlog/"}},
+    {.name = "net",
+     .files = {"net/"},
+     .project = kBase + kFormats + kQuery +
+                Names{"raft/entry.h", "raft/membership.h", "raft/messages.h", "storage/io/sleep.h",
+                      "storage/log/log_position.h", "storage/object/", "net/"},
+     .third_parties = {"fmt/", "boost/", "google/", "openssl/", "xxhash.h"}},
+    {.name = "server core",
+     .files = kServerCore,
+     .project = Names{"raft/", "storage/text/units."} + kFormats + kLog + kServerCore + kPureNet,
+     .third_parties = {"fmt/", "google/", "xxhash.h"}},
+    {.name = "server front ends",
+     .files = {"server/http/", "server/kafka/"},
+     .project = {"raft/", "storage/", "net/", "server/"},
+     .third_parties = kCompression + Names{"fmt/", "boost/", "google/", "openssl/", "re2/"}},
+    {.name = "LogQL",
+     .files = {"server/logql/"},
+     .project = {"raft/base/", "storage/", "net/", "server/logql/"},
+     .third_parties = {"fmt/", "boost/", "re2/"}},
+    {.name = "server",
+     .files = {"server/"},
+     .project = {"raft/", "storage/", "net/", "server/"},
+     .third_parties = {"fmt/", "boost/", "google/", "CLI/", "toml++/", "openssl/", "curl/",
+                       "cjose/"}},
+    {.name = "cli",
+     .files = {"cli/"},
+     .project = kBase + Names{"raft/entry.h", "storage/", "net/", "cli/"},
+     // The baseline of the benchmark speaks the wire protocol; Boost.JSON reports by error_code.
+     .third_parties = {"fmt/", "boost/json", "boost/system/", "google/", "CLI/", "toml++/", "curl/",
+                       "re2/", "systemd/", "xxhash.h", "yaml-cpp/"}},
+};
 
 // Adapters to the operating system and to LevelDB. The server core uses their interfaces instead.
 const Names kAdapters = {"storage/io/posix_file.h", "storage/io/sleep.h",
@@ -155,7 +151,7 @@ bool is_third_party(std::string_view target) {
 
 std::string violation(const Layer& layer, const Include& include) {
   const std::string target(include.target);
-  const std::string message = std::string(layer.name) + " must not include " + target;
+  std::string message = std::string(layer.name) + " must not include " + target;
   if (!include.quoted) {
     return is_third_party(target) && !matches(target, layer.third_parties) ? message : "";
   }
@@ -182,8 +178,8 @@ Findings check_layers(const Tree& tree) {
   Findings findings;
   for (const auto& [path, text] : tree.files()) {
     const auto layer = std::ranges::find_if(
-        layers(), [&](const Layer& candidate) { return matches(path, candidate.files); });
-    if (!is_source(path) || layer == layers().end()) {
+        kLayers, [&](const Layer& candidate) { return matches(path, candidate.files); });
+    if (!is_source(path) || layer == kLayers.end()) {
       continue;
     }
     int number = 0;

@@ -22,18 +22,18 @@ struct RetiredWord {
 
 // Only words without a standard meaning in this field. "Image", "packed" and "floor" have one.
 constexpr std::array kRetiredWords = std::to_array<RetiredWord>({
-    {"anew", "again"},
-    {"catalogue", "cluster metadata"},
-    {"finder", "search index"},
-    {"folder", "directory"},
-    {"lane", "reactor"},
-    {"seat", "hosted group"},
-    {"seated", "hosted"},
-    {"sieve", "index filter"},
-    {"somebody", "a named subject"},
-    {"upkeep", "housekeeping"},
-    {"verb", "command"},
-    {"whoever", "a named subject"},
+    {.word = "anew", .replacement = "again"},
+    {.word = "catalogue", .replacement = "cluster metadata"},
+    {.word = "finder", .replacement = "search index"},
+    {.word = "folder", .replacement = "directory"},
+    {.word = "lane", .replacement = "reactor"},
+    {.word = "seat", .replacement = "hosted group"},
+    {.word = "seated", .replacement = "hosted"},
+    {.word = "sieve", .replacement = "index filter"},
+    {.word = "somebody", .replacement = "a named subject"},
+    {.word = "upkeep", .replacement = "housekeeping"},
+    {.word = "verb", .replacement = "command"},
+    {.word = "whoever", .replacement = "a named subject"},
 });
 
 // Files that discuss the retired words.

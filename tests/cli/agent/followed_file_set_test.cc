@@ -32,6 +32,7 @@
 #include "cli/agent/sent_record_recovery.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "storage/format/record_fields.h"
 #include "tests/cli/fake_client.h"
 
 namespace lignum::cli {

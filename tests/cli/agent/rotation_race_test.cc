@@ -313,24 +313,27 @@ INSTANTIATE_TEST_SUITE_P(
                      testing::Values(Backlog::kNewFile, Backlog::kNewFileAfterRestart,
                                      Backlog::kEmptyFile)));
 
+// Lets the service plan or take 1 to 8 steps. It rotates only while `rotations_left` is positive.
+void run_service_burst(Simulation& simulation, Random& random, int& rotations_left) {
+  for (std::uint64_t steps = 1 + random.below(8); steps > 0; --steps) {
+    simulation.directory.now_ns += random.chance(1, 4) ? 30 * kMs : kMs / 10;
+    if (simulation.has_steps()) {
+      simulation.step();
+    } else if (random.chance(1, 2) && rotations_left-- > 0) {
+      simulation.plan_new_file();
+    } else {
+      simulation.plan_line();
+    }
+  }
+}
+
 // Interleaves single steps of the service with the agent's calls, stalls both, and kills the agent.
 std::vector<std::string> run_interleaved(Rotation rotation, std::uint64_t seed) {
   Random random(seed);
   Simulation simulation(rotation);
   const std::uint64_t calls_per_burst = 4 + random.below(60);
   int rotations_left = 0;
-  const auto work = [&] {
-    for (std::uint64_t steps = 1 + random.below(8); steps > 0; --steps) {
-      simulation.directory.now_ns += random.chance(1, 4) ? 30 * kMs : kMs / 10;
-      if (simulation.has_steps()) {
-        simulation.step();
-      } else if (random.chance(1, 2) && rotations_left-- > 0) {
-        simulation.plan_new_file();
-      } else {
-        simulation.plan_line();
-      }
-    }
-  };
+  const auto work = [&] { run_service_burst(simulation, random, rotations_left); };
   for (int round = 0; round < 2; ++round) {
     rotations_left = 4;
     simulation.directory.on_call = [&] {

@@ -206,7 +206,8 @@ TEST(RecordBuilderTest, SplitsOversizedLineIntoJoinableParts) {
   // The line consists of three-byte characters, none of which may be split.
   std::string line;
   while (line.size() < std::size_t{2} << 20) line += "\u20ac";
-  Read read = read_all("before\n" + line + "\nafter\n", {.fields = {{"host", "web1"}}});
+  Read read =
+      read_all("before\n" + line + "\nafter\n", {.fields = {{.name = "host", .value = "web1"}}});
   ASSERT_EQ(read.records.size(), 5U);
   EXPECT_EQ(value_of(read.records.front()), "before");
   EXPECT_EQ(value_of(read.records.back()), "after");
@@ -286,9 +287,9 @@ TEST(RecordBuilderTest, MasksExportedRecordsAfterDecodingBase64) {
 TEST(RecordBuilderTest, MasksASecretAtTheBoundaryOfTwoFragments) {
   const std::string before(ingest::ItemReader::kItemBytesMax - 12, ' ');
   const std::string after(std::size_t{1} << 17, ' ');
+  const std::string line = before + "password=hunter2" + after;
   std::string joined;
-  for (const std::string& part :
-       read_all(before + "password=hunter2" + after, masking({})).values()) {
+  for (const std::string& part : read_all(line, masking({})).values()) {
     joined += part;
   }
   EXPECT_TRUE(joined == before + "password=***" + after);

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/client/ingest/item_reader.h"
 #include "net/client/ingest/record_parser.h"
 #include "raft/base/error.h"
 #include "storage/format/level.h"

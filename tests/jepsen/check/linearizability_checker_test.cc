@@ -12,7 +12,6 @@
 #include <functional>
 #include <iterator>
 #include <optional>
-#include <string>
 #include <utility>
 #include <vector>
 

@@ -1,7 +1,5 @@
 // Mutates the reads of valid histories that select records by label, time or start position.
 
-#include "jepsen/check/reader_check.h"
-
 #include <gtest/gtest.h>
 
 #include <vector>

@@ -3,6 +3,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <array>
+#include <cstddef>
 #include <cstdint>
 #include <set>
 #include <string>
@@ -34,19 +36,18 @@ struct FakeRuns {
   std::set<InjectionId> needed{{.kind = 1, .number = 3}, {.kind = 2, .number = 6}};
 
   RunReport operator()(const RunPlan& plan) const {
+    constexpr std::array kKinds = {"pause", "power cut", "partition"};
     constexpr std::uint64_t kOfEach = 8;
     RunReport report;
     std::uint64_t of_needed = 0;
-    for (std::size_t kind = 0; kind < 3; ++kind) {
+    for (std::size_t kind = 0; kind < kKinds.size(); ++kind) {
       for (std::uint64_t number = 0; number < kOfEach; ++number) {
         const InjectionId id{.kind = kind, .number = number};
         if (plan.faults.only && !plan.faults.only->contains(id)) continue;
         of_needed += needed.contains(id) ? 1 : 0;
         // A run that crashes reports no injection IDs.
-        report.injected.push_back({.id = verdict == Verdict::kCrash ? InjectionId{} : id,
-                                   .what = kind == 0   ? "pause"
-                                           : kind == 1 ? "power cut"
-                                                       : "partition"});
+        report.injected.push_back(
+            {.id = verdict == Verdict::kCrash ? InjectionId{} : id, .what = kKinds[kind]});
       }
     }
     report.verdict = verdict;

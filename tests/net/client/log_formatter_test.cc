@@ -4,11 +4,11 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <stdlib.h>
+#include <time.h>
 
 #include <cstddef>
 #include <cstdint>
-#include <cstdlib>
-#include <ctime>
 #include <limits>
 #include <string>
 #include <string_view>
@@ -112,7 +112,7 @@ TEST(RecordBufferTest, TruncatesOversizedRecordAndReportsCutBytes) {
   const FieldView& last = record.fields.back();
   EXPECT_EQ(last.name, "cut_bytes");
   const std::size_t kept = bytes_of(record) - last.name.size() - last.value.size();
-  EXPECT_EQ(last.value, std::to_string(text.size() + 2000 * 1000 - kept));
+  EXPECT_EQ(last.value, std::to_string(text.size() + std::size_t{2000} * 1000 - kept));
 }
 
 }  // namespace

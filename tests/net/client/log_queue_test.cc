@@ -22,7 +22,7 @@ using std::chrono::seconds;
 using testing::ElementsAre;
 
 // Capacity for four one-character records.
-constexpr std::size_t kCapacity = 4 * 100;
+constexpr std::size_t kCapacity = std::size_t{4} * 100;
 
 class LogQueueTest : public testing::Test {
  protected:

@@ -13,18 +13,19 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <thread>
-#include <utility>
 #include <variant>
 #include <vector>
 
 #include <spdlog/logger.h>
 #include "net/client/client.h"
+#include "net/client/logger/log_field.h"
 #include "net/client/logger/log_record_encoding.h"
 #include "net/client/logger/sinks.h"
 #include "net/client/logger/spdlog_sink.h"
@@ -104,6 +105,8 @@ class ErrorRecorder {
   ConditionVariable changed_;
   Lines sentences_ GUARDED_BY(mutex_);
 };
+
+// NOLINTBEGIN(modernize-use-designated-initializers): the logger takes {name, value} pairs.
 
 TEST(LoggerTest, StoresLevelsFieldsAndTimesInOrder) {
   const ModelNode node;
@@ -352,6 +355,8 @@ TEST(SpdlogSinkTest, StoresSpdlogRecords) {
               ElementsAre("trace step 1 logger=cart", "critical disk 3 is hot logger=cart",
                           "error refused logger=cart source=cart.cc:42"));
 }
+
+// NOLINTEND(modernize-use-designated-initializers)
 
 }  // namespace
 }  // namespace lignum

@@ -3,20 +3,14 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include <cstdint>
 #include <optional>
 #include <string>
 
 #include "net/proto/client.pb.h"
-#include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
-#include "raft/base/types.h"
 #include "server/access/access_table.h"
-#include "server/group/data/data_group.h"
-#include "server/group/meta/meta_group.h"
 #include "server/service/call.h"
-#include "server/state/shard/record_age_tracker.h"
 #include "storage/format/feature_level.h"
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"

@@ -29,6 +29,7 @@ bool take_chunks(std::string_view framed, std::string& body) {
     const std::size_t line = framed.find("\r\n");
     if (line == std::string_view::npos) return false;
     std::size_t bytes = 0;
+    // NOLINTNEXTLINE(bugprone-suspicious-stringview-data-usage): the end is passed too.
     std::from_chars(framed.data(), framed.data() + line, bytes, 16);
     if (bytes == 0) return framed.starts_with("0\r\n\r\n");
     if (framed.size() < line + bytes + 4) return false;

@@ -16,7 +16,6 @@
 #include "server/kafka/protocol/consumer_messages.h"
 #include "server/kafka/protocol/record_messages.h"
 #include "server/kafka/protocol/topic_messages.h"
-#include "server/state/shard/consumer_table.h"
 #include "tests/server/batches.h"
 #include "tests/server/kafka/node_fixture.h"
 #include "tests/server/kafka/test_client.h"

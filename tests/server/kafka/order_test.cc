@@ -24,12 +24,14 @@
 #include "server/base/pending_request_counts.h"
 #include "server/group/data/data_group.h"
 #include "server/kafka/protocol/codec.h"
+#include "server/kafka/protocol/consumer_messages.h"
 #include "server/kafka/protocol/record_messages.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "tests/server/batches.h"
 #include "tests/server/kafka/memory_broker.h"
 #include "tests/server/kafka/test_client.h"
+#include "tests/server/kafka/wire.h"
 #include "tests/server/sim_node.h"
 
 namespace lignum::server::kafka {

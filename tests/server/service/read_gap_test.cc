@@ -16,7 +16,7 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/group/host/data_directory.h"
-#include "server/group/host/group_host.h"
+#include "server/group/host/host_context.h"
 #include "storage/io/file.h"
 #include "tests/server/batches.h"
 #include "tests/server/memory_log.h"

@@ -14,13 +14,11 @@
 #include <vector>
 
 #include "net/proto/commands.pb.h"
-#include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/membership.h"
-#include "server/access/access_table.h"
 #include "server/state/meta/meta_state.h"
 #include "server/state/meta/user_table.h"
 #include "storage/node/state_store.h"

@@ -29,7 +29,6 @@
 #include "server/access/access_table.h"
 #include "server/base/stream_validation.h"
 #include "server/state/meta/placement.h"
-#include "server/state/meta/stream_config.h"
 #include "storage/format/feature_level.h"
 #include "storage/node/state_store.h"
 #include "tests/server/entries.h"

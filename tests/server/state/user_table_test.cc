@@ -13,12 +13,12 @@
 #include <variant>
 #include <vector>
 
-#include "net/routing/routing_table.h"
 #include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
+#include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/external_identity.h"
 #include "server/state/meta/meta_state.h"

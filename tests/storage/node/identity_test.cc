@@ -7,7 +7,6 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
-#include <string>
 
 #include "jepsen/sim/env/sim_disk.h"
 #include "raft/base/error.h"

@@ -5,7 +5,6 @@
 #include <time.h>
 
 #include <optional>
-#include <string>
 #include <string_view>
 #include <tuple>
 #include <vector>
