@@ -7,6 +7,7 @@ import pty
 import secrets
 import subprocess
 import tempfile
+import unittest
 import urllib.parse
 import urllib.request
 
@@ -152,6 +153,7 @@ class Selection(NodeCase):
         self.logctl("erase", "app", f"--text={secret}", "--yes")
         self.assertEqual(self.logctl("read", "app", "-o", "cat").splitlines(), others)
 
+    @unittest.skipUnless(os.path.exists("/dev/pts/ptmx"), "/dev/pts is not mounted")
     def test_prompt_erases_only_after_the_stream_name_is_typed(self):
         self.logctl("append", "asked", "--create", stdin="secret\nkept\n")
         for answer, status, left in ("y", 2, "2"), ("asked", 0, "1"):
