@@ -117,7 +117,7 @@ endif()
 
 # Each kind has two precompiled headers. One has only third-party headers. The other adds the core
 # of the server, about 17,000 lines that nearly every file above it includes anyway. The release and
-# tsan presets and ./dev lint verify that files compile without them.
+# tsan presets verify that files compile without them.
 function(lignum_precompile name kind)
   file(CONFIGURE OUTPUT ${CMAKE_BINARY_DIR}/${name}.cc CONTENT "")
   add_library(${name} OBJECT EXCLUDE_FROM_ALL ${CMAKE_BINARY_DIR}/${name}.cc)

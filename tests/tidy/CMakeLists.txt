@@ -4,8 +4,8 @@ lignum_test(tidy_test
   LABELS tidy)
 target_compile_definitions(tidy_test PRIVATE LIGNUM_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
 
-# Checks that each header without a source file is self-contained. Other headers are checked by
-# their source file, which includes them first. ./dev lint builds this target.
+# Checks that each header without a source file is self-contained. .ci/run --full builds this
+# target.
 set(lone_headers "")
 foreach(layer raft storage net server cli jepsen)
   file(GLOB_RECURSE headers CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR}
@@ -21,6 +21,19 @@ foreach(layer raft storage net server cli jepsen)
 endforeach()
 add_library(headers_alone OBJECT EXCLUDE_FROM_ALL ${lone_headers})
 target_link_libraries(headers_alone PRIVATE lignum_flags lignum_wire_schema lignum_schema)
+
+# The plugin of ./dev lint. It links nothing, because clang-tidy has loaded clang's libraries already.
+if(LIGNUM_CLANG_HEADERS)
+  add_library(skip_system_headers MODULE EXCLUDE_FROM_ALL skip_system_headers.cc)
+  target_include_directories(skip_system_headers SYSTEM PRIVATE ${LIGNUM_CLANG_HEADERS})
+  target_link_libraries(skip_system_headers PRIVATE lignum_flags)
+  # LLVM's headers are written for this standard.
+  set_target_properties(skip_system_headers PROPERTIES CXX_STANDARD 17)
+  # The checks of macros and of include cycles see nothing of a precompiled header, so one source
+  # that includes the core of the server is checked without it.
+  set_source_files_properties(../server/service/balancer_test.cc DIRECTORY ../server
+    PROPERTIES SKIP_PRECOMPILE_HEADERS ON)
+endif()
 
 # The mutant patches must still match the sources.
 find_program(PYTHON3 python3)
