@@ -256,6 +256,7 @@ lignum_library(lignum_http FRONT_END
     http/worker_pool.cc
     http/http_server.cc
     http/connection.cc
+    http/web_socket.cc
     http/loki/labels_api.cc
     http/loki/metric_query.cc
     http/loki/query_api.cc
@@ -267,13 +268,11 @@ lignum_library(lignum_http FRONT_END
     http/api/stream_list.cc
     http/api/users.cc
     http/ui/page.cc
-    http/web_socket.cc
   PUBLIC lignum_service lignum_client lignum_process lignum_rpc lignum_sso lignum_tls
   PRIVATE lignum_cluster_view lignum_http_formats lignum_ingest lignum_query lignum_tail lignum_parse lignum_text
     Boost::headers Boost::json fmt::fmt OpenSSL::Crypto PkgConfig::XXHASH)
 # The WebSocket of Boost 1.83 (Debian 13) uses std::aligned_storage, which C++23 deprecates.
-set_source_files_properties(http/web_socket.cc PROPERTIES
-  COMPILE_OPTIONS -Wno-deprecated-declarations)
+target_compile_options(lignum_http PRIVATE -Wno-deprecated-declarations)
 file(GLOB page_files CONFIGURE_DEPENDS http/ui/index.html http/ui/*/*)
 set(page ${CMAKE_CURRENT_BINARY_DIR}/page.archive)
 add_custom_command(OUTPUT ${page}

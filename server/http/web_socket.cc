@@ -47,11 +47,12 @@ constexpr std::chrono::milliseconds kSocketPollInterval{100};
 constexpr std::size_t kReceivedBytesMax = std::size_t{64} << 10;
 constexpr std::size_t kReasonBytesMax = 100;
 
-beast::string_view view_of(std::string_view text) { return {text.data(), text.size()}; }
+beast::string_view beast_view(std::string_view text) { return {text.data(), text.size()}; }
 
 Upgrade upgrade_of(const Request& request) {
   Upgrade upgrade(beast::http::verb::get, "/", 11);
-  for (const auto& [name, value] : request.headers) upgrade.insert(view_of(name), view_of(value));
+  for (const auto& [name, value] : request.headers)
+    upgrade.insert(beast_view(name), beast_view(value));
   return upgrade;
 }
 
@@ -128,13 +129,12 @@ class TransportStream {
   }
 
   void attempt(Transfer transfer, Done done) {
-    using Status = Transport::Status;
     if (closed_) return done(asio::error::operation_aborted, 0);
     const auto [status, bytes] = transfer();
-    if (status == Status::kOk) return done({}, bytes);
-    if (status == Status::kClosed) return done(asio::error::eof, 0);
+    if (status == Transport::Status::kOk) return done({}, bytes);
+    if (status == Transport::Status::kClosed) return done(asio::error::eof, 0);
     descriptor_.async_wait(
-        status == Status::kWantRead ? Descriptor::wait_read : Descriptor::wait_write,
+        status == Transport::Status::kWantRead ? Descriptor::wait_read : Descriptor::wait_write,
         [this, transfer = std::move(transfer), done = std::move(done)](error_code error) mutable {
           if (error) return done(error, 0);
           attempt(std::move(transfer), std::move(done));
@@ -184,7 +184,7 @@ class WebSocket::Impl {
   void close(std::string_view why) {
     if (!open_) return;
     const beast::websocket::close_reason reason(beast::websocket::close_code::try_again_later,
-                                                view_of(why.substr(0, kReasonBytesMax)));
+                                                beast_view(why.substr(0, kReasonBytesMax)));
     run([&](auto done) { stream_.async_close(reason, done); });
   }
 

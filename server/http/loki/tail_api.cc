@@ -94,12 +94,12 @@ class LiveSender {
 
   // Blocks until the client is gone or the tail ends.
   void run(Tail& tail, const LokiQuery& query) {
-    constexpr std::chrono::milliseconds kIdleWait{100};
+    constexpr std::chrono::milliseconds kTailIdleWait{100};
     // Lines that arrive together are sent together, unless they keep arriving.
     constexpr std::size_t kItemsPerMessage = 1000;
     std::size_t items = 0;
     while (socket_.is_open()) {
-      const auto item = tail.next(items == 0 ? kIdleWait : std::chrono::milliseconds(0));
+      const auto item = tail.next(items == 0 ? kTailIdleWait : std::chrono::milliseconds(0));
       if (!item || std::holds_alternative<Tail::End>(*item)) {
         send_due(0);
         return socket_.close(item ? "the node is stopping" : item.error().message());
