@@ -7,7 +7,7 @@
 #include <filesystem>
 #include <fstream>
 #include <ios>
-#include <iterator>
+#include <sstream>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -36,8 +36,10 @@ bool is_skipped(const std::filesystem::path& path) {
 }
 
 std::string read_text(const std::filesystem::path& path) {
-  std::ifstream in(path, std::ios::binary);
-  return {std::istreambuf_iterator<char>(in), std::istreambuf_iterator<char>()};
+  // Every test reads the whole tree, which takes seconds with unoptimized stream iterators.
+  std::ostringstream text;
+  text << std::ifstream(path, std::ios::binary).rdbuf();
+  return std::move(text).str();
 }
 
 bool is_word_character(char c) {
@@ -114,7 +116,7 @@ Tree Tree::read(const std::filesystem::path& root) {
       it.disable_recursion_pending();
       continue;
     }
-    const std::string path = std::filesystem::relative(it->path(), root).string();
+    const std::string path = it->path().lexically_relative(root).string();
     if (it->is_regular_file() && is_text(it->path())) {
       tree.files_[path] = read_text(it->path());
     } else {
