@@ -29,7 +29,7 @@ lignum_test(simulator_tests
   LIBRARIES lignum_simulator
   LABELS sim)
 
-# Regression seeds, in tests of ten, so that they run in parallel. Only the first two are not slow.
+# Regression seeds, in tests of ten, so that they run in parallel. Only the first is not slow.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS sim/corpus.txt)
 file(READ sim/corpus.txt corpus)
 string(REGEX REPLACE "#[^\n]*" "" corpus "${corpus}")
@@ -43,7 +43,7 @@ foreach(first RANGE 0 ${last} 10)
   file(CONFIGURE OUTPUT ${part} CONTENT "${seeds}\n")
   add_test(NAME Simulator.Corpus.${first} COMMAND jepsen sim --corpus ${part})
   set(labels sim)
-  if(first GREATER_EQUAL 20)
+  if(first GREATER 0)
     list(APPEND labels slow)
   endif()
   set_tests_properties(Simulator.Corpus.${first} PROPERTIES LABELS "${labels}" TIMEOUT 1200 COST 30)
