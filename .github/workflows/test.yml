@@ -62,6 +62,7 @@ jobs:
       matrix:
         include:
           - {name: soak, command: ./dev soak 120}
+          - {name: fuzz, command: ./dev fuzz 120}
           - {name: full, command: .ci/run --full}
     runs-on: ubuntu-24.04
     timeout-minutes: 360
@@ -84,6 +85,14 @@ jobs:
           restore-keys: nightly-${{ matrix.name }}-
       - run: ./dev setup --dev
       - run: ${{ matrix.command }}
+      # The seeds and inputs that reproduce a failure. Commit the seeds, so that they block a release.
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: failures-${{ matrix.name }}
+          path: |
+            tests/jepsen/sim/open_seeds.txt
+            build/fuzz/corpus/fuzz_*-*
 
   dist:
     strategy:
