@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 #include <map>
 #include <memory>
 #include <optional>
@@ -241,7 +242,12 @@ class LogFixture {
 };
 
 inline bool same_entry(const Entry& a, const Entry& b) {
-  return a.header == b.header && std::ranges::equal(a.payload.bytes(), b.payload.bytes());
+  // std::ranges::equal compares std::byte one by one, which took most of the time of the tests that
+  // flip every byte of a log.
+  const Bytes left = a.payload.bytes();
+  const Bytes right = b.payload.bytes();
+  return a.header == b.header && left.size() == right.size() &&
+         (left.empty() || std::memcmp(left.data(), right.data(), left.size()) == 0);
 }
 
 // True when the model ever held this entry.
