@@ -248,7 +248,7 @@ function(lignum_test name)
   add_executable(${name} ${ARG_SOURCES})
   target_link_libraries(${name} PRIVATE ${ARG_LIBRARIES} lignum_test_main)
   lignum_unity(${name} 1000 ${ARG_SOURCES})
-  # With a sanitizer, optimizing a test takes longer than it saves.
+  # A sanitizer doubles the cost of optimizing, and those builds are usually run only once.
   if(stress IN_LIST ARG_LABELS AND NOT LIGNUM_SANITIZE)
     lignum_compile_as(${name} stress)
   else()
