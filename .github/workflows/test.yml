@@ -92,7 +92,7 @@ jobs:
           name: failures-${{ matrix.name }}
           path: |
             tests/jepsen/sim/open_seeds.txt
-            build/fuzz/corpus/fuzz_*-*
+            build/fuzz/*corpus/fuzz_*-*
 
   dist:
     strategy:
