@@ -50,24 +50,19 @@ Result<void> visit_raw_records(
   return {};
 }
 
-// `header` has no codec yet. zstd is the last resort, because older Kafka clients do not know it.
+// `header` has no codec yet.
 Result<std::vector<std::byte>> encode_compacted(BatchHeader header, Codec original, Bytes records) {
-  constexpr std::size_t kStoredBytesMax = kBatchBytesMax - kBatchHeaderBytes;
   // The bit lifts the limit on the compression ratio, which removing records can raise.
   if (records.size() > kBatchBytesMax) header.attributes |= kBatchErasedBit;
-  if (original == Codec::kNone) return encode_batch(header, records);
-  for (const Codec codec : {original, Codec::kZstd}) {
-    TRY_ASSIGN(stored, compress(codec, records));
-    if (records.size() <= std::min(stored.size(), kStoredBytesMax)) {
-      return encode_batch(header, records);
-    }
-    if (stored.size() > kStoredBytesMax) continue;
-    header.attributes |= static_cast<std::uint16_t>(codec);
-    return encode_batch(header, stored);
+  TRY_ASSIGN(stored, recompress(original, records, kBatchRecordsBytesMax));
+  if (!stored) {
+    return fail(Errc::kTooLarge,
+                fmt::format("the batch at offset {} exceeds {} bytes when it is compressed again",
+                            header.base_offset, kBatchBytesMax));
   }
-  return fail(Errc::kTooLarge,
-              fmt::format("the batch at offset {} exceeds {} bytes when it is compressed again",
-                          header.base_offset, kBatchBytesMax));
+  if (records.size() <= stored->bytes.size()) return encode_batch(header, records);
+  header.attributes |= static_cast<std::uint16_t>(stored->codec);
+  return encode_batch(header, stored->bytes);
 }
 
 }  // namespace

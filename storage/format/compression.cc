@@ -273,6 +273,27 @@ Result<Output> zstd(Bytes bytes, int level) {
   return output;
 }
 
+// Like `zstd --long`, this finds repetitions anywhere in a batch. The default window is 2 MiB.
+Result<Output> zstd_long(Bytes bytes) {
+  const std::unique_ptr<ZSTD_CCtx, std::size_t (*)(ZSTD_CCtx*)> context(ZSTD_createCCtx(),
+                                                                        ZSTD_freeCCtx);
+  const auto set = [&context](ZSTD_cParameter parameter, int value) {
+    return ZSTD_isError(ZSTD_CCtx_setParameter(context.get(), parameter, value)) == 0U;
+  };
+  if (!context || !set(ZSTD_c_windowLog, kZstdWindowLogMax) ||
+      !set(ZSTD_c_enableLongDistanceMatching, 1)) {
+    return fail(Errc::kInternal, "zstd: no compression context");
+  }
+  Output output(ZSTD_compressBound(bytes.size()));
+  const std::size_t length =
+      ZSTD_compress2(context.get(), output.data(), output.size(), bytes.data(), bytes.size());
+  if (ZSTD_isError(length) != 0U) {
+    return fail(Errc::kInternal, std::string("zstd: ") + ZSTD_getErrorName(length));
+  }
+  output.resize(length);
+  return output;
+}
+
 Result<Output> zstd_decompress(Bytes bytes, Frames frames, const OutputLimit& limit) {
   const std::unique_ptr<ZSTD_DCtx, std::size_t (*)(ZSTD_DCtx*)> context(ZSTD_createDCtx(),
                                                                         ZSTD_freeDCtx);
@@ -351,6 +372,24 @@ Result<std::vector<std::byte>> compress(Codec codec, Bytes bytes) {
       return zstd(bytes, ZSTD_CLEVEL_DEFAULT);
   }
   return fail(Errc::kInternal, "unknown codec");
+}
+
+Result<std::optional<Recompressed>> recompress(Codec original, Bytes bytes, std::size_t bytes_max) {
+  // The original codec comes first, because older Kafka clients do not know zstd.
+  TRY_ASSIGN(same, compress(original, bytes));
+  if (same.size() <= bytes_max) return Recompressed{.codec = original, .bytes = std::move(same)};
+  if (bytes.size() <= bytes_max) {
+    return Recompressed{.codec = Codec::kNone, .bytes = Output(bytes.begin(), bytes.end())};
+  }
+  // A larger window does not always give a smaller result, and every batch that version 1.0.0 could
+  // rewrite with the default window must stay readable.
+  for (const bool long_window : {false, true}) {
+    if (!long_window && original == Codec::kZstd) continue;
+    TRY_ASSIGN(stored, long_window ? zstd_long(bytes) : compress(Codec::kZstd, bytes));
+    if (stored.size() > bytes_max) continue;
+    return Recompressed{.codec = Codec::kZstd, .bytes = std::move(stored)};
+  }
+  return std::nullopt;
 }
 
 Result<std::vector<std::byte>> compress_fast(Bytes bytes) { return zstd(bytes, 1); }

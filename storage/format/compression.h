@@ -34,6 +34,18 @@ enum class Codec : std::uint8_t { kNone = 0, kGzip = 1, kSnappy = 2, kLz4 = 3, k
 // kNone copies the bytes. Fails only with kInternal, if the compression library fails.
 [[nodiscard]] Result<std::vector<std::byte>> compress(Codec codec, Bytes bytes);
 
+struct Recompressed {
+  Codec codec = Codec::kNone;
+  std::vector<std::byte> bytes;
+};
+
+// Compresses the records of a batch again after some have changed. Returns the first result that
+// has at most `bytes_max` bytes: with the `original` codec, without a codec, with zstd, or with
+// zstd's largest allowed window. Returns nullopt if none fits, which implies that `bytes` itself
+// exceeds `bytes_max`. Fails like compress().
+[[nodiscard]] Result<std::optional<Recompressed>> recompress(Codec original, Bytes bytes,
+                                                             std::size_t bytes_max);
+
 // As compress() with kZstd, at level 1: up to twice as fast, and a little larger.
 [[nodiscard]] Result<std::vector<std::byte>> compress_fast(Bytes bytes);
 

@@ -34,6 +34,9 @@ namespace lignum {
 inline constexpr std::size_t kBatchHeaderBytes = 61;
 inline constexpr std::size_t kRecordBytesMax = std::size_t{1} << 20;
 inline constexpr std::size_t kBatchBytesMax = std::size_t{8} << 20;
+// The room for records in a batch. Records that fit uncompressed can always be stored again after
+// an erasure or a compaction. Larger ones depend on how well the node can compress them.
+inline constexpr std::size_t kBatchRecordsBytesMax = kBatchBytesMax - kBatchHeaderBytes;
 // Limits of the decompressed size of a batch. Up to kBatchBytesMax there is no other limit, so a
 // batch that is legal uncompressed is legal compressed. Above that, a batch may not expand by more
 // than kDecompressRatioMax.

@@ -26,8 +26,6 @@ namespace lignum {
 
 namespace {
 
-constexpr std::size_t kRecordsBytesMax = kBatchBytesMax - kBatchHeaderBytes;
-
 // Without a header, a placeholder is never larger than the record that it replaces.
 void append_placeholder(const RecordFields& record, std::optional<std::string_view> header,
                         std::vector<std::byte>& out) {
@@ -77,15 +75,23 @@ Result<ReplacedRecords> replace_records(const BatchReader& reader, const OffsetS
   return replaced;
 }
 
-// Keeps the codec if the result fits, because older Kafka clients do not know zstd.
-Result<std::vector<std::byte>> assemble_batch(Bytes original, Codec original_codec, Bytes records) {
-  for (const Codec codec : {original_codec, Codec::kZstd}) {
-    TRY_ASSIGN(stored, compress(codec, records));
-    if (stored.size() <= kRecordsBytesMax) return make_erased_batch(original, codec, stored);
+// Returns placeholders that differ only in their offsets, and so compress to a few bytes each.
+std::vector<std::byte> uniform_placeholders(std::uint32_t count) {
+  std::vector<std::byte> records;
+  RecordFields fields;
+  for (std::uint32_t i = 0; i < count; ++i) {
+    fields.offset_delta = i;
+    append_placeholder(fields, std::nullopt, records);
   }
+  return records;
+}
+
+Result<std::vector<std::byte>> assemble_batch(Bytes original, Codec original_codec, Bytes records) {
+  TRY_ASSIGN(stored, recompress(original_codec, records, kBatchRecordsBytesMax));
+  if (stored) return make_erased_batch(original, stored->codec, stored->bytes);
   return fail(Errc::kTooLarge,
               fmt::format("the batch at offset {} exceeds {} bytes once its records are erased; "
-                          "erase more of its records, or trim the shard",
+                          "erase all of its records, or trim the shard",
                           base_offset_of(original).value(), kBatchBytesMax));
 }
 
@@ -97,12 +103,19 @@ Result<bool> erase_records(Entry& batch, const OffsetSet& erased) {
   TRY_ASSIGN(reader, BatchReader::open(batch.payload.bytes()));
   TRY_ASSIGN(replaced, replace_records(reader, erased, kErasedHeader));
   if (!replaced.changed) return false;
-  if (replaced.bytes.size() > std::max(kRecordsBytesMax, reader.remaining().size())) {
+  if (replaced.bytes.size() > std::max(kBatchRecordsBytesMax, reader.remaining().size())) {
     TRY_ASSIGN(shorter, replace_records(reader, erased, std::nullopt));
     replaced = std::move(shorter);
   }
   const Codec codec = reader.header().codec().value_or(Codec::kNone);
-  TRY_ASSIGN(bytes, assemble_batch(batch.payload.bytes(), codec, replaced.bytes));
+  auto assembled = assemble_batch(batch.payload.bytes(), codec, replaced.bytes);
+  if (!assembled && erased.count_in(offsets_of(header)) == header.record_count) {
+    // The timestamps of a million tiny records can fill a batch by themselves. They are given up,
+    // because callers rely on being able to erase a whole batch.
+    assembled =
+        assemble_batch(batch.payload.bytes(), codec, uniform_placeholders(header.record_count));
+  }
+  TRY_ASSIGN(bytes, std::move(assembled));
   if (!header.original) {
     header.original = EntryHeader::Original{.payload_bytes = header.payload_bytes,
                                             .payload_crc = header.payload_crc};

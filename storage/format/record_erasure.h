@@ -31,7 +31,8 @@ inline constexpr std::size_t kEraseRangesMax = 10'000;
 // Replaces the records of a kBatch entry that have one of the offsets `erased` by placeholders, and
 // updates its header (EntryHeader::original). The other records keep their bytes. Returns false if
 // there was nothing to replace. Fails like BatchReader, or with kTooLarge if the records cannot be
-// compressed to kBatchBytesMax again; the entry is then unchanged.
+// compressed to kBatchBytesMax again; the entry is then unchanged. That can happen only if they
+// exceed kBatchRecordsBytesMax uncompressed, and only if some of them remain.
 [[nodiscard]] Result<bool> erase_records(Entry& batch, const OffsetSet& erased);
 
 }  // namespace lignum

@@ -25,6 +25,7 @@
 #include "raft/entry.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
+#include "storage/format/compacted_chunk.h"
 #include "storage/format/compression.h"
 #include "storage/format/offset_set.h"
 #include "storage/format/record.h"
@@ -211,6 +212,32 @@ TEST(RecordErasure, BatchStaysReadableIfItThenCompressesBeyondTheRatioLimit) {
   Entry batch = entry_of(builder, Codec::kZstd);
   ASSERT_EQ(erase_records(batch, range(kBase, kBase + 1)), true);
   EXPECT_EQ(visible_records(batch).size(), 10U);
+}
+
+TEST(RecordErasure, BatchWithDistantRepetitionsCanBeErasedAndCompacted) {
+  Random random(1, "noise");
+  std::vector<std::byte> noise(3'000'000);
+  for (std::byte& byte : noise) byte = static_cast<std::byte>(random.below(256));
+  BatchBuilder builder({.batch_bytes_max = kDecompressedBytesMax});
+  for (std::size_t i = 0; i < 24; ++i) {
+    const Bytes value = Bytes(noise).subspan(i % 6 * 500'000, 500'000);
+    ASSERT_TRUE(builder.add({.key = std::nullopt, .value = value, .headers = {}}));
+  }
+  // A producer would send these 12 MB in 3 MB, with `zstd --long`.
+  Entry batch = entry_of(builder, Codec::kNone);
+  const auto compacted =
+      compact_batch(batch, [](const KeyedRecord& record) { return record.offset > Offset(kBase); });
+  ASSERT_EQ(erase_records(batch, range(kBase, kBase + 1)), true);
+  for (const Entry& rewritten : {batch, compacted.value().batch.value_or(Entry())}) {
+    EXPECT_LE(rewritten.payload.size(), kBatchBytesMax);
+    EXPECT_EQ(visible_records(rewritten).size(), 23U);
+  }
+}
+
+TEST(RecordErasure, RecordsThatEveryCodecExpandsAreStoredWithoutOne) {
+  const Bytes records = std::as_bytes(std::span("incompressible"));
+  const auto stored = recompress(Codec::kGzip, records, records.size()).value();
+  EXPECT_TRUE(stored && stored->codec == Codec::kNone);
 }
 
 }  // namespace
