@@ -81,9 +81,19 @@ Result<BatchSummary> validate_and_timestamp(const Router& router, Call& call) {
   return validate_batch(call.payload.bytes());
 }
 
-// Compaction keeps the newest record of each key, so a record without one has no meaning there.
-Result<void> check_keys(const net::StreamRoute& stream, Bytes batch) {
+// Refuses a batch that compaction could not process. Compaction keeps the newest record of each
+// key, so a record without one has no meaning there.
+Result<void> check_compactable(const net::StreamRoute& stream, Bytes batch,
+                               const BatchSummary& summary) {
   if (!requires_keys(stream)) return {};
+  // Any subset of the records may remain, and the node may compress it worse than the producer did.
+  // Keeping such a batch whole would bring its old values back once their tombstones expire.
+  if (const std::size_t bytes = summary.bytes + summary.saved_bytes; bytes > kBatchBytesMax) {
+    return fail(Errc::kTooLarge,
+                fmt::format("stream '{}' has cleanup.policy=compact, so a batch is limited to {} "
+                            "bytes before compression, but this one has {}; send smaller batches",
+                            stream.name, kBatchBytesMax, bytes));
+  }
   TRY_ASSIGN(reader, BatchReader::open(batch));
   while (true) {
     TRY_ASSIGN(record, reader.next());
@@ -113,8 +123,8 @@ void serve_append(const ServiceContext& context, Call call, Respond respond) {
   if (!call.caller.acts_for_others) {
     charge_bytes(context, call.caller, RateLimits::Flow::kWrite, summary->saved_bytes);
   }
-  if (const auto keyed = check_keys(**stream, call.payload.bytes()); !keyed) {
-    return respond(failure(keyed.error()));
+  if (const auto valid = check_compactable(**stream, call.payload.bytes(), *summary); !valid) {
+    return respond(failure(valid.error()));
   }
   if (const auto& producer = summary->producer; producer) {
     const auto known = check_producer(router, producer->id);

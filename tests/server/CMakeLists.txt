@@ -49,7 +49,7 @@ lignum_test(server_move_tests
   LIBRARIES lignum_service lignum_client lignum_sim lignum_peer
   LABELS server)
 lignum_test(server_erase_tests
-  SOURCES group/erase_test.cc
+  SOURCES group/compactor_test.cc group/erase_test.cc
   LIBRARIES lignum_service lignum_client lignum_sim lignum_peer
   LABELS server)
 lignum_test(server_compaction_tests

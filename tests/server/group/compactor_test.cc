@@ -1,0 +1,62 @@
+// Tests compacted streams on a simulated node: what they refuse, and when they are compacted.
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "server/service/call.h"
+#include "server/state/meta/stream_config.h"
+#include "tests/server/dense_batch.h"
+#include "tests/server/move_fixture.h"
+#include "tests/server/sim_cluster.h"
+#include "tests/server/sim_node.h"
+
+namespace lignum::server::testing {
+namespace {
+
+class CompactorTest : public ::testing::Test {
+ protected:
+  void SetUp() override {
+    cluster.cell(0).groups = 2;
+    ASSERT_TRUE(cluster.start_all());
+    wire::Request create = create_request("table");
+    create.mutable_create_stream()->set_shards(1);
+    stream = cluster.make_stream(create, GroupId(2)).value_or(0);
+    ASSERT_NE(stream, 0U);
+    greet(cluster);
+    clients = std::make_unique<InternalClients>(cluster);
+  }
+  ServiceReply ask(wire::Request request, std::vector<std::byte> payload = {}) {
+    return clients->call(0, std::move(request), std::move(payload));
+  }
+  static wire::Request compact_request(ConfigChanges config = {}) {
+    config.emplace("cleanup.policy", "compact");
+    wire::Request request;
+    request.mutable_change_stream()->set_name("table");
+    encode_config(config, *request.mutable_change_stream()->mutable_config());
+    return request;
+  }
+
+  SimCluster cluster{1};
+  std::unique_ptr<InternalClients> clients;
+  std::uint64_t stream = 0;
+};
+
+TEST_F(CompactorTest, RefusesABatchThatFitsOnlyCompressed) {
+  ASSERT_EQ(code_of(ask(compact_request())), Errc{});
+  const ServiceReply reply = ask(append_request(stream, 0), make_dense_batch());
+  EXPECT_EQ(code_of(reply), Errc::kTooLarge);
+  EXPECT_THAT(reply.response.failure().message(), ::testing::HasSubstr("before compression"));
+}
+
+}  // namespace
+}  // namespace lignum::server::testing
