@@ -232,6 +232,24 @@ Result<schema::BundleRecord> RaftGroupBackup::put(BundleWriter writer, WallTime 
   return bundle;
 }
 
+Result<void> RaftGroupBackup::hide_erased(Entry& batch) {
+  const ShardKey key = batch.header.shard;
+  const auto erased = erased_.find(key);
+  if (erased == erased_.end()) return {};
+  const auto replaced = erase_records(batch, erased->second);
+  if (replaced) return {};
+  if (replaced.error().code() != Errc::kTooLarge) return std::unexpected(replaced.error());
+  // The cluster cannot serve this batch either. Placeholders mark the gap, because a missing batch
+  // would mean that all earlier records of the shard were deleted.
+  const OffsetRange offsets = offsets_of(batch.header);
+  TRY(erase_records(batch, OffsetSet(std::vector{offsets})));
+  warnings_.push_back(
+      fmt::format("offsets {} to {} of shard {}/{} are left out of this and later backups: {}",
+                  offsets.from.value(), offsets.to.value() - 1, key.stream.value(),
+                  key.shard.value(), replaced.error().message()));
+  return {};
+}
+
 Result<RaftGroupBackup::Bundles> RaftGroupBackup::copy_range(WallTime after, WallTime until) {
   Bundles bundles;
   BundleWriter writer(deps_.group);
@@ -244,9 +262,7 @@ Result<RaftGroupBackup::Bundles> RaftGroupBackup::copy_range(WallTime after, Wal
       records += batch.header.record_count;
       bytes += batch.header.payload_bytes;
       if (batch.header.append_time > known_until_) chain_tracker_.add(batch);
-      if (const auto erased = erased_.find(batch.header.shard); erased != erased_.end()) {
-        TRY(erase_records(batch, erased->second));
-      }
+      TRY(hide_erased(batch));
       TRY(writer.add(batch));
       if (writer.bytes() < deps_.bundle_bytes) continue;
       const WallTime end = batch.header.append_time;

@@ -131,6 +131,9 @@ class RaftGroupBackup {
   [[nodiscard]] bool holds_erased_records(const schema::BundleRecord& bundle) const;
   // Selects the bundles to copy again.
   [[nodiscard]] std::vector<bool> choose(const schema::BundleList& last) const;
+  // Replaces the erased records of a batch by placeholders. If the other records no longer fit into
+  // a batch, replaces them too and adds a warning.
+  [[nodiscard]] Result<void> hide_erased(Entry& batch);
   [[nodiscard]] Result<Bundles> copy_range(WallTime after, WallTime until);
   [[nodiscard]] Result<schema::BundleRecord> put(BundleWriter writer, WallTime after,
                                                  WallTime until);

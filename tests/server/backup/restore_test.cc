@@ -46,6 +46,7 @@
 #include "storage/text/units.h"
 #include "tests/server/batches.h"
 #include "tests/server/cluster_fixture.h"
+#include "tests/server/dense_batch.h"
 #include "tests/server/kafka/memory_broker.h"
 #include "tests/server/kafka/test_client.h"
 #include "tests/server/move_fixture.h"
@@ -215,6 +216,36 @@ TEST_F(RestoreTest, KeepsErasedRecordsErased) {
   for (std::uint32_t number = 1; number <= kGroups; ++number) {
     EXPECT_EQ(shards_of(*restored, GroupId(number)), shards_of(cluster, GroupId(number)));
   }
+}
+
+TEST_F(RestoreTest, BatchThatCannotBeRewrittenCostsOnlyItsOwnRecords) {
+  ASSERT_EQ(append(cluster, 3, 1), std::nullopt);
+  ASSERT_FALSE(ask(cluster, append_request(stream, 3), make_dense_batch()).error);
+  ASSERT_EQ(append(cluster, 3, 1), std::nullopt);
+  // The state claims that offset 1 is erased, as a leader of version 1.0.0 would have allowed.
+  net::ClusterReader reader([this](const wire::Request& request) {
+    net::CallResult result = ask(cluster, request);
+    if (!request.read_group().has_state()) return result;
+    schema::GroupState state;
+    EXPECT_TRUE(state.ParseFromArray(result.payload.bytes().data(),
+                                     static_cast<int>(result.payload.size())));
+    for (schema::ShardEnd& shard : *state.mutable_shards()) {
+      if (shard.stream() == stream && shard.shard() == 3) shard.mutable_erased()->Resize(2, 1);
+    }
+    std::vector<std::byte> bytes(state.ByteSizeLong());
+    EXPECT_TRUE(state.SerializeToArray(bytes.data(), static_cast<int>(bytes.size())));
+    result.payload = Payload(std::move(bytes));
+    return result;
+  });
+  const net::BackupResult outcome = net::make_backup(reader, store, {}).value();
+  ASSERT_TRUE(outcome.complete());
+  EXPECT_THAT(outcome.warnings, ::testing::ElementsAre(HasSubstr("offsets 1 to 88 of shard")));
+  backup = outcome.backup;
+  auto disk = std::make_shared<jepsen::SimDisk>();
+  ASSERT_TRUE(restore(*disk));
+  const net::CallResult read = ask(*serve(disk), read_request(stream, 3, 0));
+  EXPECT_EQ(read.response.read().next_offset(), kDenseRecords + 2);
+  EXPECT_LT(read.payload.size(), 10'000U);
 }
 
 TEST_F(RestoreTest, RestoresEveryRecordUnchanged) {
