@@ -45,6 +45,7 @@ lignum_library(lignum_group
     group/data/compaction_job.cc
     group/data/compactor.cc
     group/data/data_group.cc
+    group/data/erase_admission.cc
     group/data/erasing_collector.cc
     group/data/evictor.cc
     group/data/idle_log_maintenance.cc

@@ -109,6 +109,22 @@ std::vector<SizeRequest> size_requests(std::span<StreamDescription> streams) {
   return requests;
 }
 
+// Returns the first of the sorted `records`, as many as one erase request should name. The leader
+// reads each batch in which a range of offsets begins or ends, and must do so within the deadline.
+std::span<const RecordPosition> next_erase_part(std::span<const RecordPosition> records) {
+  constexpr std::size_t kScatteredBatchesMax = 500;
+  records = records.first(std::min(records.size(), kEraseRangesMax));
+  std::size_t batches = 0;
+  WallTime counted;
+  for (std::size_t i = 1; i < records.size(); ++i) {
+    if (records[i].offset == records[i - 1].offset.next() || records[i].append_time == counted)
+      continue;
+    counted = records[i].append_time;
+    if (++batches == kScatteredBatchesMax) return records.first(i);
+  }
+  return records;
+}
+
 }  // namespace
 
 Result<wire::StreamInfo> AdminClient::resolve(std::string_view name) {
@@ -347,7 +363,7 @@ Result<void> AdminClient::erase(std::string_view stream, ShardNumber shard,
   TRY_ASSIGN(info, resolve(stream));
   std::ranges::sort(records, {}, &RecordPosition::offset);
   for (std::span<const RecordPosition> rest = records; !rest.empty();) {
-    const auto part = rest.first(std::min(rest.size(), kEraseRangesMax));
+    const auto part = next_erase_part(rest);
     rest = rest.subspan(part.size());
     std::vector<OffsetRange> ranges;
     ranges.reserve(part.size());

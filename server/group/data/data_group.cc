@@ -212,6 +212,7 @@ void DataGroup::on_admitting() {
 
 void DataGroup::on_leadership_lost() {
   admission_.end();
+  erase_admission_.end();
   compactor_.end();
   mover_.end();
   coordinator_.end();
@@ -661,7 +662,15 @@ void DataGroup::erase(const EraseRequest& request, Reply<Done> reply) {
     if (!confirmed) return reply(confirmed);
     if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
     if (const auto checked = check_erase(request); !checked) return reply(refuse(checked.error()));
-    propose_erase(request, std::move(reply));
+    erase_admission_.admit(request, [this, alive = alive(), request, reply = std::move(reply)](
+                                        const Result<void>& admitted) mutable {
+      if (!*alive) return reply(refuse(Errc::kShuttingDown, "the node is shutting down"));
+      if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
+      // The shard may have changed while its batches were read.
+      const auto valid = admitted ? check_erase(request) : admitted;
+      if (!valid) return reply(refuse(valid.error()));
+      propose_erase(request, std::move(reply));
+    });
   });
 }
 
@@ -701,6 +710,7 @@ void DataGroup::propose_erase(const EraseRequest& request, Reply<Done> reply) {
   const auto id =
       propose_command(encode_erase_records(request.shard, request.offsets), EntryUse::kFreesSpace);
   if (!id) return reply(refuse(id.error()));
+  erase_admission_.proposed(request, id->index);
   reply_after(std::optional(*id), request.deadline,
               [is_erased, group = replica_.group(),
                reply = std::move(reply)](const std::expected<Done, Refusal>& applied) mutable {

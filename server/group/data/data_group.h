@@ -33,6 +33,7 @@
 #include "server/base/waiters.h"
 #include "server/consumers/coordinator.h"
 #include "server/group/data/compactor.h"
+#include "server/group/data/erase_admission.h"
 #include "server/group/data/evictor.h"
 #include "server/group/data/idle_log_maintenance.h"
 #include "server/group/data/load_meter.h"
@@ -150,7 +151,8 @@ class DataGroup final : public Group {
   void trim(ShardKey shard, Offset before, MonotonicTime deadline, Reply<TrimOutcome> reply);
   // Erases records, and replies once this replica hides them. The errors are kOffsetOutOfRange if
   // an offset is not below the watermark, kOtherHistory if the last record is not the one that the
-  // client has read, and kTooLarge at ShardState::kErasedRangesMax. Nothing is erased then.
+  // client has read, and kTooLarge at ShardState::kErasedRangesMax or if EraseAdmission refuses.
+  // Nothing is erased then.
   void erase(const EraseRequest& request, Reply<Done> reply);
 
   // Makes the shards of this group match the routing table `table`, which assigns `wanted` to it:
@@ -271,6 +273,7 @@ class DataGroup final : public Group {
   ShardState* const state_;
   Admission admission_;
   ShardReader reader_;
+  EraseAdmission erase_admission_{replica_, env_, *state_, reader_};
   ShardChangeNotifier changes_{replica_, env_, reader_};
   ShardMover mover_;
   LoadMeter load_;

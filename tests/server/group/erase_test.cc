@@ -29,6 +29,7 @@
 #include "storage/format/record.h"
 #include "storage/format/record_batch_reader.h"
 #include "tests/server/batches.h"
+#include "tests/server/dense_batch.h"
 #include "tests/server/move_fixture.h"
 #include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
@@ -234,6 +235,20 @@ TEST_F(EraseTest, RefusesOffsetsThatAreNotTheRecordsThatWereRead) {
   request.mutable_erase()->set_last_append_us(appended);
   EXPECT_TRUE(ask(request).response.has_erase());
   EXPECT_THAT(values(0), ElementsAre("kept1"));
+}
+
+TEST_F(EraseTest, RefusesAnErasureAfterWhichItsBatchWouldNotFit) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  append(2, "word");
+  ASSERT_EQ(code_of(clients->call(leader(), append_request(stream, 0), make_dense_batch())),
+            Errc{});
+  // Only the last offset of the range is in the dense batch.
+  EXPECT_EQ(code_of(ask(erase_request(stream, 1, 2))), Errc::kTooLarge);
+  EXPECT_EQ(values(leader()).size(), 2 + kDenseRecords);
+  trim(3);
+  EXPECT_EQ(code_of(ask(erase_request(stream, 2, 1))), Errc::kTooLarge);
+  erase(2, kDenseRecords);
+  EXPECT_THAT(values(leader(), "", 3), IsEmpty());
 }
 
 TEST_F(EraseTest, TrimInsideABatchDoesNotRevealItsErasedRecords) {

@@ -1,0 +1,135 @@
+#include "server/group/data/erase_admission.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <expected>
+#include <memory>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "server/base/env.h"
+#include "server/group/requests.h"
+#include "server/state/shard/shard_state.h"
+#include "storage/format/offset_set.h"
+#include "storage/format/record_batch.h"
+#include "storage/format/record_batch_reader.h"
+#include "storage/format/record_erasure.h"
+
+namespace lignum::server {
+
+namespace {
+
+// Returns the lowest offset from `from` on that is the first or the last of a range. Only a batch
+// with such an offset can be erased in part, and erasing a whole batch always succeeds.
+std::optional<Offset> next_range_edge(const OffsetSet& offsets, Offset from) {
+  const auto ranges = offsets.ranges();
+  const auto range = std::ranges::upper_bound(ranges, from, {}, &OffsetRange::to);
+  if (range == ranges.end()) return std::nullopt;
+  return range->from >= from ? range->from : Offset(range->to.value() - 1);
+}
+
+// Erases `offsets` from those batches that might not fit afterwards. Returns true if there is one.
+Result<bool> erase_from_large_batches(std::vector<Entry> batches, const OffsetSet& offsets) {
+  bool found = false;
+  for (Entry& batch : batches) {
+    TRY_ASSIGN(reader, BatchReader::open(batch.payload.bytes()));
+    if (reader.remaining().size() <= kBatchRecordsBytesMax) continue;
+    found = true;
+    const auto erased = erase_records(batch, offsets);
+    if (erased) continue;
+    const OffsetRange range = offsets_of(batch.header);
+    return fail(erased.error().code(),
+                fmt::format("cannot erase only some of the offsets {} to {}: {}",
+                            range.from.value(), range.to.value() - 1, erased.error().message()));
+  }
+  return found;
+}
+
+}  // namespace
+
+struct EraseAdmission::Trial {
+  EraseRequest request;
+  Decided decided;
+  // The offsets that were already erased when the trial began.
+  OffsetSet erased_before;
+  // The batches below this offset have passed.
+  Offset position{};
+  bool has_large_batch = false;
+};
+
+void EraseAdmission::admit(const EraseRequest& request, Decided decided) {
+  const Shard* const shard = state_.find(request.shard);
+  if (shard == nullptr || shard->erased.includes(request.offsets)) return decided({});
+  read_next(std::make_shared<Trial>(
+      Trial{.request = request, .decided = std::move(decided), .erased_before = shard->erased}));
+}
+
+void EraseAdmission::proposed(const EraseRequest& request, Index index) {
+  in_flight_.push_back({.index = index, .shard = request.shard});
+}
+
+void EraseAdmission::read_next(const std::shared_ptr<Trial>& trial) {
+  const EraseRequest& request = trial->request;
+  const Shard* const shard = state_.find(request.shard);
+  if (shard == nullptr || !replica_.admitting()) {
+    return trial->decided(fail(Errc::kUnavailable, "the shard is no longer served here; retry"));
+  }
+  // A trim can end inside a batch, so a trimmed offset may belong to the first retained batch.
+  const Offset from = std::max(
+      next_range_edge(request.offsets, trial->position).value_or(shard->next), shard->start);
+  if (from >= shard->next) return trial->decided(decide(*trial, *shard));
+  if (env_.now().monotonic >= request.deadline) {
+    return trial->decided(
+        fail(Errc::kTimeout, "timed out checking the batches; erase fewer records at a time"));
+  }
+  // The reader has replaced the records that are already erased, so the trial includes them.
+  reader_.read(
+      {.shard = request.shard, .from = from, .bytes_max = 1, .confirm_by = request.deadline},
+      [this, trial](std::expected<ReadOutcome, Refusal> read) {
+        if (read) {
+          trial->position = read->next;
+          return try_batches(trial, std::move(read->batches));
+        }
+        const Refusal& refusal = read.error();
+        if (refusal.error.code() != Errc::kTooLarge || !refusal.readable_from) {
+          return trial->decided(std::unexpected(refusal.error));
+        }
+        // An earlier erasure has made this batch unreadable, and erasing more of it is the remedy.
+        trial->position = *refusal.readable_from;
+        read_next(trial);
+      });
+}
+
+void EraseAdmission::try_batches(const std::shared_ptr<Trial>& trial, std::vector<Entry> batches) {
+  env_.run<Result<bool>>(
+      Pool::kRead,
+      [batches = std::move(batches), offsets = trial->request.offsets]() mutable {
+        return erase_from_large_batches(std::move(batches), offsets);
+      },
+      [this, alive = lifetime_.flag(), trial](Result<Result<bool>> large) {
+        if (!*alive) return trial->decided(fail(Errc::kShuttingDown, "the node is shutting down"));
+        if (!large) return trial->decided(std::unexpected(large.error()));
+        if (!*large) return trial->decided(std::unexpected(large->error()));
+        if (**large) trial->has_large_batch = true;
+        read_next(trial);
+      });
+}
+
+Result<void> EraseAdmission::decide(const Trial& trial, const Shard& shard) {
+  std::erase_if(in_flight_,
+                [this](const InFlight& each) { return each.index <= replica_.applied().index; });
+  // Two erasures that each leave a batch small enough may not do so together.
+  if (trial.has_large_batch &&
+      (shard.erased != trial.erased_before ||
+       std::ranges::count(in_flight_, trial.request.shard, &InFlight::shard) > 0)) {
+    return fail(Errc::kUnavailable, "other records of the shard are being erased; retry");
+  }
+  return {};
+}
+
+}  // namespace lignum::server

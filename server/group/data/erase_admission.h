@@ -1,0 +1,59 @@
+#pragma once
+
+// The checks that a leader makes before it proposes an erasure (docs/design/0039-erasing.md). A
+// committed erasure cannot be undone, so it must be one that every replica can carry out.
+
+#include <functional>
+#include <memory>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "server/base/env.h"
+#include "server/group/data/shard_reader.h"
+#include "server/group/requests.h"
+#include "server/replica/replica.h"
+#include "server/state/shard/shard_state.h"
+
+namespace lignum::server {
+
+// Owned by a data group; called on its reactor. Batches are decoded on the read pool, one at a
+// time.
+class EraseAdmission {
+ public:
+  using Decided = std::move_only_function<void(const Result<void>&)>;
+
+  EraseAdmission(Replica& replica, Env& env, const ShardState& state, ShardReader& reader)
+      : replica_(replica), env_(env), state_(state), reader_(reader) {}
+
+  // Calls `decided` once, possibly after this object was destroyed. On success, the callback must
+  // propose the erasure before it returns, or not at all. The error is kTooLarge if a batch could
+  // not be rewritten, kTimeout at the request's deadline, kUnavailable after a concurrent erasure,
+  // or that of a failed read.
+  void admit(const EraseRequest& request, Decided decided);
+  // Notes that the erasure was proposed as the entry `index`.
+  void proposed(const EraseRequest& request, Index index);
+  // Forgets the proposals, because the replica no longer leads.
+  void end() { in_flight_.clear(); }
+
+ private:
+  struct Trial;
+  struct InFlight {
+    Index index;
+    ShardKey shard;
+  };
+
+  void read_next(const std::shared_ptr<Trial>& trial);
+  void try_batches(const std::shared_ptr<Trial>& trial, std::vector<Entry> batches);
+  [[nodiscard]] Result<void> decide(const Trial& trial, const Shard& shard);
+
+  Replica& replica_;
+  Env& env_;
+  const ShardState& state_;
+  ShardReader& reader_;
+  std::vector<InFlight> in_flight_;
+  Lifetime lifetime_;
+};
+
+}  // namespace lignum::server
