@@ -250,6 +250,8 @@ struct EraseRequest {
   // The append time of the last of these records, if the client has read it from this section.
   std::optional<WallTime> last_append = std::nullopt;
   MonotonicTime deadline{};
+  // The sender's account. If it is a user's name, that user's share of the erased ranges applies.
+  std::string account{};
 };
 
 // The state of one shard. `last_append` is the append time of its last batch, and `chain` is its

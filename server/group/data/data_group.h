@@ -273,7 +273,7 @@ class DataGroup final : public Group {
   ShardState* const state_;
   Admission admission_;
   ShardReader reader_;
-  EraseAdmission erase_admission_{replica_, env_, *state_, reader_};
+  EraseAdmission erase_admission_{replica_, env_, router_, *state_, reader_};
   ShardChangeNotifier changes_{replica_, env_, reader_};
   ShardMover mover_;
   LoadMeter load_;

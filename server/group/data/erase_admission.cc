@@ -3,15 +3,20 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstddef>
 #include <expected>
+#include <map>
 #include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
+#include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "server/access/access_table.h"
 #include "server/base/env.h"
 #include "server/group/requests.h"
 #include "server/state/shard/shard_state.h"
@@ -50,6 +55,13 @@ Result<bool> erase_from_large_batches(std::vector<Entry> batches, const OffsetSe
   return found;
 }
 
+// Counts the ranges as ShardState does at its limit, where it merges those below `start` into one.
+std::size_t ranges_after_merge(const OffsetSet& erased, Offset start) {
+  const auto ranges = erased.ranges();
+  const auto retained = std::ranges::lower_bound(ranges, start, {}, &OffsetRange::from);
+  return static_cast<std::size_t>(ranges.end() - retained) + (retained == ranges.begin() ? 0 : 1);
+}
+
 }  // namespace
 
 struct EraseAdmission::Trial {
@@ -70,7 +82,8 @@ void EraseAdmission::admit(const EraseRequest& request, Decided decided) {
 }
 
 void EraseAdmission::proposed(const EraseRequest& request, Index index) {
-  in_flight_.push_back({.index = index, .shard = request.shard});
+  in_flight_.push_back(
+      {.index = index, .shard = request.shard, .ranges = request.offsets.ranges().size()});
 }
 
 void EraseAdmission::read_next(const std::shared_ptr<Trial>& trial) {
@@ -120,16 +133,66 @@ void EraseAdmission::try_batches(const std::shared_ptr<Trial>& trial, std::vecto
       });
 }
 
+bool EraseAdmission::is_erasing(ShardKey shard) const {
+  return std::ranges::find(in_flight_, shard, &InFlight::shard) != in_flight_.end();
+}
+
 Result<void> EraseAdmission::decide(const Trial& trial, const Shard& shard) {
   std::erase_if(in_flight_,
                 [this](const InFlight& each) { return each.index <= replica_.applied().index; });
   // Two erasures that each leave a batch small enough may not do so together.
   if (trial.has_large_batch &&
-      (shard.erased != trial.erased_before ||
-       std::ranges::count(in_flight_, trial.request.shard, &InFlight::shard) > 0)) {
+      (shard.erased != trial.erased_before || is_erasing(trial.request.shard))) {
     return fail(Errc::kUnavailable, "other records of the shard are being erased; retry");
   }
-  return {};
+  return check_ranges(trial.request, shard);
+}
+
+Result<void> EraseAdmission::check_ranges(const EraseRequest& request, const Shard& shard) const {
+  const std::size_t before = ranges_after_merge(shard.erased, shard.start);
+  const std::size_t after = ranges_after_merge(shard.erased.with(request.offsets), shard.start);
+  // Erasing the records between ranges joins them, which must be possible at the limit. Concurrent
+  // requests get no credit for that, because they may all join the same ranges.
+  const std::size_t added =
+      is_erasing(request.shard) ? request.offsets.ranges().size() : after - std::min(after, before);
+  if (added == 0) return {};
+  std::map<StreamId, std::size_t> by_stream{{request.shard.stream, added}};
+  for (const auto& [key, each] : state_.shards()) {
+    if (!each.erased.empty()) by_stream[key.stream] += ranges_after_merge(each.erased, each.start);
+  }
+  // Otherwise a user could exceed the share by sending many requests at once.
+  for (const InFlight& each : in_flight_) by_stream[each.shard.stream] += each.ranges;
+  std::size_t total = 0;
+  for (const auto& [stream, ranges] : by_stream) total += ranges;
+  constexpr std::size_t kLimit = ShardState::kErasedRangesMax;
+  if (total <= kLimit / 2) return {};
+
+  const auto table = router_.table();
+  if (table == nullptr)
+    return fail(Errc::kUnavailable, "the cluster metadata is unavailable; retry");
+  const auto users = router_.users();
+  const auto user = users->find(request.account);
+  const bool has_share = user != users->end() && !user->second.may(Permission::kAdmin, {});
+  // The state does not record who erased a range, so a user is charged for every stream in which
+  // the user could have done so. The error thus never names a stream that the user may not see.
+  std::size_t held = 0;
+  std::pair<std::size_t, std::string> largest;
+  for (const auto& [id, ranges] : by_stream) {
+    const net::StreamRoute* const stream = table->find(id);
+    if (stream == nullptr || (has_share && !user->second.may(Permission::kManage, stream->name)))
+      continue;
+    held += ranges;
+    if (ranges > largest.first) largest = {ranges, stream->name};
+  }
+  // As with the offsets of consumer groups, a user may hold no more than remains free.
+  if (total + (has_share ? held : 0) <= kLimit) return {};
+  return fail(
+      Errc::kTooLarge,
+      fmt::format(
+          "this erasure exceeds {}the {} ranges of erased offsets of group {}, of which stream "
+          "'{}' would hold {}. Trim or delete that stream, or erase whole periods of it",
+          has_share ? "your share of " : "", kLimit, replica_.group().value(), largest.second,
+          largest.first));
 }
 
 }  // namespace lignum::server

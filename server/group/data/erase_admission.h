@@ -1,8 +1,10 @@
 #pragma once
 
 // The checks that a leader makes before it proposes an erasure (docs/design/0039-erasing.md). A
-// committed erasure cannot be undone, so it must be one that every replica can carry out.
+// committed erasure cannot be undone, so it must be one that every replica can carry out, and
+// it must leave room for the erasures of other users.
 
+#include <cstddef>
 #include <functional>
 #include <memory>
 #include <vector>
@@ -13,6 +15,7 @@
 #include "server/base/env.h"
 #include "server/group/data/shard_reader.h"
 #include "server/group/requests.h"
+#include "server/group/router.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
 
@@ -24,13 +27,14 @@ class EraseAdmission {
  public:
   using Decided = std::move_only_function<void(const Result<void>&)>;
 
-  EraseAdmission(Replica& replica, Env& env, const ShardState& state, ShardReader& reader)
-      : replica_(replica), env_(env), state_(state), reader_(reader) {}
+  EraseAdmission(Replica& replica, Env& env, const Router& router, const ShardState& state,
+                 ShardReader& reader)
+      : replica_(replica), env_(env), router_(router), state_(state), reader_(reader) {}
 
   // Calls `decided` once, possibly after this object was destroyed. On success, the callback must
   // propose the erasure before it returns, or not at all. The error is kTooLarge if a batch could
-  // not be rewritten, kTimeout at the request's deadline, kUnavailable after a concurrent erasure,
-  // or that of a failed read.
+  // not be rewritten or there are too many ranges, kTimeout at the request's deadline, kUnavailable
+  // after a concurrent erasure, or that of a failed read.
   void admit(const EraseRequest& request, Decided decided);
   // Notes that the erasure was proposed as the entry `index`.
   void proposed(const EraseRequest& request, Index index);
@@ -42,14 +46,19 @@ class EraseAdmission {
   struct InFlight {
     Index index;
     ShardKey shard;
+    std::size_t ranges = 0;
   };
 
   void read_next(const std::shared_ptr<Trial>& trial);
   void try_batches(const std::shared_ptr<Trial>& trial, std::vector<Entry> batches);
+  [[nodiscard]] bool is_erasing(ShardKey shard) const;
   [[nodiscard]] Result<void> decide(const Trial& trial, const Shard& shard);
+  // Checks the group's limit on ranges of erased offsets, and the user's share of it.
+  [[nodiscard]] Result<void> check_ranges(const EraseRequest& request, const Shard& shard) const;
 
   Replica& replica_;
   Env& env_;
+  const Router& router_;
   const ShardState& state_;
   ShardReader& reader_;
   std::vector<InFlight> in_flight_;

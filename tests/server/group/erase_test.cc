@@ -23,11 +23,13 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "server/access/caller.h"
 #include "server/replica/replica.h"
 #include "server/service/call.h"
 #include "storage/columns/search/filter_keys.h"
 #include "storage/format/record.h"
 #include "storage/format/record_batch_reader.h"
+#include "storage/format/record_erasure.h"
 #include "tests/server/batches.h"
 #include "tests/server/dense_batch.h"
 #include "tests/server/move_fixture.h"
@@ -249,6 +251,71 @@ TEST_F(EraseTest, RefusesAnErasureAfterWhichItsBatchWouldNotFit) {
   EXPECT_EQ(code_of(ask(erase_request(stream, 2, 1))), Errc::kTooLarge);
   erase(2, kDenseRecords);
   EXPECT_THAT(values(leader(), "", 3), IsEmpty());
+}
+
+class EraseShareTest : public EraseTest {
+ protected:
+  void add_user(const std::string& name, const std::string& permission, const std::string& names) {
+    wire::Request request;
+    wire::User& user = *request.mutable_users()->mutable_add();
+    user.set_name(name);
+    user.add_rules()->set_permission(permission);
+    user.mutable_rules(0)->set_names(names);
+    ASSERT_EQ(code_of(clients->call(leader(kMetaGroup), request)), Errc{});
+  }
+  // Creates a stream, and returns a request that erases the most ranges from it.
+  wire::Request fill_stream(const std::string& name) {
+    wire::Request create = create_request(name);
+    create.mutable_create_stream()->set_shards(1);
+    stream = clients->call(leader(kMetaGroup), create).response.create_stream().stream().id();
+    advance(kSecond);
+    append(2 * kEraseRangesMax, "");
+    wire::Request request = erase_request(stream, 1, 1);
+    request.mutable_erase()->mutable_offsets()->Resize(2 * kEraseRangesMax, 1);
+    request.set_deadline_ms(5000);
+    return request;
+  }
+  // Sends all requests at once, and returns the messages of those that fail.
+  std::vector<std::string> errors_as(const std::string& user,
+                                     const std::vector<wire::Request>& requests) {
+    Caller caller = Caller::node();
+    caller.acts_for = user;
+    std::vector<Pending> replies;
+    replies.reserve(requests.size());
+    for (const wire::Request& each : requests)
+      replies.push_back(cluster.node(leader()).send_as(caller, each));
+    advance(kSecond);
+    std::vector<std::string> errors;
+    for (const Pending& reply : replies) {
+      const wire::Response response = reply->value_or(ServiceReply()).response;
+      if (!response.has_erase()) errors.push_back(response.failure().message());
+    }
+    return errors;
+  }
+};
+
+TEST_F(EraseShareTest, UserWithManyStreamsGetsHalfOfTheRanges) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  add_user("ada", "admin", "");
+  add_user("ben", "manage", "ben");
+  add_user("eve", "manage", "eve*");
+  const wire::Request of_ben = fill_stream("ben");
+  std::vector<wire::Request> of_eve(13);
+  for (std::size_t i = 0; i < of_eve.size(); ++i) of_eve[i] = fill_stream(fmt::format("eve{}", i));
+  EXPECT_THAT(errors_as("eve", of_eve), ElementsAre(HasSubstr("your share")));
+  EXPECT_THAT(errors_as("ben", {of_ben}), IsEmpty());
+  EXPECT_THAT(errors_as("ada", of_eve), IsEmpty());
+
+  const wire::Request more = fill_stream("eve-more");
+  EXPECT_THAT(errors_as("eve", {more}), ElementsAre(HasSubstr("stream 'eve")));
+  // A user above the share can return ranges by joining them, and by trimming.
+  EXPECT_THAT(errors_as("eve", {erase_request(of_eve[0].erase().stream(), 0, 2 * kEraseRangesMax)}),
+              IsEmpty());
+  for (const std::size_t i : {1U, 2U}) {
+    stream = of_eve[i].erase().stream();
+    trim(2 * kEraseRangesMax);
+  }
+  EXPECT_THAT(errors_as("eve", {more}), IsEmpty());
 }
 
 TEST_F(EraseTest, TrimInsideABatchDoesNotRevealItsErasedRecords) {
