@@ -33,6 +33,7 @@ class CompactionFeature final : public Feature {
         random_(context.work.seed, "compaction"),
         stream_(context.admin.create_stream("table", kTableShards,
                                             {{"cleanup.policy", "compact"},
+                                             {"min.compaction.lag.ms", "2000"},
                                              {"max.compaction.lag.ms", "2000"},
                                              {"delete.retention.ms", "30000"}})),
         client_(context.admin.connect(

@@ -50,6 +50,7 @@ Result<void> CompactionJob::scan(std::span<const Entry> batches) {
     if (keys_max_ && newest_.size() > 0 && newest_.size() + header.record_count > *keys_max_ &&
         !at_end()) {
       range_.below = position_;
+      shortened_ = true;
     }
     if (at_end()) break;
     TRY(visit_keys(batch.payload.bytes(), [this](const KeyedRecord& record) {

@@ -70,6 +70,8 @@ class CompactionJob {
   [[nodiscard]] bool at_end() const { return position_ >= range_.below; }
   // Final once the scan is complete.
   [[nodiscard]] const CompactedRange& range() const { return range_; }
+  // True if the scan has stopped at Options::keys_max.
+  [[nodiscard]] bool shortened() const { return shortened_; }
 
   // Fails if a batch cannot be decoded.
   [[nodiscard]] Result<void> scan(std::span<const Entry> batches);
@@ -93,6 +95,7 @@ class CompactionJob {
   const std::optional<std::size_t> keys_max_;
   const std::size_t chunk_bytes_;
   Offset position_;
+  bool shortened_ = false;
   KeyOffsetMap newest_;
   Offset tombstones_below_;
   std::optional<ChunkBuilder> builder_;

@@ -120,6 +120,7 @@ void Compactor::end() {
   retry_at_.reset();
   due_.clear();
   copied_.clear();
+  shortened_.clear();
   dirty_bytes_ = 0;
   // The backup sends the end of its pause to the next leader.
   paused_until_ = {};
@@ -189,14 +190,19 @@ std::optional<Offset> Compactor::due_range(ShardKey key, const Shard& shard,
                                            const CompactionConfig& config, const Now& now) const {
   const Offset dirty_from = shard.stored_from();
   const Offset below = first_younger(key, shard, config.lag_min_ms, now);
-  // Expired tombstones alone cause at most one compaction per maximum lag.
-  if (shard.compaction &&
-      expired_tombstones(shard, config, now) > shard.compaction->expired_below &&
-      deps_.ages.appended_before(config.lag_max_ms, now) >= shard.compaction->finished) {
+  // Each compaction rewrites the whole shard, so age causes at most one per maximum lag. Otherwise
+  // the records that were too young for one compaction would be overdue right after it.
+  const bool rested = !shard.compaction || deps_.ages.appended_before(config.lag_max_ms, now) >=
+                                               shard.compaction->finished;
+  if (rested && shard.compaction &&
+      expired_tombstones(shard, config, now) > shard.compaction->expired_below) {
     return below;
   }
   if (below == dirty_from) return std::nullopt;
-  if (first_younger(key, shard, config.lag_max_ms, now) > dirty_from) return below;
+  if ((rested || shortened_.contains(key)) &&
+      first_younger(key, shard, config.lag_max_ms, now) > dirty_from) {
+    return below;
+  }
 
   const storage::Log& log = deps_.replica.log();
   const std::uint64_t dirty = log.shard_bytes_below(key, below).value_or(0);
@@ -307,6 +313,8 @@ void Compactor::process(const std::vector<Entry>& batches) {
 void Compactor::propose_begin() {
   const auto tombstones_below = attempt_->tombstones_below;
   CHECK(tombstones_below.has_value());
+  shortened_.erase(attempt_->key);
+  if (attempt_->job.shortened()) shortened_.insert(attempt_->key);
   const auto id = deps_.propose(
       encode_begin_compaction(attempt_->key, attempt_->job.range(), *tombstones_below),
       EntryUse::kTakesSpace);

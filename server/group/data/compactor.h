@@ -129,6 +129,9 @@ class Compactor {
   // The shards that need an attempt, and those whose copy is complete.
   std::set<ShardKey> due_;
   std::set<ShardKey> copied_;
+  // The shards whose last compaction stopped at the limit on keys. The next one continues its work,
+  // so it does not wait for the maximum lag.
+  std::set<ShardKey> shortened_;
   AttemptPtr attempt_;
   // When attempt_ repeats its step.
   std::optional<MonotonicTime> retry_at_;

@@ -43,10 +43,11 @@ std::optional<CompactionConfig> compaction_config(const net::StreamRoute& stream
     return setting_or_default<std::int64_t>(stream, name);
   };
   const std::int64_t lag_max_ms = std::min(number("max.compaction.lag.ms"), to_millis(kDay));
-  // Kafka's default minimum is 0, so programs set only the maximum. It must override our default.
-  const std::int64_t lag_min_ms =
-      config_number(stream, "min.compaction.lag.ms")
-          .value_or(std::min(number("min.compaction.lag.ms"), lag_max_ms));
+  // Kafka's default minimum is 0, so programs set only the maximum. If our default contradicts
+  // that, Kafka's applies. A minimum equal to the maximum would leave most dirty records to the
+  // next compaction, which is a whole maximum lag later.
+  std::int64_t lag_min_ms = number("min.compaction.lag.ms");
+  if (lag_min_ms >= lag_max_ms && !config_number(stream, "min.compaction.lag.ms")) lag_min_ms = 0;
   return CompactionConfig{
       .lag_min_ms = lag_min_ms,
       .lag_max_ms = lag_max_ms,

@@ -6,15 +6,20 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
+#include <span>
 #include <utility>
 #include <vector>
 
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/service/call.h"
 #include "server/state/meta/stream_config.h"
+#include "storage/format/compression.h"
+#include "storage/format/record_batch_builder.h"
 #include "tests/server/dense_batch.h"
 #include "tests/server/move_fixture.h"
 #include "tests/server/sim_cluster.h"
@@ -45,6 +50,19 @@ class CompactorTest : public ::testing::Test {
     encode_config(config, *request.mutable_change_stream()->mutable_config());
     return request;
   }
+  // Updates one key every second, and returns the number of compactions so far.
+  std::uint64_t update_for(int seconds) {
+    const Bytes key = std::as_bytes(std::span("key"));
+    for (int i = 0; i < seconds; ++i) {
+      BatchBuilder builder;
+      EXPECT_TRUE(builder.add({.key = key, .value = key, .headers = {}}));
+      EXPECT_EQ(code_of(ask(append_request(stream, 0),
+                            builder.build(std::nullopt, Codec::kNone).value())),
+                Errc{});
+      clients->advance(kSecond);
+    }
+    return cluster.node(0).host().router().compactions().totals().completed;
+  }
 
   SimCluster cluster{1};
   std::unique_ptr<InternalClients> clients;
@@ -56,6 +74,19 @@ TEST_F(CompactorTest, RefusesABatchThatFitsOnlyCompressed) {
   const ServiceReply reply = ask(append_request(stream, 0), make_dense_batch());
   EXPECT_EQ(code_of(reply), Errc::kTooLarge);
   EXPECT_THAT(reply.response.failure().message(), ::testing::HasSubstr("before compression"));
+}
+
+TEST_F(CompactorTest, AgeCausesOneCompactionPerMaximumLag) {
+  ASSERT_EQ(code_of(ask(compact_request(
+                {{"min.compaction.lag.ms", "30000"}, {"max.compaction.lag.ms", "30000"}}))),
+            Errc{});
+  EXPECT_EQ(update_for(85), 2U);
+}
+
+TEST_F(CompactorTest, CompactionTakesAllDirtyRecordsIfOnlyAShortMaximumLagIsSet) {
+  ASSERT_EQ(code_of(ask(compact_request({{"max.compaction.lag.ms", "30000"}}))), Errc{});
+  EXPECT_EQ(update_for(50), 1U);
+  EXPECT_GE(ask(read_request(stream, 0, 0)).response.read().compacted_below(), 29U);
 }
 
 }  // namespace
