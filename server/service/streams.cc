@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/client/call.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
@@ -380,7 +381,9 @@ void serve_erase(const Router& router, GroupId group, const wire::EraseRequest& 
   if (!sent) (*back)(failure(sent.error()));
 }
 
-void serve_change_stream(const Router& router, const Call& call, Respond respond) {
+namespace {
+
+void propose_stream_change(const Router& router, const Call& call, Respond respond) {
   const wire::ChangeStreamRequest& wanted = call.request.change_stream();
   const auto valid = check_stream_name(wanted.name());
   if (!valid) return respond(failure(valid.error()));
@@ -403,6 +406,57 @@ void serve_change_stream(const Router& router, const Call& call, Respond respond
           respond(std::move(result));
         });
   });
+}
+
+// Makes `stream` compacted, unless one of its shards from `shard` on is sealed. A move that is
+// withdrawn after the seal still completes, but until then the cluster metadata shows no trace of
+// it, so only the shard's group can tell. A shard that has moved is never compacted.
+void compact_unless_sealed(const Router& router,
+                           const std::shared_ptr<const net::StreamRoute>& stream,
+                           std::uint32_t shard, const Call& call,
+                           const std::shared_ptr<Respond>& back) {
+  if (shard == stream->shards.size()) return propose_stream_change(router, call, std::move(*back));
+  net::Call query;
+  query.request.set_group(stream->shards[shard].value());
+  query.request.set_account(call.account.name);
+  wire::OffsetsRequest& offsets = *query.request.mutable_offsets();
+  offsets.set_stream(stream->id.value());
+  offsets.set_shard(shard);
+  offsets.set_linearizable(true);
+  query.done = [&router, stream, shard, call, back](const net::CallResult& result) {
+    if (result.error) {
+      return (*back)(failure(
+          Error(Errc::kUnavailable, fmt::format("cannot check whether {}/{} is moving: {}",
+                                                stream->name, shard, result.error->message()))));
+    }
+    if (result.response.offsets().sealed()) {
+      return (*back)(
+          failure(Error(Errc::kInvalidArgument,
+                        fmt::format("cleanup.policy of '{}' cannot become compact, because shard "
+                                    "{} is moving to another group; create a new stream",
+                                    stream->name, shard))));
+    }
+    compact_unless_sealed(router, stream, shard + 1, call, back);
+  };
+  // Half of the time remains for the reply, so that the client learns that nothing has changed.
+  router.send_request(std::move(query),
+                      std::max(Duration(1), (call.deadline - router.now().monotonic) / 2));
+}
+
+}  // namespace
+
+void serve_change_stream(const Router& router, const Call& call, Respond respond) {
+  const wire::ChangeStreamRequest& wanted = call.request.change_stream();
+  const auto table = router.table();
+  if (const net::StreamRoute* const stream = table->find(wanted.name());
+      stream != nullptr && !is_compacted(*stream)) {
+    const auto updated = update_stream(*stream, {.config = decode_config(wanted.config())});
+    if (updated && is_compacted(*updated)) {
+      return compact_unless_sealed(router, std::make_shared<const net::StreamRoute>(*stream), 0,
+                                   call, std::make_shared<Respond>(std::move(respond)));
+    }
+  }
+  propose_stream_change(router, call, std::move(respond));
 }
 
 void serve_delete_stream(const Router& router, const Call& call, Respond respond) {

@@ -89,5 +89,16 @@ TEST_F(CompactorTest, CompactionTakesAllDirtyRecordsIfOnlyAShortMaximumLagIsSet)
   EXPECT_GE(ask(read_request(stream, 0, 0)).response.read().compacted_below(), 29U);
 }
 
+TEST_F(CompactorTest, StreamCannotBecomeCompactedWhileAWithdrawnMoveCompletes) {
+  const GroupId first = cluster.node(0).host().router().table()->find("table")->shards.at(0);
+  // The metadata group does not learn of the new section.
+  clients->loses = [](const wire::Request& request) { return request.group() == 0; };
+  ASSERT_EQ(code_of(ask(move_request("table", 0, GroupId(3 - first.value())))),
+            Errc::kUnknownOutcome);
+  ASSERT_TRUE(ask(move_request("table", 0, first)).response.shards().move().withdrawn());
+  EXPECT_THAT(ask(compact_request()).response.failure().message(),
+              ::testing::HasSubstr("shard 0 is moving"));
+}
+
 }  // namespace
 }  // namespace lignum::server::testing
