@@ -76,12 +76,14 @@ void add_shards(const net::StreamRoute& stream, GroupShards& shards) {
 // Validates the settings that a request gives for a stream with `shards` shards. Only those can
 // differ from an existing stream.
 Result<StreamSettings> requested_settings(const CreateStreamRequest& request, std::size_t shards) {
-  TRY_ASSIGN(stream,
-             update_stream({.id = {}, .name = request.name, .shards = std::vector<GroupId>(shards)},
-                           {.retention_ms = request.retention_ms,
+  const StreamUpdate update{.retention_ms = request.retention_ms,
                             .retention_bytes = request.retention_bytes,
                             .config = request.config,
-                            .evict_after_ms = request.evict_after_ms}));
+                            .evict_after_ms = request.evict_after_ms};
+  TRY_ASSIGN(stream,
+             update_stream({.id = {}, .name = request.name, .shards = std::vector<GroupId>(shards)},
+                           update));
+  TRY(check_retention_applies(stream, update));
   return StreamSettings{
       .shards = request.shards,
       .retention_ms = request.retention_ms ? std::optional(stream.retention_ms) : std::nullopt,
@@ -539,6 +541,16 @@ void MetaGroup::settle_shards(const net::StreamRoute& stream, MonotonicTime dead
 
 void MetaGroup::change_stream(const ChangeStreamRequest& request, Reply<net::StreamRoute> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
+  const auto table = state_->table();
+  if (const net::StreamRoute* const current = table->find(request.name)) {
+    const StreamUpdate update{.retention_ms = request.retention_ms,
+                              .retention_bytes = request.retention_bytes,
+                              .config = request.config};
+    // The state machine reports an invalid update.
+    const auto updated = update_stream(*current, update);
+    const auto applies = updated ? check_retention_applies(*updated, update) : Result<void>();
+    if (!applies) return reply(refuse(applies.error()));
+  }
   // Use the reserve, because lowering retention is how a full disk is freed.
   propose(
       encode_change_stream({.name = request.name,

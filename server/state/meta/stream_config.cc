@@ -320,6 +320,20 @@ Result<net::StreamRoute> update_stream(net::StreamRoute stream, const StreamUpda
   return stream;
 }
 
+Result<void> check_retention_applies(const net::StreamRoute& updated, const StreamUpdate& update) {
+  const auto requests = [&update](std::optional<std::int64_t> limit, std::string_view setting) {
+    // When a Kafka client resets a topic setting, the limit is merely the node's default.
+    const auto change = update.config.find(setting);
+    return limit.value_or(-1) >= 0 && (change == update.config.end() || change->second.has_value());
+  };
+  const bool limited = requests(update.retention_ms, kRetentionMs) ||
+                       requests(update.retention_bytes, kRetentionBytes);
+  if (!limited || !is_compacted(updated)) return {};
+  return fail(
+      Errc::kInvalidArgument,
+      fmt::format("stream '{}' cannot have a retention with cleanup.policy=compact", updated.name));
+}
+
 bool is_compacted(const net::StreamRoute& stream) { return cleanup_policy(stream) == "compact"; }
 
 bool requires_keys(const net::StreamRoute& stream) {

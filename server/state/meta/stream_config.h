@@ -109,6 +109,12 @@ struct StreamUpdate {
 [[nodiscard]] Result<net::StreamRoute> update_stream(net::StreamRoute stream,
                                                      const StreamUpdate& update);
 
+// Fails with kInvalidArgument if `update` asks for a retention that has no effect, because
+// `updated`, its result, is compacted. The leader checks this before it proposes the update. The
+// state machine must keep accepting it, as version 1.0.0 does.
+[[nodiscard]] Result<void> check_retention_applies(const net::StreamRoute& updated,
+                                                   const StreamUpdate& update);
+
 // True if the cleanup policy is "compact" alone. Only compaction deletes its records.
 [[nodiscard]] bool is_compacted(const net::StreamRoute& stream);
 // True if the cleanup policy includes "compact", so that every record must have a key.

@@ -100,5 +100,22 @@ TEST_F(CompactorTest, StreamCannotBecomeCompactedWhileAWithdrawnMoveCompletes) {
               ::testing::HasSubstr("shard 0 is moving"));
 }
 
+TEST_F(CompactorTest, RetentionIsRefusedAlsoTogetherWithTopicSettings) {
+  wire::Request change = compact_request();
+  change.mutable_change_stream()->set_retention_ms(1000);
+  EXPECT_EQ(code_of(ask(change)), Errc::kInvalidArgument);
+  ASSERT_EQ(code_of(ask(compact_request())), Errc{});
+  EXPECT_EQ(code_of(ask(change)), Errc::kInvalidArgument);
+
+  wire::Request create = create_request("other");
+  *create.mutable_create_stream()->mutable_config() = change.change_stream().config();
+  create.mutable_create_stream()->set_retention_bytes(1 << 30);
+  EXPECT_EQ(code_of(ask(create)), Errc::kInvalidArgument);
+
+  // The Kafka front end resets a setting in this way.
+  change.mutable_change_stream()->add_config()->set_name("retention.ms");
+  EXPECT_EQ(code_of(ask(change)), Errc{});
+}
+
 }  // namespace
 }  // namespace lignum::server::testing
