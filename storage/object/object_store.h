@@ -19,7 +19,8 @@
 namespace lignum::storage {
 
 // Maximum size of a backup object. The object that lists a Raft group's bundles (the objects that
-// hold its records) reaches this size at about 25 TB of records.
+// hold its records) grows with the number of shards in each bundle. It reaches this size at about
+// 25 TB of records with 20 active shards, but at 0.5 TB with 1,000 (docs/operating/backup.md).
 inline constexpr std::uint64_t kObjectBytesMax = std::uint64_t{1} << 30;
 
 // An unfinished backup that has written nothing for this long is considered abandoned. Unreferenced

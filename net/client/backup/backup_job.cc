@@ -453,6 +453,12 @@ Result<schema::GroupBackup> BackupJob::copy(GroupId group, Source& source) {
   backup.set_group(group.value());
   backup.set_missing(copied->missing);
   TRY_ASSIGN(list, repository_.put_list(copied->list));
+  if (list.bytes() > options_.list_warning_bytes) {
+    outcome_.warnings.push_back(
+        fmt::format("the list of bundles of group {} has {} MiB, and backups fail once it exceeds "
+                    "{} MiB; shorten the retention of its streams, or move shards to other groups",
+                    group.value(), list.bytes() >> 20U, storage::kObjectBytesMax >> 20U));
+  }
   TRY_ASSIGN(state, repository_.put_state(copied->state));
   *backup.mutable_list() = list;
   *backup.mutable_state() = state;

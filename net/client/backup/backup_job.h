@@ -36,6 +36,8 @@ struct BackupOptions {
   std::size_t bundle_bytes = kBundleBytes;
   // The first key encrypts the backup. Empty: it is not encrypted.
   std::vector<BackupKey> keys{};
+  // The backup warns if a group's list of bundles is larger than this.
+  std::uint64_t list_warning_bytes = storage::kObjectBytesMax / 2;
 };
 
 struct BackupResult {

@@ -312,6 +312,13 @@ Result<schema::ObjectName> BackupRepository::put_data(Bytes bytes) {
     bytes = encrypted;
     object.set_key_id(keys_.writing_id());
   }
+  // A store would accept the object but refuse to read it, so the backup could not be restored.
+  if (bytes.size() > storage::kObjectBytesMax) {
+    return fail(Errc::kTooLarge,
+                fmt::format("a group's list of bundles or its state exceeds the limit of {} MiB "
+                            "for a backup object; trim or delete streams",
+                            storage::kObjectBytesMax >> 20U));
+  }
   object.set_sha256(hash_of(bytes));
   object.set_bytes(bytes.size());
   TRY(store_.put(path_of(object), bytes));

@@ -248,6 +248,14 @@ TEST_F(RestoreTest, BatchThatCannotBeRewrittenCostsOnlyItsOwnRecords) {
   EXPECT_LT(read.payload.size(), 10'000U);
 }
 
+TEST_F(RestoreTest, BackupWarnsBeforeItsListBecomesTooLargeToRestore) {
+  net::ClusterReader reader = reader_of(cluster);
+  const net::BackupResult outcome =
+      net::make_backup(reader, store, {.list_warning_bytes = 50}).value();
+  EXPECT_TRUE(outcome.complete());
+  EXPECT_THAT(outcome.warnings, ::testing::Contains(HasSubstr("the list of bundles of group")));
+}
+
 TEST_F(RestoreTest, RestoresEveryRecordUnchanged) {
   trim(5);
   back_up();
