@@ -89,10 +89,6 @@ class DiskLimit {
   // Logs the warning, or its end, if that is due.
   void log_warning(Env& env) EXCLUDES(mutex_);
 
-  // The records that this node has evicted as a leader, for its own limit or that of a follower.
-  void count_evicted(std::uint64_t records) { evicted_records_ += records; }
-  [[nodiscard]] std::uint64_t evicted_records() const { return evicted_records_; }
-
  private:
   struct Report {
     Usage usage{};
@@ -116,7 +112,6 @@ class DiskLimit {
   [[nodiscard]] std::string warning() const REQUIRES(mutex_);
 
   std::atomic<bool> is_set_ = false;
-  std::atomic<std::uint64_t> evicted_records_ = 0;
   mutable Mutex mutex_;
   Size size_ GUARDED_BY(mutex_);
   std::map<GroupId, Report> reports_ GUARDED_BY(mutex_);

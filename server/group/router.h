@@ -32,6 +32,7 @@
 #include "server/base/env.h"
 #include "server/group/compaction_queue.h"
 #include "server/group/requests.h"
+#include "server/group/trim_cause.h"
 #include "storage/format/feature_level.h"
 
 namespace lignum::server {
@@ -189,6 +190,9 @@ class Router {
   // The totals appended on this node, for the metrics.
   [[nodiscard]] AppendCounters& appended() { return appended_; }
   [[nodiscard]] const AppendCounters& appended() const { return appended_; }
+  // The totals of the trims that this node has proposed, for the metrics.
+  [[nodiscard]] TrimCounters& trimmed() { return trimmed_; }
+  [[nodiscard]] const TrimCounters& trimmed() const { return trimmed_; }
   // Shared by the data groups of this node.
   [[nodiscard]] CompactionQueue& compactions() { return compactions_; }
   [[nodiscard]] const CompactionQueue& compactions() const { return compactions_; }
@@ -214,6 +218,7 @@ class Router {
   std::atomic<TokenState> token_state_ = TokenState::kNew;
   std::atomic<bool> missed_rotation_ = false;
   AppendCounters appended_;
+  TrimCounters trimmed_;
   CompactionQueue compactions_;
   mutable Mutex mutex_;
   TablePtr table_ GUARDED_BY(mutex_);

@@ -22,6 +22,7 @@
 #include "server/group/host/hosted_group.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/router.h"
+#include "server/group/trim_cause.h"
 #include "server/replica/replica.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
@@ -123,7 +124,6 @@ void encode_compaction_totals(const CompactionQueue::Totals& totals, wire::Compa
 }
 
 void encode_disk_limit(const DiskLimit& limit, wire::StatReply& reply) {
-  reply.set_evicted_records(limit.evicted_records());
   if (!limit.is_set()) return;
   const DiskLimit::Status status = limit.status();
   wire::DiskLimitStatus& out = *reply.mutable_disk_limit();
@@ -203,6 +203,7 @@ void serve_stat(const ServiceContext& context, const Call& call, Respond respond
   encode_pools(context, call, reply);
   reply.set_feature_level(router.feature_level().value());
   reply.set_max_feature_level(router.max_feature_level().value());
+  reply.set_evicted_records(router.trimmed().records(TrimCause::Kind::kDiskLimit));
   reply.set_appended_records(router.appended().records.load());
   reply.set_appended_bytes(router.appended().bytes.load());
   encode_compaction_totals(router.compactions().totals(), *reply.mutable_compaction());

@@ -12,6 +12,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "net/proto/client.pb.h"
 #include "net/wire/resource_budget.h"
@@ -75,9 +76,9 @@ void serve_list_streams(const Router& router, const AccessPolicy& access, const 
                         Respond respond);
 // Queries the group of each shard. If a group is halted, the reply marks its shards as unavailable.
 void serve_describe_stream(const Router& router, const Call& call, Respond respond);
-// Deletes the records below an offset.
+// Deletes the records below an offset. The `account` of the request determines the reported cause.
 void serve_trim(const Router& router, GroupId group, const wire::TrimRequest& wanted,
-                MonotonicTime deadline, Respond respond);
+                std::string_view account, MonotonicTime deadline, Respond respond);
 // Replaces records by placeholders. Like serve_trim(), it uses this node's replica of `group`.
 void serve_erase(const Router& router, GroupId group, const wire::EraseRequest& wanted,
                  const std::string& account, MonotonicTime deadline, Respond respond);

@@ -70,7 +70,7 @@ void serve_here(const Router& router, GroupId group, const wire::Request& reques
     return serve_read(router, group, request.read(), context, deadline, std::move(respond));
   }
   if (request.has_trim()) {
-    return serve_trim(router, group, request.trim(), deadline, std::move(respond));
+    return serve_trim(router, group, request.trim(), context.account, deadline, std::move(respond));
   }
   if (request.has_erase()) {
     return serve_erase(router, group, request.erase(), context.account, deadline,

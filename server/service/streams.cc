@@ -10,6 +10,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -26,6 +27,7 @@
 #include "server/group/meta/meta_group.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
+#include "server/group/trim_cause.h"
 #include "server/service/added_shards.h"
 #include "server/service/authorization.h"
 #include "server/service/call.h"
@@ -318,7 +320,7 @@ void serve_describe_stream(const Router& router, const Call& call, Respond respo
 }
 
 void serve_trim(const Router& router, GroupId group, const wire::TrimRequest& wanted,
-                MonotonicTime deadline, Respond respond) {
+                std::string_view account, MonotonicTime deadline, Respond respond) {
   const ShardKey shard{.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())};
   const auto table = router.table();
   if (const net::StreamRoute* const stream = table->find(shard.stream);
@@ -328,10 +330,15 @@ void serve_trim(const Router& router, GroupId group, const wire::TrimRequest& wa
                       fmt::format("stream '{}' has cleanup.policy=compact, so it cannot be trimmed",
                                   stream->name))));
   }
+  TrimCause cause{.kind = TrimCause::Kind::kRequest};
+  if (account == kEvictionAccount) {
+    cause = {.kind = TrimCause::Kind::kDiskLimit,
+             .evidence = "a node with newer records of the shard exceeded limits.disk"};
+  }
   auto back = std::make_shared<Respond>(std::move(respond));
-  const auto sent = router.on_group(group, [shard, before = Offset(wanted.before_offset()),
+  const auto sent = router.on_group(group, [shard, cause, before = Offset(wanted.before_offset()),
                                             deadline, back](DataGroup& data_group) {
-    data_group.trim(shard, before, deadline,
+    data_group.trim(shard, before, cause, deadline,
                     [back](const std::expected<TrimOutcome, Refusal>& outcome) {
                       if (!outcome) return (*back)(failure(outcome.error()));
                       ServiceReply result;

@@ -38,6 +38,9 @@ Findings check_targets(const Tree& tree);
 // Every Errc has an exit code in cli/output/exit_code.cc.
 Findings check_exit_codes(const Tree& tree);
 
+// Only the Trimmer encodes trims in the server, so that each one has a cause (invariant E8).
+Findings check_trims(const Tree& tree);
+
 // The targets of relative links exist, including headings, as do documents named in source files.
 Findings check_links(const Tree& tree);
 

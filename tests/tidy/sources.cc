@@ -137,6 +137,20 @@ Findings check_exit_codes(const Tree& tree) {
   return findings;
 }
 
+Findings check_trims(const Tree& tree) {
+  constexpr std::string_view kEncoder = "encode_trim_shard";
+  Findings findings;
+  for (const auto& [path, text] : tree.files()) {
+    // The state machine's files declare and define the function.
+    const bool allowed = !path.starts_with("server/") || path == "server/group/data/trimmer.cc" ||
+                         path.starts_with("server/state/shard/shard_state");
+    if (!allowed && text.contains(kEncoder)) {
+      findings.push_back({path, 0, "encodes a trim; call Trimmer::trim() with its cause"});
+    }
+  }
+  return findings;
+}
+
 Findings check_open_notes(const Tree& tree) {
   Findings findings;
   for (const auto& [path, text] : tree.files()) {

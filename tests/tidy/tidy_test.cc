@@ -67,6 +67,12 @@ TEST(Tidy, ReportsOversizedFilesLinesAndFunctions) {
                  "function of 71 lines");
 }
 
+TEST(Tidy, OnlyTrimmerEncodesTrims) {
+  expect_clean(check_trims);
+  expect_finding(check_trims, "server/group/data/evictor.cc", "encode_trim_shard(key, start);\n",
+                 "Trimmer::trim()");
+}
+
 TEST(Tidy, LayersIncludeOnlyLowerLayers) { expect_clean(check_layers); }
 
 TEST(Tidy, ReportsIncludeOfHigherLayer) {

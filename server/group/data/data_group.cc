@@ -37,6 +37,7 @@
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/group/size_retention_state.h"
+#include "server/group/trim_cause.h"
 #include "server/replica/housekeeper.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/checkpoints.h"
@@ -114,22 +115,31 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
       admission_(*state_),
       reader_(replica_, env, std::bind_front(find_bounds, state_),
               std::bind_front(is_listed_as_compacted, &router)),
+      trimmer_({.group = replica_.group(),
+                .env = env,
+                .router = router,
+                .state = *state_,
+                .propose =
+                    [this](Payload command) {
+                      return propose_command(std::move(command), EntryUse::kFreesSpace);
+                    },
+                .name_of = hooks_.name_of}),
       mover_({.replica = replica_,
               .env = env,
               .state = *state_,
               .admission = admission_,
               .router = router,
+              .trimmer = trimmer_,
               .propose = std::bind_front(&DataGroup::propose_command, this),
               .when_current = hooks_.metadata.when_current,
               .reconcile = hooks_.leads}),
       load_(env.now().monotonic),
-      retention_log_(replica_.group(), env, hooks_.name_of),
       retention_manager_(
           replica_, *state_, router, sizes,
           [this](Payload command) {
             return propose_command(std::move(command), EntryUse::kFreesSpace).has_value();
           },
-          [this](ShardKey key) { return mover_.is_oldest(key); }, retention_log_),
+          [this](ShardKey key) { return mover_.is_oldest(key); }, trimmer_),
       coordinator_(
           replica_, env, *state_,
           {.propose = [this](Payload command,
@@ -153,11 +163,7 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
                 .limit = disk_limit,
                 .ages = retention_manager_.ages(),
                 .purger = purger_,
-                .retention_log = retention_log_,
-                .propose =
-                    [this](Payload command) {
-                      return propose_command(std::move(command), EntryUse::kFreesSpace);
-                    },
+                .trimmer = trimmer_,
                 .is_oldest = [this](ShardKey key) { return mover_.is_oldest(key); },
                 .when_current = hooks_.metadata.when_current}),
       compactor_(
@@ -190,7 +196,7 @@ void DataGroup::stop(Task done) {
   idle_work_.stop();
   purger_.stop();
   evictor_.stop();
-  retention_log_.flush();
+  trimmer_.flush();
   Group::stop(std::move(done));
 }
 
@@ -622,7 +628,7 @@ std::expected<Done, Refusal> DataGroup::pause_compaction(Duration duration) {
   return Done{};
 }
 
-void DataGroup::trim(ShardKey key, Offset before, MonotonicTime deadline,
+void DataGroup::trim(ShardKey key, Offset before, TrimCause cause, MonotonicTime deadline,
                      Reply<TrimOutcome> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
   const Shard* shard = state_->find(key);
@@ -643,7 +649,7 @@ void DataGroup::trim(ShardKey key, Offset before, MonotonicTime deadline,
         .bounds = bounds_of(*shard)}));
   }
   if (before <= shard->start) return reply(TrimOutcome{.start = shard->start});
-  const auto id = propose_command(encode_trim_shard(key, before), EntryUse::kFreesSpace);
+  const auto id = trimmer_.trim(key, before, std::move(cause));
   if (!id) return reply(refuse(id.error()));
   const auto waits = replica_.wait_for(
       *id, deadline, [before, reply = std::move(reply)](ProposalOutcome outcome) mutable {
@@ -754,6 +760,7 @@ void DataGroup::reply_after(const Result<std::optional<LogId>>& last, MonotonicT
 
 void DataGroup::on_applied(const Entry& entry) {
   admission_.applied(entry);
+  trimmer_.on_applied(entry.header.id());
   const bool has_new_records =
       entry.header.kind == EntryKind::kBatch && !net::is_compacted_log(entry.header.shard);
   if (has_new_records && replica_.admitting()) {

@@ -42,12 +42,14 @@
 #include "server/group/data/shard_change_notifier.h"
 #include "server/group/data/shard_mover.h"
 #include "server/group/data/shard_reader.h"
+#include "server/group/data/trimmer.h"
 #include "server/group/disk_limit.h"
 #include "server/group/group.h"
 #include "server/group/membership_reconciler.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/group/size_retention_state.h"
+#include "server/group/trim_cause.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/append_admission.h"
 #include "server/state/shard/shard_state.h"
@@ -148,7 +150,8 @@ class DataGroup final : public Group {
   [[nodiscard]] std::expected<ShardStatusOutcome, Refusal> shard_status(ShardKey shard) const;
   // Deletes the records below `before`. Fails with kOffsetOutOfRange if `before` is above the
   // watermark, the first uncommitted offset.
-  void trim(ShardKey shard, Offset before, MonotonicTime deadline, Reply<TrimOutcome> reply);
+  void trim(ShardKey shard, Offset before, TrimCause cause, MonotonicTime deadline,
+            Reply<TrimOutcome> reply);
   // Erases records, and replies once this replica hides them. The errors are kOffsetOutOfRange if
   // an offset is not below the watermark, kOtherHistory if the last record is not the one that the
   // client has read, and kTooLarge at ShardState::kErasedRangesMax or if EraseAdmission refuses.
@@ -275,9 +278,9 @@ class DataGroup final : public Group {
   ShardReader reader_;
   EraseAdmission erase_admission_{replica_, env_, router_, *state_, reader_};
   ShardChangeNotifier changes_{replica_, env_, reader_};
+  Trimmer trimmer_;
   ShardMover mover_;
   LoadMeter load_;
-  RetentionLog retention_log_;
   RetentionManager retention_manager_;
   Coordinator coordinator_;
   IdleLogMaintenance idle_work_;

@@ -1,9 +1,12 @@
 #include "server/group/data/evictor.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <utility>
 
 #include "net/client/call.h"
@@ -16,6 +19,7 @@
 #include "server/base/env.h"
 #include "server/group/data/retention_manager.h"
 #include "server/group/disk_limit.h"
+#include "server/group/trim_cause.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/log/log.h"
@@ -113,7 +117,8 @@ void Evictor::receive(const net::EvictionRequest& request) {
     return;
   }
   const MonotonicTime now = deps_.env.now().monotonic;
-  pass_ = Pass{.horizon = request.horizon, .deadline = now + kPassMax};
+  pass_ =
+      Pass{.requester = request.from.node, .horizon = request.horizon, .deadline = now + kPassMax};
   continue_pass(now);
   replica.wake_by(now + kTick);
 }
@@ -136,12 +141,15 @@ void Evictor::trim_shards() {
   const LogId applied = replica.applied();
   if (applied.term == last_trim_.term && applied.index < last_trim_.index) return;
   const WallTime horizon = pass_->horizon;
+  const NodeId requester = pass_->requester;
   const auto table = deps_.router.table();
   const auto& shards = deps_.state.shards();
   auto each = shards.lower_bound(pass_->next);
   for (std::size_t count = 0; each != shards.end() && count < kShardsPerTickMax; ++each, ++count) {
     const auto until = evictable_until(*table, each->first.stream, now);
-    if (until && !trim_shard(each->first, each->second, std::min(horizon, *until))) break;
+    if (until && !trim_shard(each->first, each->second, std::min(horizon, *until), requester)) {
+      break;
+    }
   }
   if (each == shards.end()) {
     pass_.reset();
@@ -150,7 +158,7 @@ void Evictor::trim_shards() {
   }
 }
 
-bool Evictor::trim_shard(ShardKey key, const Shard& shard, WallTime until) {
+bool Evictor::trim_shard(ShardKey key, const Shard& shard, WallTime until, NodeId requester) {
   // Recovered metadata may have forgotten that the stream is compacted.
   if (shard.start == shard.next || shard.compaction || net::is_compacted_log(key)) return true;
   // Entries in flight are at or above `next`.
@@ -161,14 +169,12 @@ bool Evictor::trim_shard(ShardKey key, const Shard& shard, WallTime until) {
     trim_older_sections(key, shard);
     return true;
   }
-  const auto id = deps_.propose(encode_trim_shard(key, start));
+  const auto id = deps_.trimmer.trim(
+      key, start,
+      {.kind = TrimCause::Kind::kDiskLimit,
+       .evidence = fmt::format("node {} exceeded limits.disk", requester.value())});
   if (!id) return false;
   last_trim_ = *id;
-  deps_.limit.count_evicted(start - shard.start);
-  deps_.retention_log.on_trim({.shard = net::shard_of(key),
-                               .from = shard.start,
-                               .to = start,
-                               .reason = RetentionReason::kDiskLimit});
   return true;
 }
 
@@ -181,6 +187,7 @@ void Evictor::trim_older_sections(ShardKey key, const Shard& shard) const {
   trim.set_stream(whole.stream.value());
   trim.set_shard(whole.shard.value());
   trim.set_before_offset(shard.first.value());
+  call.request.set_account(std::string(kEvictionAccount));
   call.shard = whole;
   call.done = [](const net::CallResult& /*result*/) {};
   deps_.router.send_request(std::move(call), kRepeat);

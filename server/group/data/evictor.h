@@ -15,13 +15,12 @@
 
 #include "net/peer/peer_message.h"
 #include "net/routing/routing_table.h"
-#include "raft/base/error.h"
-#include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/group/data/log_purger.h"
 #include "server/group/data/retention_manager.h"
+#include "server/group/data/trimmer.h"
 #include "server/group/disk_limit.h"
 #include "server/group/router.h"
 #include "server/replica/replica.h"
@@ -59,9 +58,7 @@ class Evictor {
     DiskLimit& limit;
     const AgeTracker& ages;
     LogPurger& purger;
-    RetentionLog& retention_log;
-    // Proposes a command that frees space.
-    std::function<Result<LogId>(Payload)> propose;
+    Trimmer& trimmer;
     // True if no older section of the shard has records.
     std::function<bool(ShardKey)> is_oldest;
     // Runs the task on this reactor once the routing table is known to be current, or never.
@@ -82,6 +79,8 @@ class Evictor {
  private:
   // One pass of the leader over the shards of the group.
   struct Pass {
+    // The node that is above its limit.
+    NodeId requester{};
     WallTime horizon{};
     MonotonicTime deadline{};
     // The shard with which the pass continues.
@@ -103,7 +102,7 @@ class Evictor {
   // Trims the next shards of the pass. The routing table must be current.
   void trim_shards();
   // Returns false if the trim could not be proposed.
-  [[nodiscard]] bool trim_shard(ShardKey key, const Shard& shard, WallTime until);
+  [[nodiscard]] bool trim_shard(ShardKey key, const Shard& shard, WallTime until, NodeId requester);
   void trim_older_sections(ShardKey key, const Shard& shard) const;
 
   const Deps deps_;

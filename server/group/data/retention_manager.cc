@@ -8,19 +8,18 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
-#include <string>
-#include <string_view>
 #include <utility>
 
 #include "net/routing/routing_table.h"
-#include "net/routing/shard_moves.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/env.h"
+#include "server/group/data/trimmer.h"
 #include "server/group/router.h"
 #include "server/group/size_retention_state.h"
+#include "server/group/trim_cause.h"
 #include "server/replica/append_time_clocks.h"
 #include "server/replica/housekeeper.h"
 #include "server/replica/replica.h"
@@ -29,6 +28,7 @@
 #include "server/state/shard/retention.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/log/log.h"
+#include "storage/text/units.h"
 
 namespace lignum::server {
 
@@ -37,9 +37,14 @@ namespace {
 // The interval between notes is at most the shortest retention time divided by this.
 constexpr std::int64_t kNotesPerAge = 64;
 
-std::string_view reason_text(RetentionReason reason) {
-  if (reason == RetentionReason::kDiskLimit) return "a node of the group exceeded limits.disk";
-  return reason == RetentionReason::kAge ? "retention time exceeded" : "stream size limit exceeded";
+// `limit` is in milliseconds for kAge, and in bytes for kSize.
+TrimCause retention_cause(TrimCause::Kind kind, std::int64_t limit) {
+  return {.kind = kind,
+          .evidence = kind == TrimCause::Kind::kAge
+                          ? fmt::format("retention time exceeded ({})",
+                                        human_duration(std::chrono::milliseconds(limit)))
+                          : fmt::format("stream size limit exceeded ({})",
+                                        human_bytes(static_cast<std::uint64_t>(limit)))};
 }
 
 }  // namespace
@@ -116,60 +121,16 @@ std::optional<WallTime> AgeTracker::appended_before(std::int64_t age_ms, const N
   return state_.ages().appended_by(replica_.confirmed_clock().at(now) - age_ms * kMillisecond);
 }
 
-RetentionLog::RetentionLog(GroupId group, Env& env, std::function<std::string(StreamId)> name_of)
-    : group_(group), env_(env), stream_name_(std::move(name_of)) {}
-
-void RetentionLog::on_trim(const RetentionTrim& cut) {
-  const auto found = unreported_.find(cut.shard);
-  if (found != unreported_.end()) {
-    found->second.to = cut.to;
-    found->second.reason = cut.reason;
-  } else if (unreported_.size() < kShardsMax) {
-    unreported_.emplace(cut.shard, cut);
-  } else {
-    more_records_ += cut.to - cut.from;
-  }
-}
-
-void RetentionLog::on_tick(const Now& now) {
-  if (unreported_.empty()) return;
-  if (now.monotonic < next_report_) {
-    waited_ = true;
-    return;
-  }
-  next_report_ = now.monotonic + kInterval;
-  flush();
-}
-
-void RetentionLog::flush() {
-  const bool waited = std::exchange(waited_, false);
-  const std::string_view since = waited ? "since the last report" : "so far";
-  const std::string_view next = waited ? "" : ". Further deletions are reported in an hour";
-  for (const auto& [shard, cut] : std::exchange(unreported_, {})) {
-    env_.report(Severity::kInfo,
-                fmt::format("retention deleted offsets {} to {} of {}/{} {}: {}{}",
-                            cut.from.value(), cut.to.value() - 1, stream_name_(shard.stream),
-                            shard.shard.value(), since, reason_text(cut.reason), next));
-  }
-  if (const std::uint64_t more = std::exchange(more_records_, 0); more > 0) {
-    env_.report(Severity::kInfo, fmt::format("retention deleted {} records of other shards of "
-                                             "group {} {}",
-                                             more, group_.value(), since));
-  }
-}
-
 RetentionManager::RetentionManager(Replica& replica, const ShardState& state, const Router& router,
                                    SizeRetentionState& sizes,
                                    const std::function<bool(Payload)>& propose,
-                                   std::function<bool(ShardKey)> is_oldest,
-                                   RetentionLog& retention_log)
+                                   std::function<bool(ShardKey)> is_oldest, Trimmer& trimmer)
     : replica_(replica),
       state_(state),
       router_(router),
       sizes_(sizes),
-      propose_(propose),
       is_oldest_(std::move(is_oldest)),
-      retention_log_(retention_log),
+      trimmer_(trimmer),
       ages_(replica, state, propose) {}
 
 MonotonicTime RetentionManager::on_timer(const Now& now) {
@@ -177,7 +138,7 @@ MonotonicTime RetentionManager::on_timer(const Now& now) {
     next_tick_ = now.monotonic + kTick;
     ages_.on_tick(now, shortest_ms_);
     check_shards(now);
-    retention_log_.on_tick(now);
+    trimmer_.on_tick(now);
     reclaim_space(now);
   }
   return next_tick_;
@@ -218,13 +179,13 @@ void RetentionManager::check_shard(ShardKey key, const Shard& shard, const Now& 
       .find_time = [&log, key](WallTime time) { return log.find_time(key, time); },
       .fitting = fitting};
   const auto start = retention_start(shard, view);
-  // A trim that cannot be proposed now is found again by a later tick.
-  if (!start || !propose_(encode_trim_shard(key, *start))) return;
+  if (!start) return;
   const bool for_age = age_limit_start(shard, view) == *start;
-  retention_log_.on_trim({.shard = net::shard_of(key),
-                          .from = shard.start,
-                          .to = *start,
-                          .reason = for_age ? RetentionReason::kAge : RetentionReason::kSize});
+  // A trim that cannot be proposed now is found again by a later tick.
+  static_cast<void>(
+      trimmer_.trim(key, *start,
+                    for_age ? retention_cause(TrimCause::Kind::kAge, shard.retention_ms)
+                            : retention_cause(TrimCause::Kind::kSize, shard.retention_bytes)));
 }
 
 Offset RetentionManager::size_limit_start(ShardKey key, const Shard& shard, const Now& now) {

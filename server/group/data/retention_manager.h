@@ -1,7 +1,7 @@
 #pragma once
 
-// Retention in a data group: finds records that exceed the age or size limit, proposes the trims
-// that delete them, and logs the deletions.
+// Retention in a data group: finds records that exceed the age or size limit, and has the Trimmer
+// delete them.
 //
 // A data group is a Raft group that stores shards (Kafka's partitions) of many streams. A trim
 // deletes the records of a shard below an offset. Ages are measured in confirmed time: the age of
@@ -15,14 +15,13 @@
 #include <cstdint>
 #include <functional>
 #include <limits>
-#include <map>
 #include <optional>
-#include <string>
 
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
+#include "server/group/data/trimmer.h"
 #include "server/group/router.h"
 #include "server/group/size_retention_state.h"
 #include "server/replica/replica.h"
@@ -67,50 +66,6 @@ class AgeTracker {
   WallTime led_from_;
 };
 
-enum class RetentionReason : std::uint8_t { kAge, kSize, kDiskLimit };
-
-// The records [from, to) that retention deletes from a shard.
-struct RetentionTrim {
-  ShardKey shard;
-  Offset from;
-  Offset to;  // the first one kept
-  RetentionReason reason = RetentionReason::kAge;
-};
-
-// Tells the operator, in the server's diagnostic log (not the Raft log), which offsets retention
-// deletes and why.
-//
-// Owned by a data group; called on its reactor. The first deletion is logged immediately, with a
-// notice that more may follow. Retention deletes small amounts continuously, so later deletions are
-// summarized in at most kShardsMax + 1 lines per hour.
-class RetentionLog {
- public:
-  // Number of shards that get a line of their own in a summary. One more line covers the rest.
-  static constexpr std::size_t kShardsMax = 8;
-  static constexpr Duration kInterval = kHour;
-
-  // `name_of` returns the name of a stream.
-  RetentionLog(GroupId group, Env& env, std::function<std::string(StreamId)> name_of);
-
-  // Adds a deletion to the next report.
-  void on_trim(const RetentionTrim& cut);
-  // Logs the collected deletions if a report is due. Call this after each round of on_trim() calls.
-  void on_tick(const Now& now);
-  // Reports everything that was not reported yet.
-  void flush();
-
- private:
-  const GroupId group_;
-  Env& env_;
-  const std::function<std::string(StreamId)> stream_name_;
-  std::map<ShardKey, RetentionTrim> unreported_;
-  // Number of records deleted from shards that did not fit into unreported_.
-  std::uint64_t more_records_ = 0;
-  MonotonicTime next_report_;
-  // Something in unreported_ has waited for next_report_.
-  bool waited_ = false;
-};
-
 // Enforces retention in a data group and reclaims the disk space.
 //
 // Owned by a data group; called on its reactor. Once a second it checks some of the group's shards
@@ -132,7 +87,7 @@ class RetentionManager {
   // `router` provides the minimum ages for eviction, which AgeTracker must resolve, too.
   RetentionManager(Replica& replica, const ShardState& state, const Router& router,
                    SizeRetentionState& sizes, const std::function<bool(Payload)>& propose,
-                   std::function<bool(ShardKey)> is_oldest, RetentionLog& retention_log);
+                   std::function<bool(ShardKey)> is_oldest, Trimmer& trimmer);
 
   // Call this when the replica begins to accept proposals as leader, before its first batch.
   void on_admitting(const Now& now) { ages_.on_admitting(now); }
@@ -159,9 +114,8 @@ class RetentionManager {
   const ShardState& state_;
   const Router& router_;
   SizeRetentionState& sizes_;
-  std::function<bool(Payload)> propose_;
   std::function<bool(ShardKey)> is_oldest_;
-  RetentionLog& retention_log_;
+  Trimmer& trimmer_;
   AgeTracker ages_;
   MonotonicTime next_tick_;
   MonotonicTime next_clean_;

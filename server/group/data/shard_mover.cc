@@ -26,6 +26,7 @@
 #include "server/base/waiters.h"
 #include "server/group/data/shard_reader.h"
 #include "server/group/requests.h"
+#include "server/group/trim_cause.h"
 #include "server/replica/housekeeper.h"
 #include "server/state/meta/move_table.h"
 #include "server/state/meta/stream_growth.h"
@@ -203,8 +204,14 @@ bool ShardMover::step_sealed(ShardKey stored, const Shard& section, const net::S
   if (!section.producers.sessions().empty()) return propose(encode_forget_producers(stored));
   const std::uint32_t oldest = stream.oldest(shard.shard).number;
   const bool empty = section.start == section.next;
-  // A recovery has brought deleted records back.
-  if (number < oldest && !empty) return propose(encode_trim_shard(stored, section.next));
+  if (number < oldest && !empty) {
+    // The metadata forgets a section only once it is empty. If this fails, the next tick retries.
+    static_cast<void>(deps_.trimmer.trim(
+        stored, section.next,
+        {.kind = TrimCause::Kind::kRecovery,
+         .evidence = "a recovery from a lost quorum had undone their deletion"}));
+    return true;
+  }
   if (number != oldest || !empty) return false;
   send(stored, kMetaGroup, encode_forget_section(shard, number));
   return true;

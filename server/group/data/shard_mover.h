@@ -23,6 +23,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
+#include "server/group/data/trimmer.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/replica/housekeeper.h"
@@ -74,6 +75,7 @@ class ShardMover {
     Admission& admission;
     // Provides the cluster metadata, and sends requests to other groups.
     Router& router;
+    Trimmer& trimmer;
     // Proposes a command whose append time is at least the given time. EntryUse says whether the
     // entry takes or frees disk space; a full disk still accepts the latter.
     std::function<Result<LogId>(Payload, EntryUse, WallTime)> propose;

@@ -21,6 +21,7 @@
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/audit/audit_log.h"
+#include "server/group/trim_cause.h"
 #include "server/http/api/metrics_writer.h"
 #include "server/http/authenticator.h"
 #include "server/http/exchange.h"
@@ -226,6 +227,15 @@ void add_disk_limit(MetricsWriter& out, const wire::StatReply& stat) {
               static_cast<double>(stat.evicted_records()));
 }
 
+void add_trims(MetricsWriter& out, const TrimCounters& trimmed) {
+  out.begin(MetricType::kCounter, "deleted_records_total",
+            "Records that this node has trimmed as a leader");
+  for (std::size_t i = 0; i < TrimCause::kLabels.size(); ++i) {
+    out.add(static_cast<double>(trimmed.records(static_cast<TrimCause::Kind>(i))),
+            {{.name = "cause", .value = std::string(TrimCause::kLabels.at(i))}});
+  }
+}
+
 void add_compaction(MetricsWriter& out, const wire::StatReply& stat) {
   const auto counter = [&](std::string_view name, std::string_view help, std::uint64_t value) {
     out.counter(name, help, static_cast<double>(value));
@@ -407,6 +417,7 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
   add_audit(out, backend.authenticator.node().audit.get());
   add_pools(out, stat);
   add_disk_limit(out, stat);
+  add_trims(out, backend.node.router.trimmed());
   add_compaction(out, stat);
   add_certificate(out, stat, backend.node.info);
   add_backups(out, stat);

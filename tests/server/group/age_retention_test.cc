@@ -82,7 +82,7 @@ TEST_F(NodeAge, DeletesExpiredRecordsAndLogsReason) {
   EXPECT_EQ(deleted(), 1U);
   EXPECT_THAT(
       node->world.reports,
-      Contains(HasSubstr("deleted offsets 0 to 0 of app/0 so far: retention time exceeded")));
+      Contains(HasSubstr("deleted 1 record of app/0 (offsets 0 to 0): retention time exceeded")));
   pass(kHour);
   EXPECT_EQ(deleted(), 2U);
 }

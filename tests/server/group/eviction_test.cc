@@ -23,8 +23,10 @@
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/base/stream_validation.h"
+#include "server/group/data/trimmer.h"
 #include "server/group/disk_limit.h"
 #include "server/group/host/group_files.h"
+#include "server/group/trim_cause.h"
 #include "server/service/call.h"
 #include "server/state/meta/stream_config.h"
 #include "storage/columns/search/filter_keys.h"
@@ -156,6 +158,20 @@ class EvictionTest : public ::testing::Test {
     EXPECT_TRUE(reply.response.has_offsets()) << reply.response.failure().message();
     return reply.response.offsets().start_offset();
   }
+  // The number of records that all nodes together have reported as trimmed.
+  std::uint64_t trimmed(TrimCause::Kind kind) {
+    std::uint64_t records = 0;
+    for (std::size_t i = 0; i < cluster->size(); ++i) {
+      records += cluster->node(i).host().router().trimmed().records(kind);
+    }
+    return records;
+  }
+  void set_retention(const std::string& name, Duration age) {
+    wire::Request request;
+    request.mutable_change_stream()->set_name(name);
+    request.mutable_change_stream()->set_retention_ms(to_millis(age));
+    ASSERT_TRUE(ask_meta(request).response.has_change_stream());
+  }
   std::ptrdiff_t logged(std::string_view text, std::size_t node = 0) {
     return std::ranges::count_if(cluster->node(node).world.reports,
                                  [text](const std::string& line) { return line.contains(text); });
@@ -203,8 +219,8 @@ TEST_F(EvictionTest, OldestRecordsOfAllGroupsGoFirst) {
   // The segment in which the two parts of shard 1 meet is newer than all of shard 0.
   EXPECT_THAT(start("app", 1), ::testing::AllOf(::testing::Gt(75U), ::testing::Le(100U)));
   EXPECT_THAT(start("app", 0), ::testing::AllOf(::testing::Gt(0U), ::testing::Lt(220U)));
-  EXPECT_EQ(limit().evicted_records(), start("app", 0) + start("app", 1));
-  EXPECT_GT(logged("a node of the group exceeded limits.disk"), 0);
+  EXPECT_EQ(trimmed(TrimCause::Kind::kDiskLimit), start("app", 0) + start("app", 1));
+  EXPECT_GT(logged("exceeded limits.disk"), 0);
 }
 
 // Every segment stays 75% live, which the cleaner would not rewrite below the limit.
@@ -498,7 +514,9 @@ TEST_F(EvictionTest, FollowerAboveItsLimitDecidesForIdleGroup) {
   set_limit(kLimit, follower);
   advance(kMinute);
   expect_near_limit(follower);
-  EXPECT_EQ(limit(leader()).evicted_records(), start("app"));
+  EXPECT_EQ(trimmed(TrimCause::Kind::kDiskLimit), start("app"));
+  const std::string node = std::to_string(cluster->cell(follower).self.node.value());
+  EXPECT_EQ(logged("node " + node + " exceeded limits.disk", leader()), 1);
 }
 
 TEST_F(EvictionTest, LeaderWithStaleMetadataEvictsNothing) {
@@ -520,6 +538,47 @@ TEST_F(EvictionTest, LeaderWithStaleMetadataEvictsNothing) {
   cluster->on_deliver(nullptr);
   advance(kRound);
   EXPECT_EQ(start("app"), 0U);
+}
+
+TEST_F(EvictionTest, EachCauseIsReportedAtOnceAndThenHourly) {
+  serve();
+  create("brief", kNever);
+  set_retention("brief", 2 * kSecond);
+  for (int i = 0; i < 3; ++i) {
+    append("brief", 1);
+    advance(kRound);
+  }
+  EXPECT_EQ(trimmed(TrimCause::Kind::kAge), 3U);
+  EXPECT_EQ(logged("retention time exceeded"), 1);
+  create("app", 0);
+  append("app", 500);
+  set_limit(kLimit);
+  advance(kRound);
+  EXPECT_EQ(logged("exceeded limits.disk"), 1);
+  cluster->node(0).world.advance(Trimmer::kReportInterval);
+  EXPECT_EQ(logged("deleted 2 records of brief/0 (offsets 1 to 2): retention time exceeded"), 1);
+}
+
+TEST_F(EvictionTest, TrimsCountOnlyOnceTheyAreAppliedAndOverlapsCountOnce) {
+  serve(3);
+  create("app", kNever);
+  append("app", 10);
+  const auto propose = [this](std::size_t node, std::uint64_t before) {
+    wire::Request request;
+    request.mutable_trim()->set_stream(route("app").id.value());
+    request.mutable_trim()->set_before_offset(before);
+    static_cast<void>(cluster->node(node).send(request));
+  };
+  const std::size_t deposed = leader();
+  for (const std::uint64_t before : {3U, 5U, 4U}) propose(deposed, before);
+  advance(kSecond);
+  EXPECT_EQ(trimmed(TrimCause::Kind::kRequest), 5U);
+  cluster->cut_off(deposed);
+  propose(deposed, 9);
+  advance(kRound);
+  cluster->heal();
+  advance(kRound);
+  EXPECT_EQ(trimmed(TrimCause::Kind::kRequest), 5U);
 }
 
 TEST_F(EvictionTest, RequestOfNonMemberIsIgnored) {
@@ -549,6 +608,7 @@ TEST_F(EvictionTest, MovedShardLosesItsOlderSectionFirst) {
   set_limit(kLimit);
   advance(2 * kRound);
   EXPECT_GT(start("app"), 3U);
+  EXPECT_EQ(trimmed(TrimCause::Kind::kDiskLimit), start("app"));
   expect_near_limit();
 }
 

@@ -14,11 +14,9 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/data/data_group.h"
-#include "server/group/data/retention_manager.h"
 #include "server/group/host/group_files.h"
 #include "server/state/shard/shard_state.h"
 #include "tests/server/batches.h"
-#include "tests/server/manual_env.h"
 #include "tests/server/sim_node.h"
 
 namespace lignum::server {
@@ -152,32 +150,6 @@ TEST_F(SpaceTest, ReclaimsRecordsBeyondSizeLimit) {
   const auto read = node->call(read_request(stream, 0, 63));
   EXPECT_EQ(read->response.read().batches_size(), 1);
   EXPECT_GT(read->response.read().start_offset(), 40U);
-}
-
-TEST(RetentionLog, FirstReportAnnouncesHourlySummaries) {
-  testing::ManualWorld world;
-  const auto env = world.make_env();
-  RetentionLog news(GroupId(1), *env, [](StreamId) { return "app"; });
-  const auto cut = [&](std::uint64_t from, std::uint64_t to) {
-    news.on_trim({.shard = {.stream = StreamId(1), .shard = ShardNumber(2)},
-                  .from = Offset(from),
-                  .to = Offset(to),
-                  .reason = RetentionReason::kSize});
-    news.on_tick(world.now);
-  };
-  cut(0, 10);
-  EXPECT_EQ(world.reports, std::vector<std::string>(
-                               {"retention deleted offsets 0 to 9 of app/2 so far: stream size "
-                                "limit exceeded. Further deletions are reported in an hour"}));
-  world.reports.clear();
-  cut(10, 20);
-  cut(20, 500);
-  EXPECT_TRUE(world.reports.empty());
-  world.now.monotonic += RetentionLog::kInterval;
-  news.on_tick(world.now);
-  EXPECT_EQ(world.reports,
-            std::vector<std::string>({"retention deleted offsets 10 to 499 of app/2 since the last "
-                                      "report: stream size limit exceeded"}));
 }
 
 }  // namespace

@@ -1,0 +1,97 @@
+#include "server/group/data/trimmer.h"
+
+#include <fmt/format.h>
+
+#include <cstdint>
+#include <string>
+#include <utility>
+
+#include "net/routing/shard_moves.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/base/env.h"
+#include "server/group/trim_cause.h"
+#include "server/state/shard/shard_state.h"
+#include "storage/text/units.h"
+
+namespace lignum::server {
+
+Trimmer::Trimmer(Deps deps) : deps_(std::move(deps)) {}
+
+Result<LogId> Trimmer::trim(ShardKey key, Offset start, TrimCause cause) {
+  const Shard* const shard = deps_.state.find(key);
+  CHECK(shard != nullptr);
+  const Offset from = shard->start;
+  TRY_ASSIGN(id, deps_.propose(encode_trim_shard(key, start)));
+  // This replaces a proposal of an earlier term, whose entry was truncated.
+  proposals_.insert_or_assign(
+      id.index, Proposal{.id = id, .key = key, .from = from, .cause = std::move(cause)});
+  return id;
+}
+
+void Trimmer::on_applied(LogId id) {
+  for (; !proposals_.empty(); proposals_.erase(proposals_.begin())) {
+    Proposal& first = proposals_.begin()->second;
+    const Shard* const shard = deps_.state.find(first.key);
+    if (shard == nullptr) continue;
+    if (first.id.index > id.index) {
+      // Trims in flight can overlap, and each record must be counted only once.
+      first.from = shard->start;
+      return;
+    }
+    // With another term, a later leader has overwritten the trim.
+    if (first.id == id && shard->start > first.from) record(first, shard->start);
+  }
+}
+
+void Trimmer::record(const Proposal& applied, Offset to) {
+  const std::uint64_t records = to - applied.from;
+  deps_.router.trimmed().add(applied.cause.kind, records);
+  // The access log and the audit log already have each request, with its user.
+  if (applied.cause.kind == TrimCause::Kind::kRequest) return;
+  Summary& summary = summaries_[applied.cause.kind];
+  const ShardKey shard = net::shard_of(applied.key);
+  const bool listed = summary.shards.size() < kShardsMax || summary.shards.contains(shard);
+  Deletion& deletion = listed ? summary.shards[shard] : summary.others;
+  if (deletion.records == 0) {
+    // The stream may no longer exist when the report is due.
+    deletion.shard_name = fmt::format("{}/{}", deps_.name_of(shard.stream), shard.shard.value());
+    deletion.from = applied.from;
+  }
+  deletion.to = to;
+  deletion.records += records;
+  deletion.evidence = applied.cause.evidence;
+}
+
+void Trimmer::on_tick(const Now& now) {
+  for (auto& [kind, summary] : summaries_) {
+    if (summary.shards.empty() || now.monotonic < summary.due) continue;
+    summary.due = now.monotonic + kReportInterval;
+    report(kind, summary);
+  }
+}
+
+void Trimmer::flush() {
+  for (auto& [kind, summary] : summaries_) report(kind, summary);
+}
+
+void Trimmer::report(TrimCause::Kind kind, Summary& summary) const {
+  const bool evicted = kind == TrimCause::Kind::kDiskLimit;
+  const auto write = [&](const Deletion& deletion, const std::string& name,
+                         const std::string& note) {
+    const std::string text = fmt::format(
+        "{} {} record{} of {}{}: {}", evicted ? "evicted" : "deleted", grouped(deletion.records),
+        deletion.records == 1 ? "" : "s", name, note, deletion.evidence);
+    deps_.env.report(Severity::kInfo, text + ". Further deletions are reported hourly");
+  };
+  for (const auto& [shard, deletion] : std::exchange(summary.shards, {})) {
+    write(deletion, deletion.shard_name,
+          fmt::format(" (offsets {} to {})", deletion.from.value(), deletion.to.value() - 1));
+  }
+  if (const Deletion others = std::exchange(summary.others, {}); others.records > 0) {
+    write(others, fmt::format("group {}", deps_.group.value()), " in other shards, most recently");
+  }
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,92 @@
+#pragma once
+
+// The only place that proposes trims, which delete the records of a shard below an offset. Each
+// trim has a cause (invariant E8), under which it is counted and reported once it is applied.
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <string>
+
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "server/base/env.h"
+#include "server/group/router.h"
+#include "server/group/trim_cause.h"
+#include "server/state/shard/shard_state.h"
+
+namespace lignum::server {
+
+// Proposes the trims of a data group, and tells the operator what they have deleted.
+//
+// The first deletion of each cause is logged at the next tick. Retention and eviction delete small
+// amounts continuously, so later ones are summarized in at most kShardsMax + 1 lines per cause and
+// hour. The command does not contain the cause, so only the proposing node reports a trim, and the
+// report is lost if that node crashes first.
+//
+// Owned by a DataGroup; called on its reactor.
+class Trimmer {
+ public:
+  // Number of shards that get a line of their own in a summary. One more line covers the rest.
+  static constexpr std::size_t kShardsMax = 8;
+  static constexpr Duration kReportInterval = kHour;
+
+  // The references must outlive the trimmer.
+  struct Deps {
+    GroupId group;
+    Env& env;
+    Router& router;
+    const ShardState& state;
+    // Proposes a command that frees space.
+    std::function<Result<LogId>(Payload)> propose;
+    // Returns the name of a stream.
+    std::function<std::string(StreamId)> name_of;
+  };
+  explicit Trimmer(Deps deps);
+
+  // Proposes to delete the records below `start` from a section that is open in this group. Fails
+  // like Deps::propose.
+  [[nodiscard]] Result<LogId> trim(ShardKey key, Offset start, TrimCause cause);
+  // Call this after every applied entry.
+  void on_applied(LogId id);
+  // Writes the reports that are due.
+  void on_tick(const Now& now);
+  // Reports everything that was not reported yet.
+  void flush();
+
+ private:
+  struct Proposal {
+    LogId id;
+    ShardKey key;
+    // The start of the section before the trim. It is kept current only for the first proposal.
+    Offset from;
+    TrimCause cause;
+  };
+  // What one cause has deleted from a shard. Other causes may have deleted parts of [from, to).
+  struct Deletion {
+    std::string shard_name{};
+    Offset from{};
+    Offset to{};
+    std::uint64_t records = 0;
+    // That of the latest trim.
+    std::string evidence{};
+  };
+  struct Summary {
+    std::map<ShardKey, Deletion> shards;
+    // The total of the shards beyond kShardsMax.
+    Deletion others;
+    MonotonicTime due;
+  };
+
+  void record(const Proposal& applied, Offset to);
+  void report(TrimCause::Kind kind, Summary& summary) const;
+
+  const Deps deps_;
+  std::map<Index, Proposal> proposals_;
+  std::map<TrimCause::Kind, Summary> summaries_;
+};
+
+}  // namespace lignum::server
