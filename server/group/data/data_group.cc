@@ -139,7 +139,8 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
           [this](Payload command) {
             return propose_command(std::move(command), EntryUse::kFreesSpace).has_value();
           },
-          [this](ShardKey key) { return mover_.is_oldest(key); }, trimmer_),
+          [this](ShardKey key) { return mover_.is_oldest(key); }, hooks_.metadata.when_current,
+          trimmer_),
       coordinator_(
           replica_, env, *state_,
           {.propose = [this](Payload command,

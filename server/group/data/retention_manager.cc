@@ -9,6 +9,7 @@
 #include <functional>
 #include <optional>
 #include <utility>
+#include <vector>
 
 #include "net/routing/routing_table.h"
 #include "raft/base/payload.h"
@@ -124,12 +125,14 @@ std::optional<WallTime> AgeTracker::appended_before(std::int64_t age_ms, const N
 RetentionManager::RetentionManager(Replica& replica, const ShardState& state, const Router& router,
                                    SizeRetentionState& sizes,
                                    const std::function<bool(Payload)>& propose,
-                                   std::function<bool(ShardKey)> is_oldest, Trimmer& trimmer)
+                                   std::function<bool(ShardKey)> is_oldest,
+                                   std::function<void(Task)> when_current, Trimmer& trimmer)
     : replica_(replica),
       state_(state),
       router_(router),
       sizes_(sizes),
       is_oldest_(std::move(is_oldest)),
+      when_current_(std::move(when_current)),
       trimmer_(trimmer),
       ages_(replica, state, propose) {}
 
@@ -149,6 +152,7 @@ void RetentionManager::check_shards(const Now& now) {
   auto next = last_checked_ ? shards.upper_bound(*last_checked_) : shards.begin();
   const std::size_t count = std::min(shards.size(), kShardsPerTickMax);
   const auto table = router_.table();
+  std::vector<DueTrim> due;
   for (std::size_t i = 0; i < count; ++i) {
     if (next == shards.end()) next = shards.begin();
     if (next == shards.begin()) shortest_ms_ = std::exchange(shortest_so_far_ms_, kForever);
@@ -165,27 +169,51 @@ void RetentionManager::check_shards(const Now& now) {
     if (const auto config = stream != nullptr ? compaction_config(*stream) : std::nullopt) {
       shortest_so_far_ms_ = std::min(shortest_so_far_ms_, config->shortest_ms());
     }
-    check_shard(key, shard, now);
+    if (const auto trim = check_shard(key, shard, now)) due.push_back(*trim);
   }
+  if (due.empty()) return;
+  // A longer retention is acknowledged before the leaders on other nodes have copied it to their
+  // shards. The confirmation follows the decision, so it sees every change that preceded it
+  // (invariant E9).
+  when_current_(lifetime_.guard([this, due = std::move(due)] { trim_confirmed(due); }));
 }
 
-void RetentionManager::check_shard(ShardKey key, const Shard& shard, const Now& now) {
-  if ((shard.retention_ms < 0 && shard.retention_bytes < 0) || shard.compaction) return;
+std::optional<RetentionManager::DueTrim> RetentionManager::check_shard(ShardKey key,
+                                                                       const Shard& shard,
+                                                                       const Now& now) {
+  if ((shard.retention_ms < 0 && shard.retention_bytes < 0) || shard.compaction)
+    return std::nullopt;
   const Offset fitting = size_limit_start(key, shard, now);
-  if (shard.start == shard.next || !replica_.admitting() || !is_oldest_(key)) return;
+  if (shard.start == shard.next || !replica_.admitting() || !is_oldest_(key)) return std::nullopt;
   const storage::Log& log = replica_.log();
   const RetentionView view{
       .appended_before = [this, &now](std::int64_t ms) { return ages_.appended_before(ms, now); },
       .find_time = [&log, key](WallTime time) { return log.find_time(key, time); },
       .fitting = fitting};
   const auto start = retention_start(shard, view);
-  if (!start) return;
+  if (!start) return std::nullopt;
   const bool for_age = age_limit_start(shard, view) == *start;
-  // A trim that cannot be proposed now is found again by a later tick.
-  static_cast<void>(
-      trimmer_.trim(key, *start,
-                    for_age ? retention_cause(TrimCause::Kind::kAge, shard.retention_ms)
-                            : retention_cause(TrimCause::Kind::kSize, shard.retention_bytes)));
+  return DueTrim{.key = key,
+                 .start = *start,
+                 .kind = for_age ? TrimCause::Kind::kAge : TrimCause::Kind::kSize,
+                 .limit = for_age ? shard.retention_ms : shard.retention_bytes};
+}
+
+void RetentionManager::trim_confirmed(const std::vector<DueTrim>& due) {
+  const auto table = router_.table();
+  for (const DueTrim& trim : due) {
+    const net::StreamRoute* const stream = table->find(trim.key.stream);
+    const Shard* const shard = state_.find(trim.key);
+    if (stream == nullptr || shard == nullptr || shard->compaction || trim.start <= shard->start) {
+      continue;
+    }
+    const std::int64_t limit =
+        trim.kind == TrimCause::Kind::kAge ? stream->retention_ms : stream->retention_bytes;
+    // The reconciler is about to give the shard the new setting, and retention resumes with that.
+    if (limit < 0 || limit > trim.limit) continue;
+    // A trim that cannot be proposed now is found again by a later tick.
+    if (!trimmer_.trim(trim.key, trim.start, retention_cause(trim.kind, limit))) return;
+  }
 }
 
 Offset RetentionManager::size_limit_start(ShardKey key, const Shard& shard, const Now& now) {

@@ -16,6 +16,7 @@
 #include <functional>
 #include <limits>
 #include <optional>
+#include <vector>
 
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -24,6 +25,7 @@
 #include "server/group/data/trimmer.h"
 #include "server/group/router.h"
 #include "server/group/size_retention_state.h"
+#include "server/group/trim_cause.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
 
@@ -85,9 +87,11 @@ class RetentionManager {
   // returns true if no older section of the shard has records; only then is this group's section
   // trimmed. `sizes` tracks the total size of streams whose shards are in several groups.
   // `router` provides the minimum ages for eviction, which AgeTracker must resolve, too.
+  // `when_current` runs a task once the routing table is known to be current, or never.
   RetentionManager(Replica& replica, const ShardState& state, const Router& router,
                    SizeRetentionState& sizes, const std::function<bool(Payload)>& propose,
-                   std::function<bool(ShardKey)> is_oldest, Trimmer& trimmer);
+                   std::function<bool(ShardKey)> is_oldest, std::function<void(Task)> when_current,
+                   Trimmer& trimmer);
 
   // Call this when the replica begins to accept proposals as leader, before its first batch.
   void on_admitting(const Now& now) { ages_.on_admitting(now); }
@@ -103,8 +107,20 @@ class RetentionManager {
   // After this many new snapshot files, the older of the two retained files includes a trim.
   static constexpr int kRounds = 2;
   static constexpr std::int64_t kForever = std::numeric_limits<std::int64_t>::max();
+  // A trim that the shard's own copy of the settings calls for.
+  struct DueTrim {
+    ShardKey key;
+    Offset start;
+    TrimCause::Kind kind = TrimCause::Kind::kAge;
+    // The setting that was exceeded, in milliseconds or bytes.
+    std::int64_t limit = 0;
+  };
+
   void check_shards(const Now& now);
-  void check_shard(ShardKey key, const Shard& shard, const Now& now);
+  [[nodiscard]] std::optional<DueTrim> check_shard(ShardKey key, const Shard& shard,
+                                                   const Now& now);
+  // Proposes the trims that the routing table, which must be current, also allows.
+  void trim_confirmed(const std::vector<DueTrim>& due);
   // Leader only: reports the shard's size if its stream has a limit. Returns the first offset to
   // keep.
   Offset size_limit_start(ShardKey key, const Shard& shard, const Now& now);
@@ -115,6 +131,7 @@ class RetentionManager {
   const Router& router_;
   SizeRetentionState& sizes_;
   std::function<bool(ShardKey)> is_oldest_;
+  std::function<void(Task)> when_current_;
   Trimmer& trimmer_;
   AgeTracker ages_;
   MonotonicTime next_tick_;
@@ -126,6 +143,7 @@ class RetentionManager {
   std::int64_t shortest_ms_ = 0;
   std::int64_t shortest_so_far_ms_ = kForever;
   int rounds_left_ = 0;
+  Lifetime lifetime_;
 };
 
 }  // namespace lignum::server

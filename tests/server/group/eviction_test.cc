@@ -540,6 +540,28 @@ TEST_F(EvictionTest, LeaderWithStaleMetadataEvictsNothing) {
   EXPECT_EQ(start("app"), 0U);
 }
 
+TEST_F(EvictionTest, LeaderWithStaleMetadataDoesNotApplyOldRetention) {
+  serve(3);
+  create("app", kNever);
+  set_retention("app", 15 * kSecond);
+  advance(2 * kSecond);
+  append("app", 5);
+  const std::size_t stale = leader();
+  const NodeId id = cluster->cell(stale).self.node;
+  cluster->on_deliver([id](const net::PeerMessage& message) {
+    return message.group != kMetaGroup || (message.to().node != id && message.from().node != id);
+  });
+  advance(5 * kSecond);
+  set_retention("app", kMinute);
+  advance(2 * kRound);
+  ASSERT_EQ(leader(), stale);
+  cluster->on_deliver(nullptr);
+  advance(kRound);
+  EXPECT_EQ(start("app"), 0U);
+  advance(kMinute);
+  EXPECT_EQ(start("app"), 5U);
+}
+
 TEST_F(EvictionTest, EachCauseIsReportedAtOnceAndThenHourly) {
   serve();
   create("brief", kNever);
