@@ -445,6 +445,7 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
                      .budgets = resources_->budgets(),
                      .thread_cpu_time = thread_cpu_time});
   services_->audit = std::make_shared<AuditLog>(host_->router(), audit_options());
+  host_->router().set_auditor(std::bind_front(&AuditLog::note_deletion, services_->audit));
   front_ends_ = std::make_unique<FrontEnds>(
       FrontEnds::Deps{.node = *services_,
                       .logging = logging_,

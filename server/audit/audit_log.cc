@@ -332,6 +332,11 @@ void AuditLog::note_query(const Caller& caller, std::string_view stream, std::si
   note("query", caller, {.action = "query", .name = stream, .detail = detail});
 }
 
+void AuditLog::note_deletion(const AutomaticDeletion& deletion) {
+  note("change", Caller::node(),
+       {.action = deletion.action, .name = deletion.name, .detail = deletion.detail});
+}
+
 void AuditLog::note(std::string_view kind, const Caller& caller, const AuditedChange& what) {
   if (!is_active()) return;
   schema::AuditEvent event = event_of(caller, {}, what);
@@ -381,6 +386,8 @@ void AuditLog::admit(schema::AuditEvent event, Sender sender) {
   std::string key = same.SerializeAsString();
   const bool identified = sender == Sender::kAuthenticated;
   std::string_view budget = event.kind() == "query" ? "queries" : "users";
+  // A user must not be able to displace the report of a deletion.
+  if (event.user() == Caller::kNode) budget = "node";
   if (!identified) budget = "anonymous";
   const MonotonicTime now = router_.now().monotonic;
   const MutexLock lock(mutex_);

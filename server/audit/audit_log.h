@@ -59,7 +59,7 @@ void set_origin(const Router& router, const Caller& caller, wire::Request& reque
 class AuditLog {
  public:
   // The limits for distinct best-effort events per minute: of callers without a valid key, and of
-  // the others, whose queries are counted separately.
+  // the others, whose queries are counted separately, as are the events of the node itself.
   static constexpr std::size_t kAnonymousEventsMax = 100;
   static constexpr std::size_t kUserEventsMax = 1000;
   // The limit for best-effort events that wait in memory, and also for changes whose event could
@@ -113,6 +113,7 @@ class AuditLog {
   void note_refusal(const Caller& caller, const AuditedChange& what);
   void note_failure(const AuditTicket& ticket, std::string_view reason);
   void note_query(const Caller& caller, std::string_view stream, std::size_t streams);
+  void note_deletion(const AutomaticDeletion& deletion);
 
   // Serves an AuditRequest.
   void serve(const Call& call, Respond respond);

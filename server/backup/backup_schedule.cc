@@ -61,6 +61,8 @@ class BackupSchedule::Worker {
   bool wait_for_end() EXCLUDES(mutex_);
   using Lines = std::vector<std::pair<Severity, std::string>>;
   Lines update(Node node) EXCLUDES(mutex_);
+  // Returns the descriptions of the expiries since the last call, for the audit log.
+  std::vector<std::string> take_expiries() EXCLUDES(mutex_);
   wire::BackupStatus status() const EXCLUDES(mutex_);
 
  private:
@@ -98,6 +100,7 @@ class BackupSchedule::Worker {
   bool stopping_ GUARDED_BY(mutex_) = false;
   bool ended_ GUARDED_BY(mutex_) = false;
   Lines lines_ GUARDED_BY(mutex_);
+  std::vector<std::string> expiries_ GUARDED_BY(mutex_);
   // The reported age keeps growing from this time, even while the store is unreachable.
   Clock::time_point age_from_ GUARDED_BY(mutex_) = Clock::now();
   net::BackupAges ages_ GUARDED_BY(mutex_);
@@ -237,7 +240,20 @@ void BackupSchedule::Worker::expire(net::BackupRepository repository, const std:
   const std::string error = expired ? expired->error : expired.error().message();
   if (!error.empty()) report(Severity::kWarn, "cannot delete old backups: " + error);
   const std::string deleted = expired ? net::describe(*expired) : "";
-  if (!deleted.empty()) report(Severity::kInfo, deleted);
+  if (deleted.empty()) return;
+  // Only the orphans of interrupted backups were deleted.
+  if (expired->backups == 0) return report(Severity::kInfo, deleted);
+  const std::string text =
+      fmt::format("{}: backup.retention ({}) exceeded, and backup {} is complete", deleted,
+                  human_duration(std::chrono::ceil<std::chrono::milliseconds>(keep)), newest);
+  report(Severity::kInfo, text);
+  const MutexLock lock(mutex_);
+  expiries_.push_back(text);
+}
+
+std::vector<std::string> BackupSchedule::Worker::take_expiries() {
+  const MutexLock lock(mutex_);
+  return std::exchange(expiries_, {});
 }
 
 void BackupSchedule::Worker::note_failure(const Error& error) {
@@ -315,6 +331,9 @@ void BackupSchedule::on_tick(const ServiceContext& node, const std::string& endp
                        .client = std::move(client),
                        .cluster_key = node.info.cluster_key()});
   for (const auto& [severity, text] : lines) logging.write(severity, text);
+  for (const std::string& text : worker_->take_expiries()) {
+    node.router.audit({.action = "expire backups", .name = {}, .detail = text});
+  }
 }
 
 void BackupSchedule::stop() { worker_->stop(); }

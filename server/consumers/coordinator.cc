@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
@@ -33,6 +34,7 @@
 #include "server/replica/replica.h"
 #include "server/state/shard/consumer_table.h"
 #include "server/state/shard/shard_state.h"
+#include "storage/text/units.h"
 
 namespace lignum::server {
 
@@ -443,12 +445,13 @@ bool Coordinator::cleanup() {
   const std::optional<WallTime> with_offsets = hooks_.appended_before(kOffsetRetentionMs);
   const std::optional<WallTime> without_offsets = hooks_.appended_before(kEmptyRetentionMs);
   std::vector<std::pair<ShardKey, Payload>> commands;
+  std::vector<std::pair<ConsumerKey, WallTime>> idle;
   for (const auto& [key, stored] : state_.consumers().groups()) {
-    if (commands.size() == kCleanupCommandsMax) break;
+    if (commands.size() + idle.size() == kCleanupCommandsMax) break;
     const std::optional<WallTime> idle_since =
         stored.offsets.empty() ? without_offsets : with_offsets;
     if (idle_since && stored.active <= *idle_since && !active_groups_.contains(key)) {
-      commands.emplace_back(key.home, encode_forget_consumers(key, idle_since));
+      idle.emplace_back(key, *idle_since);
       continue;
     }
     std::set<StreamId> deleted;
@@ -459,12 +462,28 @@ bool Coordinator::cleanup() {
     }
     if (!deleted.empty()) commands.emplace_back(key.home, encode_forget_streams(key, deleted));
   }
+  for (const auto& [key, idle_since] : idle) expire(key, idle_since);
   for (auto& [home, command] : commands) {
     // The next round retries failures.
     propose(home, std::move(command), EntryUse::kFreesSpace,
             [](CoordinatorResult<void> /*outcome*/) {});
   }
-  return commands.size() < kCleanupCommandsMax;
+  return commands.size() + idle.size() < kCleanupCommandsMax;
+}
+
+void Coordinator::expire(const ConsumerKey& key, WallTime idle_since) {
+  const std::size_t offsets = state_.consumers().find(key)->offsets.size();
+  propose(key.home, encode_forget_consumers(key, idle_since), EntryUse::kFreesSpace,
+          [this, key, offsets](CoordinatorResult<void> /*outcome*/) {
+            // The command has no effect if a commit was applied before it, so the state decides.
+            if (offsets == 0 || state_.consumers().find(key) != nullptr) return;
+            const std::string detail =
+                fmt::format("no member and no commit for {}; committed offsets deleted: {}",
+                            human_duration(std::chrono::milliseconds(kOffsetRetentionMs)), offsets);
+            env_.report(Severity::kInfo,
+                        fmt::format("consumer group '{}' expired: {}", key.name, detail));
+            hooks_.audit_expiry(key.name, detail);
+          });
 }
 
 }  // namespace lignum::server

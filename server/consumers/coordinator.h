@@ -107,6 +107,8 @@ class Coordinator {
     // `age_ms` old, or nullopt if it is unknown. Age is measured by monotonic clocks, so a wrong
     // wall clock expires nothing.
     std::function<std::optional<WallTime>(std::int64_t age_ms)> appended_before;
+    // Records in the audit log that the consumer group `name` has expired.
+    std::function<void(const std::string& name, const std::string& detail)> audit_expiry;
   };
 
   // The references must outlive this object.
@@ -194,6 +196,9 @@ class Coordinator {
   void propose(ShardKey home, Payload command, EntryUse use, CoordinatorCallback<void> callback);
   // Deletes idle consumer groups and the offsets of deleted streams. Returns false if work remains.
   [[nodiscard]] bool cleanup();
+  // Deletes a stored consumer group unless it was active after `idle_since`, and reports the loss
+  // of its offsets.
+  void expire(const ConsumerKey& key, WallTime idle_since);
   [[nodiscard]] MonotonicTime monotonic_now() const { return env_.now().monotonic; }
 
   Replica& replica_;

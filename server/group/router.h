@@ -43,6 +43,13 @@ class HostedGroup;
 class MetaGroup;
 struct RuleSet;
 
+// A deletion that a node has decided by itself, in the fields of its audit event.
+struct AutomaticDeletion {
+  std::string action;
+  std::string name;
+  std::string detail;
+};
+
 // Finds the group of a request and runs code on that group's reactor. Thread-safe.
 //
 // Owned by the group host; must outlive the connections. Two tables are replaced atomically while
@@ -161,6 +168,12 @@ class Router {
   using InternalClient = std::function<void(net::Call, Duration limit)>;
   void set_internal_client(InternalClient client) { internal_client_ = std::move(client); }
 
+  // Records a deletion in the audit log, best effort. May be called from any thread.
+  void audit(const AutomaticDeletion& deletion) const { auditor_(deletion); }
+  // Set before the groups start. Without an auditor, audit() does nothing.
+  using Auditor = std::function<void(const AutomaticDeletion&)>;
+  void set_auditor(Auditor auditor) { auditor_ = std::move(auditor); }
+
   // Runs `use` on the reactor of `group`. Otherwise returns a Refusal (an error with hints for the
   // client) and does not call `use`. The error is kNotLeader, naming a node that should have a
   // replica, if this node has none; kHalted if the group could not be opened; and kNotFound if the
@@ -204,6 +217,7 @@ class Router {
       EXCLUDES(mutex_);
 
   InternalClient internal_client_;
+  Auditor auditor_ = [](const AutomaticDeletion& /*deletion*/) {};
   HostedGroup* meta_ = nullptr;
   NodeId node_;
   std::atomic<bool> alone_ = true;

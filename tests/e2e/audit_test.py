@@ -200,6 +200,16 @@ class Events(Case):
         self.assertRegex(found["http"], r"^DELETE /v1/streams/\*: user 'ben' may not")
         self.assertRegex(found["kafka"], "^DeleteTopics: user 'ben' may not")
 
+    def test_expiry_of_backups_is_recorded(self):
+        (self.directory / "backups").mkdir()
+        node = self.start("node", "--backup-url", str(self.directory / "backups"),
+                          "--backup-interval", "1s", "--backup-retention", "1s")
+        node.add_user("ada", "--admin")
+        node.logctl("append", "app", "--create", stdin="a\n")
+        event = wait_for(lambda: self.events(node, 'action="expire backups"'))[0]
+        self.assertEqual(event["user"], "__node")
+        self.assertIn("backup.retention (1s) exceeded", event["detail"])
+
     def test_settings(self):
         node = self.start()
         node.logctl("append", "app", "--create", stdin="a\n")

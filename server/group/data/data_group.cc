@@ -149,6 +149,10 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
            .appended_before =
                [this](std::int64_t age_ms) {
                  return retention_manager_.ages().appended_before(age_ms, env_.now());
+               },
+           .audit_expiry =
+               [&router](const std::string& name, const std::string& detail) {
+                 router.audit({.action = "expire consumer group", .name = name, .detail = detail});
                }},
           hooks_.consumer_limits),
       idle_work_(replica_, env),

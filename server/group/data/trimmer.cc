@@ -84,6 +84,8 @@ void Trimmer::report(TrimCause::Kind kind, Summary& summary) const {
         "{} {} record{} of {}{}: {}", evicted ? "evicted" : "deleted", grouped(deletion.records),
         deletion.records == 1 ? "" : "s", name, note, deletion.evidence);
     deps_.env.report(Severity::kInfo, text + ". Further deletions are reported hourly");
+    // What retention deletes follows from settings that the audit log already has.
+    if (evicted) deps_.router.audit({.action = "evict records", .name = name, .detail = text});
   };
   for (const auto& [shard, deletion] : std::exchange(summary.shards, {})) {
     write(deletion, deletion.shard_name,

@@ -26,6 +26,7 @@
 #include "server/group/data/trimmer.h"
 #include "server/group/disk_limit.h"
 #include "server/group/host/group_files.h"
+#include "server/group/router.h"
 #include "server/group/trim_cause.h"
 #include "server/service/call.h"
 #include "server/state/meta/stream_config.h"
@@ -564,6 +565,10 @@ TEST_F(EvictionTest, LeaderWithStaleMetadataDoesNotApplyOldRetention) {
 
 TEST_F(EvictionTest, EachCauseIsReportedAtOnceAndThenHourly) {
   serve();
+  const auto audited = std::make_shared<std::vector<std::string>>();
+  cluster->node(0).host().router().set_auditor([audited](const AutomaticDeletion& deletion) {
+    audited->push_back(deletion.action + " " + deletion.name);
+  });
   create("brief", kNever);
   set_retention("brief", 2 * kSecond);
   for (int i = 0; i < 3; ++i) {
@@ -577,6 +582,7 @@ TEST_F(EvictionTest, EachCauseIsReportedAtOnceAndThenHourly) {
   set_limit(kLimit);
   advance(kRound);
   EXPECT_EQ(logged("exceeded limits.disk"), 1);
+  EXPECT_THAT(*audited, ::testing::ElementsAre("evict records app/0"));
   cluster->node(0).world.advance(Trimmer::kReportInterval);
   EXPECT_EQ(logged("deleted 2 records of brief/0 (offsets 1 to 2): retention time exceeded"), 1);
 }

@@ -1,6 +1,7 @@
 // Tests Kafka sessions on one node with a simulated clock: waiting fetches, permissions, quotas and
 // expiry.
 
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <cstddef>
@@ -241,6 +242,8 @@ TEST_F(KafkaSessions, OffsetsExpireAfterSevenIdleDays) {
   EXPECT_EQ(committed(), 5);
   pass_hours(3);
   EXPECT_EQ(committed(), -1);
+  EXPECT_THAT(node->world.reports,
+              ::testing::Contains(::testing::HasSubstr("expired: no member and no commit for 7d")));
 }
 
 TEST_F(KafkaSessions, RetentionMsDeletesARecordInTheHourAfterItsLimit) {
