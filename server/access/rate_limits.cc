@@ -19,7 +19,8 @@ constexpr double kMicrosPerSecond = 1e6;
 
 RateLimits::Bucket& RateLimits::refill(std::string_view user, Flow flow, std::uint64_t rate,
                                        MonotonicTime now) {
-  const auto full = static_cast<double>(rate);
+  const auto per_second = static_cast<double>(rate);
+  const double full = per_second * to_seconds(burst_);
   auto& buckets = buckets_[flow];
   auto found = buckets.find(user);
   if (found == buckets.end()) {
@@ -28,7 +29,7 @@ RateLimits::Bucket& RateLimits::refill(std::string_view user, Flow flow, std::ui
   }
   Bucket& bucket = found->second;
   const auto passed = static_cast<double>(to_micros(std::max(now - bucket.at, Duration::zero())));
-  bucket.bytes = std::min(full, bucket.bytes + full * passed / kMicrosPerSecond);
+  bucket.bytes = std::min(full, bucket.bytes + per_second * passed / kMicrosPerSecond);
   bucket.at = std::max(now, bucket.at);
   return bucket;
 }

@@ -15,14 +15,24 @@ namespace lignum::server {
 // Enforces the bytes per second that each user may write and read on this node.
 //
 // There is one bucket per user and flow (kind of quota), shared by all threads and protocols. A
-// bucket holds one second's worth and may go negative, so a larger batch is still admitted and
+// bucket holds one burst and may go negative, so a larger batch is still admitted and
 // later requests wait longer. Until the bucket has refilled sufficiently, every request of that
 // flow is delayed or refused; otherwise later batches would overtake an earlier one. Thread-safe.
 class RateLimits {
  public:
   // The quota that a bucket enforces. kSearchCpu counts microseconds of CPU time instead of bytes,
-  // and kProducerIds counts allocated producer ids.
-  enum class Flow : std::uint8_t { kWrite, kRead, kSearchCpu, kProducerIds };
+  // and kProducerIds counts allocated producer ids. The last two count the bytes of audit events.
+  enum class Flow : std::uint8_t {
+    kWrite,
+    kRead,
+    kSearchCpu,
+    kProducerIds,
+    kAuditedChanges,
+    kBestEffortEvents
+  };
+
+  // A bucket holds what its rate supplies in `burst`.
+  explicit RateLimits(Duration burst = kSecond) : burst_(burst) {}
 
   // Returns the delay after which the user may proceed. Deducts `bytes` only if the delay is at
   // most `wait_max`. `rate` is in bytes per second; 0: no limit.
@@ -45,6 +55,7 @@ class RateLimits {
   [[nodiscard]] Bucket& refill(std::string_view user, Flow flow, std::uint64_t rate,
                                MonotonicTime now) REQUIRES(mutex_);
 
+  const Duration burst_;
   Mutex mutex_;
   std::map<Flow, std::map<std::string, Bucket, std::less<>>> buckets_ GUARDED_BY(mutex_);
 };

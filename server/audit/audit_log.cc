@@ -25,6 +25,7 @@
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
+#include "server/access/rate_limits.h"
 #include "server/audit/change_details.h"
 #include "server/consumers/coordinator.h"
 #include "server/group/data/data_group.h"
@@ -169,6 +170,33 @@ schema::AuditEvent AuditLog::event_of(const Caller& caller, const wire::Origin& 
   return event;
 }
 
+// ---------------------------------------------------------------- quotas
+
+std::uint64_t AuditLog::quota_rate(const schema::AuditEvent& event) const {
+  const std::string& name = event.user();
+  if (name == Caller::kNode || name == Caller::kToken) return 0;
+  // Administrators can delete every stream anyway, and so can all clients until there are users.
+  const auto users = router_.users();
+  const auto user = users->find(name);
+  const bool is_admin = user != users->end() && user->second.may(Permission::kAdmin, {});
+  return is_admin || users->empty() ? 0 : kQuotaRate;
+}
+
+Duration AuditLog::quota_delay(const AuditTicket& ticket) {
+  const schema::AuditEvent& event = ticket.event;
+  // The thief of a key must not be able to prevent its revocation by using up the quota.
+  if (event.action() == "remove key" || event.action() == "logout") return Duration::zero();
+  // The event is charged later, because its details may be incomplete, and because a request that
+  // is redirected to the leader stores nothing.
+  return quotas_.admit(event.user(), RateLimits::Flow::kAuditedChanges, quota_rate(event), 0,
+                       router_.now().monotonic);
+}
+
+void AuditLog::charge(RateLimits::Flow flow, const schema::AuditEvent& event) {
+  quotas_.charge(event.user(), flow, quota_rate(event), event.ByteSizeLong(),
+                 router_.now().monotonic);
+}
+
 // ---------------------------------------------------------------- changes
 
 std::shared_ptr<AuditTicket> AuditLog::begin(const Caller& caller, const wire::Origin& origin,
@@ -194,7 +222,10 @@ Respond AuditLog::track_change(Call& call, const AuditedChange& change, Respond 
 void AuditLog::finish_change(const AuditTicket& ticket, ServiceReply reply, Respond respond) {
   const TicketState state = ticket.state;
   if (state == TicketState::kHandedOver || !is_active()) return respond(std::move(reply));
-  if (state == TicketState::kInCommand) copier_.wake();
+  if (state == TicketState::kInCommand && !reply.response.create_stream().existed()) {
+    charge(RateLimits::Flow::kAuditedChanges, ticket.event);
+    copier_.wake();
+  }
   if (const auto error = net::failure_of(reply.response)) {
     // The front end records refusals. A client retries many errors, which would only be noise.
     const bool is_final = !error->may_retry() && !net::may_have_been_applied(*error) &&
@@ -248,6 +279,10 @@ void AuditLog::commit_event(std::shared_ptr<AuditTicket> ticket, std::optional<G
     ticket->state = TicketState::kHandedOver;
     return reply(Done{});
   }
+  // Kafka's changes of consumer groups do not pass through dispatch(), which checks all others.
+  if (quota_delay(*ticket) > Duration::zero()) {
+    return reply(refuse(Errc::kOverloaded, fmt::format("{}; retry", kQuotaExceeded)));
+  }
   if (group) {
     // Otherwise a client that is looking for the leader would leave an event on each node.
     const auto back = std::make_shared<Reply<Done>>(std::move(reply));
@@ -273,6 +308,7 @@ void AuditLog::commit_event(std::shared_ptr<AuditTicket> ticket, std::optional<G
 }
 
 void AuditLog::commit(schema::AuditEvent event, Duration limit, Reply<Done> reply) {
+  charge(RateLimits::Flow::kAuditedChanges, event);
   schema::AuditEvents batch;
   *batch.add_events() = std::move(event);
   {
@@ -341,7 +377,7 @@ void AuditLog::note(std::string_view kind, const Caller& caller, const AuditedCh
   if (!is_active()) return;
   schema::AuditEvent event = event_of(caller, {}, what);
   event.set_kind(std::string(kind));
-  admit(std::move(event), sender_of(caller));
+  admit(event, sender_of(caller));
 }
 
 void AuditLog::note_refusal(const Caller& caller, const AuditedChange& what) {
@@ -353,7 +389,7 @@ void AuditLog::note_refusal(const Caller& caller, const AuditedChange& what) {
   event.set_kind("refusal");
   event.set_outcome("refused");
   event.set_detail(clean(what.detail, kAuditReasonBytesMax));
-  admit(std::move(event), sender_of(caller));
+  admit(event, sender_of(caller));
 }
 
 void AuditLog::note_failure(const AuditTicket& ticket, std::string_view reason) {
@@ -364,7 +400,7 @@ void AuditLog::note_failure(const AuditTicket& ticket, std::string_view reason) 
   event.set_detail(clean(reason, kAuditReasonBytesMax));
   const Sender sender =
       event.user() == Caller::kAnonymous ? Sender::kUnauthenticated : Sender::kAuthenticated;
-  admit(std::move(event), sender);
+  admit(event, sender);
 }
 
 void AuditLog::set_detail(AuditTicket& ticket, std::string_view detail) const {
@@ -377,7 +413,7 @@ AuditLog::Sender AuditLog::sender_of(const Caller& caller) const {
   return known ? Sender::kAuthenticated : Sender::kUnauthenticated;
 }
 
-void AuditLog::admit(schema::AuditEvent event, Sender sender) {
+void AuditLog::admit(const schema::AuditEvent& event, Sender sender) {
   Repeated repeated{.event = event};
   schema::AuditEvent& same = repeated.event;
   same.clear_time_us();
@@ -390,19 +426,28 @@ void AuditLog::admit(schema::AuditEvent event, Sender sender) {
   if (event.user() == Caller::kNode) budget = "node";
   if (!identified) budget = "anonymous";
   const MonotonicTime now = router_.now().monotonic;
-  const MutexLock lock(mutex_);
-  end_minute(now);
-  if (const auto found = seen_.find(key); found != seen_.end()) {
-    found->second.event.set_time_us(event.time_us());
-    ++found->second.count;
-  } else if (used_[budget] >= (identified ? kUserEventsMax : kAnonymousEventsMax)) {
-    ++dropped_;
-    ++dropped_total_;
-  } else {
+  // A client without a valid key can claim any name, and must not use up that user's quota.
+  constexpr auto kFlow = RateLimits::Flow::kBestEffortEvents;
+  const bool above_quota = identified && quotas_.admit(event.user(), kFlow, quota_rate(event), 0,
+                                                       now) > Duration::zero();
+  {
+    const MutexLock lock(mutex_);
+    end_minute(now);
+    if (const auto found = seen_.find(key); found != seen_.end()) {
+      found->second.event.set_time_us(event.time_us());
+      ++found->second.count;
+      return;
+    }
+    if (above_quota || used_[budget] >= (identified ? kUserEventsMax : kAnonymousEventsMax)) {
+      ++dropped_;
+      ++dropped_total_;
+      return;
+    }
     ++used_[budget];
     seen_.emplace(std::move(key), std::move(repeated));
-    enqueue(std::move(event));
+    enqueue(event);
   }
+  if (identified) charge(kFlow, event);
 }
 
 void AuditLog::enqueue(schema::AuditEvent event) {

@@ -32,6 +32,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
+#include "server/access/rate_limits.h"
 #include "server/audit/audit_copier.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
@@ -65,6 +66,12 @@ class AuditLog {
   // The limit for best-effort events that wait in memory, and also for changes whose event could
   // not be committed in time.
   static constexpr std::size_t kQueuedMax = 1000;
+  // The quota of a user on this node, in bytes of encoded events per second, with a burst of 1 MiB.
+  // Changes and best-effort events each have one, so that many queries never block a change.
+  static constexpr std::uint64_t kQuotaRate = 1024;
+  static constexpr Duration kQuotaBurst = 1024 * kSecond;
+  static constexpr std::string_view kQuotaExceeded =
+      "this user has exceeded its quota of audited changes on this node";
 
   struct Options {
     // If false, this node builds no events. It still copies those of other nodes.
@@ -90,6 +97,9 @@ class AuditLog {
   // Returns `respond`, extended to record the search in `call` if it succeeds.
   [[nodiscard]] Respond track_search(const Call& call, Respond respond);
 
+  // Returns zero if the user's quota admits the change, or else the time after which it will.
+  [[nodiscard]] Duration quota_delay(const AuditTicket& ticket);
+
   // True if `call` is a change outside the metadata whose event was not committed yet.
   [[nodiscard]] static bool must_record_first(const Call& call);
   // Commits the event of such an authorized call, and then passes it to `proceed`, or replies with
@@ -104,7 +114,8 @@ class AuditLog {
   void set_detail(AuditTicket& ticket, std::string_view detail) const;
   // Commits the event with the outcome "started". If the change needs the leader of `group` and
   // this node is not, fails like that group and records nothing. Fails with kUnavailable if the
-  // event cannot be committed, unless the caller has the token.
+  // event cannot be committed, unless the caller has the token, and with kOverloaded if the user
+  // has exceeded its quota.
   void commit_event(std::shared_ptr<AuditTicket> ticket, std::optional<GroupId> group,
                     MonotonicTime deadline, Reply<Done> reply);
 
@@ -137,6 +148,9 @@ class AuditLog {
   [[nodiscard]] schema::AuditEvent event_of(const Caller& caller, const wire::Origin& origin,
                                             const AuditedChange& what) const;
   [[nodiscard]] std::string clean(std::string_view text, std::size_t bytes_max) const;
+  // Returns the quota of the event's user in bytes per second; 0: no limit.
+  [[nodiscard]] std::uint64_t quota_rate(const schema::AuditEvent& event) const;
+  void charge(RateLimits::Flow flow, const schema::AuditEvent& event) EXCLUDES(mutex_);
   void finish_change(const AuditTicket& ticket, ServiceReply reply, Respond respond);
   // Has the leader commit one event. If that fails, an event that is never refused is queued, and
   // `reply` gets no error.
@@ -147,7 +161,7 @@ class AuditLog {
   // smaller limit.
   enum class Sender : std::uint8_t { kUnauthenticated, kAuthenticated };
   [[nodiscard]] Sender sender_of(const Caller& caller) const;
-  void admit(schema::AuditEvent event, Sender sender) EXCLUDES(mutex_);
+  void admit(const schema::AuditEvent& event, Sender sender) EXCLUDES(mutex_);
   void enqueue(schema::AuditEvent event) REQUIRES(mutex_);
   // Queues the repetitions of the last minute, if it has ended.
   void end_minute(MonotonicTime now) REQUIRES(mutex_);
@@ -157,6 +171,7 @@ class AuditLog {
   const Router& router_;
   const Options options_;
   AuditCopier copier_;
+  RateLimits quotas_{kQuotaBurst};
   std::atomic<std::uint64_t> dropped_total_ = 0;
   Mutex mutex_;
   Random ids_ GUARDED_BY(mutex_);

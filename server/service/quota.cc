@@ -17,6 +17,7 @@
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/access/rate_limits.h"
+#include "server/audit/audit_log.h"
 #include "server/service/authorization.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
@@ -116,6 +117,10 @@ Duration charge_search_cpu(const ServiceContext& context, const std::string& acc
 std::optional<ServiceReply> enforce_quota(const ServiceContext& context, const Call& call) {
   // A cluster has only 2^34 producer ids for its lifetime.
   constexpr std::uint64_t kProducerIdsPerSecond = 1000;
+  if (call.audit) {
+    const Duration wait = context.audit->quota_delay(*call.audit);
+    if (wait > Duration::zero()) return retry_after(wait, AuditLog::kQuotaExceeded);
+  }
   if (net::is_search(call.request)) {
     const Duration wait =
         charge_search_cpu(context, search_account(context, call), Duration::zero());

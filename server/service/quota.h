@@ -52,8 +52,9 @@ void charge_read(const ServiceContext& context, const Caller& caller,
 Duration charge_search_cpu(const ServiceContext& context, const std::string& account,
                            Duration cpu_time);
 
-// Returns the refusal of a search whose user is above its --search-cpu, or of a request for a
-// producer id whose user has taken too many. Returns nothing if the request may proceed.
+// Returns the refusal of a search whose user is above its --search-cpu, of a change whose user is
+// above its quota of audit events, or of a request for a producer id whose user has taken too many.
+// Returns nothing if the request may proceed.
 [[nodiscard]] std::optional<ServiceReply> enforce_quota(const ServiceContext& context,
                                                         const Call& call);
 

@@ -32,6 +32,7 @@ from clients.raw import crc32c, pack, text
 # Field numbers in client.proto, and error codes.
 FAILURE, ACTS_FOR, GROUP, ORIGIN = 2, 3, 4, 70
 APPEND, CREATE, DELETE, CHANGE, ERASE, AUDIT = 14, 17, 21, 25, 36, 71
+ALERTS, CHANGE_RULE = 65, 3
 TOPIC_AUTHORIZATION_FAILED = 29
 EXIT_NOT_FOUND, EXIT_PERMISSION, EXIT_CORRUPT = 3, 4, 7
 
@@ -264,6 +265,28 @@ class Protection(Case):
             self.assertEqual(self.http(node, ada, "POST", f"/v1/streams/{topic}/records", "x")[0], 403)
         self.verified_head(node, "--head", head)
         self.assertEqual(self.changes(node), [("__token", "native", "add user", "ada", "done")])
+
+    def test_changes_have_a_quota_for_each_user_except_administrators(self):
+        node = self.start()
+        ada = node.add_user("ada", "--admin")
+        ben, eve = (node.add_user(name, "--read", "app") for name in ("ben", "eve"))
+
+        def first_refusal(user, changes):
+            """Changes a rule repeatedly. Each event has about 6 KiB."""
+            rule = {"name": user[0], "streams": ["app*"], "paused": True}
+            self.assertLess(self.http(node, user, "POST", "/v1/alerts", json.dumps(rule))[0], 300)
+            connection = node.native(user)
+            for number in range(changes):
+                body = json.dumps({"annotations": {"a": f"{number:03} " * 900}})
+                if error := failure_of(connection, {ALERTS: {1: CHANGE_RULE, 3: user[0], 4: body}}):
+                    return number, error
+            return None
+
+        accepted, error = first_refusal(eve, 250)
+        self.assertGreater(accepted, 150)
+        self.assertIn("quota of audited changes", error)
+        self.assertIsNone(first_refusal(ben, 5))
+        self.assertIsNone(first_refusal(ada, 250))
 
     def test_reading_needs_the_exact_name(self):
         node = self.start()

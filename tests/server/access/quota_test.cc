@@ -54,6 +54,13 @@ TEST(RateLimits, LargeBatchPassesAndDelaysLaterBatches) {
             Duration::zero());
 }
 
+TEST(RateLimits, LongBurstRefillsAtTheRate) {
+  RateLimits limits(kMinute);
+  EXPECT_EQ(limits.admit("ada", Flow::kWrite, 10, 600, kBegin), Duration::zero());
+  EXPECT_EQ(limits.admit("ada", Flow::kWrite, 10, 50, kBegin), Duration::zero());
+  EXPECT_EQ(limits.admit("ada", Flow::kWrite, 10, 0, kBegin + kSecond), 4 * kSecond);
+}
+
 TEST(RateLimits, ChargesDelayedButNotRejectedRequests) {
   RateLimits limits;
   const auto admit = [&] {
