@@ -93,7 +93,7 @@ Examples:
   logctl streams trim app/0 --before 1000 --yes
 
 An offset past the end of the shard is refused (exit status 6). An offset at its start or below
-deletes nothing.)";
+deletes nothing. Trimming the audit log, __audit, requires the cluster token.)";
 
 constexpr const char* kStreamsDeleteHelp = R"(
 Permanently deletes a stream and its records. Prompts for the stream name. If standard input is

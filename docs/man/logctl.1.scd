@@ -404,7 +404,7 @@ The flags of a rule:
 *trim* _STREAM_[_/SHARD_] *--before* _TIME|OFFSET_ [*-y*, *--yes*] [*--dry-run*]
 	Delete the records appended before a time, or the records of a shard below an offset. An offset
 	beyond the end is rejected with exit status 6; an offset at or below the start deletes nothing.
-	*--dry-run* only shows what would be deleted.
+	*--dry-run* only shows what would be deleted. Trimming the audit log requires the cluster token.
 *delete* _STREAM_ [*-y*, *--yes*] [*--dry-run*]
 	Delete a stream and its records.
 

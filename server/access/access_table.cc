@@ -343,10 +343,12 @@ Result<void> check_protected_stream(const AccessTable& users, const Caller& call
   const bool is_node = is_internal_client(users, caller) &&
                        (caller.acts_for == Caller::kNode || caller.acts_for.empty());
   if (is_node && (name == kAlertsStream || permission == Permission::kWrite)) return {};
-  return fail(Errc::kPermissionDenied,
-              fmt::format("'{}' is written only by the nodes; it cannot be created, appended to, "
-                          "changed, trimmed, erased or deleted",
-                          name));
+  return fail(
+      Errc::kPermissionDenied,
+      fmt::format(
+          "'{}' is written only by the nodes; it cannot be created, appended to, "
+          "changed, trimmed, erased or deleted{}",
+          name, name == kAuditStream ? ". To free its space, trim it with the cluster token" : ""));
 }
 
 Result<void> check_access(const AccessTable& users, const AccessPolicy& policy,

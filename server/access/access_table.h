@@ -251,6 +251,7 @@ enum class TokenState : std::uint8_t {
 // Protects the audit log and the alert history from every client, including holders of the token.
 // Fails with kPermissionDenied if `permission` is kWrite or kManage and `name` is one of these
 // streams, unless a node acts for itself. Even a node may only append to the audit log.
+// check_request() makes one exception: a holder of the token may trim the audit log.
 [[nodiscard]] Result<void> check_protected_stream(const AccessTable& users, const Caller& caller,
                                                   Permission permission, std::string_view name);
 

@@ -35,6 +35,7 @@
 #include "server/group/router.h"
 #include "server/replica/housekeeper.h"
 #include "server/replica/replica.h"
+#include "server/service/authorization.h"
 #include "server/service/call.h"
 #include "server/state/meta/audit_outbox.h"
 
@@ -97,6 +98,16 @@ std::optional<GroupId> group_that_changes(const Router& router, const wire::Requ
   // Any node serves a shard that has moved.
   const net::Section newest = router.newest_section(*stream, shard.shard);
   return newest.number == 0 ? std::optional(newest.group) : std::nullopt;
+}
+
+// The event of a trim can reach the stream before the trim does, so an offset beyond the present
+// head could delete it. The copier also needs the records after the head to avoid duplicates.
+Result<void> check_audit_trim(const wire::TrimRequest& trim, const AuditHead& head) {
+  const std::uint64_t end = head.event == 0 ? 0 : head.offset + 1;
+  if (trim.before_offset() <= end) return {};
+  return fail(
+      Errc::kOffsetOutOfRange,
+      fmt::format("the audit log can be trimmed only up to offset {}; nothing was trimmed", end));
 }
 
 net::Call audit_call(const schema::AuditEvents& batch) {
@@ -260,6 +271,25 @@ bool AuditLog::must_record_first(const Call& call) {
 
 void AuditLog::record_first(Call call, Respond respond,
                             std::function<void(Call, Respond)> proceed) {
+  if (!trims_audit_log(call.request, *router_.table())) {
+    return commit_and_proceed(std::move(call), std::move(respond), std::move(proceed));
+  }
+  router_.on_meta([this, call = std::move(call), respond = std::move(respond),
+                   proceed = std::move(proceed)](MetaGroup& meta) mutable {
+    const MonotonicTime deadline = call.deadline;
+    meta.when_current(
+        deadline, [this, &meta, call = std::move(call), respond = std::move(respond),
+                   proceed = std::move(proceed)](const Result<void>& current) mutable {
+          if (!current) return respond(failure(current.error()));
+          const auto checked = check_audit_trim(call.request.trim(), meta.audit().head());
+          if (!checked) return respond(failure(checked.error()));
+          commit_and_proceed(std::move(call), std::move(respond), std::move(proceed));
+        });
+  });
+}
+
+void AuditLog::commit_and_proceed(Call call, Respond respond,
+                                  std::function<void(Call, Respond)> proceed) {
   std::shared_ptr<AuditTicket> ticket = call.audit;
   const auto group = group_that_changes(router_, call.request);
   const MonotonicTime deadline = call.deadline;

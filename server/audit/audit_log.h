@@ -103,7 +103,8 @@ class AuditLog {
   // True if `call` is a change outside the metadata whose event was not committed yet.
   [[nodiscard]] static bool must_record_first(const Call& call);
   // Commits the event of such an authorized call, and then passes it to `proceed`, or replies with
-  // the error of commit_event().
+  // the error of commit_event(). A trim of the audit log that could delete its own event fails with
+  // kOffsetOutOfRange.
   void record_first(Call call, Respond respond, std::function<void(Call, Respond)> proceed);
 
   // For front ends that make a change without a native request. begin() returns null if the audit
@@ -151,6 +152,7 @@ class AuditLog {
   // Returns the quota of the event's user in bytes per second; 0: no limit.
   [[nodiscard]] std::uint64_t quota_rate(const schema::AuditEvent& event) const;
   void charge(RateLimits::Flow flow, const schema::AuditEvent& event) EXCLUDES(mutex_);
+  void commit_and_proceed(Call call, Respond respond, std::function<void(Call, Respond)> proceed);
   void finish_change(const AuditTicket& ticket, ServiceReply reply, Respond respond);
   // Has the leader commit one event. If that fails, an event that is never refused is queued, and
   // `reply` gets no error.

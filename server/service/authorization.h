@@ -36,6 +36,9 @@ struct Requirement {
   bool status_only = false;
 };
 
+// True if the request trims the audit log, which only a holder of the token may do.
+[[nodiscard]] bool trims_audit_log(const wire::Request& request, const net::RoutingTable& table);
+
 // Maximum number of names that one `resolve` looks up, because each takes many times its wire size
 // in memory. The client requests the rest again.
 inline constexpr int kResolveNamesMax = 256;

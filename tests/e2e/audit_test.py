@@ -244,8 +244,11 @@ class Protection(Case):
         acting = self.as_node(node)
         stream, group = node.native(ada).stream("__audit")
         token = node.native(context=self.token_context(node))
-        requests = [{**section, **body} for section in ({}, {GROUP: group})
-                    for body in ({TRIM: {1: stream, 3: 1}}, {ERASE: {1: stream, 3: b"\0\1"}})]
+        for section in ({}, {GROUP: group}):
+            for connection, user in (node.native(ada), "__node"), (acting, "ada"), (acting, "__anonymous"):
+                trim = {ACTS_FOR: user, **section, TRIM: {1: stream, 3: 1}}
+                self.assertIsNotNone(failure_of(connection, trim))
+        requests = [{**section, ERASE: {1: stream, 3: b"\0\1"}} for section in ({}, {GROUP: group})]
         requests += [{CHANGE: {1: "__audit", 2: 1}}, {DELETE: {1: "__audit"}}]
         for request in requests:
             self.assertIn("only by the nodes", failure_of(acting, {ACTS_FOR: "__node", **request}))
@@ -265,6 +268,20 @@ class Protection(Case):
             self.assertEqual(self.http(node, ada, "POST", f"/v1/streams/{topic}/records", "x")[0], 403)
         self.verified_head(node, "--head", head)
         self.assertEqual(self.changes(node), [("__token", "native", "add user", "ada", "done")])
+
+    def test_token_trims_the_log_but_not_the_event_of_that_trim(self):
+        node = self.start()
+        node.add_user("ada", "--admin")
+        saved = self.verified_head(node)
+        node.logctl("streams", "create", "app")
+        end = int(self.verified_head(node).partition(":")[0]) + 1
+        stream = json.loads(node.logctl("streams", "describe", "__audit", "-o", "json").splitlines()[0])
+        token = node.native(context=self.token_context(node))
+        self.assertIn("only up to", failure_of(token, {TRIM: {1: stream["id"], 3: end + 1}}))
+        node.logctl("streams", "trim", "__audit/0", "--before", str(end), "--yes")
+        self.assertEqual(self.changes(node), [("__token", "native", "trim shard", "__audit/0", "started")])
+        self.assertIn(f"offsets {end} to", node.logctl("audit", "verify"))
+        self.assertEqual(node.run("audit", "verify", "--head", saved).returncode, EXIT_CORRUPT)
 
     def test_changes_have_a_quota_for_each_user_except_administrators(self):
         node = self.start()

@@ -127,7 +127,8 @@ Result<void> AuditVerifier::finish() const {
       return fail(
           Errc::kTrimmed,
           fmt::format("{} cannot be checked, because the audit log now begins at offset {}; "
-                      "unless it is older than audit.retention, records were removed",
+                      "unless it is older than audit.retention, records were removed. "
+                      "Look for a trim with: logctl audit name=__audit/0",
                       anchor.source, start_));
     }
   }
