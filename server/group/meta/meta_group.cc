@@ -73,6 +73,22 @@ void add_shards(const net::StreamRoute& stream, GroupShards& shards) {
   }
 }
 
+// The reserve of a full disk holds only about 50 entries, so it is kept for the changes that decide
+// which records are deleted. Stricter settings free the disk, and more generous ones cannot wait
+// either, because the records that they protect would be gone by then.
+EntryUse entry_use_of(const ChangeStreamRequest& request, const net::RoutingTable& table) {
+  const net::StreamRoute* const before = table.find(request.name);
+  if (before == nullptr || request.shards) return EntryUse::kTakesSpace;
+  const auto after = update_stream(*before, {.retention_ms = request.retention_ms,
+                                             .retention_bytes = request.retention_bytes,
+                                             .config = request.config,
+                                             .evict_after_ms = request.evict_after_ms});
+  const bool affects_deletion = after && (after->retention_ms != before->retention_ms ||
+                                          after->retention_bytes != before->retention_bytes ||
+                                          after->evict_after_ms != before->evict_after_ms);
+  return affects_deletion ? EntryUse::kFreesSpace : EntryUse::kTakesSpace;
+}
+
 // Validates the settings that a request gives for a stream with `shards` shards. Only those can
 // differ from an existing stream.
 Result<StreamSettings> requested_settings(const CreateStreamRequest& request, std::size_t shards) {
@@ -551,7 +567,6 @@ void MetaGroup::change_stream(const ChangeStreamRequest& request, Reply<net::Str
     const auto applies = updated ? check_retention_applies(*updated, update) : Result<void>();
     if (!applies) return reply(refuse(applies.error()));
   }
-  // Use the reserve, because lowering retention is how a full disk is freed.
   propose(
       encode_change_stream({.name = request.name,
                             .retention_ms = request.retention_ms,
@@ -576,7 +591,7 @@ void MetaGroup::change_stream(const ChangeStreamRequest& request, Reply<net::Str
                         reply(stream);
                       });
       },
-      request.shards ? EntryUse::kTakesSpace : EntryUse::kFreesSpace);
+      entry_use_of(request, *state_->table()));
 }
 
 void MetaGroup::delete_stream(const std::string& name, MonotonicTime deadline,

@@ -340,6 +340,25 @@ TEST_F(FullDisk, RejectsOnlySmallAppendsAndRecovers) {
   }
 }
 
+TEST_F(FullDisk, OtherSettingsLeaveReserveForChangesOfRetention) {
+  fill(0);
+  wire::Request request;
+  wire::ChangeStreamRequest& change = *request.mutable_change_stream();
+  change.set_name("app");
+  auto& setting = *change.add_config();
+  setting.set_name("max.message.bytes");
+  setting.set_value("100000");
+  for (int i = 0; testing::code_of(node->call(request)) != Errc::kNoSpace; ++i) {
+    ASSERT_LT(i, 20'000);
+  }
+  change.clear_config();
+  for (std::int64_t hours = 5; hours > 0; --hours) {
+    change.set_retention_ms(to_millis(hours * kHour));
+    const auto answer = node->call(request);
+    EXPECT_TRUE(answer && answer->response.has_change_stream()) << hours;
+  }
+}
+
 TEST_F(FullDisk, AcceptsDeletionAfterTrimsExhaustReserve) {
   fill(0);
   expect_only_appends_refused(20);
