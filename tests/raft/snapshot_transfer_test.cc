@@ -137,6 +137,21 @@ class SnapshotTransfer : public ::testing::Test {
   std::vector<Entry> entries_;
 };
 
+TEST(SnapshotInstallation, ReplacesLongerLogOnlyIfItsTermConflicts) {
+  for (const std::uint64_t term : {1U, 2U}) {
+    InitialState boot = compacted_boot();
+    boot.commit = Index(kBase);
+    const Snapshot snapshot{.id = log_id(term, kLast - 1),
+                            .membership = boot.configs.front().membership};
+    Core follower({}, std::move(boot));
+    follower.step({.from = member(2),
+                   .to = member(1),
+                   .body = InstallSnapshot{.term = Term(2), .snapshot = snapshot}});
+    const Output output = follower.take_output();
+    EXPECT_EQ(output.persist && output.persist->restore, term == 2);
+  }
+}
+
 TEST_F(SnapshotTransfer, IsRequestedOnceAndEndsWithItsResult) {
   reject();
   ASSERT_EQ(requests.size(), 1U);
