@@ -309,15 +309,15 @@ class AgreementCheck {
         return name(who) + " has " + describe(value) + ", which was never appended";
       });
     }
-    const auto [it, new_value] = positions_.try_emplace(value, at);
-    if (!new_value && it->second != at) {
+    const auto it = positions_.try_emplace(value, at).first;
+    if (it->second != at) {
       found_.add(Rule::kDuplicate, at, [&] {
         return name(who) + " has " + describe(value) + ", which lies at " + describe(it->second) +
                ", too";
       });
     }
-    const auto [first, fresh] = seen_.try_emplace(at, value);
-    if (fresh || first->second == value) return;
+    const auto first = seen_.try_emplace(at, value).first;
+    if (first->second == value) return;
     found_.add(Rule::kRead, at, [&] {
       return name(who) + " has " + describe(value) + ", where another one saw " +
              describe(first->second);

@@ -309,7 +309,8 @@ void draw_latency(const std::vector<Column>& columns, Canvas& canvas) {
     p99.add(column, median, part(column.sum.p99_ms));
     p50.add(column, median - 1 / kLatencyHeight, median + 1 / kLatencyHeight);
   }
-  for (double power = scale.lower; power <= scale.upper; ++power) {
+  for (int step = 0; scale.lower + step <= scale.upper; ++step) {
+    const double power = scale.lower + step;
     const double middle = canvas.y() + kLatencyHeight * (1 - scale.part(power));
     draw_level(latency_text(std::pow(10, power)), middle, canvas);
   }
@@ -369,7 +370,8 @@ double tick_length(double duration) {
 std::string draw_ticks(const Canvas& canvas) {
   std::string svg;
   const double length = tick_length(canvas.duration());
-  for (double tick = 0; tick <= canvas.duration(); tick += length) {
+  for (int step = 0; step * length <= canvas.duration(); ++step) {
+    const double tick = step * length;
     fmt::format_to(std::back_inserter(svg), R"(<path class="tick" d="M{:.1f},{}V{:.1f}"/>)",
                    canvas.x(tick), kTop, canvas.y() - kRow);
   }
@@ -379,7 +381,8 @@ std::string draw_ticks(const Canvas& canvas) {
 // The times of these lines, above and below.
 void draw_times(Canvas& canvas) {
   const double length = tick_length(canvas.duration());
-  for (double tick = 0; tick <= canvas.duration(); tick += length) {
+  for (int step = 0; step * length <= canvas.duration(); ++step) {
+    const double tick = step * length;
     for (const double y : {kTop - 5, canvas.y() - 3}) {
       canvas.add(R"(<text class="tick" x="{:.1f}" y="{:.1f}">{}</text>)", canvas.x(tick), y,
                  clock_text(tick));

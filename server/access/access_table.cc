@@ -309,7 +309,8 @@ const User* find_user(const AccessTable& users, const net::Login& login) {
 
 std::optional<WallTime> expiry_of(const AccessTable& users, const net::Login& login) {
   const User* const owner = find_key_owner(users, login);
-  return owner == nullptr ? login.jwt_expires : find_key(*owner, login)->expires;
+  const auto* const key = owner == nullptr ? nullptr : find_key(*owner, login);
+  return key == nullptr ? login.jwt_expires : key->expires;
 }
 
 const User* acting_user(const AccessTable& users, const Caller& caller) {

@@ -195,10 +195,10 @@ bool Rollback::put_back() {
 }
 
 bool Rollback::read_all(Records& log) {
-  const Reader whole{.client = new_client()};
+  const auto client = new_client();
   bool ended = false;
   const TailOptions all{.streams = {kStream}, .start = {.kind = TailStart::Kind::kEarliest}};
-  whole.client->open_tail(all, [&](SimTail& tail) {
+  client->open_tail(all, [&](SimTail& tail) {
     while (!ended) {
       const auto next = tail.reader.next();
       const ReadRecord* record = nullptr;
