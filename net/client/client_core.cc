@@ -318,7 +318,9 @@ void ClientCore::on_result(std::uint64_t token, CallResult result, MonotonicTime
   const bool open =
       result.maybe_processed || (result.error && may_have_been_applied(*result.error));
   pending.maybe_processed = pending.maybe_processed || open;
-  if (now < pending.call.deadline && should_retry(pending, result)) {
+  // If the node asks for a pause that ends after the deadline, waiting would only delay the error.
+  if (now + retry_after_of(result.response) < pending.call.deadline &&
+      should_retry(pending, result)) {
     pending.error = std::move(result.error);
     park(token, pending, now + std::max(pending.backoff.next(), retry_after_of(result.response)));
     return;

@@ -119,7 +119,8 @@ std::optional<ServiceReply> enforce_quota(const ServiceContext& context, const C
   constexpr std::uint64_t kProducerIdsPerSecond = 1000;
   if (call.audit) {
     const Duration wait = context.audit->quota_delay(*call.audit);
-    if (wait > Duration::zero()) return retry_after(wait, AuditLog::kQuotaExceeded);
+    // With a short pause, clients would retry silently, and each change would just take seconds.
+    if (wait > Duration::zero()) return retry_after(wait + kMinute, AuditLog::kQuotaExceeded);
   }
   if (net::is_search(call.request)) {
     const Duration wait =

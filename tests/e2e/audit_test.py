@@ -302,6 +302,9 @@ class Protection(Case):
         accepted, error = first_refusal(eve, 250)
         self.assertGreater(accepted, 150)
         self.assertIn("quota of audited changes", error)
+        statuses = [self.http(node, eve, "PATCH", "/v1/alerts/eve", json.dumps({"annotations": {"a": letter * 3600}}))[0]
+                    for letter in "abc"]
+        self.assertIn(429, statuses)
         self.assertIsNone(first_refusal(ben, 5))
         self.assertIsNone(first_refusal(ada, 250))
 
