@@ -19,6 +19,7 @@
 #include "net/client/tail/stream_selector.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/io/sleep.h"
 
 namespace lignum::cli {
 
@@ -62,6 +63,8 @@ Result<std::size_t> ask_for_stream(Session& session, const AppendOptions& option
           fmt::format("append is waiting for a node: {}", shards.error().message()));
     }
     told = true;
+    // A node that enforces a quota refuses at once.
+    interruptible_sleep(std::chrono::milliseconds(100));
   }
 }
 
