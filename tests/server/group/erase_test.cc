@@ -257,7 +257,7 @@ class EraseShareTest : public EraseTest {
  protected:
   void add_user(const std::string& name, const std::string& permission, const std::string& names) {
     wire::Request request;
-    wire::User& user = *request.mutable_users()->mutable_add();
+    auto& user = *request.mutable_users()->mutable_add();
     user.set_name(name);
     user.add_rules()->set_permission(permission);
     user.mutable_rules(0)->set_names(names);
@@ -286,8 +286,13 @@ class EraseShareTest : public EraseTest {
       replies.push_back(cluster.node(leader()).send_as(caller, each));
     advance(kSecond);
     std::vector<std::string> errors;
-    for (const Pending& reply : replies) {
-      const wire::Response response = reply->value_or(ServiceReply()).response;
+    for (std::size_t i = 0; i < replies.size(); ++i) {
+      // A client would retry while a segment is being prepared.
+      if (code_of(*replies[i]) == Errc::kOverloaded) {
+        replies[i] = cluster.node(leader()).send_as(caller, requests[i]);
+        advance(kSecond);
+      }
+      const wire::Response response = replies[i]->value_or(ServiceReply()).response;
       if (!response.has_erase()) errors.push_back(response.failure().message());
     }
     return errors;
