@@ -48,9 +48,8 @@ lignum_library(lignum_group
     group/data/erase_admission.cc
     group/data/erasing_collector.cc
     group/data/evictor.cc
-    group/data/idle_log_maintenance.cc
     group/data/load_meter.cc
-    group/data/log_purger.cc
+    group/data/log_maintenance.cc
     group/data/retention_manager.cc
     group/data/shard_mover.cc
     group/data/shard_reader.cc

@@ -87,6 +87,8 @@ lignum_library(lignum_log
     log/staged_log.cc
     log/corruption_map.cc
     log/segment.cc
+    log/segment_builder.cc
+    log/space_ledger.cc
     log/segment_preallocator.cc
     log/segment_remover.cc
     log/segment_writer.cc

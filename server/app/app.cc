@@ -234,8 +234,9 @@ void App::Impl::watch_directory() {
 
 Result<void> App::Impl::start_disk_limit() {
   const Options& options = settings_.options;
-  if (!options.disk_max) return {};
   disk_capacity_ = disk_use(options.data).second;
+  host_->disk_limit().ledger()->set_capacity(disk_capacity_);
+  if (!options.disk_max) return {};
   const DiskLimit::Size size = disk_limit_size(*options.disk_max, disk_capacity_);
   TRY(check_disk_limit(size, report_.groups - 1, logging_));
   host_->disk_limit().set(size);
@@ -244,12 +245,12 @@ Result<void> App::Impl::start_disk_limit() {
 
 void App::Impl::watch_disk_size() {
   const Options& options = settings_.options;
-  if (!options.disk_max) return;
   // The limit never falls: in a shared pool, as with ZFS, other programs reduce the reported size.
   const std::uint64_t capacity = disk_use(options.data).second;
   if (capacity <= disk_capacity_) return;
   disk_capacity_ = capacity;
-  host_->disk_limit().set(disk_limit_size(*options.disk_max, capacity));
+  host_->disk_limit().ledger()->set_capacity(capacity);
+  if (options.disk_max) host_->disk_limit().set(disk_limit_size(*options.disk_max, capacity));
 }
 
 void App::Impl::warn_if_no_users() {
@@ -386,11 +387,12 @@ Result<void> App::Impl::open_groups(const Joined& joined) {
                     .flush_times = &latencies_.flush};
   boot_env_ = std::make_unique<AsioEnv>(reactors_->context(0), pools, clock_, logging_,
                                         [](const net::PeerMessage& /*message*/) {});
+  const SegmentStoreOptions segments = segment_options(options, *resources_);
   host_ = std::make_unique<GroupHost>(GroupHostDeps{
       .root = storage_->root(),
       .bootstrap = joined.bootstrap,
       .make_log = make_segmented_log({}),
-      .open_log = open_segmented_log(segment_options(options, *resources_)),
+      .open_log = open_segmented_log(segments),
       .store = storage_->state_store(),
       .reset_store = [this] { return storage_->reset_state_store(); },
       .make_env = [this, pools](GroupId group) -> std::unique_ptr<Env> {
@@ -409,7 +411,7 @@ Result<void> App::Impl::open_groups(const Joined& joined) {
       .raft = raft_options(generate_number()),
       .tick = kTick,
       .replace_after = options.replace_after,
-      .begin_repair = repair_segmented_log({}),
+      .begin_repair = repair_segmented_log(segments),
       .max_feature_level = options.max_feature_level,
       .on_unsupported_level = [this](const Error& why) { end(why); }});
   host_->router().set_cluster_token(token_file_->token());

@@ -100,7 +100,7 @@ class GroupWriter {
 };
 
 // Bytes of batches that are written at once.
-constexpr std::size_t kWriteBytes = std::size_t{4} << 20;
+constexpr std::size_t kWriteBytes = std::size_t{1} << 20;
 constexpr Term kFirstTerm{1};
 
 Result<std::unique_ptr<GroupWriter>> GroupWriter::create(const Deps& deps) {
@@ -112,14 +112,11 @@ Result<std::unique_ptr<GroupWriter>> GroupWriter::create(const Deps& deps) {
 Result<void> GroupWriter::open() {
   TRY_ASSIGN(directory, deps_.logs.open_directory(group_directory_name(deps_.group)));
   directory_ = std::move(directory);
-  const storage::SegmentedLogOptions options{
-      .group = deps_.group,
-      .incarnation = deps_.incarnation,
-      .node = deps_.self.incarnation,
-      .background = [this](Work work,
-                           WorkDone done) { work_.emplace_back(std::move(work), std::move(done)); },
-      .segment_bytes_min = deps_.segments.segment_bytes_min,
-      .segment_bytes_max = deps_.segments.segment_bytes_max};
+  storage::SegmentedLogOptions options = deps_.segments.for_log(
+      {.group = deps_.group, .incarnation = deps_.incarnation, .node = deps_.self.incarnation});
+  options.background = [this](Work work, WorkDone done) {
+    work_.emplace_back(std::move(work), std::move(done));
+  };
   TRY(storage::SegmentedLog::create(*directory_, options));
   TRY_ASSIGN(opened, storage::SegmentedLog::open(*directory_, options, {}));
   log_ = std::move(opened.log);

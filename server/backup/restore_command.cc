@@ -31,12 +31,15 @@
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/backup/restore.h"
+#include "server/group/host/group_files.h"
 #include "server/process/credentials.h"
 #include "server/settings/command_line.h"
 #include "server/state/meta/meta_state.h"
+#include "storage/columns/search/filter_keys.h"
 #include "storage/io/data_layout.h"
 #include "storage/io/file.h"
 #include "storage/io/posix_file.h"
+#include "storage/log/space_ledger.h"
 #include "storage/node/identity_file.h"
 #include "storage/object/object_store.h"
 #include "storage/object/store_url.h"
@@ -231,33 +234,54 @@ Result<std::string> choose_token(const RestoreRequest& request, const RestoreDep
                   deps.token_file));
 }
 
-// Returns the free bytes of the file system that contains, or would contain, the directory.
-std::optional<std::uint64_t> free_bytes(std::filesystem::path path) {
+// Returns the size and the free bytes of the file system that contains, or would contain, the
+// directory.
+std::optional<std::filesystem::space_info> space_of(std::filesystem::path path) {
   std::error_code error;
   path = std::filesystem::absolute(path, error);
   while (!std::filesystem::exists(path, error) && path.has_relative_path()) {
     path = path.parent_path();
   }
   const auto space = std::filesystem::space(path, error);
-  return error ? std::nullopt : std::optional<std::uint64_t>(space.available);
+  return error ? std::nullopt : std::optional(space);
 }
 
-Result<void> check_space(const RestoreRequest& request, const RestoreDeps& deps,
-                         const schema::BackupRecord& backup) {
-  // A segment is preallocated to its full size while it is written.
-  constexpr std::uint64_t kOverheadBytes = std::uint64_t{80} << 20;
-  const std::uint64_t needed = backup.bytes() + kOverheadBytes;
-  const auto free = free_bytes(deps.data);
-  if (request.dry_run) {
-    deps.print(fmt::format("{} needs at least {}{}\n", deps.data, human_bytes(needed),
-                           free ? fmt::format("; {} are free", human_bytes(*free)) : ""));
-  }
+// Decides how the segments are written. Compression makes a restore several times slower, so it is
+// left to the running node if the disk has ample room for the plain records.
+Result<SegmentStoreOptions> plan_segments(const RestoreRequest& request, const RestoreDeps& deps,
+                                          const schema::BackupRecord& backup) {
+  // The reserve, the margins and the first segments of a node.
+  constexpr std::uint64_t kOverheadBytes = std::uint64_t{64} << 20;
+  // The size of a backup excludes the frame and the footer entry of each batch. At worst, every
+  // record is a batch.
+  constexpr std::uint64_t kBytesPerBatch = 256;
+  const auto space = space_of(deps.data);
+  SegmentStoreOptions segments;
+  if (!space) return segments;
+  const std::string free = human_bytes(space->available);
   // The data of an interrupted restore is deleted first, which frees space.
   std::error_code error;
   const bool again = std::filesystem::exists(deps.data + "/" + storage::kRestoringFileName, error);
-  if (!free || *free > needed || again) return {};
-  return fail(Errc::kNoSpace, fmt::format("{}: the restore needs {}, but only {} are free",
-                                          deps.data, human_bytes(needed), human_bytes(*free)));
+  if (space->available < kOverheadBytes && !again) {
+    return fail(Errc::kNoSpace,
+                fmt::format("{}: the restore needs more than {}, but only {} are free", deps.data,
+                            human_bytes(kOverheadBytes), free));
+  }
+  const std::uint64_t plain = backup.bytes() + kOverheadBytes;
+  segments.segment_bytes_max =
+      storage::SpaceOptions().segment_bytes(again ? space->capacity : space->available);
+  segments.compress = plain + backup.records() * kBytesPerBatch > space->available / 4 * 3;
+  segments.search_keys = columns::key_extractor();
+  if (plain > space->available) {
+    deps.warn(fmt::format(
+        "warning: {} needs {} without compression, and {} are free. The records are compressed as "
+        "they are restored, and the restore fails if they still do not fit",
+        deps.data, human_bytes(plain), free));
+  } else if (request.dry_run) {
+    deps.print(fmt::format("{} needs at least {} without compression; {} are free\n", deps.data,
+                           human_bytes(plain), free));
+  }
+  return segments;
 }
 
 Result<storage::ClusterId> make_cluster_id(const RestoreRequest& request, const RestoreDeps& deps,
@@ -327,7 +351,7 @@ Result<void> run_restore(const RestoreRequest& request, const RestoreDeps& deps)
         "end with that key. --cluster-key performs this check",
         backup.cluster_key()));
   }
-  TRY(check_space(request, deps, backup));
+  TRY_ASSIGN(segments, plan_segments(request, deps, backup));
   net::BackupRepository repository(*store, chosen.cluster, keys);
   if (request.dry_run) {
     const auto present = net::PresenceCheck(repository).check(backup);
@@ -351,7 +375,7 @@ Result<void> run_restore(const RestoreRequest& request, const RestoreDeps& deps)
                                        .incarnation = NodeIncarnation(deps.make_number()),
                                        .write_token_file = [&] { return token_file.store(token); },
                                        .progress = progress,
-                                       .segments = {},
+                                       .segments = segments,
                                        // choose_token() has matched the token with the signer.
                                        .keep_user_keys = request.old_cluster_is_gone});
   if (deps.progress) deps.progress("");

@@ -38,7 +38,7 @@ enum class Pool : std::uint8_t {
   kRead,        // reads from disk, which thus never queue behind writes
   kBackground,  // saves state machines and reclaims log space; one thread, in order
   kPrepare,     // preallocates log files; one thread, in order. Appends may wait for it
-  kIdle,        // search indexing and compression; one thread, in order, at a low priority
+  kIdle,        // compresses, indexes and rewrites segments; one thread, in order, low priority
   kSearch,      // searches of records; one thread per concurrent search (net::Budgets::searches)
 };
 

@@ -15,10 +15,8 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
-#include "storage/io/disk_reserve.h"
-#include "storage/log/frame_codec.h"
 #include "storage/log/log.h"
-#include "storage/log/segment_preallocator.h"
+#include "storage/log/space_ledger.h"
 #include "storage/text/units.h"
 
 namespace lignum::server {
@@ -26,22 +24,28 @@ namespace lignum::server {
 namespace {
 
 // Returns the usage at which the logs refuse appends if they have the file system to themselves.
-std::uint64_t usable_disk_bytes(std::uint64_t capacity) {
-  const std::uint64_t segment =
-      std::clamp<std::uint64_t>(capacity / DiskLimit::kSegmentsPerGroup,
-                                DiskLimit::kSegmentBytesMin, storage::kSegmentBytesMax);
+std::uint64_t usable_disk_bytes(const DiskLimit::Size& size) {
   const std::uint64_t kept_free =
-      storage::kDiskReserveBytes + storage::SegmentedLogOptions().free_bytes_min + 2 * segment;
-  return capacity - std::min(capacity, kept_free);
+      size.reserve_bytes + size.space.free_bytes_min + size.space.work_space(size.capacity);
+  return size.capacity - std::min(size.capacity, kept_free);
+}
+
+std::uint64_t highest_limit(const DiskLimit::Size& size) {
+  // Appends continue during an eviction.
+  constexpr std::uint64_t kHeadroomMax = std::uint64_t{256} << 20;
+  const std::uint64_t usable = usable_disk_bytes(size);
+  return usable - std::min(usable / 8, kHeadroomMax);
+}
+
+// Returns how many temporary bytes the file system can hold besides logs that are at the limit.
+std::uint64_t room_above_limit(const DiskLimit::Size& size) {
+  return size.capacity == 0 ? UINT64_MAX : std::max(highest_limit(size), size.limit) - size.limit;
 }
 
 }  // namespace
 
 std::uint64_t DiskLimit::highest_for(std::uint64_t capacity) {
-  // Appends continue during an eviction.
-  constexpr std::uint64_t kHeadroomMax = std::uint64_t{256} << 20;
-  const std::uint64_t usable = usable_disk_bytes(capacity);
-  return usable - std::min(usable / 8, kHeadroomMax);
+  return highest_limit({.capacity = capacity});
 }
 
 void DiskLimit::set(const Size& size) {
@@ -54,7 +58,6 @@ void DiskLimit::set(const Size& size) {
 
 storage::DiskLimitPolicy DiskLimit::report_usage(GroupId group, const Usage& usage,
                                                  std::size_t groups, MonotonicTime now) {
-  constexpr std::uint64_t kMiB = std::uint64_t{1} << 20;
   const MutexLock lock(mutex_);
   Report& report = reports_[group];
   used_ = used_ - report.usage.bytes + usage.bytes;
@@ -65,9 +68,29 @@ storage::DiskLimitPolicy DiskLimit::report_usage(GroupId group, const Usage& usa
     report.forecast.reset();
     plan_ = {};
   }
-  const std::uint64_t share = size_.limit / std::max<std::size_t>(groups, 1) / kSegmentsPerGroup;
-  return {.segment_bytes_max = std::max(share / kMiB * kMiB, kSegmentBytesMin),
-          .above_limit = above};
+  update_pacing(now);
+  const std::uint64_t share =
+      std::max<std::uint64_t>(size_.limit / std::max<std::size_t>(groups, 1), 1);
+  return {.segment_bytes_max = size_.space.segment_bytes(share), .above_limit = above};
+}
+
+void DiskLimit::update_pacing(MonotonicTime now) {
+  std::uint64_t backlog = 0;
+  if (used_ > size_.limit) {
+    for (const auto& [group, report] : reports_) {
+      // A silent group is halted, so appends would wait for its backlog forever.
+      if (now <= report.at + kSilent) backlog += report.usage.compressible_bytes;
+    }
+  }
+  const std::uint64_t allowance = compression_allowance();
+  if (backlog > allowance) {
+    if (std::exchange(paced_backlog_, backlog) == 0) ledger_->set_credit(0);
+    return;
+  }
+  paced_backlog_ = 0;
+  // A follower that catches up could otherwise fill the disk between two reports.
+  ledger_->set_credit(size_.limit - std::min(size_.limit, used_) + allowance - backlog +
+                      size_.space.segment_bytes(size_.limit));
 }
 
 void DiskLimit::report_forecast(GroupId group, storage::SpaceForecast forecast, MonotonicTime now) {
@@ -90,32 +113,48 @@ std::optional<WallTime> DiskLimit::horizon(GroupId group) const {
   return found == plan_.horizons.end() ? std::nullopt : std::optional(found->second);
 }
 
-// The warning must come before the backlog has filled the disk.
+// Pacing must begin before the backlog has filled the disk.
 std::uint64_t DiskLimit::compression_allowance() const {
   if (size_.capacity == 0) return size_.limit / 8;
-  const std::uint64_t usable = usable_disk_bytes(size_.capacity);
+  const std::uint64_t usable = usable_disk_bytes(size_);
   return std::min(size_.limit / 8, (usable - std::min(usable, size_.limit)) / 2);
 }
 
 DiskLimit::Plan DiskLimit::make_plan(MonotonicTime now) const {
   Plan plan;
-  std::uint64_t expected = 0;
+  bool full = false;
+  std::uint64_t about_to_be_freed = ledger_->reserved_bytes();
+  std::uint64_t unmeasured = 0;
   std::vector<std::pair<storage::SpaceForecast::Step, GroupId>> steps;
   for (const auto& [group, report] : reports_) {
     const bool silent = report.at + kSilent < now;
     if (!report.forecast) {
       if (!silent) return {};
-      expected += report.usage.bytes - report.usage.backlog_bytes;
+      // Its live bytes were never measured, and a guess must not delete records.
       continue;
     }
     const storage::SpaceForecast& forecast = *report.forecast;
-    expected += forecast.disk_bytes - forecast.reclaimable_bytes - forecast.backlog_bytes;
-    plan.backlog_bytes += forecast.backlog_bytes;
+    plan.accounts += forecast.accounts;
+    unmeasured += forecast.unmeasured_bytes;
     plan.protected_bytes += forecast.protected_bytes;
     plan.young_bytes += forecast.young_bytes;
     if (silent) continue;
+    full = full || report.usage.disk_full;
+    about_to_be_freed += report.usage.compressible_bytes + forecast.accounts.reclaimable;
     for (const auto& step : forecast.steps) steps.emplace_back(step, group);
   }
+  // Bytes that may soon be gone count only as far as the file system cannot hold them. If they
+  // never counted, a compaction could fail forever, or a long cleaning could let the disk fill up.
+  plan.accounts.live -= unmeasured;
+  plan.accounts.reclaimable += unmeasured;
+  const std::uint64_t temporary = plan.accounts.temporary + unmeasured;
+  // Other files may have taken the room above the limit. A log learns of freed space only when it
+  // retries, so the disk must stay full for a while.
+  if (full && about_to_be_freed == 0) plan.full_since = plan_.full_since.value_or(now);
+  const bool stuck = plan.full_since && now >= *plan.full_since + kWarningDelay;
+  const std::uint64_t room = stuck ? 0 : room_above_limit(size_);
+  plan.unfitting_bytes = temporary - std::min(temporary, room);
+  std::uint64_t expected = plan.accounts.live + plan.unfitting_bytes;
   if (expected <= size_.limit) return plan;
   std::ranges::sort(steps, {},
                     [](const auto& each) { return std::pair(each.first.horizon, each.second); });
@@ -129,15 +168,35 @@ DiskLimit::Plan DiskLimit::make_plan(MonotonicTime now) const {
   return plan;
 }
 
-std::string DiskLimit::warning() const {
-  if (!plan_.blocked && !backlog_overdue_) return "";
-  if (!plan_.blocked) {
-    return fmt::format(
-        "the logs take {}, above the limit of {} (limits.disk), because {} are not compressed yet, "
-        "and nothing is evicted for those. Appends continue until the disk is full; write more "
-        "slowly, or give the node more CPU time or disk space",
-        human_bytes(used_), human_bytes(size_.limit), human_bytes(plan_.backlog_bytes));
+std::string DiskLimit::describe_excess() const {
+  const storage::SpaceAccounts& accounts = plan_.accounts;
+  const std::uint64_t largest =
+      std::max({accounts.backlog, accounts.reclaimable, accounts.temporary});
+  const char* what = "are the copy of a running compaction";
+  if (largest == accounts.reclaimable) what = "of deleted records are not freed yet";
+  if (largest == accounts.backlog) what = "are not compressed yet";
+  std::string advice = "Write more slowly, or give the node more CPU time or disk space";
+  for (const auto& [group, report] : reports_) {
+    if (!report.usage.job_error.empty()) advice = "The last error was: " + report.usage.job_error;
   }
+  return fmt::format(
+      "the logs take {}, above the limit of {} (limits.disk), because {} {}, and nothing is "
+      "evicted for those. {}",
+      human_bytes(used_), human_bytes(size_.limit), human_bytes(largest), what, advice);
+}
+
+std::string DiskLimit::describe_eviction() const {
+  std::string copy;
+  if (plan_.unfitting_bytes > 0)
+    copy = fmt::format(" and needs {} more for compactions and rewrites",
+                       human_bytes(plan_.unfitting_bytes));
+  return fmt::format(
+      "requesting an eviction: this node has {} of live data{}, above limits.disk ({})",
+      human_bytes(plan_.accounts.live), copy, human_bytes(size_.limit));
+}
+
+std::string DiskLimit::warning() const {
+  if (!plan_.blocked) return excess_overdue_ ? describe_excess() : "";
   return fmt::format(
       "the logs take {}, above the limit of {} (limits.disk), and nothing more can be evicted: {} "
       "are in streams with --evict never, and {} are below their minimum age. Appends continue "
@@ -152,29 +211,39 @@ DiskLimit::Status DiskLimit::status() const {
   return {.limit = size_.limit, .used = used_, .warning = warning()};
 }
 
-void DiskLimit::log_warning(Env& env) {
-  const MonotonicTime now = env.now().monotonic;
-  std::string text;
-  {
-    const MutexLock lock(mutex_);
-    backlogged_since_ = plan_.backlog_bytes > compression_allowance()
-                            ? std::optional(backlogged_since_.value_or(now))
-                            : std::nullopt;
-    backlog_overdue_ = backlogged_since_ && now >= *backlogged_since_ + kBacklogDelay;
-    if (plan_.blocked || backlog_overdue_) {
-      const MonotonicTime since = blocked_since_.value_or(now);
-      blocked_since_ = since;
-      if (now < std::max(since + kWarningDelay, next_warning_)) return;
-      next_warning_ = now + kWarningInterval;
-      warned_ = true;
-      text = warning();
-    } else {
-      blocked_since_.reset();
-      if (used_ > size_.limit || !std::exchange(warned_, false)) return;
-    }
+std::optional<std::pair<Severity, std::string>> DiskLimit::take_log_line(MonotonicTime now) {
+  const MutexLock lock(mutex_);
+  const auto is_due = [now](MonotonicTime& next) {
+    if (now < next) return false;
+    next = now + kWarningInterval;
+    return true;
+  };
+  if (!plan_.horizons.empty() && is_due(next_eviction_line_))
+    return std::pair(Severity::kInfo, describe_eviction());
+  if (paced_backlog_ > 0 && is_due(next_pacing_line_)) {
+    return std::pair(Severity::kInfo,
+                     fmt::format("slowing appends: the logs are above limits.disk ({}), and {} are "
+                                 "waiting for compression",
+                                 human_bytes(size_.limit), human_bytes(paced_backlog_)));
   }
-  if (text.empty()) return env.report(Severity::kInfo, "the logs are within limits.disk again");
-  env.report(Severity::kWarn, std::move(text));
+  const bool has_excess = plan_.accounts.total() - plan_.accounts.live > compression_allowance();
+  excess_since_ = has_excess ? std::optional(excess_since_.value_or(now)) : std::nullopt;
+  excess_overdue_ = excess_since_ && now >= *excess_since_ + kExcessDelay;
+  if (!plan_.blocked && !excess_overdue_) {
+    blocked_since_.reset();
+    if (used_ > size_.limit || !std::exchange(warned_, false)) return std::nullopt;
+    return std::pair(Severity::kInfo, "the logs are within limits.disk again");
+  }
+  const MonotonicTime since = blocked_since_.value_or(now);
+  blocked_since_ = since;
+  if (now < since + kWarningDelay || !is_due(next_warning_)) return std::nullopt;
+  warned_ = true;
+  return std::pair(Severity::kWarn, warning());
+}
+
+void DiskLimit::log_changes(Env& env) {
+  while (auto line = take_log_line(env.now().monotonic))
+    env.report(line->first, std::move(line->second));
 }
 
 }  // namespace lignum::server

@@ -6,21 +6,26 @@
 // Only the logs of the node's data groups count toward the limit, so the files of other programs
 // never cause an eviction. A data group is a Raft group that stores shards of many streams. A
 // group's horizon is the append time up to which its records are to be evicted. The cleaner frees
-// the disk space of deleted records some time after their deletion. The backlog is the segments
-// that compression has yet to process; it never causes an eviction (invariant E5).
+// the disk space of deleted records some time after their deletion. Only live bytes
+// (storage::SpaceAccounts) cause an eviction (invariant E5). If compression falls behind, appends
+// are paced instead.
 
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
+#include "storage/io/disk_reserve.h"
 #include "storage/log/log.h"
+#include "storage/log/space_ledger.h"
 
 namespace lignum::server {
 
@@ -34,10 +39,8 @@ class DiskLimit {
  public:
   // Eviction aims at this many percent below the limit, so that it happens in rounds.
   static constexpr std::uint64_t kSlackPercent = 2;
-  // Segments shrink with the limit, so that each group has about this many, but not below
-  // kSegmentBytesMin.
-  static constexpr std::uint64_t kSegmentsPerGroup = 32;
-  static constexpr std::uint64_t kSegmentBytesMin = std::uint64_t{4} << 20;
+  // Segments shrink with the limit, but not below this size.
+  static constexpr std::uint64_t kSegmentBytesMin = storage::SpaceOptions::kSmallSegmentBytes;
   // The smallest useful limit for each group. Two segments are for new records.
   static constexpr std::uint64_t kBytesPerGroupMin = 4 * kSegmentBytesMin;
   // The steps of a group that has not reported for this long are ignored.
@@ -45,8 +48,8 @@ class DiskLimit {
   // A warning is logged once it has lasted for kWarningDelay, and at most once per interval.
   static constexpr Duration kWarningDelay = 5 * kSecond;
   static constexpr Duration kWarningInterval = 10 * kMinute;
-  // A large backlog is normal after a burst or a snapshot, and is reported only after this time.
-  static constexpr Duration kBacklogDelay = kMinute;
+  // An excess that background work will remove is normal, and is reported only after this time.
+  static constexpr Duration kExcessDelay = kMinute;
 
   // Returns the highest limit that leaves a node room to work on a file system of this size.
   [[nodiscard]] static std::uint64_t highest_for(std::uint64_t capacity);
@@ -55,15 +58,24 @@ class DiskLimit {
     std::uint64_t limit = 0;
     // The size of the file system; 0 if it is unknown.
     std::uint64_t capacity = 0;
+    // What the node keeps free on it. Only tests change these.
+    storage::SpaceOptions space{};
+    std::uint64_t reserve_bytes = storage::kDiskReserveBytes;
   };
   // Sets or changes the limit, which must not be 0. Without a call, the node has none.
   void set(const Size& size) EXCLUDES(mutex_);
   [[nodiscard]] bool is_set() const { return is_set_; }
+  // The ledger of the node's logs, which they use with or without a limit.
+  [[nodiscard]] const std::shared_ptr<storage::SpaceLedger>& ledger() const { return ledger_; }
 
   struct Usage {
     std::uint64_t bytes = 0;
-    // The part of `bytes` that compression has yet to process.
-    std::uint64_t backlog_bytes = 0;
+    // See storage::Log::compressible_bytes().
+    std::uint64_t compressible_bytes = 0;
+    // True if the log cannot get its next segment for lack of space.
+    bool disk_full = false;
+    // Why background work on the log has recently failed; empty if it has not.
+    std::string job_error{};
   };
   // Records the usage of a group. Returns the policy for its log; `groups` is the number of data
   // groups on the node.
@@ -86,8 +98,8 @@ class DiskLimit {
     std::string warning;
   };
   [[nodiscard]] Status status() const EXCLUDES(mutex_);
-  // Logs the warning, or its end, if that is due.
-  void log_warning(Env& env) EXCLUDES(mutex_);
+  // Logs whatever is due: the warning or its end, the evidence for an eviction, and pacing.
+  void log_changes(Env& env) EXCLUDES(mutex_);
 
  private:
   struct Report {
@@ -102,15 +114,26 @@ class DiskLimit {
     bool blocked = false;
     std::uint64_t protected_bytes = 0;
     std::uint64_t young_bytes = 0;
-    std::uint64_t backlog_bytes = 0;
+    storage::SpaceAccounts accounts{};
+    // The temporary and unmeasured bytes for which the file system has no room above the limit.
+    std::uint64_t unfitting_bytes = 0;
+    // Since when the disk has been full without a job that is about to free space.
+    std::optional<MonotonicTime> full_since{};
   };
 
   // Returns an empty plan until every group that is not silent has a forecast.
   [[nodiscard]] Plan make_plan(MonotonicTime now) const REQUIRES(mutex_);
-  // Returns the size up to which the backlog is no reason for a warning.
+  // Returns the size up to which the backlog is no reason to pace appends.
   [[nodiscard]] std::uint64_t compression_allowance() const REQUIRES(mutex_);
   [[nodiscard]] std::string warning() const REQUIRES(mutex_);
+  [[nodiscard]] std::string describe_excess() const REQUIRES(mutex_);
+  [[nodiscard]] std::string describe_eviction() const REQUIRES(mutex_);
+  void update_pacing(MonotonicTime now) REQUIRES(mutex_);
+  // Returns the next line that is due, if any.
+  [[nodiscard]] std::optional<std::pair<Severity, std::string>> take_log_line(MonotonicTime now)
+      EXCLUDES(mutex_);
 
+  const std::shared_ptr<storage::SpaceLedger> ledger_ = std::make_shared<storage::SpaceLedger>();
   std::atomic<bool> is_set_ = false;
   mutable Mutex mutex_;
   Size size_ GUARDED_BY(mutex_);
@@ -118,9 +141,15 @@ class DiskLimit {
   // The sum of the reports.
   std::uint64_t used_ GUARDED_BY(mutex_) = 0;
   Plan plan_ GUARDED_BY(mutex_);
-  // Since when the backlog has exceeded its allowance, and whether that has lasted kBacklogDelay.
-  std::optional<MonotonicTime> backlogged_since_ GUARDED_BY(mutex_);
-  bool backlog_overdue_ GUARDED_BY(mutex_) = false;
+  // The backlog for which appends are paced; 0 if they are not.
+  std::uint64_t paced_backlog_ GUARDED_BY(mutex_) = 0;
+  // When pacing and an eviction may be logged next.
+  MonotonicTime next_pacing_line_ GUARDED_BY(mutex_);
+  MonotonicTime next_eviction_line_ GUARDED_BY(mutex_);
+  // Since when the bytes that are not live have exceeded the allowance, and whether that has lasted
+  // kExcessDelay.
+  std::optional<MonotonicTime> excess_since_ GUARDED_BY(mutex_);
+  bool excess_overdue_ GUARDED_BY(mutex_) = false;
   // Since when there is a warning, when the warning may be logged next, and whether its end has
   // yet to be logged.
   std::optional<MonotonicTime> blocked_since_ GUARDED_BY(mutex_);

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -87,11 +88,19 @@ bool DiskSpaceGuard::awaited() {
   return !housekeeper_.backlogged(EntryUse::kTakesSpace) || housekeeper_.checkpoints().busy();
 }
 
+bool DiskSpaceGuard::is_paced(const raft::Message& message) const {
+  return !log_.admits_records(0) &&
+         std::ranges::any_of(
+             std::get<raft::AppendEntries>(message.body).entries,
+             [](const Entry& entry) { return entry.header.kind == EntryKind::kBatch; });
+}
+
 void DiskSpaceGuard::receive(raft::Message message) {
   const std::size_t bytes = space_needed(message);
   if (bytes == 0) return host_.step(std::move(message));
   if (buggify(Buggify::kServerEntriesDropped)) return;
-  if (incoming_.empty()) {
+  if (incoming_.empty() && !is_paced(message)) {
+    log_.expect_replicated(bytes + kLogEntryOverheadBytes);
     switch (space(bytes)) {
       case storage::SpaceStatus::kReady:
         return host_.step(std::move(message));
@@ -112,7 +121,7 @@ void DiskSpaceGuard::receive(raft::Message message) {
 }
 
 void DiskSpaceGuard::receive_waiting() {
-  while (!incoming_.empty()) {
+  while (!incoming_.empty() && !is_paced(incoming_.front())) {
     const std::size_t bytes = space_needed(incoming_.front());
     const storage::SpaceStatus found = space(bytes);
     if (found == storage::SpaceStatus::kPreparing && !housekeeper_.stall()) return;

@@ -39,6 +39,8 @@ class DiskSpaceGuard {
   static constexpr std::size_t kIncomingBytesMax = std::size_t{32} << 20;
   // How often the waiting entries are retried: every 500 microseconds.
   static constexpr Duration kIncomingPoll = Duration(500);
+  // The same for records that wait for compression, which takes far longer.
+  static constexpr Duration kPacingPoll = 10 * kMillisecond;
   // Pause before a failed preparation of a segment is repeated.
   static constexpr Duration kPrepareRetry = kSecond;
   // How often a lasting failure is reported again.
@@ -94,6 +96,9 @@ class DiskSpaceGuard {
   // Whether messages from the leader wait for space, and the size of their entries.
   [[nodiscard]] bool waiting() const { return !incoming_.empty(); }
   [[nodiscard]] std::size_t incoming_bytes() const { return incoming_bytes_; }
+  [[nodiscard]] Duration poll_interval() const {
+    return log_.admits_records(0) ? kIncomingPoll : kPacingPoll;
+  }
   // Discards the waiting messages.
   void drop_waiting();
 
@@ -105,6 +110,9 @@ class DiskSpaceGuard {
   [[nodiscard]] std::optional<MonotonicTime> retry_preparation(const Now& now);
 
  private:
+  // True if `message` has records that must wait for compression. This is not part of space(),
+  // whose waits the disk watchdog would take for a hung disk.
+  [[nodiscard]] bool is_paced(const raft::Message& message) const;
   // Called when the log has no space for the entries of `message`. Keeps only the leading entries
   // that free space or are a new leader's no-op, provided that they fit into the reserve. Returns
   // false if they do not.

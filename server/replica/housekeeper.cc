@@ -125,7 +125,7 @@ void Housekeeper::clean() {
           env_.report(Severity::kWarn, fmt::format("group {}: cleaning failed: {}", group_.value(),
                                                    outcome.error().describe()));
         } else {
-          // The freed space may allow other segments to be rewritten.
+          // A job installs one copy, or deletes segments, so there may be more to do.
           clean();
         }
         ended_();

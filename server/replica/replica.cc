@@ -549,7 +549,7 @@ void Replica::on_timer() {
                                commit_updates_wake_at, owner_wake_at, successor_wake_at}) {
     if (deadline) wake_by(*deadline);
   }
-  if (space_guard_.waiting()) wake_by(now.monotonic + DiskSpaceGuard::kIncomingPoll);
+  if (space_guard_.waiting()) wake_by(now.monotonic + space_guard_.poll_interval());
 }
 
 MonotonicTime Replica::next_tick(MonotonicTime now) const {
@@ -810,6 +810,7 @@ void Replica::on_housekeeping_ended() {
     if (const auto base = log_->id_at(before_first)) core_.on_compacted(*base);
   }
   if (!directory_sync_failed()) writer_.retry();
+  owner_.on_cleaned();
   advance_stop();
 }
 

@@ -72,6 +72,8 @@ class ReplicaOwner {
   virtual void on_applied(const Entry& entry) = 0;
   // A snapshot replaced state and log, up to Replica::applied().
   virtual void on_restored() = 0;
+  // The cleaner has examined the log, and may have found segments to rewrite.
+  virtual void on_cleaned() {}
   // The replica's timer, which the owner shares (Replica::wake_by()), has fired. Returns when to
   // call this again, or nullopt if no call is needed.
   virtual std::optional<MonotonicTime> on_timer(const Now& now) = 0;
@@ -216,6 +218,10 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   // Returns the error of the last checkpoint (kNoSpace or kUnavailable) if it failed and too much
   // log waits for a checkpoint; otherwise nullopt. The next attempt follows within a second.
   [[nodiscard]] std::optional<Error> checkpoint_stall() const { return housekeeper_.stall(); }
+  // False while record batches must wait for compression.
+  [[nodiscard]] bool admits_records() const {
+    return log_->admits_records(space_guard_.unstaged_bytes());
+  }
   // The last checkpoint failed.
   [[nodiscard]] bool checkpoint_failed() const { return housekeeper_.failed(); }
   // The error for requests refused because space() returned kNoSpace or kFailed.
@@ -255,8 +261,9 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   // True if the log was repaired from other members before this replica was created.
   [[nodiscard]] bool repaired() const { return repaired_; }
   // Closes the log and its files and frees the state. Called after a stop, when another Replica has
-  // taken over. No other method may be called afterwards.
+  // taken over. Only retired() and admitting() may be called afterwards.
   void retire();
+  [[nodiscard]] bool retired() const { return log_ == nullptr; }
 
   // Starts a checkpoint with a snapshot file, unless one is running or snapshot_file_current().
   void checkpoint() { housekeeper_.checkpoint(); }

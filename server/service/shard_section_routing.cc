@@ -146,7 +146,9 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
                     Then then) {
     set_shard(request, net::stored_key(shard_, section.number));
     request.set_group(section.group.value());
-    const MonotonicTime by = std::min(deadline_, router_.now().monotonic + kLocal);
+    // The leader reads the batches of an erasure first, and would start over after a timeout.
+    const MonotonicTime by =
+        request.has_erase() ? deadline_ : std::min(deadline_, router_.now().monotonic + kLocal);
     serve_here(router_, section.group, request, context_, by,
                [self = shared_from_this(), request, is_enough = std::move(is_enough),
                 then = std::move(then)](ServiceReply local) mutable {
@@ -175,7 +177,8 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
       then(reply_of(std::move(result), group));
     };
     const Duration left = deadline_ - kRelayMargin - router_.now().monotonic;
-    router_.send_request(std::move(call), std::clamp(left, Duration(1), kRelay));
+    const Duration limit = call.request.has_erase() ? left : std::min(left, kRelay);
+    router_.send_request(std::move(call), std::max(limit, Duration(1)));
   }
 
   // Asks the newest section for its offsets. Replies at once if that fails.

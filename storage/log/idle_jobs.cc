@@ -1,7 +1,5 @@
 #include "storage/log/idle_jobs.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -13,26 +11,25 @@
 #include <ranges>
 #include <span>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/columns/column_file.h"
-#include "storage/columns/column_reader.h"
-#include "storage/columns/column_writer.h"
 #include "storage/columns/index_writer.h"
-#include "storage/columns/part_codec.h"
-#include "storage/format/compression.h"
 #include "storage/io/file.h"
 #include "storage/log/log.h"
 #include "storage/log/log_search.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
+#include "storage/log/segment_builder.h"
 #include "storage/log/segment_index.h"
 #include "storage/log/segment_preallocator.h"
+#include "storage/log/space_ledger.h"
 
 namespace lignum::storage {
 
@@ -40,34 +37,9 @@ namespace {
 
 constexpr std::size_t kStepBytes = std::size_t{1} << 20;
 constexpr std::size_t kInMemoryIndexesFew = 64;
-
-// A segment stays plain unless compression saves a fifth of it.
-std::uint64_t compressed_bytes_max(std::uint64_t plain_bytes) {
-  return plain_bytes - plain_bytes / 5;
-}
-
-// The disk space that compression must leave free. Appends are refused before it is reached, so
-// segments that have filled the disk can still be compressed.
-std::uint64_t compression_margin(const SegmentedLogOptions& options) {
-  return options.free_bytes_min / 2;
-}
-
-// Estimates the size of the file after compression with zstd, from samples.
-Result<std::uint64_t> estimate_compressed_bytes(const File& file, std::uint64_t size) {
-  constexpr std::uint64_t kSampleBytes = std::uint64_t{64} << 10;
-  constexpr std::uint64_t kSamplesMax = 32;
-  const std::uint64_t stride = (size / kSampleBytes / kSamplesMax + 1) * kSampleBytes;
-  std::uint64_t sampled = 1;
-  std::uint64_t stored = 0;
-  for (std::uint64_t at = 0; at < size; at += stride) {
-    TRY_ASSIGN(sample, columns::read_range(
-                           file, {.position = at, .bytes = std::min(kSampleBytes, size - at)}));
-    TRY_ASSIGN(compressed, compress_fast(sample.bytes()));
-    sampled += sample.size();
-    stored += compressed.size();
-  }
-  return size * stored / sampled;
-}
+constexpr Duration kPauseAfterFailure = kSecond / 2;
+// A shortage is reported once this many jobs in a row have failed.
+constexpr std::uint32_t kLastingShortage = 5;
 
 // Returns the batches that begin in [begin, end) of the segment, for each shard that has some.
 using ShardLocations = std::vector<std::vector<Location>>;
@@ -91,6 +63,7 @@ class SegmentJob : public IdleJob {
   SegmentJob(const LogFiles& files, const Segment& segment)
       : directory_(files.directory),
         options_(files.options),
+        key_(search_index_key(segment)),
         segment_(std::make_shared<Segment>(segment.owner(), segment.record(), files.directory)) {}
 
   [[nodiscard]] const SegmentPtr& segment() const { return segment_; }
@@ -98,11 +71,6 @@ class SegmentJob : public IdleJob {
   virtual void complete(Segment& segment) = 0;
 
  protected:
-  [[nodiscard]] Result<void> check_cancelled() const {
-    if (!cancelled()) return {};
-    return fail(Errc::kShuttingDown, "the log is being closed");
-  }
-
   // Reads the entries, and verifies every checksum.
   Result<void> read(const File& file, std::span<const Location> rest,
                     const std::function<Result<void>(const Entry&)>& visit) const {
@@ -130,21 +98,6 @@ class SegmentJob : public IdleJob {
     return writer.finish();
   }
 
-  // Creates the temporary file of about `bytes` that publish() will rename, and calls `fill` to
-  // write it. Fails with kNoSpace unless `margin` bytes would stay free. Removes the file on error.
-  Result<void> write_unfinished(std::uint64_t bytes, std::uint64_t margin,
-                                const std::function<Result<void>(File&)>& fill) const {
-    TRY_ASSIGN(free, directory_.free_bytes());
-    if (free < bytes + margin) {
-      return fail(Errc::kNoSpace, fmt::format("{}: the disk is nearly full", directory_.path()));
-    }
-    auto file = directory_.open(unfinished_name(), OpenMode::kCreate);
-    Result<void> outcome = file ? fill(**file) : std::unexpected(file.error());
-    if (outcome) outcome = check_cancelled();
-    if (!outcome) (void)directory_.remove(unfinished_name());
-    return outcome;
-  }
-
   // Renames the temporary file if `prepared` succeeded. Removes the file on error.
   Result<void> rename_unfinished(Result<void> prepared, const std::string& name) const {
     if (prepared) prepared = directory_.rename(unfinished_name(), name);
@@ -156,6 +109,7 @@ class SegmentJob : public IdleJob {
 
   Directory& directory_;
   const SegmentedLogOptions options_;
+  const Hash128 key_;
   const SegmentPtr segment_;
 };
 
@@ -163,18 +117,25 @@ class SegmentJob : public IdleJob {
 // write.
 class SearchIndexJob final : public SegmentJob {
  public:
-  SearchIndexJob(const LogFiles& files, const Segment& segment)
-      : SegmentJob(files, segment), key_(search_index_key(segment)) {}
+  using SegmentJob::SegmentJob;
 
   Result<void> run() override {
     TRY(check_cancelled());
+    Reservation space = options_.reservation(SpaceUse::kDeferrable);
+    // The job is repeated as long as the disk is full, so it should fail before it has used the
+    // CPU.
+    TRY(space.ensure(directory_, std::min<std::uint64_t>(segment_->record().frames_end,
+                                                         options_.search_index_memory_bytes)));
     TRY_ASSIGN(index, segment_->load_index());
     TRY_ASSIGN(search_index, build_search_index(
                                  batches_by_shard(*index, 0, segment_->record().frames_end), key_));
     bytes_ = search_index.size();
-    // An index frees nothing, so it must not take the space that appends need.
-    return write_unfinished(bytes_, options_.free_bytes_min * 2,
-                            [&](File& file) { return file.write_at(0, search_index); });
+    auto file = directory_.open(unfinished_name(), OpenMode::kCreate);
+    Result<void> outcome =
+        file ? (*file)->write_at(0, search_index) : std::unexpected(file.error());
+    if (outcome) outcome = check_cancelled();
+    if (!outcome) (void)directory_.remove(unfinished_name());
+    return outcome;
   }
   Result<void> publish() override {
     return rename_unfinished({}, search_index_file_name(segment_->id()));
@@ -182,7 +143,6 @@ class SearchIndexJob final : public SegmentJob {
   void complete(Segment& segment) override { segment.set_search_index(bytes_); }
 
  private:
-  const Hash128 key_;
   std::uint64_t bytes_ = 0;
 };
 
@@ -217,25 +177,15 @@ class InMemoryIndexJob final : public SegmentJob {
 // that is already compressed is written again, which renews the parts that only searches use.
 class CompressJob final : public SegmentJob {
  public:
-  CompressJob(const LogFiles& files, const Segment& segment)
-      : SegmentJob(files, segment), key_(search_index_key(segment)) {}
+  using SegmentJob::SegmentJob;
 
   Result<void> run() override {
     TRY(check_cancelled());
     TRY_ASSIGN(source, segment_->open());
-    TRY_ASSIGN(size, source->size());
-    const std::uint64_t bytes_max = compressed_bytes_max(size);
-    TRY_ASSIGN(estimate, estimate_compressed_bytes(*source, size));
-    if (estimate > bytes_max) return {};
-    TRY(write_unfinished(estimate, compression_margin(options_), [&](File& file) -> Result<void> {
-      TRY_ASSIGN(bytes, write_columns(*source, file));
-      if (bytes > bytes_max) return {};
-      TRY(file.sync());
-      TRY(compare(*source));
-      compressed_bytes_ = bytes;
-      return {};
-    }));
-    if (!compressed_bytes_) (void)directory_.remove(unfinished_name());
+    TRY_ASSIGN(bytes, compress_segment(directory_, options_,
+                                       {.record = segment_->record(), .key = key_, .file = *source},
+                                       [this] { return check_cancelled(); }));
+    compressed_bytes_ = bytes;
     return {};
   }
 
@@ -248,36 +198,12 @@ class CompressJob final : public SegmentJob {
   }
 
   void complete(Segment& segment) override {
+    if (is_backlog(segment, options_)) options_.ledger->on_compressed(segment.disk_bytes());
     if (compressed_bytes_) return segment.set_compressed(*compressed_bytes_, options_.column_cache);
     segment.extras().incompressible = true;
   }
 
  private:
-  // Verifies every frame, so a corrupt segment is not compressed.
-  Result<std::uint64_t> write_columns(const File& source, File& out) const {
-    columns::ColumnWriterOptions writer =
-        columns::options_within(options_.search_index_memory_bytes);
-    writer.key = key_;
-    writer.extractor = options_.search_keys;
-    writer.check_cancelled = [this] { return check_cancelled(); };
-    const SegmentRecord& record = segment_->record();
-    return columns::write_column_file(source,
-                                      {.group = segment_->owner().group,
-                                       .segment = record.id,
-                                       .frames_end = record.frames_end,
-                                       .footer_position = record.footer_at},
-                                      writer, out);
-  }
-
-  // Reads the column file back, bypassing the page cache, and compares every byte.
-  Result<void> compare(const File& source) const {
-    TRY_ASSIGN(stored, directory_.open(unfinished_name(), OpenMode::kWriteDirect));
-    TRY_ASSIGN(reader, columns::ColumnReader::open(std::move(stored)));
-    const columns::ColumnFile file(std::move(reader), options_.search_index_memory_bytes / 3);
-    return columns::verify_column_file(file, source, [this] { return check_cancelled(); });
-  }
-
-  const Hash128 key_;
   // Set once the column file is ready to replace the segment.
   std::optional<std::uint64_t> compressed_bytes_;
 };
@@ -285,8 +211,8 @@ class CompressJob final : public SegmentJob {
 // True if the segment should be compressed, and no job has done that or found it pointless.
 bool is_untried(const Segment& segment, const SegmentedLogOptions& options) {
   const Segment::Extras& extras = segment.extras();
-  return (options.compress || extras.was_compressed) && segment.record().sealed &&
-         !extras.incompressible && !extras.compressed_bytes;
+  return options.compress && segment.record().sealed && !extras.incompressible &&
+         !extras.compressed_bytes;
 }
 
 // The manifest lists it as sealed, and no truncation can reach it.
@@ -303,64 +229,67 @@ bool is_backlog(const Segment& segment, const SegmentedLogOptions& options) {
   return is_untried(segment, options) && segment.extras().search_index_bytes == 0;
 }
 
-bool awaits_compression(const Segment& segment, const SegmentedLogOptions& options) {
-  return is_untried(segment, options) && !segment.extras().job_failed;
-}
-
-std::uint64_t space_to_compress(std::uint64_t bytes, const SegmentedLogOptions& options) {
-  return compressed_bytes_max(bytes) + compression_margin(options);
-}
-
 bool IdleJobs::wants_search_index(const Segment& segment) const {
   return files_.options.search_keys.extract && segment.record().sealed &&
-         !segment.extras().job_failed && !segment.extras().compressed_bytes &&
-         !segment.shards().empty() && !segment.has_search_index();
+         !segment.extras().compressed_bytes && !segment.shards().empty() &&
+         !segment.has_search_index();
 }
 
 bool IdleJobs::wants_compression(const Segment& segment) const {
-  if (awaits_compression(segment, files_.options)) return true;
+  if (is_untried(segment, files_.options)) return true;
   const Segment::Extras& extras = segment.extras();
   const bool outdated = files_.options.search_keys.extract && !segment.has_search_index();
-  return files_.options.compress && extras.compressed_bytes && outdated && !extras.job_failed &&
-         !extras.incompressible;
+  return files_.options.compress && extras.compressed_bytes && outdated && !extras.incompressible;
 }
 
-// The cleaner waits for its copies, and new segments fill the disk, so the two take turns. A
-// segment that lacked space goes last, because compressing a smaller one may make room for it.
-const Segment* IdleJobs::next_to_compress(Index applied) const {
+std::uint64_t IdleJobs::compressible_bytes(Index applied) const {
+  std::uint64_t bytes = 0;
+  for (const SegmentPtr& segment : contents_.segments) {
+    // Appends must not wait for a job that fails. On a full disk they get an error instead.
+    const JobFailures& failures = segment->extras().conversion;
+    if (failures.shortages > 0 || failures.delay > Duration::zero()) continue;
+    if (is_backlog(*segment, files_.options) && is_settled(*segment, applied))
+      bytes += segment->disk_bytes();
+  }
+  return bytes;
+}
+
+std::unique_ptr<IdleJob> IdleJobs::take_idle(Index applied, MonotonicTime now) {
+  for (const bool rewrite : {!rewriting_, rewriting_}) {
+    if (now < (rewrite ? rewrites_ : conversions_).until) continue;
+    auto job = rewrite ? cleaner_.take_rewrite(now) : take_conversion(applied, now);
+    if (job == nullptr) continue;
+    rewriting_ = rewrite;
+    return job;
+  }
+  return nullptr;
+}
+
+std::unique_ptr<IdleJob> IdleJobs::take_conversion(Index applied, MonotonicTime now) {
+  // The disk limit counts a segment only after compression has tried it. A search index must not
+  // come first, because on a full disk it fails, and eviction would never begin.
   const auto rank = [this](const Segment& segment) {
-    return std::pair(segment.extras().postponements,
-                     segment.extras().was_compressed == picked_copy_);
+    return std::tuple(!is_untried(segment, files_.options), segment.extras().conversion.shortages,
+                      !is_backlog(segment, files_.options));
   };
   const Segment* best = nullptr;
   for (const SegmentPtr& segment : std::views::reverse(contents_.segments)) {
-    if (!awaits_compression(*segment, files_.options) || !is_settled(*segment, applied)) continue;
+    if (!wants_compression(*segment) && !wants_search_index(*segment)) continue;
+    if (now < segment->extras().conversion.retry_at || !is_settled(*segment, applied)) continue;
     if (best == nullptr || rank(*segment) < rank(*best)) best = segment.get();
   }
-  return best;
+  if (best == nullptr) {
+    if (now < contents_.active()->extras().conversion.retry_at) return nullptr;
+    return take_in_memory_index_job(applied, now);
+  }
+  compresses_backlog_ = is_backlog(*best, files_.options);
+  if (wants_compression(*best)) return std::make_unique<CompressJob>(files_, *best);
+  return std::make_unique<SearchIndexJob>(files_, *best);
 }
 
-std::unique_ptr<IdleJob> IdleJobs::take_idle(Index applied) {
-  // The disk limit counts a segment only after compression has tried it. A search index must not
-  // come first, because on a full disk it fails, and eviction would never begin.
-  if (const Segment* const segment = next_to_compress(applied)) {
-    picked_copy_ = segment->extras().was_compressed;
-    return std::make_unique<CompressJob>(files_, *segment);
-  }
-  for (const SegmentPtr& segment : std::views::reverse(contents_.segments)) {
-    if (wants_compression(*segment) && is_settled(*segment, applied)) {
-      return std::make_unique<CompressJob>(files_, *segment);
-    }
-    if (wants_search_index(*segment) && is_settled(*segment, applied)) {
-      return std::make_unique<SearchIndexJob>(files_, *segment);
-    }
-  }
-  return take_in_memory_index_job(applied);
-}
-
-std::unique_ptr<IdleJob> IdleJobs::take_in_memory_index_job(Index applied) {
+std::unique_ptr<IdleJob> IdleJobs::take_in_memory_index_job(Index applied, MonotonicTime now) {
   const Segment& active = *contents_.active();
-  if (!files_.options.search_keys.extract || active.extras().job_failed) return nullptr;
+  if (!files_.options.search_keys.extract) return nullptr;
   // Bound the memory used. The default limit is about what the indexes of a full segment take.
   std::size_t held = 0;
   for (const Payload& search_index : active.extras().in_memory_indexes) held += search_index.size();
@@ -377,33 +306,51 @@ std::unique_ptr<IdleJob> IdleJobs::take_in_memory_index_job(Index applied) {
   seen_end_ = end;
   // A segment that fills this fast will be sealed soon, and would be read twice.
   const bool fills_fast = end > seen + files_.options.segment_bytes_max / 16;
+  // The next call may follow at once, and would see only a few new bytes.
+  if (fills_fast) fills_fast_until_ = now + kSecond / 2;
   // While appends pause, index smaller ranges too, unless there are already many indexes.
   const bool pauses = end == seen && active.extras().in_memory_indexes.size() < kInMemoryIndexesFew;
   const std::size_t least = files_.options.in_memory_index_bytes / (pauses ? 16 : 1);
-  if (fills_fast || end - from->position < least) return nullptr;
+  if (now < fills_fast_until_ || end - from->position < least) return nullptr;
   return std::make_unique<InMemoryIndexJob>(
       files_, active, batches_by_shard(contents_.active_index, from->position, end),
       std::prev(to)->index);
 }
 
-Result<void> IdleJobs::complete_idle(IdleJob& job, const Result<void>& outcome) {
+Segment* IdleJobs::complete_conversion(IdleJob& job, bool ok) {
   auto& done = dynamic_cast<SegmentJob&>(job);
   const auto found = std::ranges::find(contents_.segments, done.segment()->id(), &Segment::id);
   if (found == contents_.segments.end()) {
     // The job may have recreated a file that was removed.
-    files_.discard({std::make_shared<Segment>(done.segment()->owner(), done.segment()->record(),
-                                              files_.directory)});
-  } else if (outcome) {
-    done.complete(**found);
-    // The shortage may be over. A segment must not stay behind all new ones because of it.
-    for (const SegmentPtr& segment : contents_.segments) segment->extras().postponements = 0;
-  } else if (is_shortage(outcome.error())) {
-    ++(*found)->extras().postponements;
-  } else {
-    (*found)->extras().job_failed = true;
-    return outcome;
+    files_.discard(done.segment()->id());
+    return nullptr;
   }
-  return {};
+  if (ok) done.complete(**found);
+  return found->get();
+}
+
+Result<void> IdleJobs::complete_idle(IdleJob& job, const Result<void>& outcome, MonotonicTime now) {
+  compresses_backlog_ = false;
+  const bool ok = outcome.has_value();
+  Segment* const segment =
+      rewriting_ ? cleaner_.complete_rewrite(job, ok) : complete_conversion(job, ok);
+  // A job may fail because its segment was removed, which is no reason to back off.
+  if (segment == nullptr) return {};
+  JobFailures& failures = rewriting_ ? segment->extras().rewrite : segment->extras().conversion;
+  Pause& pause = rewriting_ ? rewrites_ : conversions_;
+  if (ok) {
+    failures = {};
+    pause = {};
+    // The shortage may be over. A segment must not stay behind all others because of it.
+    for (const SegmentPtr& each : contents_.segments) {
+      (rewriting_ ? each->extras().rewrite : each->extras().conversion).shortages = 0;
+    }
+    return {};
+  }
+  failures.add(outcome.error(), now);
+  pause = {.until = now + kPauseAfterFailure, .failures = pause.failures + 1};
+  return is_shortage(outcome.error()) && pause.failures < kLastingShortage ? Result<void>()
+                                                                           : outcome;
 }
 
 void IdleJobs::add_to(Log::Usage& usage) const {

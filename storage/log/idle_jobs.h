@@ -1,19 +1,19 @@
 #pragma once
 
-// Low-priority background work of a log: building search indexes, which let a search skip entries,
-// and compressing segments. The active segment is the file that is being appended to; all earlier
-// ones are sealed. In order of priority:
+// Low-priority background work of a log, one segment at a time. Old data and new data take turns,
+// so that a long purge does not leave new records plain, and heavy appends do not stop a purge. The
+// jobs for old data are the cleaner's rewrites (log_cleaner.h). Those for new data, called
+// conversions, are in order of priority:
 //
-//   1. Compress sealed segments, newest first, in turn with the cleaner's copies. A compressed
-//      segment is its own search index.
+//   1. Compress sealed segments, newest first. A compressed segment is its own search index.
 //   2. Build a separate search index for each segment that does not compress, and renew outdated
 //      ones.
 //   3. Build in-memory search indexes for the active segment, each covering the latest entries.
 //
-// A job writes to a temporary name, and publish() renames the file. Search indexes are optional,
-// and compression does not change a segment's logical bytes. A job therefore needs no coordination
-// with the cleaner, which deletes and rewrites segments, or with snapshots: if its segment was
-// removed meanwhile, its file is deleted.
+// A conversion writes to a temporary name, and publish() renames the file. Search indexes are
+// optional, and compression does not change a segment's logical bytes. It therefore needs no
+// coordination with the cleaner, which deletes and rewrites segments, or with snapshots: if its
+// segment was removed meanwhile, its file is deleted.
 
 #include <cstddef>
 #include <cstdint>
@@ -21,8 +21,10 @@
 #include <optional>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/log/log.h"
+#include "storage/log/log_cleaner.h"
 #include "storage/log/log_read_path.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_preallocator.h"
@@ -32,13 +34,6 @@ namespace lignum::storage {
 // True if the segment is sealed and plain, should be compressed, and has not been found
 // incompressible. Its size then says nothing about the space that its records need.
 [[nodiscard]] bool is_backlog(const Segment& segment, const SegmentedLogOptions& options);
-// True if a job is going to try to compress the segment. That excludes segments of the backlog
-// whose job has failed.
-[[nodiscard]] bool awaits_compression(const Segment& segment, const SegmentedLogOptions& options);
-// Returns the free disk space with which a plain segment of `bytes` can be compressed, whatever its
-// content.
-[[nodiscard]] std::uint64_t space_to_compress(std::uint64_t bytes,
-                                              const SegmentedLogOptions& options);
 
 // Schedules the idle jobs of a log and applies their results.
 //
@@ -46,32 +41,47 @@ namespace lignum::storage {
 // arguments must outlive this object.
 class IdleJobs {
  public:
-  IdleJobs(const LogFiles& files, LogContents& contents) : files_(files), contents_(contents) {}
+  IdleJobs(const LogFiles& files, LogContents& contents, LogCleaner& cleaner)
+      : files_(files), contents_(contents), cleaner_(cleaner) {}
 
-  // Returns the next job for entries up to `applied`, or null if there is nothing to do now. The
-  // caller runs it on another thread. At most one job is outstanding.
-  [[nodiscard]] std::unique_ptr<IdleJob> take_idle(Index applied);
-  // Records the outcome of a job. Returns the job's error if the log gives up on the segment; after
-  // resource exhaustion the job is retried.
-  [[nodiscard]] Result<void> complete_idle(IdleJob& job, const Result<void>& outcome);
+  // log.h has the contracts of these three.
+  [[nodiscard]] std::unique_ptr<IdleJob> take_idle(Index applied, MonotonicTime now);
+  [[nodiscard]] Result<void> complete_idle(IdleJob& job, const Result<void>& outcome,
+                                           MonotonicTime now);
+  [[nodiscard]] std::uint64_t compressible_bytes(Index applied) const;
+  // True if the outstanding job compresses a segment of the backlog.
+  [[nodiscard]] bool compresses_backlog() const { return compresses_backlog_; }
   // Fills in the search index and compression fields of `usage`.
   void add_to(Log::Usage& usage) const;
 
  private:
   [[nodiscard]] bool wants_search_index(const Segment& segment) const;
   [[nodiscard]] bool wants_compression(const Segment& segment) const;
-  // Returns null if no segment up to `applied` awaits compression.
-  [[nodiscard]] const Segment* next_to_compress(Index applied) const;
-  [[nodiscard]] std::unique_ptr<IdleJob> take_in_memory_index_job(Index applied);
+  [[nodiscard]] std::unique_ptr<IdleJob> take_conversion(Index applied, MonotonicTime now);
+  [[nodiscard]] std::unique_ptr<IdleJob> take_in_memory_index_job(Index applied, MonotonicTime now);
+  // Returns the job's segment, or null if that has left the log.
+  [[nodiscard]] Segment* complete_conversion(IdleJob& job, bool ok);
+
+  // A kind of job pauses briefly after a failure, or a full disk would keep the thread spinning.
+  struct Pause {
+    MonotonicTime until{};
+    // The number of failures since the last success.
+    std::uint32_t failures = 0;
+  };
 
   const LogFiles& files_;
   LogContents& contents_;
-  // True if the last segment that was picked for compression was a copy by the cleaner.
-  bool picked_copy_ = false;
+  LogCleaner& cleaner_;
+  // True if the outstanding job, or else the last one, is a rewrite.
+  bool rewriting_ = false;
+  bool compresses_backlog_ = false;
+  Pause conversions_;
+  Pause rewrites_;
   // The active segment, and the end of its applied entries, at the last call of
   // take_in_memory_index_job().
   SegmentId seen_segment_;
   std::uint64_t seen_end_ = 0;
+  MonotonicTime fills_fast_until_;
 };
 
 }  // namespace lignum::storage

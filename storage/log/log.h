@@ -144,9 +144,9 @@ struct SearchResult {
 // and keeps the segments that it needs open.
 using SearchPlan = std::move_only_function<SearchResult()>;
 
-// Low-priority work on a sealed segment: compresses it, or builds its search index, a file that
-// lets searches skip batches (idle_jobs.h). Accesses no reactor state, and may outlive the log but
-// not its directory. Failures are harmless.
+// Low-priority work on one segment: compresses it, builds its search index (idle_jobs.h), or
+// rewrites it without deleted records (log_cleaner.h). Accesses no reactor state, and may outlive
+// the log but not its directory. Failures are harmless.
 class IdleJob {
  public:
   virtual ~IdleJob() = default;
@@ -157,7 +157,10 @@ class IdleJob {
   virtual Result<void> publish() = 0;
   // Makes run() end soon. May be called from any thread.
   void cancel() { cancelled_ = true; }
-  [[nodiscard]] bool cancelled() const { return cancelled_; }
+  [[nodiscard]] Result<void> check_cancelled() const {
+    if (!cancelled_) return {};
+    return fail(Errc::kShuttingDown, "the log is being closed");
+  }
 
  private:
   std::atomic<bool> cancelled_ = false;
@@ -176,8 +179,7 @@ class IdleJob {
   };
 }
 
-// How a log behaves on a node that has a disk limit (docs/design/0040-disk-limit.md). The log then
-// keeps enough of the disk free to rewrite a segment.
+// How a log behaves on a node that has a disk limit (docs/design/0040-disk-limit.md).
 struct DiskLimitPolicy {
   // The size to which new segments may grow; a multiple of 4 KiB.
   std::size_t segment_bytes_max = 0;
@@ -189,16 +191,35 @@ struct DiskLimitPolicy {
 // keep a node within its disk limit. Returns nullopt if they never may.
 using EvictableUntil = std::function<std::optional<WallTime>(ShardKey)>;
 
+// Where the disk space of a log is, in bytes. Each byte is in exactly one account.
+struct SpaceAccounts {
+  // Records in their final form, and the segments for new records. Only these cause an eviction.
+  std::uint64_t live = 0;
+  // What compression has yet to process. Its final size is unknown, and may be a hundredth of this.
+  std::uint64_t backlog = 0;
+  // Deleted records that the cleaner frees, at the latest when the node is above its limit.
+  std::uint64_t reclaimable = 0;
+  // The copies that running compactions have made so far (Log::set_temporary()).
+  std::uint64_t temporary = 0;
+
+  [[nodiscard]] std::uint64_t total() const { return live + backlog + reclaimable + temporary; }
+  SpaceAccounts& operator+=(const SpaceAccounts& other) {
+    live += other.live;
+    backlog += other.backlog;
+    reclaimable += other.reclaimable;
+    temporary += other.temporary;
+    return *this;
+  }
+};
+
 // An estimate of the disk space that a log can give back while it is above the limit.
 struct SpaceForecast {
-  // Log::disk_bytes().
-  std::uint64_t disk_bytes = 0;
-  // What the cleaner frees because of past trims, once take_clean() is given `snapshot_file`.
-  std::uint64_t reclaimable_bytes = 0;
+  SpaceAccounts accounts{};
+  // The part of accounts.live that is only an estimate. The deleted records of a compressed segment
+  // may take more than their share of it, which is not known until the segment is rewritten.
+  std::uint64_t unmeasured_bytes = 0;
+  // The argument with which take_clean() frees the reclaimable bytes.
   Index snapshot_file{};
-  // The part of the rest that compression has yet to process. Its final size is unknown, and may be
-  // a hundredth of this, so it must not cause an eviction.
-  std::uint64_t backlog_bytes = 0;
   // Evicting the records up to the append time `horizon` frees `bytes` more than the previous step.
   // `bytes` is 0 for a segment of the backlog.
   struct Step {
@@ -236,6 +257,11 @@ class Log {
   // even on a full disk, because it may use half of the 32 KiB kept free at the end of every
   // segment.
   [[nodiscard]] virtual SpaceStatus housekeeping_space(std::size_t bytes) = 0;
+  // Called by a follower before space(). On a full disk, starts preallocating a small segment from
+  // the space that a leader leaves free. Equal disks fill up at slightly different entries, and a
+  // follower that could not store the leader's last batches would never receive the trims behind
+  // them.
+  virtual void expect_replicated(std::size_t /*bytes*/) {}
   // Stages entries. Their indexes must continue last(), and each header's previous_chain must equal
   // the current hash chain value (CHECKed). The caller must have called space().
   virtual void append(std::span<const Entry> entries) = 0;
@@ -312,9 +338,12 @@ class Log {
   // `start` is retained in full.) `at` is the index of the entry that made this change, and must
   // never decrease. For a dropped shard, `start` is the highest offset.
   virtual void set_shard_start(ShardKey shard, Offset start, Index at) = 0;
-  // Returns a job that deletes sealed segments without live data and rewrites those that are less
-  // than half live or must be purged, or null if there is nothing to do. The job may run on any
-  // thread.
+  // Declares the entries of `shard` from the offset `from` on as a copy that will replace other
+  // entries, or with nullopt, no longer. It affects only SpaceAccounts, and is not stored.
+  virtual void set_temporary(ShardKey /*shard*/, std::optional<Offset> /*from*/) {}
+  // Returns a short job that deletes the sealed segments without live data, or that installs a
+  // finished rewrite. Returns null if there is nothing to do. The job may run on any thread. The
+  // segments that are less than half live or must be purged are noted for take_idle() to rewrite.
   //
   // `durable_snapshot_file` is the index of a snapshot file, a copy of the state machine on disk.
   // Only segments at or below that index are cleaned. Data is dead only if the state in that
@@ -323,17 +352,20 @@ class Log {
   [[nodiscard]] virtual std::unique_ptr<FlushJob> take_clean(Index durable_snapshot_file) = 0;
   // Called on the reactor thread after `job` ran. If it failed, the log is unchanged.
   virtual void complete_clean(std::unique_ptr<FlushJob> job, bool ok) = 0;
-  // True if the last take_clean() or its job left work undone that compression has since made room
-  // for. The caller should check this after each IdleJob, and then clean again.
-  [[nodiscard]] virtual bool cleaner_can_resume() const { return false; }
+  // True if an IdleJob has rewritten a segment, and take_clean() has yet to install the copy.
+  [[nodiscard]] virtual bool has_rewrite_to_install() const { return false; }
 
   // ---- The disk limit of the node. The policy is not stored.
 
   virtual void set_disk_limit_policy(const DiskLimitPolicy& /*policy*/) {}
   // Returns Usage::disk_bytes plus the preallocated next segment. Reads no file.
   [[nodiscard]] virtual std::uint64_t disk_bytes() const { return 0; }
-  // Returns the part of disk_bytes() that compression has yet to process. Reads no file.
-  [[nodiscard]] virtual std::uint64_t backlog_bytes() const { return 0; }
+  // Returns the part of the backlog that take_idle(applied) will work off without further entries,
+  // and which is therefore safe for appends to wait for. Reads no file.
+  [[nodiscard]] virtual std::uint64_t compressible_bytes(Index /*applied*/) const { return 0; }
+  // False while record batches must wait for compression, because the node is above its limit or
+  // the disk is nearly full. `pending_bytes` were admitted, but are not appended yet.
+  [[nodiscard]] virtual bool admits_records(std::size_t /*pending_bytes*/) const { return true; }
   // Takes about as long as usage().
   [[nodiscard]] virtual SpaceForecast forecast(const EvictableUntil& /*evictable_until*/) const {
     return {};
@@ -370,11 +402,15 @@ class Log {
 
   // Returns the next IdleJob for a segment with entries up to the index `applied`, or null if there
   // is nothing to do now. At most one job is outstanding.
-  [[nodiscard]] virtual std::unique_ptr<IdleJob> take_idle(Index /*applied*/) { return nullptr; }
-  // Called on the reactor thread with the outcome of the job. Returns its error if the log gives up
-  // on the segment; after resource exhaustion the job is retried.
+  [[nodiscard]] virtual std::unique_ptr<IdleJob> take_idle(Index /*applied*/,
+                                                           MonotonicTime /*now*/) {
+    return nullptr;
+  }
+  // Called on the reactor thread with the outcome of the job. A job that has failed is repeated
+  // later. Returns its error if the operator should know of it, which excludes a brief shortage.
   [[nodiscard]] virtual Result<void> complete_idle(IdleJob& /*job*/,
-                                                   const Result<void>& /*outcome*/) {
+                                                   const Result<void>& /*outcome*/,
+                                                   MonotonicTime /*now*/) {
     return {};
   }
 
@@ -428,6 +464,8 @@ class Log {
     std::uint64_t waiting_segments = 0;
     // PurgeBacklog::segments.
     std::uint64_t unpurged_segments = 0;
+    // Their total is Log::disk_bytes().
+    SpaceAccounts accounts{};
   };
   [[nodiscard]] virtual Usage usage() const = 0;
   // Returns every shard that has entries in the log, live or dead. After a restart, a state machine

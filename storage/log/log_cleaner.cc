@@ -1,18 +1,15 @@
 #include "storage/log/log_cleaner.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <expected>
 #include <limits>
 #include <map>
 #include <memory>
 #include <optional>
 #include <set>
 #include <span>
-#include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -28,46 +25,32 @@
 #include "storage/log/frame_codec.h"
 #include "storage/log/idle_jobs.h"
 #include "storage/log/log.h"
+#include "storage/log/log_position.h"
 #include "storage/log/log_read_path.h"
 #include "storage/log/manifest.h"
 #include "storage/log/retained_entry_reader.h"
 #include "storage/log/segment.h"
+#include "storage/log/segment_builder.h"
 #include "storage/log/segment_index.h"
 #include "storage/log/segment_preallocator.h"
-#include "storage/log/segment_remover.h"
+#include "storage/log/space_ledger.h"
 
 namespace lignum::storage {
 
-namespace {
-
-// A segment to delete, or to replace by a copy of its live entries.
-struct Target {
-  SegmentPtr segment;
-  // Number of the copy. Empty if the segment has no live entries.
-  std::optional<SegmentId> copy{};
-  // Why it is copied.
-  enum class Reason : std::uint8_t {
-    kSparse,
-    kPurge,
-    kErasures,  // only if an erased record is not a placeholder yet
-  };
-  Reason reason = Reason::kSparse;
-  // The size of the live entries, which the copy has at least.
-  std::uint64_t live_bytes = 0;
-  // True if the copy is larger than the original, which is compressed.
-  bool expands = false;
-  // True if the segment may hold erased records, whatever the reason for its copy.
-  bool urgent = false;
+// A copy that is to replace a segment.
+struct SegmentCopy {
+  SegmentId original;
+  SegmentId id;
+  // The offsets that were erased when the rewrite began. Later erasures need another one.
+  std::map<ShardKey, OffsetSet> erased;
+  // Null if the original has turned out to need no copy.
+  std::unique_ptr<SegmentBuilder> builder{};
 };
+
+namespace {
 
 using ErasedOffsets = std::map<ShardKey, OffsetSet>;
 using ErasedCounts = std::map<ShardKey, std::uint64_t>;
-
-// One job tries at most this many sparse segments, and as many purges. The originals keep their
-// disk space until the job ends, and checkpoints wait for it.
-constexpr std::size_t kCopiesPerJobMax = 4;
-// The copies in one log that may await compression at a time.
-constexpr std::size_t kPlainCopiesMax = 2;
 
 // Returns how many of the segment's offsets are erased, for each shard that has some.
 ErasedCounts count_erased(const Segment& segment, const ErasedOffsets& erased) {
@@ -116,131 +99,113 @@ Result<bool> holds_erased_records(const Segment& segment, const ErasedOffsets& e
   return false;
 }
 
-// Reads the live entries of one segment and writes the copy, with placeholders for erased records.
-// Holds only about one read in memory.
-class Copier {
+// Copies the live entries of one segment, with placeholders for erased records.
+class RewriteJob final : public IdleJob {
  public:
-  Copier(const Segment& source, SegmentId id, const std::map<ShardKey, Offset>& starts,
-         const ErasedOffsets& erased, NodeIncarnation node)
-      : source_(source), id_(id), starts_(starts), erased_(erased), node_(node) {}
+  struct Plan {
+    SegmentId copy;
+    std::map<ShardKey, Offset> starts;
+    ErasedOffsets erased;
+    // If true, the segment is copied only if an erased record is not a placeholder yet.
+    bool only_erasures = false;
+  };
 
-  // Finds the live entries, and returns the approximate size of the copy.
-  Result<std::uint64_t> plan() {
-    TRY_ASSIGN(index, source_.load_index());
-    source_index_ = std::move(index);
-    std::uint64_t bytes = kFramesStart;
-    for (const auto& [key, batches] : source_index_->shards()) {
-      const auto start = starts_.find(key);
-      for (const ShardEntry& batch : batches) {
-        if (start != starts_.end() && batch.base + batch.count <= start->second) continue;
-        alive_.push_back({.position = batch.position, .bytes = batch.bytes});
-        bytes += batch.bytes + frame_bytes(kSkipBytes, 0);
-      }
-    }
-    std::ranges::sort(alive_, {}, &Location::position);
-    return round_up_to_block(bytes) + round_up_to_block(source_.record().footer_bytes);
-  }
+  RewriteJob(const LogFiles& files, const Segment& source, Plan plan)
+      : directory_(files.directory),
+        options_(files.options),
+        source_(source.record()),
+        was_compressed_(source.extras().compressed_bytes.has_value()),
+        plan_(std::move(plan)),
+        result_(std::make_shared<SegmentCopy>(SegmentCopy{
+            .original = source.id(), .id = plan_.copy, .erased = std::move(plan_.erased)})) {}
 
-  [[nodiscard]] SegmentRecord record() const {
-    SegmentRecord record = source_.record();
-    record.id = id_;
-    record.holes = true;
-    record.cut = false;
-    record.frames_end = written_end_;
-    record.footer_at = round_up_to_block(record.frames_end);
-    record.footer_bytes = index_.encoded_bytes();
-    record.file_bytes = record.footer_at + round_up_to_block(record.footer_bytes);
-    return record;
+  Result<void> run() override {
+    Result<void> outcome = check_cancelled();
+    if (outcome) outcome = rewrite();
+    if (outcome) outcome = check_cancelled();
+    if (!outcome && result_->builder) result_->builder->abandon();
+    return outcome;
   }
-  [[nodiscard]] const SegmentIndex& index() const { return index_; }
+  Result<void> publish() override { return {}; }
 
-  Result<void> write(File& file, const SegmentHeader& header) {
-    TRY(file.write_at(0, encode_segment_header(header).bytes()));
-    log_position_ = source_.record().before;
-    for (std::span<const Location> rest = alive_; !rest.empty();) {
-      TRY(write_frames(file));
-      TRY_ASSIGN(entries, source_.read_intact(rest, kCleanerReadBytes));
-      for (Entry& entry : entries) TRY(add(std::move(entry)));
-      rest = rest.subspan(entries.size());
-    }
-    if (log_position_.id.index < source_.record().after.id.index) {
-      skip_to(source_.record().after);
-    }
-    TRY(write_frames(file));
-    const SegmentRecord record = this->record();
-    AlignedBuffer footer(record.footer_bytes);
-    const auto bytes = index_.encode(source_.owner().group, id_);
-    std::copy(bytes.begin(), bytes.end(), footer.span().begin());
-    TRY(file.write_at(record.footer_at, footer.bytes()));
-    return file.sync();
-  }
+  [[nodiscard]] std::shared_ptr<SegmentCopy> take_result() { return std::move(result_); }
 
  private:
-  [[nodiscard]] Envelope envelope(FrameKind kind) const {
-    return {.kind = kind,
-            .node = node_,
-            .segment = id_,
-            .position = written_end_ + frames_.size(),
-            .truncation = 0,
-            .flushed = 0};
+  Result<void> rewrite() {
+    {
+      // Opening a compressed segment again for each hole would be slow. It is closed before the
+      // copy is compressed, so that the two steps do not hold their memory at the same time.
+      TRY_ASSIGN(file,
+                 open_segment(directory_, segment_file_name(source_.id), options_.column_cache));
+      const Segment source(options_.owner(), source_, directory_, std::move(file));
+      if (plan_.only_erasures) {
+        TRY_ASSIGN(needed, holds_erased_records(source, result_->erased));
+        if (!needed) return {};
+      }
+      result_->builder = std::make_unique<SegmentBuilder>(directory_, options_, plan_.copy,
+                                                          source_.before, SpaceUse::kRewrite);
+      TRY(copy(source, *result_->builder));
+    }
+    // A rewrite must not expand the log, even if compression has been turned off since.
+    return result_->builder->finish(options_.compress || was_compressed_,
+                                    [this] { return check_cancelled(); });
   }
 
-  Result<void> write_frames(File& file) {
-    if (frames_.empty()) return {};
-    TRY(file.write_at(written_end_, frames_));
-    written_end_ += frames_.size();
-    frames_.clear();
+  [[nodiscard]] std::vector<Location> live_batches(const SegmentIndex& index) const {
+    std::vector<Location> live;
+    for (const auto& [key, batches] : index.shards()) {
+      const auto start = plan_.starts.find(key);
+      for (const ShardEntry& batch : batches) {
+        if (start != plan_.starts.end() && batch.base + batch.count <= start->second) continue;
+        live.push_back({.position = batch.position, .bytes = batch.bytes});
+      }
+    }
+    std::ranges::sort(live, {}, &Location::position);
+    return live;
+  }
+
+  // Holds only about one read in memory.
+  Result<void> copy(const Segment& source, SegmentBuilder& builder) const {
+    TRY_ASSIGN(index, source.load_index());
+    const std::vector<Location> live = live_batches(*index);
+    std::uint64_t bytes = kFramesStart + source_.footer_bytes;
+    for (const Location& batch : live) bytes += batch.bytes + frame_bytes(kSkipBytes, 0);
+    // The job is repeated while the disk is full, so it must not write a copy that it cannot
+    // compress.
+    TRY(builder.reserve(std::min(bytes, source_.file_bytes) * (was_compressed_ ? 9 : 5) / 5));
+    Index last = source_.before.id.index;
+    for (std::span<const Location> rest = live; !rest.empty();) {
+      TRY(check_cancelled());
+      TRY_ASSIGN(entries, source.read_intact(rest, kCleanerReadBytes));
+      rest = rest.subspan(entries.size());
+      std::vector<RetainedItem> items;
+      for (Entry& entry : entries) {
+        if (std::exchange(last, entry.header.index).next() != entry.header.index) {
+          TRY_ASSIGN(before, position_before(source, *index, entry.header));
+          items.push_back({.skip_to = before, .entry = {}});
+        }
+        TRY(erase(entry));
+        items.push_back({.skip_to = {}, .entry = std::move(entry)});
+      }
+      TRY(builder.add(items));
+    }
+    if (last == source_.after.id.index) return {};
+    const RetainedItem hole{.skip_to = source_.after, .entry = {}};
+    return builder.add({&hole, 1});
+  }
+
+  Result<void> erase(Entry& batch) const {
+    const auto erased = result_->erased.find(batch.header.shard);
+    if (erased != result_->erased.end()) TRY(erase_records(batch, erased->second));
     return {};
   }
 
-  std::span<std::byte> grow(std::size_t bytes) {
-    frames_.resize(frames_.size() + bytes);
-    return std::span(frames_).last(bytes);
-  }
-
-  void skip_to(const LogPosition& to) {
-    const Envelope local = envelope(FrameKind::kSkip);
-    encode_skip(local,
-                {.group = source_.owner().group,
-                 .first = log_position_.id.index.next(),
-                 .last = to.id,
-                 .chain_before = log_position_.chain,
-                 .chain_after = to.chain,
-                 .append_time = to.append_time},
-                grow(frame_bytes(kSkipBytes, 0)));
-    log_position_ = to;
-  }
-
-  Result<void> add(Entry entry) {
-    const EntryHeader& header = entry.header;
-    if (const auto erased = erased_.find(header.shard); erased != erased_.end()) {
-      TRY(erase_records(entry, erased->second));
-    }
-    if (log_position_.id.index.next() != header.index) {
-      TRY_ASSIGN(before, position_before(source_, *source_index_, header));
-      skip_to(before);
-    }
-    const Envelope local = envelope(FrameKind::kEntry);
-    const std::size_t bytes = frame_bytes(kEntryHeaderBytes, entry.payload.size());
-    encode_entry(local, entry, grow(bytes));
-    index_.add(header, static_cast<std::uint32_t>(local.position),
-               static_cast<std::uint32_t>(bytes));
-    log_position_ = position_after(header);
-    return {};
-  }
-
-  const Segment& source_;
-  SegmentId id_;
-  const std::map<ShardKey, Offset>& starts_;
-  const ErasedOffsets& erased_;
-  NodeIncarnation node_;
-  std::shared_ptr<const SegmentIndex> source_index_;
-  LogPosition log_position_;
-  std::vector<Location> alive_;
-  // The frames after those in the file.
-  std::uint64_t written_end_ = kFramesStart;
-  std::vector<std::byte> frames_;
-  SegmentIndex index_;
+  Directory& directory_;
+  const SegmentedLogOptions options_;
+  const SegmentRecord source_;
+  const bool was_compressed_;
+  Plan plan_;
+  std::shared_ptr<SegmentCopy> result_;
 };
 
 constexpr std::uint64_t kSparsePercent = 50;
@@ -270,61 +235,28 @@ bool is_cleanable(const Segment& segment, Index durable_snapshot_file) {
          segment.record().after.id.index <= durable_snapshot_file;
 }
 
-// Returns how many more copies of compressed segments may be made now. Copies whose compression has
-// failed still count, or a persistent failure would let the cleaner expand the whole log.
-std::size_t expansions_allowed(const LogFiles& files, const LogContents& contents) {
-  const auto plain_copies = std::ranges::count_if(contents.segments, [&](const SegmentPtr& each) {
-    return each->extras().was_compressed && is_backlog(*each, files.options);
-  });
-  return kPlainCopiesMax - std::min(kPlainCopiesMax, static_cast<std::size_t>(plain_copies));
-}
-
-// The job is given every segment that is due, and applies the bounds as it goes. If they were
-// applied beforehand, a few segments that do not fit on the disk would block all the others.
+// Changes the manifest: removes dead segments, or replaces one segment by its copy.
 class CleanJob final : public FlushJob {
  public:
-  CleanJob(const LogFiles& files, std::map<ShardKey, Offset> starts, ErasedOffsets erased)
-      : directory_(files.directory),
-        manifest_(files.manifest),
-        remover_(files.remover),
-        options_(files.options),
-        starts_(std::move(starts)),
-        erased_(std::move(erased)) {}
+  explicit CleanJob(const LogFiles& files)
+      : directory_(files.directory), manifest_(files.manifest) {}
 
-  // How many more copies may be larger than their originals.
-  std::size_t expansions_left = 0;
-  // After run(): only the segments that were deleted or replaced.
-  std::vector<Target> targets;
-  // The copies that run() made, by the id of the segment that they replace.
-  std::map<SegmentId, SegmentPtr> copies;
-  // The copies, and the segments that needed none, with the erased offsets that they reflect.
-  std::map<SegmentId, ErasedCounts> checked;
+  // The segments that leave the log. With a copy, that is only its original.
+  std::vector<SegmentPtr> targets;
+  std::shared_ptr<SegmentCopy> copy;
+  // Set by run(): the copy as a segment.
+  SegmentPtr replacement;
   // True if the file for the next manifest is still prepared.
   bool reserved = true;
 
   Result<void> run() override {
-    // If a segment cannot be copied, it stays as it is and the others are still cleaned. The error
-    // is returned only if no other target is left.
-    Result<void> error;
-    std::ranges::sort(targets, {}, [](const Target& target) {
-      return std::pair(!target.urgent, target.segment->record().after.id.index);
-    });
-    for (Target& target : std::exchange(targets, {})) {
-      auto cleaned = target.copy ? copy_if_needed(target, *target.copy) : true;
-      if (!cleaned) {
-        error = std::unexpected(std::move(cleaned).error());
-      } else if (*cleaned) {
-        targets.push_back(std::move(target));
-      }
+    if (copy) {
+      TRY_ASSIGN(published, copy->builder->publish());
+      replacement = std::move(published);
+      TRY(directory_.sync());
     }
-    if (targets.empty()) return error;
     reserved = false;
-    if (auto listed = manifest_->edit([this](Manifest& manifest) { change(manifest); }); !listed) {
-      // If the sync of the directory failed, the new manifest may be in effect and name the copies,
-      // so keep them. The process will end.
-      if (!directory_.sync_error()) remove_copies();
-      return listed;
-    }
+    TRY(manifest_->edit([this](Manifest& manifest) { change(manifest); }));
     // The edit used up the prepared file. Prepare another, because the next roll must not need disk
     // space.
     reserved = manifest_->reserve().has_value();
@@ -332,89 +264,14 @@ class CleanJob final : public FlushJob {
   }
 
  private:
-  // Returns false if the segment can stay, or is left to a later job.
-  Result<bool> copy_if_needed(const Target& target, SegmentId id) {
-    const Segment& source = *target.segment;
-    std::size_t& tried = target.reason == Target::Reason::kSparse ? sparse_tried_ : purges_tried_;
-    if (tried == kCopiesPerJobMax || (target.expands && expansions_left == 0)) return false;
-    if (target.reason == Target::Reason::kErasures) {
-      ++tried;
-      TRY_ASSIGN(needed, holds_erased_records(source, erased_));
-      if (!needed) {
-        checked.emplace(source.id(), count_erased(source, erased_));
-        return false;
-      }
-      TRY(copy(target, id));
-    } else {
-      // A copy that does not fit is not a try, so that a job on a nearly full disk finds those that
-      // do. The first check spares it reading the footers of most of the others.
-      TRY(check_space(target, target.live_bytes));
-      const Result<void> copied = copy(target, id);
-      if (copied || copied.error().code() != Errc::kNoSpace) ++tried;
-      if (!copied) return std::unexpected(copied.error());
-    }
-    if (target.expands) --expansions_left;
-    return true;
-  }
-
-  Result<void> copy(const Target& target, SegmentId id) {
-    const Segment& source = *target.segment;
-    // Opening a compressed segment again for each hole would be slow.
-    TRY_ASSIGN(opened, source.open());
-    const Segment open_source(source.owner(), source.record(), directory_, std::move(opened));
-    Copier copier(open_source, id, starts_, erased_, options_.node);
-    TRY_ASSIGN(bytes, copier.plan());
-    TRY(check_space(target, bytes));
-    const std::string name = segment_file_name(id);
-    TRY_ASSIGN(file, directory_.open(name, OpenMode::kCreate));
-    auto written = copier.write(*file, {.group = options_.group,
-                                        .incarnation = options_.incarnation,
-                                        .segment = id,
-                                        .node = options_.node});
-    if (written) written = directory_.sync();
-    if (!written) {
-      remover_->remove(id);
-      return written;
-    }
-    auto made = std::make_shared<Segment>(source.owner(), copier.record(), directory_);
-    made->seal(copier.record(), std::make_shared<const SegmentIndex>(copier.index()));
-    made->release();
-    checked.emplace(id, count_erased(*made, erased_));
-    copies.emplace(source.id(), std::move(made));
-    return {};
-  }
-
-  // Fails unless there is room for a copy of the target that has `bytes`.
-  Result<void> check_space(const Target& target, std::uint64_t bytes) const {
-    // A sparse segment's copy soon frees more space than it takes, so it may use half of the space
-    // that segment preparation leaves free. Other copies must not make appends fail.
-    std::uint64_t left = target.reason == Target::Reason::kSparse ? options_.free_bytes_min / 2
-                                                                  : options_.free_bytes_min * 2;
-    // Without room to compress it, a copy that expands would keep the disk full for good.
-    if (target.expands) left = std::max(left, space_to_compress(bytes, options_));
-    TRY_ASSIGN(free, directory_.free_bytes());
-    if (free >= bytes + left) return {};
-    return fail(Errc::kNoSpace,
-                fmt::format("{}: not enough disk space to rewrite a segment: {} bytes are free, "
-                            "the copy needs {} and {} must stay free",
-                            directory_.path(), free, bytes, left));
-  }
-
-  void remove_copies() const {
-    for (const auto& [replaced, made] : copies) remover_->remove(made->id());
-  }
-
   void change(Manifest& manifest) const {
-    for (const Target& target : targets) {
-      const auto listed = std::find_if(
-          manifest.segments.begin(), manifest.segments.end(),
-          [&](const SegmentRecord& record) { return record.id == target.segment->id(); });
+    for (const SegmentPtr& target : targets) {
+      const auto listed = std::ranges::find(manifest.segments, target->id(), &SegmentRecord::id);
       CHECK(listed != manifest.segments.end());
-      const auto made = copies.find(target.segment->id());
-      if (made == copies.end()) {
+      if (replacement == nullptr) {
         manifest.segments.erase(listed);
       } else {
-        *listed = made->second->record();
+        *listed = replacement->record();
         manifest.next_segment = std::max(manifest.next_segment, SegmentId(listed->id.value() + 1));
       }
     }
@@ -422,12 +279,6 @@ class CleanJob final : public FlushJob {
 
   Directory& directory_;
   std::shared_ptr<ManifestFile> manifest_;
-  std::shared_ptr<SegmentRemover> remover_;
-  const SegmentedLogOptions options_;
-  const std::map<ShardKey, Offset> starts_;
-  const ErasedOffsets erased_;
-  std::size_t sparse_tried_ = 0;
-  std::size_t purges_tried_ = 0;
 };
 
 }  // namespace
@@ -579,41 +430,50 @@ std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_snapshot_file) {
     Offset& known = snapshot_starts_[update.shard];
     known = std::max(known, update.start);
   }
-  auto job = std::make_unique<CleanJob>(files_, snapshot_starts_, erased_);
-  job->expansions_left = expansions_allowed(files_, contents_);
-  deferred_ = false;
-  failed_during_backlog_ = false;
+  auto job = std::make_unique<CleanJob>(files_);
+  if (auto copy = std::exchange(copy_, nullptr)) {
+    // Since the rewrite began, a snapshot may have replaced the segment or the snapshot files.
+    SegmentPtr original = find(copy->original);
+    if (original != nullptr && is_cleanable(*original, durable_snapshot_file)) {
+      job->targets.push_back(std::move(original));
+      job->copy = std::move(copy);
+      // If the installation fails, another copy would be wasted, too.
+      due_.clear();
+    } else {
+      files_.discard(copy->id);
+    }
+  }
+  if (job->copy == nullptr) job->targets = find_due_segments(durable_snapshot_file);
+  if (job->targets.empty()) return nullptr;
+  clean_in_flight_ = true;
+  return job;
+}
+
+SegmentPtr LogCleaner::find(SegmentId id) const {
+  const auto found = std::ranges::find(contents_.segments, id, &Segment::id);
+  return found == contents_.segments.end() ? nullptr : *found;
+}
+
+std::vector<SegmentPtr> LogCleaner::find_due_segments(Index durable_snapshot_file) {
+  std::vector<SegmentPtr> dead;
+  due_.clear();
   for (const SegmentPtr& segment : contents_.segments) {
     if (!is_cleanable(*segment, durable_snapshot_file)) break;
     const std::uint64_t live = live_bytes(*segment, snapshot_starts_);
     if (live == 0) {
-      job->targets.push_back({.segment = segment, .copy = std::nullopt});
+      dead.push_back(segment);
       continue;
     }
-    Target target{.segment = segment,
-                  .live_bytes = live,
-                  .expands = live > segment->disk_bytes(),
-                  .urgent = has_unchecked_erasures(*segment)};
-    if (is_sparse(*segment, live, sparse_percent())) {
-      target.reason = Target::Reason::kSparse;
-    } else if (needs_copy(*segment, durable_snapshot_file)) {
-      target.reason = Target::Reason::kPurge;
-    } else if (target.urgent) {
-      target.reason = Target::Reason::kErasures;
-    } else {
-      continue;
-    }
-    // A job that does nothing would succeed, and be followed by another at once.
-    if (target.expands && job->expansions_left == 0) {
-      deferred_ = true;
-      continue;
-    }
-    target.copy = spares_.take_id();
-    job->targets.push_back(std::move(target));
+    const bool has_erasures = has_unchecked_erasures(*segment);
+    const bool has_waste =
+        is_sparse(*segment, live, sparse_percent()) || needs_copy(*segment, durable_snapshot_file);
+    if (!has_erasures && !has_waste) continue;
+    due_.push_back({.segment = segment,
+                    .has_erasures = has_erasures,
+                    .only_erasures = !has_waste,
+                    .live_percent = 100 * live / segment->record().frames_end});
   }
-  if (job->targets.empty()) return nullptr;
-  clean_in_flight_ = true;
-  return job;
+  return dead;
 }
 
 void LogCleaner::complete_clean(std::unique_ptr<FlushJob> job, bool ok) {
@@ -623,41 +483,92 @@ void LogCleaner::complete_clean(std::unique_ptr<FlushJob> job, bool ok) {
   // Without the prepared manifest file, the next roll could fail and end the process. Preparing a
   // new segment also prepares that file, or reports why it cannot.
   if (!clean.reserved) spares_.release();
-  // A failed job's copies are not in the log, so forget_purged() discards their counts.
-  for (auto& [id, counts] : clean.checked) {
-    if (!counts.empty()) checked_.insert_or_assign(id, std::move(counts));
+  if (!ok) {
+    // If the sync of the directory failed, the new manifest may be in effect and name the copy, so
+    // keep it. The process will end.
+    if (clean.copy && !files_.directory.sync_error()) files_.discard(clean.copy->id);
+    return;
   }
-  failed_during_backlog_ = !ok && compression_is_pending();
-  if (!ok) return forget_purged();
-  std::vector<SegmentPtr> dropped;
-  for (Target& target : clean.targets) {
-    const auto at = std::find(contents_.segments.begin(), contents_.segments.end(), target.segment);
+  for (const SegmentPtr& target : clean.targets) {
+    const auto at = std::ranges::find(contents_.segments, target);
     CHECK(at != contents_.segments.end());
-    const auto made = clean.copies.find(target.segment->id());
-    if (made == clean.copies.end()) {
+    if (clean.replacement == nullptr) {
       contents_.segments.erase(at);
     } else {
-      const Segment::Extras& original = target.segment->extras();
-      made->second->extras().was_compressed = original.compressed_bytes || original.was_compressed;
-      *at = made->second;
+      *at = clean.replacement;
+      checked_[clean.copy->id] = count_erased(*clean.replacement, clean.copy->erased);
     }
-    dropped.push_back(std::move(target.segment));
   }
-  job.reset();
-  files_.discard(std::move(dropped));
+  files_.discard(std::move(clean.targets));
   forget_dropped_shards();
   forget_purged();
 }
 
-bool LogCleaner::compression_is_pending() const {
-  return std::ranges::any_of(contents_.segments, [this](const SegmentPtr& segment) {
-    return awaits_compression(*segment, files_.options);
-  });
+std::unique_ptr<IdleJob> LogCleaner::take_rewrite(MonotonicTime now) {
+  if (copy_ != nullptr) return nullptr;
+  // Erased records go first. Then the emptiest segment frees the most for what it writes, which
+  // leaves the daily purge for last.
+  const auto rank = [now](const DueSegment& due) {
+    const JobFailures failures = due.segment->extras().rewrite;
+    return std::tuple(now < failures.retry_at, failures.shortages, !due.has_erasures,
+                      due.live_percent);
+  };
+  const auto best = std::ranges::min_element(due_, {}, rank);
+  if (best == due_.end()) return nullptr;
+  const SegmentPtr segment = best->segment;
+  if (now < segment->extras().rewrite.retry_at) return nullptr;
+  return std::make_unique<RewriteJob>(files_, *segment,
+                                      RewriteJob::Plan{.copy = spares_.take_id(),
+                                                       .starts = snapshot_starts_,
+                                                       .erased = erased_,
+                                                       .only_erasures = best->only_erasures});
 }
 
-bool LogCleaner::can_resume() const {
-  return (deferred_ && expansions_allowed(files_, contents_) > 0) ||
-         (failed_during_backlog_ && !compression_is_pending());
+Segment* LogCleaner::complete_rewrite(IdleJob& job, bool ok) {
+  std::shared_ptr<SegmentCopy> copy = dynamic_cast<RewriteJob&>(job).take_result();
+  const SegmentPtr original = find(copy->original);
+  if (!ok || original == nullptr) {
+    // The job has removed its files after a failure, but only the remover retries.
+    if (copy->builder) files_.discard(copy->id);
+  } else if (copy->builder) {
+    copy_ = std::move(copy);
+  } else {
+    checked_[original->id()] = count_erased(*original, copy->erased);
+    std::erase_if(due_, [&](const DueSegment& due) {
+      return due.only_erasures && due.segment == original && !has_unchecked_erasures(*original);
+    });
+  }
+  return original.get();
+}
+
+void LogCleaner::set_temporary(ShardKey shard, std::optional<Offset> from) {
+  if (from) {
+    temporary_[shard] = *from;
+  } else {
+    temporary_.erase(shard);
+  }
+}
+
+SpaceAccounts LogCleaner::accounts_of(const Segment& segment, std::uint64_t live) const {
+  const std::uint64_t kept = disk_bytes_after_cleaning(segment, live);
+  SpaceAccounts accounts{.reclaimable = segment.disk_bytes() - kept};
+  if (is_backlog(segment, files_.options)) {
+    accounts.backlog = kept;
+    return accounts;
+  }
+  std::uint64_t copied = 0;
+  for (const auto& [shard, from] : temporary_) {
+    const auto summary = segment.shards().find(shard);
+    if (summary == segment.shards().end()) continue;
+    copied += summary->second.bytes - bytes_below(segment, shard, from).value_or(0);
+  }
+  // A copy may compress far worse than the records around it. Its proportional share could then be
+  // too low, and the rest would count as live and cause an eviction. So assume the worst.
+  const std::uint64_t share =
+      segment.disk_bytes() * copied / std::max<std::uint64_t>(segment.entry_bytes(), 1);
+  accounts.temporary = std::min(kept, std::max(copied, share));
+  accounts.live = kept - accounts.temporary;
+  return accounts;
 }
 
 void LogCleaner::forget_dropped_shards() {
@@ -671,6 +582,7 @@ void LogCleaner::forget_dropped_shards() {
   for (const Starts::value_type& known : starts_) {
     if (!gone(known)) continue;
     erased_.erase(known.first);
+    temporary_.erase(known.first);
     purge_starts_.erase(known.first);
   }
   std::erase_if(starts_, gone);
@@ -686,6 +598,7 @@ Log::Usage LogCleaner::usage() const {
     if (!record.sealed) continue;
     const std::uint64_t live = live_bytes(*segment, starts_);
     usage.live_bytes += live;
+    usage.accounts += accounts_of(*segment, live);
     if (live == 0 || is_sparse(*segment, live, sparse_percent())) ++usage.wasteful_segments;
   }
   for (const auto& [shard, batches] : contents_.active_index.shards()) {
@@ -729,19 +642,22 @@ SpaceForecast LogCleaner::forecast(const EvictableUntil& evictable_until) const 
     forecast.protected_bytes += disk_share(*segment, live.never);
     forecast.young_bytes += disk_share(*segment, live.young);
     const std::uint64_t kept = live.never + live.young;
-    const std::uint64_t cleaned = disk_bytes_after_cleaning(*segment, kept + live.evictable);
-    if (cleaned < segment->disk_bytes()) {
-      forecast.reclaimable_bytes += segment->disk_bytes() - cleaned;
+    const SpaceAccounts accounts = accounts_of(*segment, kept + live.evictable);
+    forecast.accounts += accounts;
+    const std::uint64_t cleaned = segment->disk_bytes() - accounts.reclaimable;
+    if (accounts.reclaimable > 0) {
+      const std::uint64_t dead = segment->record().frames_end - kept - live.evictable;
+      forecast.unmeasured_bytes +=
+          std::min(accounts.live, dead - std::min(dead, accounts.reclaimable));
       const Index last_trim = start_updates_.empty() ? Index() : start_updates_.back().at;
       forecast.snapshot_file = std::max(segment->record().after.id.index, last_trim);
     }
-    const bool backlog = is_backlog(*segment, files_.options);
-    if (backlog) forecast.backlog_bytes += cleaned;
     const std::uint64_t evicted = disk_bytes_after_cleaning(*segment, kept);
     if (evicted < cleaned) {
       // A segment that does not count toward the limit still has a step. Otherwise another group
       // could lose records that are newer than its own.
-      forecast.steps.push_back({.horizon = live.horizon, .bytes = backlog ? 0 : cleaned - evicted});
+      forecast.steps.push_back(
+          {.horizon = live.horizon, .bytes = accounts.backlog > 0 ? 0 : cleaned - evicted});
     }
   }
   return forecast;

@@ -12,8 +12,10 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/offset_set.h"
 #include "storage/log/log.h"
@@ -23,12 +25,15 @@
 
 namespace lignum::storage {
 
+struct SegmentCopy;
+
 // The log cleaner (docs/invariants.md, section E). Tracks which entries are live, deletes segments
 // that have none, and rewrites those that are less than half live or must be purged. While the node
 // is above its disk limit, it rewrites those that are less than 90% live.
 //
-// The copy of a compressed segment is plain, and often ten times larger than the original until it
-// is compressed in turn. The cleaner therefore pauses while two such copies await compression.
+// A rewrite takes seconds, and checkpoints and snapshot installations wait for a cleaning job. So
+// the copy is made by an idle job, and the next cleaning job only lists it in the manifest. If the
+// original has left the log by then, the copy is discarded.
 //
 // Part of SegmentedLog; used only on the log's reactor (event loop) thread. log.h has the full
 // contracts of the methods. The constructor's arguments must outlive this object.
@@ -44,14 +49,23 @@ class LogCleaner {
   void purge_dead();
   [[nodiscard]] Log::PurgeBacklog purge_backlog() const;
   std::optional<Error> retry_removals();
-  // Returns a job that deletes and rewrites segments on any thread, or null if there is nothing to
-  // do. `durable_snapshot_file` is the index of a state machine snapshot on disk; only segments and
-  // trims up to that index are considered.
+  // Returns a job that deletes segments or installs a copy on any thread, or null if there is
+  // nothing to do. `durable_snapshot_file` is the index of a state machine snapshot on disk; only
+  // segments and trims up to that index are considered.
   [[nodiscard]] std::unique_ptr<FlushJob> take_clean(Index durable_snapshot_file);
   // Applies the result of the job. If it failed (`ok` is false), the log is unchanged.
   void complete_clean(std::unique_ptr<FlushJob> job, bool ok);
+  // Returns a job that copies the most urgent of the segments that take_clean() has found due.
+  // Returns null if there is none, or if the last copy is not installed yet.
+  [[nodiscard]] std::unique_ptr<IdleJob> take_rewrite(MonotonicTime now);
+  // Returns the original segment, or null if that has left the log.
+  [[nodiscard]] Segment* complete_rewrite(IdleJob& job, bool ok);
+  [[nodiscard]] bool has_rewrite_to_install() const { return copy_ != nullptr; }
+  // Starts no rewrite until the next take_clean(), because a snapshot replaces the log.
+  void suspend() { due_.clear(); }
+  void set_temporary(ShardKey shard, std::optional<Offset> from);
+  // The accounts in these two results cover only the sealed segments.
   [[nodiscard]] Log::Usage usage() const;
-  // Fills in everything that concerns sealed segments; `disk_bytes` stays 0.
   [[nodiscard]] SpaceForecast forecast(const EvictableUntil& evictable_until) const;
   // Returns how many bytes a trim of the shard to `offset` would free, or nothing if the index of a
   // segment cannot be read.
@@ -59,8 +73,6 @@ class LogCleaner {
 
   // True while a cleaning job is outstanding.
   [[nodiscard]] bool busy() const { return clean_in_flight_; }
-  // See Log::cleaner_can_resume().
-  [[nodiscard]] bool can_resume() const;
   // Number of tracked shard start offsets. Those of a dropped shard are discarded soon after its
   // last entry is.
   [[nodiscard]] std::size_t starts_known() const {
@@ -75,6 +87,21 @@ class LogCleaner {
     Offset start;
   };
 
+  // A segment that is due for a rewrite.
+  struct DueSegment {
+    SegmentPtr segment;
+    bool has_erasures = false;
+    // True if it needs a copy only in case an erased record is not a placeholder yet.
+    bool only_erasures = false;
+    std::uint64_t live_percent = 0;
+  };
+
+  // Fills due_, and returns the segments that have no live entries.
+  [[nodiscard]] std::vector<SegmentPtr> find_due_segments(Index durable_snapshot_file);
+  // Returns null if the log has no such segment.
+  [[nodiscard]] SegmentPtr find(SegmentId id) const;
+  // `live` is the size of the live entries of the sealed segment.
+  [[nodiscard]] SpaceAccounts accounts_of(const Segment& segment, std::uint64_t live) const;
   [[nodiscard]] std::uint64_t live_bytes(const Segment& segment, const Starts& starts) const;
   // The live bytes of a sealed segment, by what the eviction policies allow.
   struct LiveBytes {
@@ -98,7 +125,6 @@ class LogCleaner {
   // True if a sealed segment must be purged whether or not it has erased records.
   [[nodiscard]] bool needs_copy(const Segment& segment, Index durable_snapshot_file) const;
   [[nodiscard]] bool active_needs_purge() const;
-  [[nodiscard]] bool compression_is_pending() const;
   void note_truncated_segments();
   // Discards what is known about segments that have left the log, and a finished purge_dead().
   void forget_purged();
@@ -126,10 +152,12 @@ class LogCleaner {
   // earlier attempt to append the same records.
   std::set<SegmentId> truncated_;
   bool clean_in_flight_ = false;
-  // The last take_clean() has left out segments because too many copies were still plain.
-  bool deferred_ = false;
-  // The last job has failed, probably for lack of the space that compression is about to free.
-  bool failed_during_backlog_ = false;
+  // See Log::set_temporary().
+  Starts temporary_;
+  // In log order.
+  std::vector<DueSegment> due_;
+  // The result of a rewrite, until a cleaning job takes it.
+  std::shared_ptr<SegmentCopy> copy_;
   // Shared with the background job, which may outlive the log.
   std::shared_ptr<bool> retrying_removals_ = std::make_shared<bool>(false);
 };

@@ -303,10 +303,7 @@ Result<void> LogRecovery::remove_orphan_files(const Manifest& manifest) {
   for (const std::string& name : names) {
     if (!is_orphan_file(name, manifest)) continue;
     // Numbers of removed files are not used again.
-    if (name.ends_with(kSegmentSuffix)) {
-      const auto number = std::strtoull(name.c_str(), nullptr, 16);
-      log_->spares_.skip_to(SegmentId(number + 1));
-    }
+    log_->spares_.skip_to(SegmentId(std::strtoull(name.c_str(), nullptr, 16) + 1));
     // The previous instance of the log may be removing its last files concurrently.
     const auto removed = directory_.remove(name);
     if (!removed && removed.error().code() != Errc::kNotFound) return removed;

@@ -26,14 +26,12 @@
 #include "storage/log/segment_preallocator.h"
 #include "storage/log/segment_remover.h"
 #include "storage/log/segmented_log.h"
+#include "storage/log/space_ledger.h"
 #include "storage/log/staged_log.h"
 
 namespace lignum::storage {
 
 namespace {
-
-// Disk space that a rebuild must leave free for live data.
-constexpr std::uint64_t kFreeSpaceMargin = std::uint64_t{64} << 20;
 
 std::unexpected<Error> foreign(Index index) {
   return fail(
@@ -54,7 +52,7 @@ Result<std::unique_ptr<LogRepair>> LogRepair::begin(Directory& directory,
   // Do not reuse the number of any existing file, whether the manifest lists it or not.
   TRY_ASSIGN(names, directory.list());
   for (const std::string& name : names) {
-    if (!name.ends_with(kSegmentSuffix)) continue;
+    if (!name.ends_with(kSegmentSuffix) && !name.ends_with(kUnfinishedSuffix)) continue;
     const SegmentId next(std::strtoull(name.c_str(), nullptr, 16) + 1);
     repair->next_number_ = std::max(repair->next_number_, next);
   }
@@ -83,12 +81,14 @@ SegmentId LogRepair::take_number() {
 void LogRepair::begin_stage(const LogPosition& after) {
   // No one retries its failures: the log is opened again after the repair.
   auto remover = std::make_shared<SegmentRemover>(directory_);
+  // One segment replaces another, so it can be repaired on a disk that appends have filled.
+  const SpaceUse use = rebuild_target_ ? SpaceUse::kDeferrable : SpaceUse::kRewrite;
   stage_ = std::make_unique<StagedLog>(StagedLog::Deps{.directory = directory_,
                                                        .remover = std::move(remover),
-                                                       .group = options_.group,
-                                                       .incarnation = options_.incarnation,
-                                                       .node = options_.node,
-                                                       .segment_bytes = options_.segment_bytes_max},
+                                                       .options = options_,
+                                                       .segment_bytes = options_.segment_bytes(),
+                                                       .use = use,
+                                                       .committed = contained()},
                                        after);
   frame_at_ = 0;
   ended_ = false;
@@ -98,6 +98,8 @@ Result<void> LogRepair::begin_rebuild(const LogPosition& state) {
   discard();
   TRY_ASSIGN(corruption_map, CorruptionMap::make(directory_, options_, evidence_, state.id.index));
   corruption_map_ = std::make_shared<const CorruptionMap>(std::move(corruption_map));
+  // If no entries were missing, the local state is lost, and nothing vouches for the old segments.
+  if (!rebuild_target_) keeps_segments_ = wanted_ && evidence_.position;
   rebuild_target_ = state;
   state_ = state;
   const auto& segments = corruption_map_->segments();
@@ -105,23 +107,28 @@ Result<void> LogRepair::begin_rebuild(const LogPosition& state) {
     return !each.record.sealed || each.record.after.id.index > state.id.index;
   });
   segment_at_ = static_cast<std::size_t>(following - segments.begin());
+  // The missing entries are usually recent ones. Fetching all the earlier ones again would need
+  // room for two logs, which a disk that is more than half full does not have.
+  rebuild_from_ = 0;
+  while (keeps_segments_ && rebuild_from_ < segment_at_ && segments[rebuild_from_].intact &&
+         segments[rebuild_from_].record.after.id.index <= evidence_.index) {
+    ++rebuild_from_;
+  }
   TRY(check_space());
-  begin_stage({});
+  begin_stage(rebuild_from_ == 0 ? LogPosition() : segments[rebuild_from_ - 1].record.after);
   return {};
 }
 
-// The new segments exist beside the old ones until the switch, and other groups need space too.
+// The new segments exist beside the old ones until the switch, and will be about as large. A
+// rebuild that cannot fit would interrupt the appends of other groups each time it is tried.
 Result<void> LogRepair::check_space() const {
-  std::uint64_t bytes = kFreeSpaceMargin;
-  for (std::size_t at = 0; at <= segment_at_; ++at) {
-    bytes += corruption_map_->segments()[at].record.file_bytes;
+  std::uint64_t bytes = 0;
+  for (std::size_t at = rebuild_from_; at <= segment_at_; ++at) {
+    const SegmentId id = corruption_map_->segments()[at].record.id;
+    const auto file = directory_.open(segment_file_name(id), OpenMode::kRead);
+    if (file) bytes += (*file)->size().value_or(0);
   }
-  TRY_ASSIGN(free, directory_.free_bytes());
-  if (free >= bytes) return {};
-  return fail(
-      Errc::kNoSpace,
-      fmt::format("{}: not enough disk space: {} bytes are free, and rebuilding the log needs {}",
-                  directory_.path(), free, bytes));
+  return options_.reservation(SpaceUse::kDeferrable).ensure(directory_, bytes);
 }
 
 Index LogRepair::contained() const {
@@ -149,7 +156,7 @@ Result<std::optional<MissingRange>> LogRepair::advance_rebuild() {
     TRY_ASSIGN(missing, copy_frames());
     if (missing) return missing;
   }
-  TRY(replace_segments(0));
+  TRY(replace_segments(rebuild_from_));
   rebuild_target_.reset();
   ++segment_at_;
   return std::nullopt;

@@ -25,10 +25,11 @@
 // records were erased (EntryHeader::original).
 //
 // If no replica has the missing entries, the caller fetches a state machine snapshot from another
-// replica and calls begin_rebuild(). The caller then adds all entries and holes from the start of
-// the log up to the snapshot. Later entries of the old log are retained if they continue the new
-// hash chain. One manifest edit replaces all segments. The caller holds the snapshot and installs
-// it once the log is complete (storage/node/snapshot_file_transfer.h).
+// replica and calls begin_rebuild(). The intact segments at the start of the log stay, as far as
+// the local state covers them, and the caller adds all entries and holes from there up to the
+// snapshot. Later entries of the old log are retained if they continue the new hash chain. One
+// manifest edit replaces the segments. The caller holds the snapshot and installs it once the log
+// is complete (storage/node/snapshot_file_transfer.h).
 //
 // A LogRepair is used while the log is closed, from any thread, one call at a time. After an error,
 // begin a new repair; segments that were already replaced stay repaired.
@@ -98,7 +99,7 @@ class LogRepair {
   // True from begin_rebuild() until the new log has replaced the old one.
   [[nodiscard]] bool is_rebuilding() const { return rebuild_target_.has_value(); }
   // Starts rebuilding the log up to `state`, the position of the fetched snapshot. Fails like
-  // begin(), or with kNoSpace if there is no disk space for both logs. Call advance() next.
+  // begin(), or with kNoSpace if there is no disk space for the new segments. Call advance() next.
   [[nodiscard]] Result<void> begin_rebuild(const LogPosition& state);
   // Ends the log after the last entry added. Call this only if a leader has confirmed that no
   // committed entry follows.
@@ -156,6 +157,9 @@ class LogRepair {
   std::optional<MissingRange> wanted_;
   // Set while the log is rebuilt up to this state.
   std::optional<LogPosition> rebuild_target_;
+  // Whether a rebuild may keep the intact start of the log, and the first segment that it replaces.
+  bool keeps_segments_ = false;
+  std::size_t rebuild_from_ = 0;
   // The last state that was passed to begin_rebuild().
   std::optional<LogPosition> state_;
   bool ended_ = false;

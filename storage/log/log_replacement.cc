@@ -90,20 +90,12 @@ class Restore final : public FlushJob {
 
   Result<void> run() override {
     TRY(make_active());
-    for (const SegmentRecord& record : stage->records()) {
-      auto segment = std::make_shared<Segment>(
-          SegmentOwner{.group = header.incarnation, .node = header.node}, record, directory_);
-      TRY_ASSIGN(index, segment->load_index());
-      segment->seal(record, index);
-      segment->release();
-      segments.push_back(std::move(segment));
-    }
     return manifest_->edit([this](Manifest& manifest) {
       std::erase_if(manifest.segments, [this](const SegmentRecord& record) {
         return !stays(record, stage->after().id.index);
       });
-      manifest.segments.insert(manifest.segments.end(), stage->records().begin(),
-                               stage->records().end());
+      for (const SegmentPtr& segment : stage->segments())
+        manifest.segments.push_back(segment->record());
       manifest.segments.push_back(active);
       manifest.truncation = truncation;
       manifest.next_segment = std::max(manifest.next_segment, next_segment);
@@ -136,7 +128,6 @@ class Restore final : public FlushJob {
   std::uint64_t truncation = 0;
   SegmentId next_segment;
   // Set by run().
-  std::vector<SegmentPtr> segments;
   SpareSegments::Spare files;
 };
 
@@ -204,9 +195,7 @@ Result<void> SegmentedLog::truncate_after(Index last_kept) {
 std::unique_ptr<StagedLog> SegmentedLog::begin_stage(const LogPosition& after) {
   return std::make_unique<StagedLog>(StagedLog::Deps{.directory = files_.directory,
                                                      .remover = files_.remover,
-                                                     .group = files_.options.group,
-                                                     .incarnation = files_.options.incarnation,
-                                                     .node = files_.options.node,
+                                                     .options = files_.options,
                                                      .segment_bytes = files_.segment_bytes_max()},
                                      after);
 }
@@ -220,6 +209,7 @@ std::unique_ptr<FlushJob> SegmentedLog::take_restore(std::unique_ptr<StagedLog> 
   CHECK(staged_ == nullptr);
   CHECK(!writer_->dirty());
   CHECK(!cleaner_.busy());
+  cleaner_.suspend();
   const SegmentId number = spares_.take_id();
   auto job = std::make_unique<Restore>(files_.directory, files_.manifest, std::move(stage));
   job->header = {.group = files_.options.group,
@@ -247,8 +237,8 @@ void SegmentedLog::complete_restore(std::unique_ptr<FlushJob> job) {
   std::vector<SegmentPtr> removed(dropped, contents_.segments.end());
   contents_.segments.erase(dropped, contents_.segments.end());
   files_.discard(std::move(removed));
-  contents_.segments.insert(contents_.segments.end(), restore.segments.begin(),
-                            restore.segments.end());
+  contents_.segments.insert(contents_.segments.end(), restore.stage->segments().begin(),
+                            restore.stage->segments().end());
   activate(restore.active, std::move(restore.files));
   contents_.active_index = {};
   contents_.cache.clear();

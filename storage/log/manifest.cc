@@ -188,6 +188,10 @@ std::string unfinished_file_name(SegmentId id) {
   return fmt::format("{:016x}{}", id.value(), kUnfinishedSuffix);
 }
 
+std::string scratch_file_name(SegmentId id) {
+  return fmt::format("{:016x}.plain{}", id.value(), kUnfinishedSuffix);
+}
+
 bool is_orphan_file(const std::string& name, const Manifest& manifest) {
   if (!name.ends_with(kSegmentSuffix) && !name.ends_with(kSearchIndexSuffix)) {
     return name == kManifestSpareName || name.ends_with(kUnfinishedSuffix);

@@ -79,6 +79,9 @@ inline constexpr std::string_view kUnfinishedSuffix = ".tmp";
 [[nodiscard]] std::string segment_file_name(SegmentId id);
 [[nodiscard]] std::string search_index_file_name(SegmentId id);
 [[nodiscard]] std::string unfinished_file_name(SegmentId id);
+// Returns the name of the plain form of a segment that is being built. It ends in
+// kUnfinishedSuffix.
+[[nodiscard]] std::string scratch_file_name(SegmentId id);
 // True if `name` is a file name that a log uses, but `manifest` does not reference it.
 [[nodiscard]] bool is_orphan_file(const std::string& name, const Manifest& manifest);
 

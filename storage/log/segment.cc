@@ -16,6 +16,7 @@
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/columns/column_cache.h"
@@ -65,6 +66,15 @@ Result<std::unique_ptr<File>> open_segment(Directory& directory, std::string_vie
 std::shared_ptr<const columns::ColumnReader> columns_of(const File& segment) {
   const auto* const compressed = dynamic_cast<const columns::ColumnFile*>(&segment);
   return compressed == nullptr ? nullptr : compressed->reader();
+}
+
+void JobFailures::add(const Error& error, MonotonicTime now) {
+  if (is_shortage(error)) {
+    ++shortages;
+    return;
+  }
+  delay = std::clamp(2 * delay, 2 * kSecond, kHour);
+  retry_at = now + delay;
 }
 
 void Segment::seal(const SegmentRecord& record, std::shared_ptr<const SegmentIndex> index) {

@@ -74,6 +74,19 @@ struct SegmentOwner {
   NodeIncarnation node;
 };
 
+// The failures of one kind of background job for one segment. Each segment backs off alone, so that
+// one that always fails does not hold up the others.
+struct JobFailures {
+  // How often the job has lacked a resource, such as disk space, since a job of this kind last
+  // succeeded. Such a segment goes last, because a smaller one may make room for it.
+  std::uint32_t shortages = 0;
+  // After any other error, the job is not repeated before `retry_at`. The delay doubles each time.
+  Duration delay{};
+  MonotonicTime retry_at{};
+
+  void add(const Error& error, MonotonicTime now);
+};
+
 class Segment {
  public:
   // The results of background compression and search indexing (idle_jobs.h) for this segment.
@@ -82,21 +95,15 @@ class Segment {
     std::optional<std::uint64_t> compressed_bytes{};
     // True if compression was tried, and would not save enough.
     bool incompressible = false;
-    // True if this is the cleaner's copy of a compressed segment. It is compressed even if
-    // compression has been turned off since, because a rewrite must not expand the log.
-    bool was_compressed = false;
-    // How often a job for this segment has failed for lack of a resource, such as disk space, since
-    // any job of the log last succeeded.
-    std::uint32_t postponements = 0;
     // The size of the separate search index file; 0 if there is none.
     std::uint64_t search_index_bytes = 0;
     // Until the on-disk index exists: in-memory search indexes, in log order, for the entries up to
     // `in_memory_indexed_until`.
     std::vector<Payload> in_memory_indexes{};
     Index in_memory_indexed_until{};
-    // True if a compression or indexing job has failed. No other job is tried for this segment
-    // until the log is opened again.
-    bool job_failed = false;
+    // The failures of compressing or indexing the segment, and of rewriting it.
+    JobFailures conversion{};
+    JobFailures rewrite{};
   };
 
   // `record` is the segment's entry in the manifest, the file that lists the log's segments.

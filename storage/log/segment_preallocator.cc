@@ -1,7 +1,5 @@
 #include "storage/log/segment_preallocator.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -19,6 +17,7 @@
 #include "storage/log/log.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
+#include "storage/log/space_ledger.h"
 
 namespace lignum::storage {
 
@@ -33,12 +32,13 @@ std::size_t bytes_for(std::size_t needed) { return kFramesStart + needed + 2 * k
 
 SegmentPreallocator::SegmentPreallocator(Directory& directory,
                                          std::shared_ptr<ManifestFile> manifest,
-                                         BackgroundRunner runner, Plan plan, Done done)
+                                         const SegmentedLogOptions& options, Plan plan, Done done)
     : directory_(directory),
       manifest_(std::move(manifest)),
-      runner_(std::move(runner)),
+      runner_(options.background),
       plan_(std::move(plan)),
-      done_(std::move(done)) {
+      done_(std::move(done)),
+      space_(options.reservation(plan_.use)) {
   CHECK(plan_.bytes % kBlockBytes == 0);
 }
 
@@ -105,26 +105,20 @@ void SegmentPreallocator::continue_with(std::size_t chunk) {
   run([this, from, bytes] { return write_zeros(from, bytes); });
 }
 
-Result<void> SegmentPreallocator::shrink_to_free_space() {
-  TRY_ASSIGN(free, directory_.free_bytes());
-  if (free < plan_.bytes + plan_.free_bytes_min && plan_.bytes_min != 0) {
-    // Take only a share of the free space, because other groups need some too.
-    const std::uint64_t left = free - std::min(free, plan_.free_bytes_min);
+Result<void> SegmentPreallocator::reserve_space() {
+  TRY_ASSIGN(left, space_.available(directory_));
+  // Take only a share of the free space. Otherwise a few groups could hold all of it in files that
+  // are still empty, while the others cannot append or receive a snapshot.
+  if (plan_.bytes_min != 0) {
     plan_.bytes = std::clamp<std::size_t>(left / kShareOfRest / kBlockBytes * kBlockBytes,
                                           plan_.bytes_min, plan_.bytes);
   }
-  if (free < plan_.bytes + plan_.free_bytes_min) {
-    return fail(Errc::kNoSpace,
-                fmt::format("{}: not enough disk space: {} bytes are free, the next segment needs "
-                            "{} and {} must stay free",
-                            directory_.path(), free, plan_.bytes, plan_.free_bytes_min));
-  }
-  return {};
+  return space_.ensure(directory_, plan_.bytes);
 }
 
 Result<void> SegmentPreallocator::make_file() {
   TRY(directory_.check_path());
-  TRY(shrink_to_free_space());
+  TRY(reserve_space());
   TRY(manifest_->reserve());
   // Never reuse an existing file, which would be a segment of the log.
   TRY_ASSIGN(made, directory_.open(plan_.file_name, OpenMode::kCreate));
@@ -133,6 +127,7 @@ Result<void> SegmentPreallocator::make_file() {
     auto reserved = file_->resize(plan_.bytes);
     if (reserved || reserved.error().code() != Errc::kUnsupported) {
       filled_ = plan_.bytes;
+      space_.on_written(filled_);
       return reserved;
     }
   }
@@ -144,7 +139,9 @@ Result<void> SegmentPreallocator::make_file() {
 
 Result<void> SegmentPreallocator::write_zeros(std::size_t from, std::size_t bytes) {
   static const AlignedBuffer kZeros(kChunkMax);
-  return file_->write_at(from, kZeros.bytes().first(bytes));
+  TRY(file_->write_at(from, kZeros.bytes().first(bytes)));
+  space_.on_written(bytes);
+  return {};
 }
 
 Result<void> SegmentPreallocator::finish() {
@@ -162,8 +159,19 @@ Result<void> SegmentPreallocator::finish() {
 // ---------------------------------------------------------------- the spare
 
 std::size_t LogFiles::segment_bytes_max() const {
-  if (!disk_limit) return options.segment_bytes_max;
-  return std::min(options.segment_bytes_max, disk_limit->segment_bytes_max);
+  if (!disk_limit) return options.segment_bytes();
+  return std::min(options.segment_bytes(), disk_limit->segment_bytes_max);
+}
+
+void LogFiles::discard(SegmentId id) const {
+  options.background(
+      [from = remover, id]() -> Result<void> {
+        from->remove(id);
+        return {};
+      },
+      [from = remover, id](const Result<void>& queued) {
+        if (!queued) from->postpone(id, nullptr, queued.error());
+      });
 }
 
 void LogFiles::discard(std::vector<SegmentPtr> segments) const {
@@ -177,7 +185,8 @@ void LogFiles::discard(std::vector<SegmentPtr> segments) const {
       },
       [from = remover, pending](const Result<void>& queued) {
         if (queued) return;
-        for (const SegmentPtr& segment : *pending) from->postpone(segment, queued.error());
+        for (const SegmentPtr& segment : *pending)
+          from->postpone(segment->id(), segment, queued.error());
       });
 }
 
@@ -238,7 +247,13 @@ void SpareSegments::stop() {
 }
 
 void SpareSegments::prepare(std::size_t needed, const Demand& demand) {
-  if (preparing_) return;
+  // On a full disk, ordinary attempts follow each other closely, and must not crowd out a
+  // follower's.
+  if (preparing_) {
+    if (demand.use == SpaceUse::kReplicated) next_use_ = demand.use;
+    return;
+  }
+  const SpaceUse use = std::max(demand.use, std::exchange(next_use_, SpaceUse::kRecords));
   wanted_bytes_ = needed;
   const SegmentedLogOptions& options = files_.options;
   const SegmentId id = take_id();
@@ -246,17 +261,15 @@ void SpareSegments::prepare(std::size_t needed, const Demand& demand) {
   const std::size_t minimum =
       std::max(options.segment_bytes_min, round_up_to_block(bytes_for(needed)));
   const std::size_t grown = std::min(demand.capacity * kSegmentGrowth, files_.segment_bytes_max());
-  // Even on a full disk, the cleaner must be able to copy a segment, and the copy be compressed.
-  const std::uint64_t for_cleaner =
-      files_.disk_limit && !demand.frees_space ? 2 * files_.segment_bytes_max() : 0;
+  planned_bytes_ = std::max(grown, minimum);
   preparing_ = std::make_shared<SegmentPreallocator>(
-      files_.directory, files_.manifest, options.background,
+      files_.directory, files_.manifest, options,
       SegmentPreallocator::Plan{.id = id,
-                                .bytes = std::max(grown, minimum),
+                                .bytes = use == SpaceUse::kRecords ? planned_bytes_ : minimum,
                                 .bytes_min = minimum,
                                 .blocks = zeroed ? SegmentPreallocator::Blocks::kZeroed
                                                  : SegmentPreallocator::Blocks::kReserved,
-                                .free_bytes_min = options.free_bytes_min + for_cleaner,
+                                .use = use,
                                 .file_name = segment_file_name(id)},
       [this](const Result<void>& outcome) { prepared(outcome); });
   const auto preparation = preparing_;
@@ -269,6 +282,8 @@ void SpareSegments::prepared(const Result<void>& outcome) {
   const bool failed_before = error_.has_value();
   error_.reset();
   if (outcome) {
+    next_use_ = SpaceUse::kRecords;
+    short_of_space_ = preparation->plan().bytes < planned_bytes_;
     spare_ = Spare{.id = preparation->plan().id,
                    .bytes = preparation->plan().bytes,
                    .writer = preparation->take_writer(),

@@ -26,6 +26,7 @@
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_remover.h"
+#include "storage/log/space_ledger.h"
 
 namespace lignum::columns {
 class ColumnCache;
@@ -70,8 +71,10 @@ struct SegmentedLogOptions {
   std::size_t tail_cache_bytes = kTailCacheBytes;
   std::size_t early_flush_bytes = kEarlyFlushBytes;
   std::size_t reserve_from_bytes = kReserveFromBytes;
-  // A segment is preallocated only if this much disk space would remain free.
-  std::uint64_t free_bytes_min = std::uint64_t{16} << 20;
+  // See SpaceOptions.
+  std::uint64_t free_bytes_min = SpaceOptions().free_bytes_min;
+  // Shared by the logs of a node. Never null.
+  std::shared_ptr<SpaceLedger> ledger = std::make_shared<SpaceLedger>();
   // Extracts the keys of records for search indexes, on a background thread (idle_jobs.h). If it is
   // empty, no search indexes are built.
   columns::KeyExtractor search_keys{};
@@ -88,6 +91,14 @@ struct SegmentedLogOptions {
 
   // Returns the IDs that mark a segment file as belonging to this log.
   [[nodiscard]] SegmentOwner owner() const { return {.group = incarnation, .node = node}; }
+  [[nodiscard]] SpaceOptions space() const {
+    return {.free_bytes_min = free_bytes_min, .segment_bytes_max = segment_bytes_max};
+  }
+  // Returns the size to which new segments may grow on this disk.
+  [[nodiscard]] std::size_t segment_bytes() const {
+    return space().segment_bytes(ledger->capacity());
+  }
+  [[nodiscard]] Reservation reservation(SpaceUse use) const { return {ledger, space(), use}; }
 };
 
 // The directory, options and manifest (list of segments) that all components of a log share.
@@ -103,6 +114,8 @@ struct LogFiles {
   [[nodiscard]] std::size_t segment_bytes_max() const;
   // Removes the files of segments that are no longer in the log, in the background.
   void discard(std::vector<SegmentPtr> segments) const;
+  // The same for files that have no readers.
+  void discard(SegmentId id) const;
 };
 
 // Preallocates the log's next segment in the background.
@@ -130,8 +143,7 @@ class SegmentPreallocator final : public std::enable_shared_from_this<SegmentPre
     // The size to which the segment may shrink if the disk is nearly full; 0 disables shrinking.
     std::size_t bytes_min = 0;
     Blocks blocks = Blocks::kZeroed;
-    // The file is created only if this much disk space would remain free.
-    std::uint64_t free_bytes_min = 0;
+    SpaceUse use = SpaceUse::kRecords;
     std::string file_name;
   };
   // Called once, on the reactor thread. After an error the file is removed or left as an orphan.
@@ -139,7 +151,7 @@ class SegmentPreallocator final : public std::enable_shared_from_this<SegmentPre
 
   // `directory` must outlive any work in progress.
   SegmentPreallocator(Directory& directory, std::shared_ptr<ManifestFile> manifest,
-                      BackgroundRunner runner, Plan plan, Done done);
+                      const SegmentedLogOptions& options, Plan plan, Done done);
 
   // Starts the work. `flushing` is true if a flush of the log is in progress.
   void start(bool flushing);
@@ -175,7 +187,7 @@ class SegmentPreallocator final : public std::enable_shared_from_this<SegmentPre
   void write_chunk(std::size_t bytes);
   // On a background thread.
   Result<void> make_file();
-  Result<void> shrink_to_free_space();
+  Result<void> reserve_space();
   Result<void> write_zeros(std::size_t from, std::size_t bytes);
   Result<void> finish();
 
@@ -186,6 +198,7 @@ class SegmentPreallocator final : public std::enable_shared_from_this<SegmentPre
   Plan plan_;
   Done done_;
   // Used only by the background work until the segment is ready.
+  Reservation space_;
   std::unique_ptr<File> file_;
   std::unique_ptr<File> reader_;
   std::size_t filled_ = 0;
@@ -219,8 +232,7 @@ class SpareSegments {
     // The size of recent flushes: a moving average.
     std::size_t flush_bytes = 0;
     bool flushing = false;
-    // The segment is for entries that free space, so it may use what is kept for the cleaner.
-    bool frees_space = false;
+    SpaceUse use = SpaceUse::kRecords;
   };
 
   explicit SpareSegments(const LogFiles& files) : files_(files) {}
@@ -254,6 +266,9 @@ class SpareSegments {
 
   // Why the last preallocation failed; nullopt if it did not fail.
   [[nodiscard]] const std::optional<Error>& error() const { return error_; }
+  // True if a segment had to be made smaller for lack of space, until forget_shortage().
+  [[nodiscard]] bool short_of_space() const { return short_of_space_; }
+  void forget_shortage() { short_of_space_ = false; }
   // Number of background steps that have finished or failed, over all preallocations.
   [[nodiscard]] std::uint64_t steps() const;
   // Starts another preallocation if the last one failed.
@@ -276,6 +291,11 @@ class SpareSegments {
   std::uint64_t steps_before_ = 0;
   // Minimum capacity of the current or most recent preallocation.
   std::size_t wanted_bytes_ = 0;
+  // The size that it would have on a disk with ample room.
+  std::size_t planned_bytes_ = 0;
+  bool short_of_space_ = false;
+  // kReplicated if that was requested during the current preallocation.
+  SpaceUse next_use_ = SpaceUse::kRecords;
   std::function<void()> changed_;
 };
 

@@ -18,9 +18,9 @@ void SegmentRemover::remove(const SegmentPtr& segment) { attempt(segment->id(), 
 
 void SegmentRemover::remove(SegmentId id) { attempt(id, nullptr); }
 
-void SegmentRemover::postpone(const SegmentPtr& segment, const Error& reason) {
+void SegmentRemover::postpone(SegmentId id, const SegmentPtr& segment, const Error& reason) {
   const MutexLock lock(mutex_);
-  failures_.insert_or_assign(segment->id(), Failure{.segment = segment, .error = reason});
+  failures_.insert_or_assign(id, Failure{.segment = segment, .error = reason});
 }
 
 void SegmentRemover::retry() {
@@ -43,11 +43,13 @@ void SegmentRemover::attempt(SegmentId id, const SegmentPtr& segment) {
   // These contain record values, too.
   remove_file(search_index_file_name(id));
   remove_file(unfinished_file_name(id));
+  remove_file(scratch_file_name(id));
   // Only an owner can copy the pointer, so a use count of 1 cannot increase concurrently.
   const Result<void> held = segment.use_count() > 1 ? segment->hold_open() : Result<void>();
   if (held) {
     remove_file(segment_file_name(id));
-  } else if (held.error().code() != Errc::kNotFound) {
+  } else if (held.error().code() != Errc::kCorrupt) {
+    // kCorrupt means that the file is missing, which is the goal here.
     error = held.error();
   }
   const MutexLock lock(mutex_);

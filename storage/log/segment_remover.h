@@ -29,8 +29,9 @@ class SegmentRemover {
   void remove(const SegmentPtr& segment) EXCLUDES(mutex_);
   // Removes a segment that has never been in the log.
   void remove(SegmentId id) EXCLUDES(mutex_);
-  // Records a removal that could not be attempted as failed with `reason`.
-  void postpone(const SegmentPtr& segment, const Error& reason) EXCLUDES(mutex_);
+  // Records a removal that could not be attempted as failed with `reason`. `segment` is null if
+  // there are no readers.
+  void postpone(SegmentId id, const SegmentPtr& segment, const Error& reason) EXCLUDES(mutex_);
   // Repeats the failed removals. Calls must not overlap.
   void retry() EXCLUDES(mutex_);
 

@@ -30,6 +30,7 @@
 #include "storage/log/segment_index.h"
 #include "storage/log/segment_preallocator.h"
 #include "storage/log/segment_writer.h"
+#include "storage/log/space_ledger.h"
 
 namespace lignum::storage {
 
@@ -107,11 +108,12 @@ SegmentedLog::SegmentedLog(Directory& directory, const SegmentedLogOptions& opti
       contents_(options.tail_cache_bytes),
       spares_(files_),
       cleaner_(files_, contents_, spares_),
-      idle_(files_, contents_) {}
+      idle_(files_, contents_, cleaner_) {}
 
 Log::Usage SegmentedLog::usage() const {
   Usage usage = cleaner_.usage();
   idle_.add_to(usage);
+  usage.accounts += unsealed_accounts();
   return usage;
 }
 
@@ -123,25 +125,27 @@ std::uint64_t SegmentedLog::disk_bytes() const {
 
 // These two files may have been created before a disk limit was set, and be larger than all of it.
 // They shrink once they are sealed and compressed, so their excess is part of the backlog.
-std::uint64_t SegmentedLog::oversized_bytes() const {
-  if (!files_.options.compress) return 0;
-  const std::uint64_t allowed = files_.segment_bytes_max();
-  const auto excess = [allowed](std::uint64_t bytes) { return bytes - std::min(bytes, allowed); };
-  return excess(contents_.active()->disk_bytes()) + excess(spares_.ready_bytes());
+SpaceAccounts SegmentedLog::unsealed_accounts() const {
+  const std::uint64_t allowed = files_.options.compress ? files_.segment_bytes_max() : UINT64_MAX;
+  const auto accounts_of = [allowed](std::uint64_t bytes) {
+    const std::uint64_t live = std::min(bytes, allowed);
+    return SpaceAccounts{.live = live, .backlog = bytes - live};
+  };
+  SpaceAccounts accounts = accounts_of(contents_.active()->disk_bytes());
+  accounts += accounts_of(spares_.ready_bytes());
+  return accounts;
 }
 
-std::uint64_t SegmentedLog::backlog_bytes() const {
-  std::uint64_t bytes = oversized_bytes();
-  for (const SegmentPtr& segment : contents_.segments) {
-    if (is_backlog(*segment, files_.options)) bytes += segment->disk_bytes();
-  }
-  return bytes;
+bool SegmentedLog::admits_records(std::size_t pending_bytes) const {
+  // With or without a limit, a nearly full disk gets one more segment for each that is compressed.
+  // A new replica would otherwise fill it with plain segments, and the other groups would suffer.
+  if (spares_.short_of_space() && idle_.compresses_backlog()) return false;
+  return files_.options.ledger->admits_records(pending_bytes);
 }
 
 SpaceForecast SegmentedLog::forecast(const EvictableUntil& evictable_until) const {
   SpaceForecast forecast = cleaner_.forecast(evictable_until);
-  forecast.disk_bytes = disk_bytes();
-  forecast.backlog_bytes += oversized_bytes();
+  forecast.accounts += unsealed_accounts();
   return forecast;
 }
 
@@ -191,13 +195,18 @@ SpaceStatus SegmentedLog::housekeeping_space(std::size_t bytes) {
   const bool small = bytes + kEntryOverhead <= kSmallEntryBytes;
   const bool in_reserve = active_space(kSegmentReserve / 2) >= bytes + kEntryOverhead;
   // Eviction may have to trim more shards than the reserve has room for. It gets a segment of the
-  // minimum size from the space that is kept for the cleaner.
-  if (small && !in_reserve && files_.disk_limit && spares_.error()) {
-    return spares_.space(bytes + kEntryOverhead, {.frees_space = true});
+  // minimum size from the work space.
+  if (small && !in_reserve && spares_.error()) {
+    return spares_.space(bytes + kEntryOverhead, {.use = SpaceUse::kTrims});
   }
   const SpaceStatus usual = space(bytes);
   if (usual == SpaceStatus::kReady || !small) return usual;
   return in_reserve ? SpaceStatus::kReady : usual;
+}
+
+void SegmentedLog::expect_replicated(std::size_t bytes) {
+  if (!spares_.error() || active_space(kSegmentReserve) >= bytes + kEntryOverhead) return;
+  (void)spares_.space(bytes + kEntryOverhead, {.use = SpaceUse::kReplicated});
 }
 
 Envelope SegmentedLog::envelope(FrameKind kind) const {
@@ -237,6 +246,7 @@ void SegmentedLog::append_one(const Entry& entry) {
                              static_cast<std::uint32_t>(frame));
   if (entry.header.kind == EntryKind::kBatch) {
     contents_.cache.add(entry);
+    files_.options.ledger->on_appended(frame);
     last_batch_time_ = entry.header.append_time;
   }
   contents_.position = position_after(entry.header);

@@ -125,6 +125,7 @@ class SegmentedLog final : public Log {
   // Writing. log.h documents all overridden methods.
   [[nodiscard]] SpaceStatus space(std::size_t bytes) override;
   [[nodiscard]] SpaceStatus housekeeping_space(std::size_t bytes) override;
+  void expect_replicated(std::size_t bytes) override;
   void append(std::span<const Entry> entries) override;
   [[nodiscard]] std::unique_ptr<FlushJob> take_flush() override;
   void complete_flush(std::unique_ptr<FlushJob> job) override;
@@ -219,10 +220,18 @@ class SegmentedLog final : public Log {
   void complete_clean(std::unique_ptr<FlushJob> job, bool ok) override {
     cleaner_.complete_clean(std::move(job), ok);
   }
-  [[nodiscard]] bool cleaner_can_resume() const override { return cleaner_.can_resume(); }
+  [[nodiscard]] bool has_rewrite_to_install() const override {
+    return cleaner_.has_rewrite_to_install();
+  }
+  void set_temporary(ShardKey shard, std::optional<Offset> from) override {
+    cleaner_.set_temporary(shard, from);
+  }
   void set_disk_limit_policy(const DiskLimitPolicy& policy) override { files_.disk_limit = policy; }
   [[nodiscard]] std::uint64_t disk_bytes() const override;
-  [[nodiscard]] std::uint64_t backlog_bytes() const override;
+  [[nodiscard]] std::uint64_t compressible_bytes(Index applied) const override {
+    return idle_.compressible_bytes(applied);
+  }
+  [[nodiscard]] bool admits_records(std::size_t pending_bytes) const override;
   [[nodiscard]] SpaceForecast forecast(const EvictableUntil& evictable_until) const override;
   void set_erased(ShardKey shard, const OffsetSet& erased) override {
     cleaner_.set_erased(shard, erased);
@@ -240,12 +249,14 @@ class SegmentedLog final : public Log {
   // Number of shard start offsets that the cleaner tracks.
   [[nodiscard]] std::size_t starts_known() const { return cleaner_.starts_known(); }
 
-  // Idle jobs, which build the search index of a sealed segment or compress the segment.
-  [[nodiscard]] std::unique_ptr<IdleJob> take_idle(Index applied) override {
-    return idle_.take_idle(applied);
+  // Idle jobs, which index, compress or rewrite one segment.
+  [[nodiscard]] std::unique_ptr<IdleJob> take_idle(Index applied, MonotonicTime now) override {
+    return idle_.take_idle(applied, now);
   }
-  [[nodiscard]] Result<void> complete_idle(IdleJob& job, const Result<void>& outcome) override {
-    return idle_.complete_idle(job, outcome);
+  [[nodiscard]] Result<void> complete_idle(IdleJob& job, const Result<void>& outcome,
+                                           MonotonicTime now) override {
+    if (idle_.compresses_backlog()) spares_.forget_shortage();
+    return idle_.complete_idle(job, outcome, now);
   }
 
  private:
@@ -261,8 +272,8 @@ class SegmentedLog final : public Log {
   // Bytes still available for entries in the active segment, if `reserve` bytes are kept free for
   // entries that must not fail.
   [[nodiscard]] std::size_t active_space(std::size_t reserve) const;
-  // Returns by how much the active segment and the spare exceed the current size for segments.
-  [[nodiscard]] std::uint64_t oversized_bytes() const;
+  // Returns the accounts of the active segment and the spare.
+  [[nodiscard]] SpaceAccounts unsealed_accounts() const;
   [[nodiscard]] bool fits(std::size_t frame) const;
   void append_one(const Entry& entry);
   // Returns the unreplicated part of the next frame: its position, and how far the log is flushed.

@@ -8,12 +8,14 @@
 //     the log      | kept up to after() | replaced at the switch ...  |
 //     the stage                         | segment | segment | ... -> position()
 //
-// An item is an entry, or a hole where trimmed entries were removed. Each item is validated before
-// it is written: it must continue the group's hash chain (a running hash over its entries), the
-// payload must match its checksum, and terms and append times must not decrease. Created by
-// Log::begin_stage and extended on the log's reactor (event loop) thread. add(), finish() and
-// discard() write to disk and may run on any thread, one at a time.
+// An item is an entry, or a hole where trimmed entries were removed. A SegmentBuilder validates the
+// items, and compresses each segment before the next one begins, so the stage needs about as much
+// disk space as the log that it copies.
+//
+// Created by Log::begin_stage and extended on the log's reactor (event loop) thread. add(),
+// finish_segment(), finish() and discard() write to disk and may run on any thread, one at a time.
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -23,14 +25,15 @@
 
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "raft/entry.h"
 #include "storage/io/file.h"
-#include "storage/log/frame_codec.h"
 #include "storage/log/log.h"
 #include "storage/log/log_position.h"
 #include "storage/log/manifest.h"
-#include "storage/log/segment_index.h"
+#include "storage/log/segment.h"
+#include "storage/log/segment_builder.h"
+#include "storage/log/segment_preallocator.h"
 #include "storage/log/segment_remover.h"
+#include "storage/log/space_ledger.h"
 
 namespace lignum::storage {
 
@@ -40,58 +43,73 @@ class StagedLog {
     // Must outlive the stage.
     Directory& directory;
     std::shared_ptr<SegmentRemover> remover;
-    GroupId group;
-    // Written into the files: IDs that distinguish the group, and the data directory, from earlier
-    // ones with the same number.
-    GroupIncarnation incarnation;
-    NodeIncarnation node;
+    SegmentedLogOptions options;
     // When a segment reaches this size, the next items go into a new one.
     std::size_t segment_bytes = 0;
+    SpaceUse use = SpaceUse::kDeferrable;
+    // A segment with entries above this index stays plain, because Raft may truncate them.
+    Index committed{UINT64_MAX};
   };
   StagedLog(const Deps& deps, const LogPosition& after)
-      : deps_(deps), after_(after), log_position_(after) {}
+      : deps_(deps),
+        after_(after),
+        log_position_(after),
+        space_(deps.options.reservation(deps.use)) {}
 
   // The position in the live log that the stage continues.
   [[nodiscard]] const LogPosition& after() const { return after_; }
   // Position after the last item added.
   [[nodiscard]] const LogPosition& position() const { return log_position_; }
   // True if the next add() starts a new segment and needs a number for it (assign_segment).
-  [[nodiscard]] bool needs_segment() const { return !number_ && (!file_ || full()); }
+  [[nodiscard]] bool needs_segment() const { return !number_ && (!builder_ || full()); }
   // True if the current segment contains a hole.
-  [[nodiscard]] bool has_hole() const { return file_ && record_.holes; }
+  [[nodiscard]] bool has_hole() const { return builder_ && builder_->record().holes; }
   // Makes the next add() start a new segment.
   void close_segment() { closed_ = true; }
   void assign_segment(SegmentId number) { number_ = number; }
 
   // Writes items that follow position(). Errors: kCorrupt if they do not continue it, kNoSpace,
-  // kIo. After a failure only discard() may be called.
+  // kIo. The call may be repeated, unless the stage is broken().
   [[nodiscard]] Result<void> add(std::span<const RetainedItem> items);
+  // True after a failed write or an invalid item. Only discard() may then be called.
+  [[nodiscard]] bool broken() const { return builder_ && builder_->broken(); }
+  // True if the next add() or finish() would first compress a segment, which takes seconds. The
+  // caller may do that with finish_segment() instead, on a thread that nothing else waits for.
+  [[nodiscard]] bool needs_compression() const {
+    return full() && !builder_->finished() && compresses();
+  }
+  [[nodiscard]] Result<void> finish_segment();
+  // Makes finish_segment() end soon, and remove its files. May be called from any thread.
+  void cancel() { cancelled_ = true; }
   // Makes all segments durable. Nothing may be added afterwards.
   [[nodiscard]] Result<void> finish();
   // Removes the files. If that fails, they are removed as orphans at the next startup.
   void discard();
+  // Removes all but the current segment. Unlike the other methods, it may run during
+  // finish_segment().
+  void discard_finished();
 
   // After finish(): the segments in log order.
-  [[nodiscard]] const std::vector<SegmentRecord>& records() const { return records_; }
+  [[nodiscard]] const std::vector<SegmentPtr>& segments() const { return segments_; }
+  [[nodiscard]] std::vector<SegmentRecord> records() const;
 
  private:
-  [[nodiscard]] bool full() const { return closed_ || file_offset_ >= deps_.segment_bytes; }
-  Result<void> open_segment();
-  Result<void> seal_segment();
-  Result<void> put(const RetainedItem& item, std::vector<std::byte>& frames);
-  [[nodiscard]] Envelope envelope(FrameKind kind, std::uint64_t position) const;
+  [[nodiscard]] bool has_items() const { return builder_ && !builder_->empty(); }
+  [[nodiscard]] bool full() const;
+  [[nodiscard]] bool compresses() const;
+  Result<void> end_segment();
 
   const Deps deps_;
   const LogPosition after_;
   LogPosition log_position_;
-  std::vector<SegmentRecord> records_;
+  // The finished segments, and their disk space.
+  std::vector<SegmentPtr> segments_;
+  Reservation space_;
   std::optional<SegmentId> number_;
   // The segment that is being written.
-  std::unique_ptr<File> file_;
-  SegmentRecord record_;
-  SegmentIndex index_;
-  std::uint64_t file_offset_ = 0;
+  std::unique_ptr<SegmentBuilder> builder_;
   bool closed_ = false;
+  std::atomic<bool> cancelled_ = false;
 };
 
 }  // namespace lignum::storage

@@ -75,6 +75,33 @@ inline void shape_batch(std::vector<std::byte>& bytes, const EntryHeader& entry)
   store_be<std::uint32_t>(bytes, 17, crc32c(Bytes(bytes).subspan(21)));
 }
 
+// The jobs of these tests fail at time 0, and may all be repeated by this time.
+inline constexpr MonotonicTime kAfterBackoff(kDay);
+
+// Publishes and completes a job that has run with `outcome`.
+inline Result<void> finish_idle(Log& log, IdleJob& job, Result<void> outcome) {
+  if (outcome) outcome = job.publish();
+  static_cast<void>(log.complete_idle(job, outcome, {}));
+  return outcome;
+}
+
+// Runs the cleaner and the idle jobs until they are done or one fails. Returns whether the cleaner
+// has changed the log.
+inline Result<bool> clean_log(Log& log, Index snapshot_file, MonotonicTime now = kAfterBackoff) {
+  for (bool changed = false;;) {
+    if (auto cleaning = log.take_clean(snapshot_file)) {
+      const Result<void> outcome = cleaning->run();
+      log.complete_clean(std::move(cleaning), outcome.has_value());
+      TRY(outcome);
+      changed = true;
+    } else if (const auto job = log.take_idle(snapshot_file, now)) {
+      TRY(finish_idle(log, *job, job->run()));
+    } else {
+      return changed;
+    }
+  }
+}
+
 class LogFixture {
  public:
   static constexpr std::uint32_t kShards = 3;
@@ -190,11 +217,8 @@ class LogFixture {
       model.starts[shard] = low + random_.below(high - low + 1);
       log_->set_shard_start(shard, model.starts[shard], Index(0));
     }
-    auto job = log_->take_clean(model.acked);
-    if (job == nullptr) return {};
-    auto outcome = job->run();
-    log_->complete_clean(std::move(job), outcome.has_value());
-    return outcome;
+    TRY(clean_log(*log_, model.acked));
+    return {};
   }
 
   // Flushes, then truncates the last `count` entries, which may reach into sealed segments.

@@ -38,6 +38,7 @@
 #include "server/group/router.h"
 #include "server/group/size_retention_state.h"
 #include "server/group/trim_cause.h"
+#include "server/replica/disk_space_guard.h"
 #include "server/replica/housekeeper.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/checkpoints.h"
@@ -155,19 +156,18 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
                  router.audit({.action = "expire consumer group", .name = name, .detail = detail});
                }},
           hooks_.consumer_limits),
-      idle_work_(replica_, env),
-      purger_({.replica = replica_,
-               .env = env,
-               .router = router,
-               .state = *state_,
-               .interval = hooks_.purge_interval}),
+      maintenance_({.replica = replica_,
+                    .env = env,
+                    .router = router,
+                    .state = *state_,
+                    .interval = hooks_.purge_interval}),
       evictor_({.replica = replica_,
                 .env = env,
                 .router = router,
                 .state = *state_,
                 .limit = disk_limit,
                 .ages = retention_manager_.ages(),
-                .purger = purger_,
+                .maintenance = maintenance_,
                 .trimmer = trimmer_,
                 .is_oldest = [this](ShardKey key) { return mover_.is_oldest(key); },
                 .when_current = hooks_.metadata.when_current}),
@@ -186,7 +186,7 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
       leader_balancer_(replica_, [wanted = hooks_.metadata.wanted] { return wanted().voters; }) {}
 
 void DataGroup::start(Task settled) {
-  purger_.on_restored();
+  maintenance_.on_restored();
   evictor_.start();
   Group::start(std::move(settled));
   replica_.wake_by(env_.now().monotonic + RetentionManager::kTick);
@@ -198,8 +198,7 @@ void DataGroup::stop(Task done) {
   reader_.stop();
   changes_.stop();
   coordinator_.end();
-  idle_work_.stop();
-  purger_.stop();
+  maintenance_.stop();
   evictor_.stop();
   trimmer_.flush();
   Group::stop(std::move(done));
@@ -332,6 +331,10 @@ bool DataGroup::serve_first() {
     return false;
   }
   if (space != storage::SpaceStatus::kReady) return reject({.error = replica_.space_error()});
+  if (!replica_.admits_records()) {
+    replica_.wake_by(env_.now().monotonic + DiskSpaceGuard::kPacingPoll);
+    return false;
+  }
   // Both conditions are checked again when the next entry is applied.
   if (!replica_.core().has_capacity(request.batch.size() + kCommandReserveBytes) ||
       !replica_.can_wait() || buggify(Buggify::kServerWaitersFull)) {
@@ -765,6 +768,7 @@ void DataGroup::reply_after(const Result<std::optional<LogId>>& last, MonotonicT
 
 void DataGroup::on_applied(const Entry& entry) {
   admission_.applied(entry);
+  maintenance_.on_applied(entry.payload.size());
   trimmer_.on_applied(entry.header.id());
   const bool has_new_records =
       entry.header.kind == EntryKind::kBatch && !net::is_compacted_log(entry.header.shard);
@@ -779,7 +783,7 @@ void DataGroup::on_applied(const Entry& entry) {
     coordinator_.charge_memory();
     if (const auto shard = shard_of_command(entry.payload.bytes())) {
       forget_below_start(*shard);
-      purger_.on_command(*shard);
+      maintenance_.on_command(*shard);
       reader_.on_bounds_changed(*shard);
       mover_.on_applied(*shard);
       if (!net::is_compacted_log(*shard)) changed = shard;
@@ -799,8 +803,7 @@ std::optional<MonotonicTime> DataGroup::on_timer(const Now& now) {
   // The retention timer fires every second, which the on_tick() calls below rely on.
   MonotonicTime next = retention_manager_.on_timer(now);
   leader_balancer_.on_tick(now);
-  idle_work_.on_tick(now);
-  purger_.on_tick(now);
+  maintenance_.on_tick(now);
   load_.on_tick(now.monotonic);
   mover_.on_tick(now);
   if (const auto evictor_wake_at = evictor_.on_timer(now, !starts_pending_))
@@ -890,7 +893,7 @@ bool DataGroup::disk_full() const {
 void DataGroup::on_restored() {
   starts_pending_ = true;
   forget_below_starts();
-  purger_.on_restored();
+  maintenance_.on_restored();
   reader_.on_restored();
   changes_.on_restored();
   mover_.on_restored();
@@ -906,7 +909,7 @@ void DataGroup::forget_below_starts() {
   if (replica_.log().last().index > replica_.applied().index) return;
   starts_pending_ = false;
   for (const ShardKey key : replica_.log().shards()) forget_below_start(key);
-  purger_.on_starts_known();
+  maintenance_.on_starts_known();
 }
 
 void DataGroup::forget_below_start(ShardKey key) {
@@ -918,8 +921,7 @@ void DataGroup::forget_below_start(ShardKey key) {
       key,
       shard == nullptr ? Offset(std::numeric_limits<std::uint64_t>::max()) : shard->stored_from(),
       replica_.applied().index);
-  retention_manager_.space_freed();
-  purger_.on_deleted();
+  maintenance_.on_deleted();
 }
 
 PendingRequestCounts DataGroup::pending_counts() const {

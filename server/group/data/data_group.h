@@ -35,9 +35,8 @@
 #include "server/group/data/compactor.h"
 #include "server/group/data/erase_admission.h"
 #include "server/group/data/evictor.h"
-#include "server/group/data/idle_log_maintenance.h"
 #include "server/group/data/load_meter.h"
-#include "server/group/data/log_purger.h"
+#include "server/group/data/log_maintenance.h"
 #include "server/group/data/retention_manager.h"
 #include "server/group/data/shard_change_notifier.h"
 #include "server/group/data/shard_mover.h"
@@ -71,7 +70,7 @@ struct DataGroupHooks {
   // True if it is certain that the stream was deleted.
   std::function<bool(StreamId)> is_deleted = [](StreamId /*stream*/) { return false; };
   ConsumerLimits consumer_limits{};
-  // See LogPurger::Deps::interval.
+  // See LogMaintenance::Deps::interval.
   std::optional<Duration> purge_interval{};
 };
 
@@ -205,6 +204,7 @@ class DataGroup final : public Group {
   void on_leadership_lost() override;
   void on_applied(const Entry& entry) override;
   void on_restored() override;
+  void on_cleaned() override { maintenance_.run_next(); }
   std::optional<MonotonicTime> on_timer(const Now& now) override;
 
   [[nodiscard]] bool has_queued() const {
@@ -283,8 +283,7 @@ class DataGroup final : public Group {
   LoadMeter load_;
   RetentionManager retention_manager_;
   Coordinator coordinator_;
-  IdleLogMaintenance idle_work_;
-  LogPurger purger_;
+  LogMaintenance maintenance_;
   Evictor evictor_;
   Compactor compactor_;
   MembershipReconciler members_;

@@ -68,7 +68,7 @@ struct EraseAdmission::Trial {
   EraseRequest request;
   Decided decided;
   // The offsets that were already erased when the trial began.
-  OffsetSet erased_before;
+  OffsetSet erased_before{};
   // The batches below this offset have passed.
   Offset position{};
   bool has_large_batch = false;
@@ -77,8 +77,23 @@ struct EraseAdmission::Trial {
 void EraseAdmission::admit(const EraseRequest& request, Decided decided) {
   const Shard* const shard = state_.find(request.shard);
   if (shard == nullptr || shard->erased.includes(request.offsets)) return decided({});
-  read_next(std::make_shared<Trial>(
-      Trial{.request = request, .decided = std::move(decided), .erased_before = shard->erased}));
+  // A trial holds a batch of up to 8 MiB and occupies the read pool, so those of one account take
+  // turns.
+  auto& queue = trials_[request.account];
+  Decided then = [this, alive = lifetime_.flag(), account = request.account,
+                  decided = std::move(decided)](const Result<void>& outcome) mutable {
+    decided(outcome);
+    if (*alive) env_.post(lifetime_.guard([this, account] { start_next(account); }));
+  };
+  queue.push_back(std::make_shared<Trial>(Trial{.request = request, .decided = std::move(then)}));
+  if (queue.size() == 1) read_next(queue.front());
+}
+
+void EraseAdmission::start_next(const std::string& account) {
+  auto& queue = trials_.at(account);
+  queue.pop_front();
+  if (!queue.empty()) return read_next(queue.front());
+  trials_.erase(account);
 }
 
 void EraseAdmission::proposed(const EraseRequest& request, Index index) {
@@ -88,10 +103,12 @@ void EraseAdmission::proposed(const EraseRequest& request, Index index) {
 
 void EraseAdmission::read_next(const std::shared_ptr<Trial>& trial) {
   const EraseRequest& request = trial->request;
-  const Shard* const shard = state_.find(request.shard);
-  if (shard == nullptr || !replica_.admitting()) {
+  // The state of a replica that has stopped may already be freed.
+  const Shard* const shard = replica_.admitting() ? state_.find(request.shard) : nullptr;
+  if (shard == nullptr) {
     return trial->decided(fail(Errc::kUnavailable, "the shard is no longer served here; retry"));
   }
+  if (trial->position == Offset()) trial->erased_before = shard->erased;
   // A trim can end inside a batch, so a trimmed offset may belong to the first retained batch.
   const Offset from = std::max(
       next_range_edge(request.offsets, trial->position).value_or(shard->next), shard->start);

@@ -5,8 +5,11 @@
 // it must leave room for the erasures of other users.
 
 #include <cstddef>
+#include <deque>
 #include <functional>
+#include <map>
 #include <memory>
+#include <string>
 #include <vector>
 
 #include "raft/base/error.h"
@@ -49,6 +52,8 @@ class EraseAdmission {
     std::size_t ranges = 0;
   };
 
+  // Ends the first trial of the account.
+  void start_next(const std::string& account);
   void read_next(const std::shared_ptr<Trial>& trial);
   void try_batches(const std::shared_ptr<Trial>& trial, std::vector<Entry> batches);
   [[nodiscard]] bool is_erasing(ShardKey shard) const;
@@ -62,6 +67,8 @@ class EraseAdmission {
   const ShardState& state_;
   ShardReader& reader_;
   std::vector<InFlight> in_flight_;
+  // By account. Only the first trial of each is running.
+  std::map<std::string, std::deque<std::shared_ptr<Trial>>> trials_;
   Lifetime lifetime_;
 };
 

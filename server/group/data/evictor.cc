@@ -14,6 +14,7 @@
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
+#include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
@@ -29,7 +30,7 @@ namespace lignum::server {
 Evictor::Evictor(Deps deps) : deps_(std::move(deps)) {}
 
 void Evictor::start() {
-  // The size is reported later: until the log knows of past trims, it would count deleted records.
+  // The log needs its policy before it preallocates a segment.
   if (deps_.limit.is_set()) report_usage({}, deps_.env.now().monotonic);
 }
 
@@ -37,7 +38,7 @@ std::optional<MonotonicTime> Evictor::on_timer(const Now& now, bool starts_known
   if (stopped_ || deps_.replica.halted() || (!deps_.limit.is_set() && !pass_)) return std::nullopt;
   if (now.monotonic < next_tick_) return next_tick_;
   next_tick_ = now.monotonic + kTick;
-  if (deps_.limit.is_set() && starts_known) watch_limit(now);
+  if (deps_.limit.is_set()) watch_limit(now, starts_known);
   continue_pass(now.monotonic);
   return next_tick_;
 }
@@ -49,19 +50,26 @@ bool Evictor::report_usage(const DiskLimit::Usage& usage, MonotonicTime now) {
   return policy.above_limit;
 }
 
-void Evictor::watch_limit(const Now& now) {
-  const storage::Log& log = deps_.replica.log();
-  const std::uint64_t bytes = log.disk_bytes();
-  if (report_usage({.bytes = bytes, .backlog_bytes = log.backlog_bytes()}, now.monotonic)) {
-    if (now.monotonic >= next_forecast_) update_forecast(now);
-    if (const auto horizon = deps_.limit.horizon(deps_.replica.group())) {
-      request_eviction(*horizon, now.monotonic);
-    }
-    hurry_cleaner(bytes, now);
-  } else {
+void Evictor::watch_limit(const Now& now, bool starts_known) {
+  const Replica& replica = deps_.replica;
+  const auto& error = replica.log().prepare_error();
+  const DiskLimit::Usage usage{
+      .bytes = replica.log().disk_bytes(),
+      .compressible_bytes = replica.log().compressible_bytes(replica.applied().index),
+      .disk_full = error && error->code() == Errc::kNoSpace,
+      .job_error = std::string(deps_.maintenance.last_error(now.monotonic))};
+  if (!report_usage(usage, now.monotonic)) {
     next_forecast_ = MonotonicTime();
+  } else if (!starts_known) {
+    // Until the log knows of past trims, it would count deleted records as live.
+    deps_.limit.report_forecast(replica.group(), {}, now.monotonic);
+  } else {
+    if (now.monotonic >= next_forecast_) update_forecast(now);
+    if (const auto horizon = deps_.limit.horizon(replica.group()))
+      request_eviction(*horizon, now.monotonic);
+    deps_.maintenance.hurry(snapshot_file_needed_, now.monotonic);
   }
-  deps_.limit.log_warning(deps_.env);
+  deps_.limit.log_changes(deps_.env);
 }
 
 void Evictor::update_forecast(const Now& now) {
@@ -93,20 +101,6 @@ void Evictor::request_eviction(WallTime horizon, MonotonicTime now) {
   if (*leader == self) return receive(request);
   // The leader knows this message, because no stream is evictable until all nodes are upgraded.
   deps_.env.send({.group = replica.group(), .incarnation = replica.incarnation(), .body = request});
-}
-
-void Evictor::hurry_cleaner(std::uint64_t disk_bytes, const Now& now) {
-  Replica& replica = deps_.replica;
-  if (snapshot_file_needed_ == Index()) return;
-  // Each checkpoint starts the cleaner, too.
-  const bool covered = replica.checkpoints().durable_snapshot_file() >= snapshot_file_needed_;
-  if (!covered && !replica.checkpoint_failed()) return deps_.purger.write_snapshot_file(now);
-  // A checkpoint has failed, the threshold has changed, or freed space allows more copies.
-  if (now.monotonic < cleaned_at_ + (disk_bytes == cleaned_bytes_ ? kCleanRetry : kRepeat)) return;
-  cleaned_at_ = now.monotonic;
-  cleaned_bytes_ = disk_bytes;
-  if (covered) return replica.clean();
-  deps_.purger.write_snapshot_file(now);
 }
 
 void Evictor::receive(const net::EvictionRequest& request) {

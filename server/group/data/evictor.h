@@ -9,7 +9,6 @@
 // stores. The cleaner frees trimmed records once two snapshot files include the trim.
 
 #include <cstddef>
-#include <cstdint>
 #include <functional>
 #include <optional>
 
@@ -18,7 +17,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
-#include "server/group/data/log_purger.h"
+#include "server/group/data/log_maintenance.h"
 #include "server/group/data/retention_manager.h"
 #include "server/group/data/trimmer.h"
 #include "server/group/disk_limit.h"
@@ -39,10 +38,8 @@ namespace lignum::server {
 class Evictor {
  public:
   static constexpr Duration kTick = 100 * kMillisecond;
-  // The pause before a horizon is sent again, and between two starts of the cleaner.
+  // The pause before a horizon is sent again.
   static constexpr Duration kRepeat = kSecond;
-  // The pause before the cleaner is started again although the log has not changed.
-  static constexpr Duration kCleanRetry = 30 * kSecond;
   // The pause after a forecast for each unit of its cost. Forecasts then take about 1% of a core.
   static constexpr Duration kPausePerCost = Duration(50);
   // The leader gives up on a horizon after this time, because it may no longer be needed.
@@ -57,7 +54,7 @@ class Evictor {
     const ShardState& state;
     DiskLimit& limit;
     const AgeTracker& ages;
-    LogPurger& purger;
+    LogMaintenance& maintenance;
     Trimmer& trimmer;
     // True if no older section of the shard has records.
     std::function<bool(ShardKey)> is_oldest;
@@ -91,10 +88,9 @@ class Evictor {
 
   // Gives the log its policy. Returns true if the node is above its limit.
   bool report_usage(const DiskLimit::Usage& usage, MonotonicTime now);
-  void watch_limit(const Now& now);
+  void watch_limit(const Now& now, bool starts_known);
   void update_forecast(const Now& now);
   void request_eviction(WallTime horizon, MonotonicTime now);
-  void hurry_cleaner(std::uint64_t disk_bytes, const Now& now);
   // Returns the append time up to which the stream's records may be evicted; nullopt for never.
   [[nodiscard]] std::optional<WallTime> evictable_until(const net::RoutingTable& table,
                                                         StreamId stream, const Now& now) const;
@@ -111,9 +107,6 @@ class Evictor {
   MonotonicTime next_forecast_;
   // SpaceForecast::snapshot_file of the last forecast; 0 if the cleaner has nothing to free.
   Index snapshot_file_needed_;
-  // When the cleaner was last started, and the size of the log at that time.
-  MonotonicTime cleaned_at_;
-  std::uint64_t cleaned_bytes_ = 0;
   // The last horizon that this replica has requested, and when.
   WallTime requested_;
   MonotonicTime requested_at_;

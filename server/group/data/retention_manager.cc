@@ -15,14 +15,12 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "raft/entry.h"
 #include "server/base/env.h"
 #include "server/group/data/trimmer.h"
 #include "server/group/router.h"
 #include "server/group/size_retention_state.h"
 #include "server/group/trim_cause.h"
 #include "server/replica/append_time_clocks.h"
-#include "server/replica/housekeeper.h"
 #include "server/replica/replica.h"
 #include "server/state/meta/compaction_config.h"
 #include "server/state/shard/record_age_tracker.h"
@@ -142,7 +140,6 @@ MonotonicTime RetentionManager::on_timer(const Now& now) {
     ages_.on_tick(now, shortest_ms_);
     check_shards(now);
     trimmer_.on_tick(now);
-    reclaim_space(now);
   }
   return next_tick_;
 }
@@ -172,6 +169,7 @@ void RetentionManager::check_shards(const Now& now) {
     if (const auto trim = check_shard(key, shard, now)) due.push_back(*trim);
   }
   if (due.empty()) return;
+  if (++unconfirmed_ticks_ % (kMinute / kTick) == 0) trimmer_.warn_retention_paused();
   // A longer retention is acknowledged before the leaders on other nodes have copied it to their
   // shards. The confirmation follows the decision, so it sees every change that preceded it
   // (invariant E9).
@@ -200,6 +198,12 @@ std::optional<RetentionManager::DueTrim> RetentionManager::check_shard(ShardKey 
 }
 
 void RetentionManager::trim_confirmed(const std::vector<DueTrim>& due) {
+  // The replica may have been retired meanwhile, and its state freed.
+  if (!replica_.admitting()) return;
+  unconfirmed_ticks_ = 0;
+  const LogId applied = replica_.applied();
+  // After a stall, several confirmations arrive at once. Their trims would use up the reserve.
+  if (applied.term == last_trim_.term && applied.index < last_trim_.index) return;
   const auto table = router_.table();
   for (const DueTrim& trim : due) {
     const net::StreamRoute* const stream = table->find(trim.key.stream);
@@ -212,7 +216,9 @@ void RetentionManager::trim_confirmed(const std::vector<DueTrim>& due) {
     // The reconciler is about to give the shard the new setting, and retention resumes with that.
     if (limit < 0 || limit > trim.limit) continue;
     // A trim that cannot be proposed now is found again by a later tick.
-    if (!trimmer_.trim(trim.key, trim.start, retention_cause(trim.kind, limit))) return;
+    const auto id = trimmer_.trim(trim.key, trim.start, retention_cause(trim.kind, limit));
+    if (!id) return;
+    last_trim_ = *id;
   }
 }
 
@@ -240,28 +246,6 @@ Offset RetentionManager::size_limit_start(ShardKey key, const Shard& shard, cons
   sizes_.report({.key = key, .cut = cut, .size = measure_shard(sizes_.retained(key, limit), view)},
                 limit, now.monotonic);
   return start;
-}
-
-void RetentionManager::reclaim_space(const Now& now) {
-  if (rounds_left_ == 0 || now.monotonic < next_clean_ || replica_.checkpoints().busy()) return;
-  const storage::Log::Usage usage = replica_.log().usage();
-  if (usage.segments < 2 || usage.live_bytes >= usage.bytes) {
-    rounds_left_ = 0;
-    return;
-  }
-  next_clean_ = now.monotonic + kCleanInterval;
-  if (!replica_.snapshot_file_current()) {
-    // A failed checkpoint freed nothing, so its replacement does not count as another round.
-    if (!replica_.checkpoint_failed()) --rounds_left_;
-    replica_.checkpoint();
-    return;
-  }
-  // Nothing was applied since the last snapshot file, and a new one needs a new index.
-  if (!replica_.admitting()) return;
-  if (replica_.space(0, EntryUse::kFreesSpace) != storage::SpaceStatus::kReady) return;
-  Entry closed_time_entry;
-  closed_time_entry.header.kind = EntryKind::kNoOp;
-  if (replica_.propose(std::move(closed_time_entry))) next_clean_ = now.monotonic;
 }
 
 }  // namespace lignum::server

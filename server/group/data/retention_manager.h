@@ -68,18 +68,14 @@ class AgeTracker {
   WallTime led_from_;
 };
 
-// Enforces retention in a data group and reclaims the disk space.
+// Enforces retention in a data group.
 //
 // Owned by a data group; called on its reactor. Once a second it checks some of the group's shards
 // and proposes trims by age or size (the policy is in server/state/shard/retention.h). AgeTracker
-// provides the age of records. The group keeps two snapshot files (copies of its state), and log
-// segments with trimmed records can be deleted only once the older file covers them (D2 in
-// docs/invariants.md). After a trim the manager therefore requests checkpoints, which write new
-// snapshot files, at most once every kCleanInterval, until the log has freed what it can.
+// provides the age of records. LogMaintenance frees the disk space.
 class RetentionManager {
  public:
   static constexpr Duration kTick = kSecond;
-  static constexpr Duration kCleanInterval = 5 * kSecond;
   // Number of shards checked in one tick. The next tick continues after them.
   static constexpr std::size_t kShardsPerTickMax = 1024;
 
@@ -98,14 +94,10 @@ class RetentionManager {
 
   [[nodiscard]] const AgeTracker& ages() const { return ages_; }
 
-  // Reports that a trim or the deletion of a shard was applied, so there may be space to reclaim.
-  void space_freed() { rounds_left_ = kRounds; }
   // Does the checks that are due. Returns the time at which to call on_timer() again.
   MonotonicTime on_timer(const Now& now);
 
  private:
-  // After this many new snapshot files, the older of the two retained files includes a trim.
-  static constexpr int kRounds = 2;
   static constexpr std::int64_t kForever = std::numeric_limits<std::int64_t>::max();
   // A trim that the shard's own copy of the settings calls for.
   struct DueTrim {
@@ -124,7 +116,6 @@ class RetentionManager {
   // Leader only: reports the shard's size if its stream has a limit. Returns the first offset to
   // keep.
   Offset size_limit_start(ShardKey key, const Shard& shard, const Now& now);
-  void reclaim_space(const Now& now);
 
   Replica& replica_;
   const ShardState& state_;
@@ -135,14 +126,15 @@ class RetentionManager {
   Trimmer& trimmer_;
   AgeTracker ages_;
   MonotonicTime next_tick_;
-  MonotonicTime next_clean_;
   // The last shard that was checked.
   std::optional<ShardKey> last_checked_;
   // The shortest retention time or minimum age: of all shards, and of those checked so far in this
   // pass.
   std::int64_t shortest_ms_ = 0;
   std::int64_t shortest_so_far_ms_ = kForever;
-  int rounds_left_ = 0;
+  // The last trim that was proposed, and the ticks with due trims since the last confirmation.
+  LogId last_trim_;
+  std::int64_t unconfirmed_ticks_ = 0;
   Lifetime lifetime_;
 };
 

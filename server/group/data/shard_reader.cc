@@ -339,7 +339,7 @@ void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
       [this, alive = lifetime_.flag(), request, bounds, reserved,
        reply = std::move(reply)](Result<Fetched> fetched) mutable {
         if (!fetched) return reply(refuse(fetched.error()));
-        if (!*alive) return reply(shutting_down());
+        if (!*alive || replica_.retired()) return reply(shutting_down());
         fetched->reserved = reserved;
         finish(request, bounds, std::move(*fetched), std::move(reply));
       });
@@ -362,7 +362,7 @@ void ShardReader::fetch_compacted(const ReadRequest& request, const ShardBounds&
       [this, alive = lifetime_.flag(), request, bounds, reserved,
        reply = std::move(reply)](Result<CompactedRead::Batches> found) mutable {
         if (!found) return reply(refuse(found.error()));
-        if (!*alive) return reply(shutting_down());
+        if (!*alive || replica_.retired()) return reply(shutting_down());
         if (!found->last && !found->error) {
           // Kafka clients would repeat a read without records forever.
           if (request.memory) request.memory->shrink(reserved);
@@ -408,7 +408,7 @@ void ShardReader::search(std::vector<PendingRead> reads) {
         for (PlannedSearch& step : *steps) {
           if (!outcome) {
             step.read.reply(refuse(outcome.error()));
-          } else if (!*alive) {
+          } else if (!*alive || replica_.retired()) {
             step.read.reply(shutting_down());
           } else {
             finish_search(step);

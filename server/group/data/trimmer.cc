@@ -76,6 +76,14 @@ void Trimmer::flush() {
   for (auto& [kind, summary] : summaries_) report(kind, summary);
 }
 
+void Trimmer::warn_retention_paused() const {
+  deps_.env.report(
+      Severity::kWarn,
+      fmt::format("group {}: retention is paused, because this node cannot confirm that its stream "
+                  "settings are current; check group 0 with 'logctl cluster status'",
+                  deps_.group.value()));
+}
+
 void Trimmer::report(TrimCause::Kind kind, Summary& summary) const {
   const bool evicted = kind == TrimCause::Kind::kDiskLimit;
   const auto write = [&](const Deletion& deletion, const std::string& name,

@@ -56,6 +56,8 @@ class Trimmer {
   void on_tick(const Now& now);
   // Reports everything that was not reported yet.
   void flush();
+  // Reports that due trims are waiting for the cluster metadata (invariant E9).
+  void warn_retention_paused() const;
 
  private:
   struct Proposal {

@@ -42,44 +42,51 @@ std::string describe(const storage::TornTail& torn) {
       torn.bytes, torn.file, torn.position, torn.index.value());
 }
 
+storage::SegmentedLogOptions options_to_open(const SegmentStoreOptions& store,
+                                             const OpenLogRequest& request) {
+  storage::SegmentedLogOptions options = store.for_log(
+      {.group = request.group, .incarnation = request.incarnation, .node = request.node});
+  options.background = [&env = request.env](Work work, WorkDone done) {
+    env.run(Pool::kPrepare, std::move(work), std::move(done));
+  };
+  options.ledger = request.ledger;
+  return options;
+}
+
 }  // namespace
+
+storage::SegmentedLogOptions SegmentStoreOptions::for_log(const MakeLogRequest& log) const {
+  storage::SegmentedLogOptions all{.group = log.group,
+                                   .incarnation = log.incarnation,
+                                   .node = log.node,
+                                   .background = {},
+                                   .segment_bytes_min = segment_bytes_min,
+                                   .segment_bytes_max = segment_bytes_max,
+                                   .tail_cache_bytes = tail_cache_bytes,
+                                   .early_flush_bytes = early_flush_bytes,
+                                   .free_bytes_min = free_bytes_min,
+                                   .in_memory_index_bytes = in_memory_index_bytes,
+                                   .search_index_memory_bytes = search_index_memory_bytes};
+  if (log.group != kMetaGroup) {
+    all.search_keys = search_keys;
+    all.column_cache = column_cache;
+    all.compress = compress;
+    all.seal_after = seal_after;
+  }
+  return all;
+}
 
 MakeLog make_segmented_log(const SegmentStoreOptions& options) {
   return [options](storage::Directory& directory, const MakeLogRequest& request) -> Result<void> {
-    return storage::SegmentedLog::create(directory,
-                                         {.group = request.group,
-                                          .incarnation = request.incarnation,
-                                          .node = request.node,
-                                          .background = {},
-                                          .segment_bytes_min = options.segment_bytes_min,
-                                          .segment_bytes_max = options.segment_bytes_max});
+    return storage::SegmentedLog::create(directory, options.for_log(request));
   };
 }
 
 OpenLog open_segmented_log(const SegmentStoreOptions& options) {
   return [options](storage::Directory& directory,
                    const OpenLogRequest& request) -> Result<OpenedLog> {
-    storage::SegmentedLogOptions all{
-        .group = request.group,
-        .incarnation = request.incarnation,
-        .node = request.node,
-        .background =
-            [&env = request.env](Work work, WorkDone done) {
-              env.run(Pool::kPrepare, std::move(work), std::move(done));
-            },
-        .segment_bytes_min = options.segment_bytes_min,
-        .segment_bytes_max = options.segment_bytes_max,
-        .tail_cache_bytes = options.tail_cache_bytes,
-        .early_flush_bytes = options.early_flush_bytes,
-        .in_memory_index_bytes = options.in_memory_index_bytes,
-        .search_index_memory_bytes = options.search_index_memory_bytes};
-    if (request.group != kMetaGroup) {
-      all.search_keys = options.search_keys;
-      all.column_cache = options.column_cache;
-      all.compress = options.compress;
-      all.seal_after = options.seal_after;
-    }
-    TRY_ASSIGN(opened, storage::SegmentedLog::open(directory, all, request.evidence));
+    TRY_ASSIGN(opened, storage::SegmentedLog::open(directory, options_to_open(options, request),
+                                                   request.evidence));
     OpenedLog result{.log = std::move(opened.log), .warnings = std::move(opened.report.warnings)};
     if (opened.report.torn) result.warnings.push_back(describe(*opened.report.torn));
     return result;
@@ -88,13 +95,7 @@ OpenLog open_segmented_log(const SegmentStoreOptions& options) {
 
 BeginRepair repair_segmented_log(const SegmentStoreOptions& options) {
   return [options](storage::Directory& directory, const OpenLogRequest& request) {
-    return storage::LogRepair::begin(directory,
-                                     {.group = request.group,
-                                      .incarnation = request.incarnation,
-                                      .node = request.node,
-                                      .background = {},
-                                      .segment_bytes_min = options.segment_bytes_min,
-                                      .segment_bytes_max = options.segment_bytes_max},
+    return storage::LogRepair::begin(directory, options_to_open(options, request),
                                      request.evidence);
   };
 }
@@ -225,7 +226,8 @@ OpenLogRequest GroupFiles::log_request(storage::LogEvidence evidence) const {
           .incarnation = incarnation(),
           .node = shared_.directory.identity.incarnation,
           .evidence = std::move(evidence),
-          .env = env_};
+          .env = env_,
+          .ledger = shared_.disk_limit.ledger()};
 }
 
 // Completes a rebuild that crashed after the log was switched but before its staged snapshot file

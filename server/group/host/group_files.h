@@ -11,6 +11,7 @@
 // one being appended to.
 
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -33,7 +34,9 @@
 #include "storage/io/file.h"
 #include "storage/log/log.h"
 #include "storage/log/log_repair.h"
+#include "storage/log/segment_preallocator.h"
 #include "storage/log/segmented_log.h"
+#include "storage/log/space_ledger.h"
 #include "storage/node/replica_list.h"
 
 namespace lignum::server {
@@ -63,6 +66,10 @@ struct SegmentStoreOptions {
   bool compress = false;
   // See storage::SegmentedLogOptions::seal_after.
   std::optional<Duration> seal_after{};
+  std::uint64_t free_bytes_min = storage::SpaceOptions().free_bytes_min;
+
+  // Returns the options for one log, without its `background` and the node's `ledger`.
+  [[nodiscard]] storage::SegmentedLogOptions for_log(const MakeLogRequest& log) const;
 };
 
 // Returns the function that creates a log with `options`.

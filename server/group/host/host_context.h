@@ -37,6 +37,7 @@
 #include "storage/io/file.h"
 #include "storage/log/log.h"
 #include "storage/log/log_repair.h"
+#include "storage/log/space_ledger.h"
 #include "storage/node/state_store.h"
 
 namespace lignum::server {
@@ -57,6 +58,8 @@ struct OpenLogRequest {
   storage::LogEvidence evidence;
   // For the log's background work. Must outlive the log.
   Env& env;
+  // The ledger of the node.
+  std::shared_ptr<storage::SpaceLedger> ledger = std::make_shared<storage::SpaceLedger>();
 };
 // Opens a log. `directory` must outlive it.
 using OpenLog =
@@ -94,7 +97,7 @@ struct GroupHostDeps {
   // Memory limits for Kafka-style consumer groups.
   ConsumerLimits consumer_limits{};
   // The longest time until deleted records are removed from a segment that is mostly live
-  // (server/group/data/log_purger.h). Nullopt: they stay there.
+  // (server/group/data/log_maintenance.h). Nullopt: they stay there.
   std::optional<Duration> purge_interval{};
   // The Raft options of every group. The host mixes the node and group IDs into the random seed
   // `raft.seed`. Use a new seed at every start of the node.

@@ -97,6 +97,14 @@ void SnapshotReceiver::pull_nothing() { send({.want = net::SnapshotPull::Want::k
 void SnapshotReceiver::pull() {
   if (!offer_) return;
   const Index last = offer_->last.id.index;
+  if (positioned_) {
+    if (staged_->log->position().id.index == last) staged_->log->close_segment();
+    // The next chunk waits for this, so that only one segment is plain at a time.
+    if (staged_->log->needs_compression()) {
+      return run([staged = staged_] { return staged->log->finish_segment(); }, [this] { pull(); },
+                 Pool::kIdle);
+    }
+  }
   net::SnapshotPull pull;
   if (!positioned_) {
     pull.want = net::SnapshotPull::Want::kPosition;
@@ -165,17 +173,29 @@ void SnapshotReceiver::on_snapshot_file(const net::SnapshotFileChunk& chunk) {
       [this] { pull(); });
 }
 
-void SnapshotReceiver::run(Work work, std::function<void()> then) {
+bool SnapshotReceiver::retries(const Error& error) {
+  if (error.code() == Errc::kOverloaded) return !staged_->log->broken();
+  // A write to the snapshot file may have been partial.
+  if (error.code() != Errc::kNoSpace || staged_->log->broken() || staged_->snapshot_file)
+    return false;
+  // Compressing the unfinished segment may free enough.
+  staged_->log->close_segment();
+  return ++space_retries_ <= kSpaceRetriesMax;
+}
+
+void SnapshotReceiver::run(Work work, std::function<void()> then, Pool pool) {
   busy_ = true;
-  deps_.env.run(Pool::kBackground, std::move(work),
+  compressing_ = pool == Pool::kIdle;
+  deps_.env.run(pool, std::move(work),
                 lifetime_.guard([this, then = std::move(then)](const Result<void>& outcome) {
                   busy_ = false;
                   idle_ticks_ = 0;
                   if (stopped_) return drop_all();
-                  if (!outcome && outcome.error().code() != Errc::kOverloaded) {
-                    give_up(outcome.error());
-                  } else if (outcome) {
+                  if (outcome) {
+                    space_retries_ = 0;
                     then();
+                  } else if (!retries(outcome.error())) {
+                    give_up(outcome.error());
                   }
                   if (busy_ || !next_offer_) return;
                   const net::SnapshotOffer next = *next_offer_;
@@ -327,7 +347,17 @@ void SnapshotReceiver::stop() {
   stopped_ = true;
   offer_.reset();
   next_offer_.reset();
-  if (!busy_) drop_all();
+  if (!busy_) return drop_all();
+  if (!compressing_ || !staged_->log) return;
+  // A repair, which may need this space, waits for the background pool but not for the idle pool.
+  staged_->log->cancel();
+  deps_.env.run(
+      Pool::kBackground,
+      [staged = std::exchange(staged_, std::make_shared<Staged>())]() -> Result<void> {
+        staged->log->discard_finished();
+        return {};
+      },
+      [](const Result<void>&) {});
 }
 
 }  // namespace lignum::server

@@ -59,6 +59,10 @@ class SnapshotReceiver {
   // After this many Raft ticks without a message the transfer is abandoned. The staged part of the
   // log is kept.
   static constexpr std::uint32_t kGiveUpTicks = 200;
+  // How often in a row a chunk is requested again because there was no disk space for it.
+  // Compression often frees some, but a snapshot that cannot fit must give its space back to the
+  // other groups.
+  static constexpr std::uint32_t kSpaceRetriesMax = 30;
 
   struct Deps {
     GroupId group;
@@ -132,7 +136,9 @@ class SnapshotReceiver {
   void send(net::SnapshotPull pull);
   void begin_at(const storage::LogPosition& after);
   // Runs `work` on the staged files, then `then`. Gives up if `work` fails.
-  void run(Work work, std::function<void()> then);
+  void run(Work work, std::function<void()> then, Pool pool = Pool::kBackground);
+  // Returns true if the step that has failed with `error` is to be repeated by tick().
+  [[nodiscard]] bool retries(const Error& error);
   void verify();
   [[nodiscard]] static Result<void> check(Staged& staged, const Deps& deps,
                                           const net::SnapshotOffer& offer);
@@ -151,8 +157,11 @@ class SnapshotReceiver {
   bool positioned_ = false;
   Index received_;
   bool busy_ = false;
+  // True if the running work, or else the last, is on the idle pool.
+  bool compressing_ = false;
   bool stopped_ = false;
   std::uint32_t idle_ticks_ = 0;
+  std::uint32_t space_retries_ = 0;
   std::shared_ptr<Installing> installing_;
   std::uint64_t installed_ = 0;
   Lifetime lifetime_;

@@ -59,6 +59,7 @@ std::optional<ShardKey> shard_of_command(Bytes payload) {
   if (command.has_seal()) return key_of(command.seal());
   if (command.has_grow()) return key_of(command.grow());
   if (command.has_erase()) return key_of(command.erase());
+  if (command.has_begin_compaction()) return key_of(command.begin_compaction());
   if (command.has_end_compaction()) return key_of(command.end_compaction());
   if (command.has_take()) return key_of(command.take().open());
   return std::nullopt;

@@ -145,7 +145,7 @@ struct Shard {
 // Ends the gap. Its length is the amount by which `wall_ahead` has grown across the outage.
 [[nodiscard]] Payload encode_close_gap(Duration wall_ahead);
 // Returns the shard that this payload trims, drops, seals, takes, erases records of, announces more
-// shards in or ends a compaction of. Returns nullopt for other commands.
+// shards in, or begins or ends a compaction of. Returns nullopt for other commands.
 [[nodiscard]] std::optional<ShardKey> shard_of_command(Bytes payload);
 
 // The state machine of a data group: the applied state of its shards.

@@ -249,7 +249,7 @@ TEST_F(CorruptionTest, FullDiskReportsRequiredSpaceAndRecovers) {
   ASSERT_EQ(code_of(answer), Errc::kNoSpace);
   EXPECT_THAT(answer->response.failure().message(),
               AllOf(HasSubstr("groups/1"), HasSubstr("bytes are free"),
-                    HasSubstr("needs 131072 and 16777216 must stay free")));
+                    HasSubstr("131072 are needed and 17039360 must stay free")));
   EXPECT_TRUE(state().disk_full);
   EXPECT_THAT(state().status.error, HasSubstr("no-space"));
   cell.disk->set_capacity(kNoLimit);

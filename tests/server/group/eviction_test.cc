@@ -337,17 +337,57 @@ TEST_F(EvictionTest, FullDiskRecoversOnceRecordsAreOldEnough) {
   EXPECT_EQ(start("orders"), 0U);
 }
 
+TEST_F(EvictionTest, SlowCompressionPacesAppends) {
+  enable_compression();
+  for (const std::size_t distance : {0U, 1U}) {
+    SCOPED_TRACE(distance == 0 ? "leader" : "follower");
+    clients.reset();
+    serve(3);
+    create("app", 0);
+    const std::size_t slow = (leader() + distance) % 3;
+    const Term term = cluster->status_of(slow, kGroup).term;
+    cluster->node(slow).world.slow(Pool::kIdle, 3 * kSecond);
+    set_limit(kLimit / 2, slow);
+    for (int i = 0; i < 450; ++i) {
+      append("app", 1);
+      advance(10 * kMillisecond);
+      // A follower admits a message of 1 MiB at once, and prepares a segment for the next one.
+      ASSERT_LE(used(slow), kLimit / 2 + (3 + 6 * distance) * kSegment);
+    }
+    advance(kMinute);
+    EXPECT_EQ(logged("slowing appends", slow), 1);
+    EXPECT_EQ(start("app"), 0U);
+    EXPECT_EQ(cluster->status_of(slow, kGroup).term, term);
+    EXPECT_EQ(cluster->status_of(slow, kGroup).applied,
+              cluster->status_of(leader(), kGroup).applied);
+  }
+}
+
+TEST_F(EvictionTest, SlowCompressionDoesNotFillADiskWithoutLimit) {
+  enable_compression();
+  store.segment_bytes_min = kSegment / 2;
+  serve();
+  create("app", kNever);
+  cluster->node(0).world.slow(Pool::kIdle, kSecond);
+  const auto& disk = cluster->cell(0).disk;
+  disk->set_capacity(disk->used_bytes() + store.free_bytes_min + 12 * kSegment);
+  for (int i = 0; i < 600 && !HasFailure(); ++i) {
+    append("app", 1);
+    advance(10 * kMillisecond);
+  }
+}
+
 TEST_F(EvictionTest, SlowCompressionWarnsAndEvictsNothing) {
   enable_compression();
   serve();
   create("app", 0);
   cluster->node(0).world.slow(Pool::kIdle, kHour);
-  set_limit(kLimit);
   append("app", 1000);
+  set_limit(kLimit);
   advance(kRound);
   EXPECT_GT(used(), 2 * kLimit);
   EXPECT_EQ(limit().status().warning, "");
-  advance(DiskLimit::kBacklogDelay);
+  advance(DiskLimit::kExcessDelay);
   EXPECT_THAT(limit().status().warning, HasSubstr("not compressed yet"));
   EXPECT_EQ(logged("not compressed yet"), 1);
 
@@ -375,9 +415,9 @@ TEST_F(EvictionTest, DiskThatIsFullOfPlainSegmentsIsCompressed) {
   serve();
   create("app", 0);
   cluster->node(0).world.slow(Pool::kIdle, kHour);
-  set_limit(kLimit);
   cluster->cell(0).disk->set_capacity(64 * kSegment + 2 * kLimit);
   ASSERT_NO_FATAL_FAILURE(fill_disk("app"));
+  set_limit(kLimit);
   cluster->node(0).world.slow(Pool::kIdle, Duration::zero());
   advance(kRound);
   EXPECT_EQ(try_append("app"), Errc{});
@@ -433,7 +473,7 @@ TEST_F(EvictionTest, RestartEvictsNothingEvenIfCompressionWasTurnedOff) {
   }
 }
 
-TEST_F(EvictionTest, SnapshotEvictsNothing) {
+TEST_F(EvictionTest, SnapshotNeedsOnlyTheCompressedSizeAndEvictsNothing) {
   enable_compression();
   serve(3);
   create("app", 0);
@@ -444,14 +484,40 @@ TEST_F(EvictionTest, SnapshotEvictsNothing) {
   erase("app", 0);
   advance(3 * kRound);
   restart(away);
-  cluster->node(away).world.slow(Pool::kIdle, kHour);
+  // The records take 40 segments without compression.
+  const auto& disk = cluster->cell(away).disk;
+  disk->set_capacity(disk->used_bytes() + 2 * store.free_bytes_min + 8 * kSegment);
   set_limit(kLimit, away);
   advance(kRound);
   ASSERT_EQ(logged("is installed", away), 1);
-  EXPECT_GT(used(away), 2 * kLimit);
-  cluster->node(away).world.slow(Pool::kIdle, Duration::zero());
-  advance(kRound);
   EXPECT_LT(used(away), kLimit);
+  EXPECT_EQ(start("app"), 0U);
+}
+
+TEST_F(EvictionTest, CopyOfACompactionEvictsNothing) {
+  serve();
+  create("app", 0);
+  create("table", kNever);
+  append("app", 130);
+  append("table", 150);
+  set_limit(kLimit);
+  cluster->node(0).world.slow(Pool::kRead, 500 * kMillisecond);
+  wire::Request request;
+  request.mutable_change_stream()->set_name("table");
+  for (const auto& [name, value] :
+       {std::pair("cleanup.policy", "compact"), std::pair("max.compaction.lag.ms", "100")}) {
+    wire::ConfigEntry& entry = *request.mutable_change_stream()->add_config();
+    entry.set_name(name);
+    entry.set_value(value);
+  }
+  ASSERT_TRUE(ask_meta(request).response.has_change_stream());
+  std::uint64_t peak = 0;
+  for (int i = 0; i < 200; ++i) {
+    advance(100 * kMillisecond);
+    if (usage().accounts.temporary > 0) peak = std::max(peak, used());
+  }
+  EXPECT_GT(peak, kLimit + kSegment);
+  EXPECT_LE(used(), kLimit);
   EXPECT_EQ(start("app"), 0U);
 }
 
@@ -479,8 +545,7 @@ TEST_F(EvictionTest, CleaningWithoutLimitDoesNotExpandTheLog) {
   expect_cleaning_waits_for_compression();
 }
 
-// A copy of a compressed segment is plain, and so many times larger.
-TEST_F(EvictionTest, FewCopiesOfCompressedSegmentsArePlainAtOnce) {
+TEST_F(EvictionTest, EvictionDoesNotExpandTheLog) {
   enable_compression();
   serve();
   create("orders", kNever);
@@ -659,10 +724,42 @@ TEST(DiskLimitTest, BacklogOfSilentGroupEvictsNothingFromOthers) {
   for (const std::uint64_t backlog : {0U, 80U}) {
     DiskLimit limit;
     limit.set({.limit = 100});
-    static_cast<void>(limit.report_usage(kSilent, {.bytes = 90, .backlog_bytes = backlog}, 2, {}));
+    static_cast<void>(
+        limit.report_usage(kSilent, {.bytes = 101, .compressible_bytes = backlog}, 2, {}));
+    limit.report_forecast(kSilent, {.accounts = {.live = 101 - backlog, .backlog = backlog}}, {});
     ASSERT_TRUE(limit.report_usage(kGroup, {.bytes = 50}, 2, later).above_limit);
-    limit.report_forecast(kGroup, {.disk_bytes = 50, .steps = {{.bytes = 50}}}, later);
+    limit.report_forecast(kGroup, {.accounts = {.live = 50}, .steps = {{.bytes = 50}}}, later);
     EXPECT_EQ(limit.horizon(kGroup).has_value(), backlog == 0);
+    EXPECT_TRUE(limit.ledger()->admits_records());
+  }
+}
+
+TEST(DiskLimitTest, WorkInProgressCountsOnlyIfTheFileSystemCannotHoldIt) {
+  constexpr std::uint64_t kGiB = std::uint64_t{1} << 30;
+  const storage::SpaceForecast copy{.accounts = {.live = 7 * kGiB, .temporary = 4 * kGiB}};
+  const storage::SpaceForecast rewrites{.accounts = {.live = 11 * kGiB},
+                                        .unmeasured_bytes = 4 * kGiB};
+  for (storage::SpaceForecast forecast : {copy, rewrites}) {
+    forecast.steps = {{.bytes = kGiB}};
+    for (const std::uint64_t capacity : {11 * kGiB, 12 * kGiB}) {
+      DiskLimit limit;
+      limit.set({.limit = 8 * kGiB, .capacity = capacity});
+      ASSERT_TRUE(limit.report_usage(kGroup, {.bytes = 11 * kGiB}, 1, {}).above_limit);
+      limit.report_forecast(kGroup, forecast, {});
+      EXPECT_EQ(limit.horizon(kGroup).has_value(), capacity == 11 * kGiB);
+    }
+  }
+}
+
+TEST(DiskLimitTest, CopyCountsOnceTheDiskHasStayedFull) {
+  DiskLimit limit;
+  limit.set({.limit = 100});
+  for (const Duration elapsed : {Duration(), kSecond, DiskLimit::kWarningDelay}) {
+    const MonotonicTime now(elapsed);
+    ASSERT_TRUE(limit.report_usage(kGroup, {.bytes = 120, .disk_full = true}, 1, now).above_limit);
+    limit.report_forecast(
+        kGroup, {.accounts = {.live = 90, .temporary = 30}, .steps = {{.bytes = 50}}}, now);
+    EXPECT_EQ(limit.horizon(kGroup).has_value(), elapsed == DiskLimit::kWarningDelay);
   }
 }
 

@@ -279,12 +279,13 @@ class SearchedLog : public ::testing::Test {
     }
   }
   void run_idle_jobs() {
+    static MonotonicTime now;
     // The first call only measures how fast the active segment fills.
     for (int looks = 0; looks < 2;) {
-      const auto job = world.log().take_idle(world.log().durable());
+      const auto job = world.log().take_idle(world.log().durable(), now += kSecond);
       looks += job == nullptr ? 1 : 0;
       if (job == nullptr) continue;
-      ASSERT_TRUE(job->run() && job->publish() && world.log().complete_idle(*job, {}));
+      ASSERT_TRUE(job->run() && job->publish() && world.log().complete_idle(*job, {}, {}));
     }
   }
   // Uses few kinds of records, so that most tokens are absent.

@@ -6,10 +6,10 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 #include <initializer_list>
 #include <map>
 #include <memory>
-#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -32,6 +32,10 @@
 #include "storage/log/log_position.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
+#include "storage/log/segment_preallocator.h"
+#include "storage/log/segment_remover.h"
+#include "storage/log/segmented_log.h"
+#include "storage/log/space_ledger.h"
 #include "storage/log/staged_log.h"  // IWYU pragma: keep
 #include "storage/verify/verify.h"
 #include "storage/verify/verify_report.h"
@@ -56,15 +60,10 @@ void enable_idle_jobs(LogFixture& world) {
                                          columns::RecordKeys& /*keys*/) {};
 }
 
-Result<void> finish(Log& log, IdleJob& job, Result<void> outcome) {
-  if (outcome) outcome = job.publish();
-  static_cast<void>(log.complete_idle(job, outcome));
-  return outcome;
-}
-
 // Stops at the first failure.
 Result<void> run_idle_jobs(Log& log) {
-  while (const auto job = log.take_idle(log.durable())) TRY(finish(log, *job, job->run()));
+  while (const auto job = log.take_idle(log.durable(), kAfterBackoff))
+    TRY(finish_idle(log, *job, job->run()));
   return {};
 }
 
@@ -137,7 +136,7 @@ TEST(CompressedSegmentTest, PreservesBytesAndPositions) {
     const std::size_t at = random.below(log.plain.size());
     std::vector<std::byte> some(random.below(i % 10 == 0 ? 1'500'000 : 3000));
     some.resize(*(*file)->read_at(at, some));
-    ASSERT_TRUE(std::ranges::equal(some, std::span(log.plain).subspan(at, some.size()))) << at;
+    ASSERT_TRUE(some.empty() || std::memcmp(some.data(), &log.plain[at], some.size()) == 0) << at;
   }
   EXPECT_EQ(difference(log.world.log(), log.world.model), "");
   // Retention must not depend on whether a replica has compressed its segments.
@@ -148,7 +147,7 @@ TEST(CompressedSegmentTest, PreservesBytesAndPositions) {
                                   log.disk.contents(kFirst).size() + after.search_index_bytes);
   ASSERT_TRUE(log.world.open());
   EXPECT_EQ(log.world.log().usage().disk_bytes, after.disk_bytes);
-  EXPECT_EQ(log.world.log().take_idle(log.world.log().durable()), nullptr);
+  EXPECT_EQ(log.world.log().take_idle(log.world.log().durable(), MonotonicTime(kSecond)), nullptr);
 }
 
 TEST(CompressedSegmentTest, IncompressibleSegmentIsLeftAlone) {
@@ -158,12 +157,12 @@ TEST(CompressedSegmentTest, IncompressibleSegmentIsLeftAlone) {
   EXPECT_EQ(log.world.log().usage().waiting_segments, 0U);
   // The disk limit must count it at once after a restart.
   ASSERT_TRUE(log.world.open());
-  EXPECT_EQ(log.world.log().backlog_bytes(), 0U);
+  EXPECT_EQ(log.world.log().usage().accounts.backlog, 0U);
 }
 
 TEST(CompressedSegmentTest, WaitsWhileEntriesMayBeTruncated) {
   Sealed log;
-  EXPECT_EQ(log.world.log().take_idle(Index(3)), nullptr);
+  EXPECT_EQ(log.world.log().take_idle(Index(3), {}), nullptr);
 }
 
 TEST(CompressedSegmentTest, RetriesAfterLowDiskSpace) {
@@ -187,62 +186,142 @@ void seal_segments(LogFixture& world, std::initializer_list<int> kept) {
   }
 }
 
-// Drops shard 1, and runs one cleaning job.
-Result<void> clean_once(Log& log) {
-  log.set_shard_start(shard_key(1), Offset(1'000'000), Index(0));
-  auto job = log.take_clean(log.durable());
-  if (job == nullptr) return fail(Errc::kNotFound, "nothing to clean");
-  Result<void> outcome = job->run();
-  log.complete_clean(std::move(job), outcome.has_value());
-  return outcome;
-}
-
-TEST(CompressedSegmentTest, CopiesThatDoNotFitDoNotBlockASmallerOne) {
-  Sealed log;
-  log.disable_compression();
-  seal_segments(log.world, {12, 12, 12, 12, 12, 1});
-  const std::uint64_t before = log.world.log().usage().bytes;
-  log.disk.set_capacity(log.disk.used_bytes() + log.world.options.free_bytes_min / 2 + (24 << 10));
-  ASSERT_TRUE(clean_once(log.world.log()));
-  EXPECT_LT(log.world.log().usage().bytes, before);
-}
-
-TEST(CompressedSegmentTest, SegmentIsNotExpandedWithoutRoomToCompressItAgain) {
-  Sealed log(1);
-  seal_segments(log.world, {12});
-  ASSERT_TRUE(run_idle_jobs(log.world.log()));
-  log.disk.set_capacity(log.disk.used_bytes() + log.world.options.free_bytes_min / 2 + (64 << 10));
-  EXPECT_EQ(clean_once(log.world.log()).error().code(), Errc::kNoSpace);
-}
-
-TEST(CompressedSegmentTest, CleanerThatLackedSpaceResumesAfterCompression) {
-  Sealed log(1);
-  seal_segments(log.world, {12});
-  log.disk.set_capacity(log.disk.used_bytes() + log.world.options.free_bytes_min / 2 + (16 << 10));
-  ASSERT_EQ(clean_once(log.world.log()).error().code(), Errc::kNoSpace);
-  EXPECT_FALSE(log.world.log().cleaner_can_resume());
-  ASSERT_TRUE(run_idle_jobs(log.world.log()));
-  EXPECT_TRUE(log.world.log().cleaner_can_resume());
-  EXPECT_TRUE(clean_once(log.world.log()));
-}
-
-TEST(CompressedSegmentTest, CopiesAndNewSegmentsTakeTurns) {
-  Sealed fixture(1);
-  Log& log = fixture.world.log();
-  seal_segments(fixture.world, {12, 12, 12, 12, 12, 12});
-  ASSERT_TRUE(run_idle_jobs(log));
-  ASSERT_TRUE(clean_once(log));
-  seal_segments(fixture.world, {100, 100, 100, 100});
-  ASSERT_FALSE(clean_once(log));
-  EXPECT_FALSE(log.cleaner_can_resume());
-  const std::uint64_t before = log.usage().disk_bytes;
-  for (int i = 0; i < 2; ++i) {
-    const auto job = log.take_idle(log.durable());
-    ASSERT_TRUE(finish(log, *job, job->run()));
+// A compressed log in which the segments after the first are due for a rewrite.
+struct Sparse : Sealed {
+  Sparse(std::initializer_list<int> kept) : Sealed(1) {
+    seal_segments(world, kept);
+    EXPECT_TRUE(run_idle_jobs(log));
+    log.set_shard_start(shard_key(1), world.model.starts[shard_key(1)] = Offset(1'000'000),
+                        Index(0));
+    EXPECT_EQ(log.take_clean(log.durable()), nullptr);
   }
-  // Two copies would have saved less than this, and two new segments would not let it continue.
-  EXPECT_LT(log.usage().disk_bytes, before - (128 << 10));
-  EXPECT_TRUE(log.cleaner_can_resume());
+  Result<void> run_one_job() {
+    const auto job = log.take_idle(log.durable(), kAfterBackoff);
+    return job ? finish_idle(log, *job, job->run()) : fail(Errc::kNotFound, "no job");
+  }
+  void run_cleaning_jobs() {
+    while (auto job = log.take_clean(log.durable())) {
+      ASSERT_TRUE(job->run());
+      log.complete_clean(std::move(job), true);
+    }
+  }
+
+  SegmentedLog& log = world.log();
+};
+
+TEST(RewriteTest, CopyEntersTheLogCompressed) {
+  Sparse fixture({12});
+  const Log::Usage before = fixture.log.usage();
+  ASSERT_TRUE(fixture.run_one_job());
+  EXPECT_GT(fixture.world.options.ledger->reserved_bytes(), 0U);
+  fixture.run_cleaning_jobs();
+  const Log::Usage after = fixture.log.usage();
+  EXPECT_LT(after.bytes, before.bytes);
+  EXPECT_LE(after.disk_bytes, before.disk_bytes);
+  EXPECT_EQ(after.accounts.backlog, 0U);
+  EXPECT_EQ(after.accounts.total(), fixture.log.disk_bytes());
+  EXPECT_EQ(fixture.world.options.ledger->reserved_bytes(), 0U);
+  EXPECT_EQ(fixture.difference_on(*fixture.disk.clone()), "");
+}
+
+TEST(RewriteTest, RunsOnADiskThatAppendsHaveFilled) {
+  Sparse fixture({12, 12, 12});
+  // Without the margin, only the work space is left for the rewrites.
+  fixture.world.options.free_bytes_min = 0;
+  ASSERT_TRUE(fixture.world.open());
+  fixture.world.byte_values = 256;
+  fixture.disk.set_capacity(fixture.disk.used_bytes() + (512 << 10) + (40 << 10));
+  while (fixture.world.append_to(shard_key(0), 3000)) ASSERT_TRUE(fixture.world.flush());
+  Log& log = fixture.world.log();
+  ASSERT_TRUE(clean_log(log, log.durable()));
+  EXPECT_EQ(log.usage().wasteful_segments, 0U);
+}
+
+TEST(RewriteTest, FailingSegmentBacksOffAlone) {
+  Sparse fixture({1, 12, 12});
+  fixture.disk.fail({.op = DiskOp::kOpen,
+                     .span = jepsen::FaultSpan::kUntilCleared,
+                     .path_part = segment_file_name(SegmentId(2))});
+  ASSERT_FALSE(fixture.run_one_job());
+  ASSERT_TRUE(clean_log(fixture.log, fixture.log.durable(), MonotonicTime(kSecond)));
+  EXPECT_EQ(fixture.log.usage().wasteful_segments, 1U);
+  fixture.disk.clear_faults();
+  ASSERT_TRUE(clean_log(fixture.log, fixture.log.durable()));
+  EXPECT_EQ(fixture.log.usage().wasteful_segments, 0U);
+}
+
+TEST(RewriteTest, TakesTurnsWithCompression) {
+  Sparse fixture({12, 12, 12, 12});
+  seal_segments(fixture.world, {100, 100, 100, 100});
+  const Log::Usage before = fixture.log.usage();
+  for (int i = 0; i < 4; ++i) {
+    ASSERT_TRUE(fixture.run_one_job());
+    fixture.run_cleaning_jobs();
+  }
+  EXPECT_EQ(fixture.log.usage().wasteful_segments, before.wasteful_segments - 2);
+  EXPECT_EQ(fixture.log.usage().waiting_segments, before.waiting_segments - 2);
+}
+
+TEST(RewriteTest, CopyOfADeletedSegmentIsDiscarded) {
+  Sparse fixture({12});
+  const auto job = fixture.log.take_idle(fixture.log.durable(), {});
+  const Result<void> outcome = job->run();
+  for (const std::uint32_t shard : {0U, 2U})
+    fixture.log.set_shard_start(shard_key(shard), Offset(1'000'000), Index(0));
+  fixture.run_cleaning_jobs();
+  ASSERT_TRUE(finish_idle(fixture.log, *job, outcome));
+  EXPECT_FALSE(fixture.log.has_rewrite_to_install());
+  EXPECT_EQ(fixture.log.usage().segments, 1U);
+  EXPECT_THAT(unfinished_files(fixture.disk), IsEmpty());
+}
+
+TEST(RewriteTest, PowerFailureAtAnyCallLosesNothing) {
+  for (std::uint64_t call = 1;; ++call) {
+    Sparse fixture({12});
+    fixture.disk.crash_at(fixture.disk.operations() + call);
+    static_cast<void>(clean_log(fixture.log, fixture.log.durable()));
+    for_each_crash_image(fixture.disk, [&](const std::unique_ptr<SimDisk>& after) {
+      EXPECT_EQ(fixture.difference_on(*after), "") << "call " << call;
+      EXPECT_THAT(unfinished_files(*after), IsEmpty());
+    });
+    if (fixture.disk.crashed() && !HasFailure()) continue;
+    EXPECT_GT(call, 15U);
+    break;
+  }
+}
+
+TEST(SpaceLedgerTest, FollowerStoresWhatALeaderWouldRefuse) {
+  Sealed log;
+  log.disk.set_capacity(log.disk.used_bytes() + log.world.options.free_bytes_min);
+  while (log.world.append_to(shard_key(0), 3000)) ASSERT_TRUE(log.world.flush());
+  ASSERT_EQ(log.world.log().space(4000), SpaceStatus::kNoSpace);
+  log.world.log().expect_replicated(4000);
+  EXPECT_EQ(log.world.log().space(4000), SpaceStatus::kReady);
+}
+
+TEST(SegmentRemoverTest, MissingFileIsNoFailureEvenWithAReader) {
+  SimDisk disk;
+  const auto directory = disk.root();
+  const std::vector<SegmentPtr> owners(
+      2, std::make_shared<Segment>(SegmentOwner(), SegmentRecord(), *directory));
+  SegmentRemover remover(*directory);
+  remover.remove(owners.front());
+  EXPECT_EQ(remover.failed(), 0U);
+}
+
+TEST(SpaceLedgerTest, SpaceIsPromisedOnlyOnce) {
+  SimDisk disk({.capacity_bytes = 1000});
+  const auto directory = disk.root();
+  const SegmentedLogOptions options{.segment_bytes_max = 100, .free_bytes_min = 20};
+  Reservation first = options.reservation(SpaceUse::kRecords);
+  Reservation second = options.reservation(SpaceUse::kRecords);
+  Reservation rewrite = options.reservation(SpaceUse::kRewrite);
+  ASSERT_TRUE(first.ensure(*directory, 700));
+  EXPECT_FALSE(second.ensure(*directory, 81));
+  // The work space is for this, so the appends lose nothing by it.
+  EXPECT_TRUE(rewrite.ensure(*directory, 200));
+  EXPECT_TRUE(second.ensure(*directory, 80));
+  EXPECT_EQ(options.ledger->reserved_bytes(), 980U);
 }
 
 TEST(CompressedSegmentTest, CorruptSegmentIsNotCompressed) {
@@ -252,7 +331,7 @@ TEST(CompressedSegmentTest, CorruptSegmentIsNotCompressed) {
   log.disk.flip(kFirst, 20'000, 1);
   EXPECT_EQ(run_idle_jobs(log.world.log()).error().code(), Errc::kCorrupt);
   EXPECT_FALSE(segment_on(log.disk, kFirst).second);
-  EXPECT_EQ(log.world.log().take_idle(log.world.log().durable()), nullptr);
+  EXPECT_EQ(log.world.log().take_idle(log.world.log().durable(), MonotonicTime(kSecond)), nullptr);
 }
 
 TEST(CompressedSegmentTest, APowerFailureAtAnyCallLosesNothing) {
@@ -341,7 +420,7 @@ TEST(CompressedSegmentTest, SegmentRemovedDuringJobLeavesNoFiles) {
     Sealed sealed;
     if (round % 2 == 1) sealed.disable_compression();
     Log& log = sealed.world.log();
-    auto job = log.take_idle(log.durable());
+    auto job = log.take_idle(log.durable(), {});
     const auto remove_segment = [&](int step) {
       if (step != round / 2 % 3) return;
       if (round < 6) {
@@ -369,7 +448,7 @@ TEST(CompressedSegmentTest, SegmentRemovedDuringJobLeavesNoFiles) {
     remove_segment(1);
     if (outcome) outcome = job->publish();
     remove_segment(2);
-    EXPECT_TRUE(log.complete_idle(*job, outcome));
+    EXPECT_TRUE(log.complete_idle(*job, outcome, {}));
     for (const auto& file : sealed.disk.files())
       EXPECT_FALSE(file.path.starts_with(kFirst.substr(0, 16))) << file.path;
   }

@@ -29,6 +29,7 @@
 #include "storage/log/log.h"
 #include "storage/log/log_position.h"
 #include "storage/log/log_repair.h"
+#include "storage/log/manifest.h"
 #include "storage/log/segmented_log.h"
 #include "tests/storage/crash_images.h"
 #include "tests/storage/log/repair_fixture.h"
@@ -521,6 +522,28 @@ TEST(LogRepair, EntriesAfterStateStayReadableAfterHole) {
   EXPECT_EQ(world.log().last(), log.last.id);
   EXPECT_EQ(world.log().first_index(), state.id.index.next());
   EXPECT_EQ(world.log().id_at(state.id.index), state.id);
+}
+
+TEST(LogRepair, RebuildKeepsTheIntactSegmentsThatTheLocalStateCovers) {
+  const SampleLog log;
+  IntactSource source(*log.disk);
+  const auto disk = log.disk->clone();
+  const auto root = disk->root();
+  const std::vector<std::string> paths = segments_of(*disk);
+  const LogPosition state = read_manifest(*root).value().manifest.segments.front().after;
+  const LogEvidence evidence{
+      .index = state.id.index, .source = "the checkpoint", .position = state};
+  disk->flip(paths.at(2), 10'000, 1);
+  const auto rebuild = LogRepair::begin(*root, log_options(), evidence).value();
+  ASSERT_TRUE(rebuild->advance().value());
+  ASSERT_TRUE(rebuild->begin_rebuild(log.last));
+  while (const auto missing = rebuild->advance().value()) {
+    ASSERT_GE(missing->after.id.index, state.id.index);
+    ASSERT_EQ(rebuild->add(source(*missing).value()), LogRepair::Added::kTaken);
+  }
+  EXPECT_EQ(root->exists(paths.at(0)), true);
+  EXPECT_EQ(root->exists(paths.at(1)), false);
+  EXPECT_EQ(difference_of(*disk, log), "");
 }
 
 // The length of the log in a missing file is unknown.

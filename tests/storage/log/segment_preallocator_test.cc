@@ -35,11 +35,11 @@ class Bench {
                                                        .segments = {}});
     EXPECT_TRUE(manifest.has_value());
     preparation = std::make_shared<SegmentPreallocator>(
-        *directory_, std::move(*manifest), runner_,
+        *directory_, std::move(*manifest), SegmentedLogOptions{.background = runner_},
         SegmentPreallocator::Plan{.id = SegmentId(1),
                                   .bytes = kBytes,
                                   .blocks = SegmentPreallocator::Blocks::kZeroed,
-                                  .free_bytes_min = 0,
+
                                   .file_name = "1.seg"},
         [this](Result<void> outcome) { ended = std::move(outcome); });
   }

@@ -20,6 +20,7 @@
 #include "jepsen/sim/env/sim_disk.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/io/file.h"
@@ -53,13 +54,7 @@ class Segmented : public ::testing::Test {
     world_.model.starts[shard] = start;
     world_.log().set_shard_start(shard, start, Index(0));
   }
-  bool clean() {
-    auto job = world_.log().take_clean(world_.log().durable());
-    if (job == nullptr) return false;
-    const bool ok = job->run().has_value();
-    world_.log().complete_clean(std::move(job), ok);
-    return ok;
-  }
+  bool clean() { return clean_log(world_.log(), world_.log().durable()).value_or(false); }
   // Expects open() to fail with a corruption error that names `file`, without modifying the disk.
   void expect_refused(const std::string& file) {
     const auto before = disk_.contents(file);
@@ -219,7 +214,7 @@ class Cleaning : public Segmented {
 TEST_F(Cleaning, OnAFullDiskFreesWhatNeedsNoCopy) {
   // Leave just enough space for the manifest.
   disk_.set_capacity(disk_.used_bytes() + 4 * kBlockBytes);
-  EXPECT_TRUE(clean());
+  EXPECT_FALSE(clean());
   EXPECT_EQ(world_.log().usage().segments, 3U);
   // The freed space is below the node's minimum, so it is not used for rewriting segments.
   EXPECT_FALSE(clean());
@@ -241,7 +236,9 @@ TEST_F(Cleaning, MissingSpareManifestBlocksAppendsNotFlushes) {
               .error = Errc::kTooManyFiles,
               .span = jepsen::FaultSpan::kUntilCleared,
               .path_part = kManifestSpareName});
-  ASSERT_TRUE(clean());
+  // The deletion succeeds, but the rewrite that follows cannot be installed.
+  ASSERT_FALSE(clean());
+  ASSERT_EQ(world_.log().usage().segments, 3U);
   for (int i = 0; i < 100 && world_.append_to(shard_key(1), 5000); ++i) {
     ASSERT_TRUE(world_.flush().has_value());
   }
@@ -260,7 +257,8 @@ TEST_F(Cleaning, UnreadableSegmentDoesNotBlockOthers) {
               .span = jepsen::FaultSpan::kUntilCleared,
               .path_part = bad});
   const std::uint64_t before = world_.log().usage().bytes;
-  EXPECT_TRUE(clean());
+  EXPECT_FALSE(clean());
+  EXPECT_TRUE(clean_log(world_.log(), world_.log().durable(), MonotonicTime(kSecond)));
   EXPECT_EQ(world_.log().usage().segments, 3U);
   const std::uint64_t left = world_.log().usage().bytes;
   EXPECT_LT(left + log_options().segment_bytes_min, before);

@@ -153,10 +153,7 @@ TEST(VerifyTest, RecognizesTruncatedEntriesAndSkips) {
     for (std::uint32_t shard = 0; shard < 2; ++shard) {
       log.set_shard_start(shard_key(shard), Offset(UINT64_MAX), Index(0));
     }
-    auto job = log.take_clean(log.durable());
-    if (job == nullptr) continue;
-    ASSERT_TRUE(job->run().has_value());
-    log.complete_clean(std::move(job), true);
+    ASSERT_TRUE(clean_log(log, log.durable()));
   }
 }
 
@@ -444,10 +441,7 @@ TEST(VerifyTest, ReportsCleanedLogWithoutSnapshotFile) {
     world.write_snapshot_file(world.log().log().durable());
     SegmentedLog& log = world.log().log();
     log.set_shard_start(shard_key(0), Offset(UINT64_MAX), Index(0));
-    auto job = log.take_clean(log.durable());
-    ASSERT_NE(job, nullptr);
-    ASSERT_TRUE(job->run().has_value());
-    log.complete_clean(std::move(job), true);
+    ASSERT_TRUE(clean_log(log, log.durable()));
     ASSERT_GT(log.first_index(), Index(1));
     Seen intact;
     EXPECT_EQ(world.scrub(intact).count(FindingKind::kCorruption), 0U);

@@ -1,0 +1,273 @@
+#include "storage/log/segment_builder.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "storage/columns/column_file.h"
+#include "storage/columns/column_reader.h"
+#include "storage/columns/column_writer.h"
+#include "storage/columns/part_codec.h"
+#include "storage/format/compression.h"
+#include "storage/io/file.h"
+#include "storage/log/frame_codec.h"
+#include "storage/log/log_position.h"
+#include "storage/log/log_search.h"
+#include "storage/log/manifest.h"
+#include "storage/log/segment.h"
+#include "storage/log/segment_index.h"
+#include "storage/log/segment_preallocator.h"
+#include "storage/log/space_ledger.h"
+
+namespace lignum::storage {
+
+namespace {
+
+// Estimates the size of the file after compression with zstd, from samples.
+Result<std::uint64_t> estimate_compressed_bytes(const File& file, std::uint64_t size) {
+  constexpr std::uint64_t kSampleBytes = std::uint64_t{64} << 10;
+  constexpr std::uint64_t kSamplesMax = 32;
+  const std::uint64_t stride = (size / kSampleBytes / kSamplesMax + 1) * kSampleBytes;
+  std::uint64_t sampled = 1;
+  std::uint64_t stored = 0;
+  for (std::uint64_t at = 0; at < size; at += stride) {
+    TRY_ASSIGN(sample, columns::read_range(
+                           file, {.position = at, .bytes = std::min(kSampleBytes, size - at)}));
+    TRY_ASSIGN(compressed, compress_fast(sample.bytes()));
+    sampled += sample.size();
+    stored += compressed.size();
+  }
+  return size * stored / sampled;
+}
+
+// Verifies every frame, so a corrupt segment is not compressed.
+Result<std::uint64_t> write_columns(const SegmentedLogOptions& options, const PlainSegment& source,
+                                    const CancellationCheck& check_cancelled, File& out) {
+  columns::ColumnWriterOptions writer = columns::options_within(options.search_index_memory_bytes);
+  writer.key = source.key;
+  writer.extractor = options.search_keys;
+  writer.check_cancelled = check_cancelled;
+  return columns::write_column_file(source.file,
+                                    {.group = options.incarnation,
+                                     .segment = source.record.id,
+                                     .frames_end = source.record.frames_end,
+                                     .footer_position = source.record.footer_at},
+                                    writer, out);
+}
+
+std::size_t frame_bytes_of(const RetainedItem& item) {
+  return item.skip_to ? frame_bytes(kSkipBytes, 0)
+                      : frame_bytes(kEntryHeaderBytes, item.entry.payload.size());
+}
+
+Result<void> check_continues(const LogPosition& at, GroupIncarnation group,
+                             const RetainedItem& item) {
+  const auto refuse = [](Index index, const char* what) {
+    return fail(Errc::kCorrupt, fmt::format("entry {} {}", index.value(), what));
+  };
+  if (const auto& to = item.skip_to) {
+    if (to->id.index <= at.id.index || to->id.term < at.id.term ||
+        to->append_time < at.append_time) {
+      return refuse(to->id.index, "ends a hole that goes backwards");
+    }
+    return {};
+  }
+  const EntryHeader& header = item.entry.header;
+  if (header.group != group || header.index != at.id.index.next() || header.term < at.id.term ||
+      header.append_time <= at.append_time || header.previous_chain != at.chain) {
+    return refuse(header.index, "does not continue the hash chain");
+  }
+  if (header.payload_bytes != item.entry.payload.size() ||
+      !payload_intact(header, item.entry.payload.bytes())) {
+    return refuse(header.index, "fails its checksum");
+  }
+  return {};
+}
+
+}  // namespace
+
+Result<std::optional<std::uint64_t>> compress_segment(Directory& directory,
+                                                      const SegmentedLogOptions& options,
+                                                      const PlainSegment& source,
+                                                      const CancellationCheck& check_cancelled) {
+  TRY(check_cancelled());
+  TRY_ASSIGN(size, source.file.size());
+  const std::uint64_t bytes_max = size - size / 5;
+  TRY_ASSIGN(estimate, estimate_compressed_bytes(source.file, size));
+  if (estimate > bytes_max) return std::nullopt;
+  Reservation space = options.reservation(SpaceUse::kRewrite);
+  TRY(space.ensure(directory, estimate));
+  const std::string name = unfinished_file_name(source.record.id);
+  const auto write = [&]() -> Result<std::optional<std::uint64_t>> {
+    TRY_ASSIGN(out, directory.open(name, OpenMode::kCreate));
+    TRY_ASSIGN(bytes, write_columns(options, source, check_cancelled, *out));
+    space.settle(bytes);
+    if (bytes > bytes_max) return std::nullopt;
+    TRY(out->sync());
+    // This mode bypasses the page cache, so the comparison sees what is on the disk.
+    TRY_ASSIGN(stored, directory.open(name, OpenMode::kWriteDirect));
+    TRY_ASSIGN(reader, columns::ColumnReader::open(std::move(stored)));
+    const columns::ColumnFile file(std::move(reader), options.search_index_memory_bytes / 3);
+    TRY(columns::verify_column_file(file, source.file, check_cancelled));
+    TRY(check_cancelled());
+    return bytes;
+  };
+  auto outcome = write();
+  if (!outcome || !*outcome) (void)directory.remove(name);
+  return outcome;
+}
+
+SegmentBuilder::SegmentBuilder(Directory& directory, const SegmentedLogOptions& options,
+                               SegmentId id, const LogPosition& before, SpaceUse use)
+    : directory_(directory),
+      options_(options),
+      space_(options.reservation(use)),
+      record_{.id = id, .before = before, .after = before, .frames_end = kFramesStart} {}
+
+Result<void> SegmentBuilder::add(std::span<const RetainedItem> items) {
+  CHECK(!broken_ && !record_.sealed);
+  std::size_t bytes = 0;
+  for (const RetainedItem& item : items) bytes += frame_bytes_of(item);
+  TRY(reserve(bytes));
+  broken_ = true;
+  if (!scratch_) TRY(create_scratch_file());
+  std::vector<std::byte> frames;
+  frames.reserve(bytes);
+  for (const RetainedItem& item : items) TRY(encode(item, frames));
+  TRY(scratch_->write_at(record_.frames_end, frames));
+  record_.frames_end += bytes;
+  space_.on_written(bytes);
+  broken_ = false;
+  return {};
+}
+
+Result<void> SegmentBuilder::create_scratch_file() {
+  TRY_ASSIGN(file, directory_.open(scratch_file_name(record_.id), OpenMode::kCreate));
+  scratch_ = std::move(file);
+  const AlignedBuffer header = encode_segment_header({.group = options_.group,
+                                                      .incarnation = options_.incarnation,
+                                                      .segment = record_.id,
+                                                      .node = options_.node});
+  return scratch_->write_at(0, header.bytes());
+}
+
+Result<void> SegmentBuilder::encode(const RetainedItem& item, std::vector<std::byte>& frames) {
+  TRY(check_continues(record_.after, options_.incarnation, item));
+  const Envelope envelope{.kind = item.skip_to ? FrameKind::kSkip : FrameKind::kEntry,
+                          .node = options_.node,
+                          .segment = record_.id,
+                          .position = record_.frames_end + frames.size(),
+                          .truncation = 0,
+                          .flushed = 0};
+  const std::size_t bytes = frame_bytes_of(item);
+  frames.resize(frames.size() + bytes);
+  const std::span<std::byte> frame = std::span(frames).last(bytes);
+  if (const auto& to = item.skip_to) {
+    encode_skip(envelope,
+                {.group = options_.incarnation,
+                 .first = record_.after.id.index.next(),
+                 .last = to->id,
+                 .chain_before = record_.after.chain,
+                 .chain_after = to->chain,
+                 .append_time = to->append_time},
+                frame);
+    record_.holes = true;
+    record_.after = *to;
+    return {};
+  }
+  const EntryHeader& header = item.entry.header;
+  encode_entry(envelope, item.entry, frame);
+  index_.add(header, static_cast<std::uint32_t>(envelope.position),
+             static_cast<std::uint32_t>(bytes));
+  // Like a hole, a rewritten entry must never be replayed or replicated (invariant E2).
+  if (header.original) record_.holes = true;
+  record_.after = position_after(header);
+  return {};
+}
+
+Result<void> SegmentBuilder::write_footer() {
+  const std::vector<std::byte> footer = index_.encode(options_.incarnation, record_.id);
+  AlignedBuffer block(footer.size());
+  std::ranges::copy(footer, block.span().begin());
+  record_.sealed = true;
+  record_.footer_at = round_up_to_block(record_.frames_end);
+  record_.footer_bytes = footer.size();
+  record_.file_bytes = record_.footer_at + block.size();
+  broken_ = true;
+  TRY(scratch_->write_at(record_.footer_at, block.bytes()));
+  broken_ = false;
+  space_.settle(record_.file_bytes);
+  segment_ = std::make_shared<Segment>(options_.owner(), record_, directory_);
+  segment_->seal(record_, std::make_shared<const SegmentIndex>(std::exchange(index_, {})));
+  segment_->release();
+  return {};
+}
+
+Result<void> SegmentBuilder::finish(bool compress, const CancellationCheck& check_cancelled) {
+  CHECK(!broken_ && !finished_ && !empty());
+  if (!segment_) TRY(write_footer());
+  std::optional<std::uint64_t> compressed;
+  if (compress) {
+    const auto tried =
+        compress_segment(directory_, options_,
+                         {.record = record_, .key = search_index_key(*segment_), .file = *scratch_},
+                         check_cancelled);
+    // Records that the column format cannot represent must not stop an erasure or a new replica.
+    // Their segment stays plain, and the log's own attempt to compress it reports the error.
+    if (!tried && tried.error().code() != Errc::kInternal &&
+        tried.error().code() != Errc::kTooLarge) {
+      return std::unexpected(tried.error());
+    }
+    compressed = tried.value_or(std::nullopt);
+    segment_->extras().incompressible = tried && !compressed;
+  }
+  // A sync that has failed must not be repeated, because the next one could succeed without
+  // writing.
+  broken_ = true;
+  TRY(compressed ? directory_.remove(scratch_file_name(record_.id)) : scratch_->sync());
+  broken_ = false;
+  scratch_.reset();
+  if (compressed) segment_->set_compressed(*compressed, options_.column_cache);
+  space_.settle(segment_->disk_bytes());
+  finished_ = true;
+  return {};
+}
+
+Result<SegmentPtr> SegmentBuilder::publish() {
+  CHECK(finished_);
+  const SegmentId id = record_.id;
+  const std::string name = segment_file_name(id);
+  // A rename would silently replace a segment of the log.
+  TRY_ASSIGN(exists, directory_.exists(name));
+  CHECK(!exists);
+  const bool compressed = segment_->extras().compressed_bytes.has_value();
+  broken_ = true;
+  TRY(directory_.rename(compressed ? unfinished_file_name(id) : scratch_file_name(id), name));
+  broken_ = false;
+  return segment_;
+}
+
+void SegmentBuilder::abandon() {
+  broken_ = true;
+  // If this builder has created no file, the next instance of the log may have taken the id.
+  if (!scratch_ && !finished_) return;
+  scratch_.reset();
+  (void)directory_.remove(scratch_file_name(record_.id));
+  (void)directory_.remove(unfinished_file_name(record_.id));
+  space_.settle(0);
+}
+
+}  // namespace lignum::storage
