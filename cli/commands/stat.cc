@@ -113,6 +113,12 @@ std::string disk_line(const NodeStat& stat) {
     line += fmt::format("; {} segment{} may still hold erased or deleted records",
                         all.unpurged_segments, all.unpurged_segments == 1 ? "" : "s");
   }
+  if (const auto& accounts = stat.disk_accounts) {
+    line += fmt::format(
+        "\ndisk space: {} live, {} waiting for compression, {} reclaimable, {} temporary",
+        human_bytes(accounts->live_bytes), human_bytes(accounts->backlog_bytes),
+        human_bytes(accounts->reclaimable_bytes), human_bytes(accounts->temporary_bytes));
+  }
   return line;
 }
 
@@ -170,6 +176,12 @@ json::object json_stat(const NodeStat& stat) {
   out["data_directory"] = stat.data_directory;
   out["disk_free_bytes"] = stat.disk_free_bytes;
   out["disk_full"] = stat.disk_full;
+  if (const auto& accounts = stat.disk_accounts) {
+    out["disk_accounts"] = {{"live_bytes", accounts->live_bytes},
+                            {"backlog_bytes", accounts->backlog_bytes},
+                            {"reclaimable_bytes", accounts->reclaimable_bytes},
+                            {"temporary_bytes", accounts->temporary_bytes}};
+  }
   if (stat.disk_limit) {
     out["disk_limit"] = {{"limit_bytes", stat.disk_limit->limit_bytes},
                          {"used_bytes", stat.disk_limit->used_bytes}};

@@ -116,6 +116,22 @@ NodePoolStat pool_stat_of(const wire::PoolStatus& pool) {
   return stat;
 }
 
+void decode_disk(const wire::StatReply& reply, NodeStat& stat) {
+  stat.disk_full = reply.disk_full();
+  if (reply.has_disk_accounts()) {
+    const wire::DiskAccounts& accounts = reply.disk_accounts();
+    stat.disk_accounts = {.live_bytes = accounts.live_bytes(),
+                          .backlog_bytes = accounts.backlog_bytes(),
+                          .reclaimable_bytes = accounts.reclaimable_bytes(),
+                          .temporary_bytes = accounts.temporary_bytes()};
+  }
+  if (reply.has_disk_limit()) {
+    stat.disk_limit = {.limit_bytes = reply.disk_limit().limit_bytes(),
+                       .used_bytes = reply.disk_limit().used_bytes(),
+                       .warning = reply.disk_limit().warning()};
+  }
+}
+
 }  // namespace
 
 NodeStat stat_of(const wire::StatReply& reply) {
@@ -127,12 +143,7 @@ NodeStat stat_of(const wire::StatReply& reply) {
   stat.data_directory = reply.data_directory();
   stat.disk_free_bytes = reply.disk_free_bytes();
   if (reply.has_clock_ahead_us()) stat.clock_ahead = Duration(reply.clock_ahead_us());
-  stat.disk_full = reply.disk_full();
-  if (reply.has_disk_limit()) {
-    stat.disk_limit = {.limit_bytes = reply.disk_limit().limit_bytes(),
-                       .used_bytes = reply.disk_limit().used_bytes(),
-                       .warning = reply.disk_limit().warning()};
-  }
+  decode_disk(reply, stat);
   stat.evicted_records = reply.evicted_records();
   stat.feature_level = stored_feature_level(reply.feature_level());
   stat.max_feature_level = stored_feature_level(reply.max_feature_level());

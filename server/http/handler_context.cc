@@ -48,6 +48,12 @@ void add_node_resources(const std::vector<NodeView>& nodes, const std::vector<Gr
     std::uint64_t disk_bytes = 0;
     for (const NodeGroupStat& group : node.stat->groups) disk_bytes += group.disk_bytes;
     row["disk_bytes"] = disk_bytes;
+    if (const auto& accounts = node.stat->disk_accounts) {
+      row["disk_accounts"] = {{"live_bytes", accounts->live_bytes},
+                              {"backlog_bytes", accounts->backlog_bytes},
+                              {"reclaimable_bytes", accounts->reclaimable_bytes},
+                              {"temporary_bytes", accounts->temporary_bytes}};
+    }
     if (const auto& limit = node.stat->disk_limit) {
       row["disk_limit"] = {{"limit_bytes", limit->limit_bytes}, {"used_bytes", limit->used_bytes}};
       if (!limit->warning.empty()) row["disk_limit"].as_object()["warning"] = limit->warning;

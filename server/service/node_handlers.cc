@@ -7,6 +7,7 @@
 #include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
@@ -26,6 +27,7 @@
 #include "server/replica/replica.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
+#include "storage/log/log.h"
 
 namespace lignum::server {
 
@@ -59,11 +61,21 @@ struct Stat {
   // Per group.
   std::size_t corruption_bytes_max = 0;
   Respond respond;
+  // One element for each of the reply's groups, which write them from their own reactors.
+  std::vector<storage::SpaceAccounts> accounts;
+  std::uint64_t reserved_bytes = 0;
 
   void one_done() {
     if (open.fetch_sub(1) != 1) return;
     wire::StatReply& reply = *result.response.mutable_stat();
     reply.set_disk_full(disk_full.load());
+    storage::SpaceAccounts sum{.temporary = reserved_bytes};
+    for (const storage::SpaceAccounts& each : accounts) sum += each;
+    wire::DiskAccounts& out = *reply.mutable_disk_accounts();
+    out.set_live_bytes(sum.live);
+    out.set_backlog_bytes(sum.backlog);
+    out.set_reclaimable_bytes(sum.reclaimable);
+    out.set_temporary_bytes(sum.temporary);
     respond(std::move(result));
   }
 };
@@ -210,6 +222,9 @@ void serve_stat(const ServiceContext& context, const Call& call, Respond respond
   const auto hosted_groups = router.hosted_groups();
   const std::size_t groups = hosted_groups->size() + 1;
   stat->open = groups;
+  stat->accounts.resize(groups);
+  if (const DiskLimit* const limit = context.info.disk_limit)
+    stat->reserved_bytes = limit->ledger()->reserved_bytes();
   stat->corruption_bytes_max = kCorruptionBytesMax / groups;
   // Allocate all messages before the first group replies.
   for (std::size_t i = 0; i < groups; ++i) reply.add_groups();
@@ -220,10 +235,13 @@ void serve_stat(const ServiceContext& context, const Call& call, Respond respond
   });
   int next = 1;
   for (const auto& [id, hosted_group] : *hosted_groups) {
+    storage::SpaceAccounts& accounts = stat->accounts.at(static_cast<std::size_t>(next));
     wire::GroupStatus& group = *reply.mutable_groups(next++);
     group.set_group(id.value());
-    const auto sent = router.on_group(id, [stat, &group](const DataGroup& data) {
-      encode_group(data.status(), stat->corruption_bytes_max, group);
+    const auto sent = router.on_group(id, [stat, &group, &accounts](const DataGroup& data) {
+      const ReplicaStatus status = data.status();
+      accounts = status.usage.accounts;
+      encode_group(status, stat->corruption_bytes_max, group);
       group.set_shards(static_cast<std::uint32_t>(data.shard_count()));
       group.set_compaction_dirty_bytes(data.compaction_dirty_bytes());
       if (data.disk_full()) stat->disk_full = true;

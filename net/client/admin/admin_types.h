@@ -68,6 +68,13 @@ struct NodeDiskLimitStat {
   std::string warning;
 };
 
+// Where the disk space of a node's data groups is, in bytes (docs/operating/disk-limit.md).
+struct NodeDiskAccounts {
+  // Records in their final form, records that wait for compression, deleted records, and the files
+  // of work in progress.
+  std::uint64_t live_bytes = 0, backlog_bytes = 0, reclaimable_bytes = 0, temporary_bytes = 0;
+};
+
 // The certificate chain that a node presents to HTTPS and Kafka clients.
 struct NodeCertificateStat {
   // Time until the first certificate in the chain expires. Negative after expiry.
@@ -132,6 +139,8 @@ struct NodeStat {
   std::vector<NodePoolStat> pools{};
   // Unset if the node has no disk limit.
   std::optional<NodeDiskLimitStat> disk_limit{};
+  // Nullopt if the node runs version 1.0.0.
+  std::optional<NodeDiskAccounts> disk_accounts{};
   // The records that the node has evicted as a leader since it started.
   std::uint64_t evicted_records = 0;
   // The level that is in effect on the node, and the highest one that its version supports.

@@ -44,6 +44,15 @@ function diskUsage({disk_bytes: used, disk_free_bytes: free, disk_limit: limit})
   return usage('Disk', `${bytes(used)} used, ${bytes(free)} free`, used / (used + free));
 }
 
+function diskAccounts(accounts) {
+  return facts(
+    ['Live', bytes(accounts.live_bytes)],
+    ['To compress', bytes(accounts.backlog_bytes)],
+    ['Reclaimable', bytes(accounts.reclaimable_bytes)],
+    ['Temporary', bytes(accounts.temporary_bytes)],
+  );
+}
+
 function poolUsage({name, unit, capacity, used, waiting, refusals}) {
   const format = unit === 'bytes' ? bytes : formatCount;
   const notes = [
@@ -116,6 +125,7 @@ function nodeCard(node, {load, refresh, isAlone}) {
         ),
       node.reachable && [
         diskUsage(node),
+        node.disk_accounts && diskAccounts(node.disk_accounts),
         node.pools.filter(pool => kPoolLabels[pool.name] || pool.waiting).map(poolUsage),
       ],
     ),
