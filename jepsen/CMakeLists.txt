@@ -25,6 +25,7 @@ lignum_library(lignum_simulator
     sim/workload/placement_workload.cc sim/nemesis/node_file_corruption.cc
     sim/nemesis/partitions.cc sim/checker/message_invariants.cc sim/nemesis/quorum_loss.cc
     sim/nemesis/buggify_plan.cc sim/workload/record_registry.cc sim/checker/replica_log.cc
+    sim/checker/space_checker.cc sim/nemesis/lifecycle_scenario.cc
     sim/nemesis/data_directory_rollback.cc sim/nemesis/resource_faults.cc sim/run.cc sim/run_plan.cc
     sim/checker/safety_checks.cc sim/shrink.cc sim/env/sim_client.cc sim/env/sim_network.cc
     sim/env/sim_node.cc sim/env/sim_env.cc sim/env/sim_server.cc sim/checker/determinism_checks.cc

@@ -113,7 +113,9 @@ class SeedRunner {
 #endif
     for (; next < seeds_.size(); next += jobs_) {
       send_line(pipe, fmt::format("{}{}", kBegin, seeds_[next]));
-      send_line(pipe, report_line(run_plan(draw_plan(seeds_[next]), nullptr)));
+      RunPlan plan = draw_plan(seeds_[next]);
+      plan.only_lifecycle = options_.only_lifecycle;
+      send_line(pipe, report_line(run_plan(plan, nullptr)));
     }
   }
 

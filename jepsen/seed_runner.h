@@ -37,6 +37,8 @@ struct SeedRunnerOptions {
   const std::atomic<bool>* interrupted = nullptr;
   // Do not print failing seeds.
   bool quiet = false;
+  // See RunPlan::only_lifecycle.
+  bool only_lifecycle = false;
 };
 
 // Runs the seeds. Shows progress on a terminal, and prints every failing seed.

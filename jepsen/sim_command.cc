@@ -55,6 +55,7 @@ struct SimOptions {
   unsigned jobs = 1;
   bool trace = false;
   bool shrink = false;
+  bool lifecycle = false;
   std::string mutant;
   bool mutants = false;
   double mutant_seconds = 600;
@@ -137,8 +138,9 @@ int run_sim(const SimOptions& options) {
   selected_mutant() = *mutant;
 #endif
   if (options.seed) {
-    return run_and_print(draw_plan(*options.seed),
-                         {.trace = options.trace, .shrink = options.shrink});
+    RunPlan plan = draw_plan(*options.seed);
+    plan.only_lifecycle = options.lifecycle;
+    return run_and_print(plan, {.trace = options.trace, .shrink = options.shrink});
   }
   std::vector<std::uint64_t> seeds;
   if (!options.corpus.empty()) {
@@ -159,8 +161,10 @@ int run_sim(const SimOptions& options) {
     }
   }
   catch_signals();
-  SeedRunnerOptions runner_options{
-      .jobs = options.jobs, .mutant = *mutant, .interrupted = &interrupted};
+  SeedRunnerOptions runner_options{.jobs = options.jobs,
+                                   .mutant = *mutant,
+                                   .interrupted = &interrupted,
+                                   .only_lifecycle = options.lifecycle};
   if (!options.mutants) return run_many(seeds, runner_options);
   runner_options.seconds_max = options.mutant_seconds;
   return kill_mutants(seeds, runner_options);
@@ -226,6 +230,7 @@ int run_jepsen(int argc, char** argv) {
       ->needs(seed);
   sim->add_flag("--shrink", options.shrink, "Reduce a failing run to a minimal set of faults")
       ->needs(seed);
+  sim->add_flag("--lifecycle", options.lifecycle, "Run only the scenario with small disks");
   CLI::Option* const mutant =
       sim->add_option("--mutant", options.mutant,
                       "Enable this deliberate bug (jepsen/mutants/mutant_list.h; preset mutants)");

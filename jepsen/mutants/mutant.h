@@ -158,6 +158,14 @@ enum class Mutant : std::uint8_t {
   kLevelUsedBeforeStored,
   kFinalizesWithOldNode,
   kPurgeSkipsCompressed,
+  kBacklogCountsAsLive,
+  kRewriteEvicts,
+  kStagingStaysPlain,
+  kCompactionCopyCountsAsLive,
+  kDeadBytesCountAsLive,
+  kEvictionIgnoresAge,
+  kReservationLeaks,
+  kPurgeForgetsProgress,
 };
 
 #ifdef LIGNUM_MUTANTS

@@ -122,6 +122,11 @@ inline constexpr std::string_view kHalfRestored = "a node starts from half of a 
 inline constexpr std::string_view kSecondCluster = "a node has created a second cluster";
 inline constexpr std::string_view kTwoClusters = "two clusters have acknowledged requests";
 inline constexpr std::string_view kReadyTooEarly = "all nodes were ready, but group";
+// Small disks (jepsen/sim/nemesis/lifecycle_scenario.h).
+inline constexpr std::string_view kCause = "cause: ";
+inline constexpr std::string_view kLedger = "ledger: ";
+inline constexpr std::string_view kRecovers = "recovers: ";
+inline constexpr std::string_view kRests = "rests: ";
 // Product CHECKs, identified by function name.
 inline constexpr std::string_view kRestoreForward = "LogView::restore";
 inline constexpr std::string_view kRetiredInOrder = "Admission::retire";

@@ -27,6 +27,7 @@
 #include "jepsen/sim/nemesis/buggify_plan.h"
 #include "jepsen/sim/nemesis/clock_skew.h"
 #include "jepsen/sim/nemesis/data_directory_rollback.h"
+#include "jepsen/sim/nemesis/lifecycle_scenario.h"
 #include "jepsen/sim/nemesis/membership_churn.h"
 #include "jepsen/sim/nemesis/sim_nemesis.h"
 #include "jepsen/sim/run_plan.h"
@@ -604,12 +605,20 @@ class Run final : public NodeObserver {
 }  // namespace
 
 RunReport run_plan(const RunPlan& plan, std::FILE* trace_output) {
+  if (plan.only_lifecycle) {
+    RunReport report{.seed = plan.seed};
+    run_scenario<LifecycleScenario>(plan, trace_output, report);
+    return report;
+  }
   RunReport report = Run(plan, trace_output).execute();
   if (plan.rolls_back && report.verdict == Verdict::kClean) {
     run_scenario<Rollback>(plan, trace_output, report);
   }
   if (plan.bootstraps && report.verdict == Verdict::kClean) {
     run_scenario<BootstrapScenario>(plan, trace_output, report);
+  }
+  if (plan.lifecycle && report.verdict == Verdict::kClean) {
+    run_scenario<LifecycleScenario>(plan, trace_output, report);
   }
   return report;
 }

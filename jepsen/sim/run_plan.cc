@@ -430,7 +430,8 @@ RunPlan draw_plan(std::uint64_t seed) {
   Random random(seed, "plan");
   RunPlan plan{.seed = seed,
                .rolls_back = Random(seed, "rolls back").chance(1, 8),
-               .bootstraps = Random(seed, "bootstraps").chance(1, 4)};
+               .bootstraps = Random(seed, "bootstraps").chance(1, 4),
+               .lifecycle = Random(seed, "has lifecycle").chance(1, 4)};
   // Mostly three.
   plan.nodes = pick(random, std::array<std::uint32_t, 9>{1, 2, 3, 3, 3, 4, 5, 6, 7});
   plan.node = draw_node(random);

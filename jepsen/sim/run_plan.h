@@ -48,6 +48,10 @@ struct RunPlan {
   bool rolls_back = false;
   // Afterwards, a separate cluster is started from a list of peers (BootstrapScenario).
   bool bootstraps = false;
+  // Afterwards, a separate cluster runs all features on small disks (LifecycleScenario).
+  bool lifecycle = false;
+  // Nothing but that scenario runs, whatever the rest of the plan says.
+  bool only_lifecycle = false;
 
   // Describes the plan in one line.
   [[nodiscard]] std::string describe() const;

@@ -49,6 +49,12 @@ foreach(first RANGE 0 ${last} 10)
   set_tests_properties(Simulator.Corpus.${first} PROPERTIES LABELS "${labels}" TIMEOUT 1200 COST 30)
 endforeach()
 
+# Each of the 15 pairs of six background jobs must have been at work on one node within a second.
+add_test(NAME Simulator.JobsMeet COMMAND jepsen sim --lifecycle --seeds 1..40)
+string(REPEAT " meets [^\n]*" 15 every_pair)
+set_tests_properties(Simulator.JobsMeet PROPERTIES LABELS "sim;slow" TIMEOUT 600
+  PASS_REGULAR_EXPRESSION "40 seeds, 0 failed.*${every_pair}")
+
 # Sends SIGINT, after enough time to start, to a run that would take days.
 add_test(NAME Simulator.Interrupted
   COMMAND timeout --signal INT 3 $<TARGET_FILE:jepsen> sim --seeds 1..1000000 --jobs 2)

@@ -67,7 +67,7 @@ void SimThreadPools::start(Queue& queue) {
   queue.jobs.pop_front();
   ++queue.running;
   if (queue.pool == Pool::kFlush) ++flushing_;
-  host_.later(draw_time(),
+  host_.later(draw_time() + (queue.pool == Pool::kIdle ? pace_.idle_job : Duration()),
               [this, &queue, moved = std::move(job)]() mutable { run(queue, std::move(moved)); });
 }
 

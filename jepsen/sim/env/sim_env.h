@@ -35,6 +35,8 @@ struct DiskLatency {
   // Rate (per million) at which the read and background pools (see SimThreadPools) reject work
   // although their queues are not full.
   std::uint32_t refuse_rate = 0;
+  // The additional time of a job on the idle pool, such as the compression of one segment.
+  Duration idle_job{};
 };
 
 // The simulated thread pools of a node. Jobs run later, in any order that the real pools allow.

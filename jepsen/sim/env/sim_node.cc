@@ -63,8 +63,6 @@ namespace {
 constexpr Duration kBootMin = kMillisecond;
 constexpr Duration kBootMax = 30 * kMillisecond;
 constexpr Duration kStopMax = 10 * kSecond;
-// Small, so that it is used up now and then.
-constexpr std::uint64_t kReserveBytes = std::uint64_t{256} << 10;
 // Of every million undeliverable messages, this many are reported to the sender.
 constexpr std::uint32_t kUnreachableRate = 200'000;
 constexpr Duration kUnreachableMax = 50 * kMillisecond;
@@ -250,6 +248,12 @@ void SimNode::boot() {
   life.boot_env = std::make_unique<SimEnv>(*this, life.lines++);
   life.host = std::make_unique<server::GroupHost>(deps(life));
   life.host->router().set_internal_client(internal_client_);
+  if (plan_.disk_limit != 0) {
+    life.host->disk_limit().set({.limit = plan_.disk_limit,
+                                 .capacity = plan_.disk.capacity_bytes,
+                                 .space = plan_.segments.for_log({}).space(),
+                                 .reserve_bytes = kReserveBytes});
+  }
   const auto opened = life.host->open();
   if (disk_->crashed()) return;  // settle() sees it
   if (!opened) return on_boot_failed(opened.error());

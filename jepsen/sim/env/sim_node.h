@@ -62,6 +62,8 @@ struct NodePlan {
   // The speed of the disk.
   DiskLatency pace;
   SimDiskOptions disk{.capacity_bytes = std::uint64_t{1} << 30, .keeps_calls = false};
+  // The setting limits.disk in bytes; 0 for none.
+  std::uint64_t disk_limit = 0;
   // Number of nodes that the cluster starts with. Each one is a voter of every group. Further nodes
   // must join the running cluster.
   std::uint32_t members = 1;
@@ -132,6 +134,9 @@ class NodeObserver {
 // acknowledgements.
 class SimNode final : public StreamHandler {
  public:
+  // The size of the disk reserve. It is small, so that it is used up now and then.
+  static constexpr std::uint64_t kReserveBytes = std::uint64_t{256} << 10;
+
   enum class State : std::uint8_t { kDown, kBooting, kServing };
   // The identity of a node after it loses its disk. kAnotherMember keeps the node ID with a new
   // incarnation. With kAnotherNode the node gets a new node ID when it joins. kSameMember keeps the

@@ -1,0 +1,197 @@
+#include "jepsen/sim/checker/space_checker.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <set>
+#include <string>
+
+#include "jepsen/sim/env/sim_disk.h"
+#include "jepsen/sim/env/sim_node.h"
+#include "jepsen/sim/env/world.h"
+#include "net/routing/shard_moves.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "server/group/data/data_group.h"
+#include "server/group/disk_limit.h"
+#include "server/group/host/hosted_group.h"
+#include "server/replica/replica.h"
+#include "storage/log/log.h"
+#include "storage/log/manifest.h"
+
+namespace lignum::jepsen {
+
+namespace {
+
+constexpr Duration kSpaceSampleInterval = 200 * kMillisecond;
+// The groups of a node report their sizes one after the other, so its view may be this old.
+constexpr Duration kCauseLifetime = kSecond;
+// The metadata of a column file, and the dead records that are too few to cause a rewrite.
+constexpr std::uint64_t kBytesPerFile = std::uint64_t{10} << 10;
+
+struct LogFileSizes {
+  std::uint64_t bytes = 0;
+  std::uint64_t count = 0;
+};
+
+// Adds up the segments, search indexes and temporary files of the data groups.
+LogFileSizes measure_logs(const SimDisk& disk) {
+  LogFileSizes sizes;
+  for (const SimDisk::FileInfo& file : disk.files()) {
+    if (!file.path.starts_with("groups/") || file.path.starts_with("groups/0/") ||
+        file.path.contains(storage::kManifestName))
+      continue;
+    sizes.bytes += file.bytes;
+    ++sizes.count;
+  }
+  return sizes;
+}
+
+}  // namespace
+
+void SpaceChecker::on_trim_requested(ShardKey shard, Offset before) {
+  requested_[shard] = std::max(requested_[shard], before);
+}
+
+void SpaceChecker::on_appended(ShardKey shard, Offset offset, WallTime append_time,
+                               MonotonicTime sent) {
+  appended_[shard][offset] = {.append_time = append_time, .sent = sent};
+}
+
+Offset SpaceChecker::start_of(ShardKey shard) const {
+  const auto found = starts_.find(shard);
+  return found == starts_.end() ? Offset() : found->second;
+}
+
+void SpaceChecker::observe(SimNode& node) {
+  if (node.state() != SimNode::State::kServing) return;
+  if (Node& seen = nodes_[node.number()]; world_.now() >= seen.next_sample) {
+    seen.next_sample = world_.now() + kSpaceSampleInterval;
+    if (has_cause(node)) seen.cause_at = world_.now();
+    count_job_pairs(node);
+  }
+  const auto groups = node.host()->router().hosted_groups();
+  for (const auto& [group, hosted] : *groups) {
+    check_horizon(node, group);
+    if (hosted->data() == nullptr) continue;
+    for (const auto& [key, shard] : hosted->data()->state().shards()) {
+      if (shard.start > shard.first && !net::is_compacted_log(key))
+        check_start(net::shard_of(key), shard.start);
+    }
+  }
+}
+
+std::uint64_t SpaceChecker::live_bytes_max(SimNode& node) const {
+  std::uint64_t bytes = measure_logs(node.disk()).count * kBytesPerFile;
+  const auto groups = node.host()->router().hosted_groups();
+  for (const auto& [group, hosted] : *groups) {
+    // The active segment and the spare.
+    bytes += 2 * node.plan().segments.segment_bytes_max;
+    if (hosted->data() == nullptr) continue;
+    for (const auto& [key, shard] : hosted->data()->state().shards()) {
+      const auto stream = streams_.find(key.stream);
+      if (stream == streams_.end() || net::is_compacted_log(key)) continue;
+      const std::uint64_t compacted = shard.compaction ? shard.compaction->current.records : 0;
+      bytes += (shard.next - shard.stored_from() + compacted) * stream->second.record_bytes;
+    }
+  }
+  return bytes;
+}
+
+bool SpaceChecker::has_cause(SimNode& node) const {
+  const NodePlan& plan = node.plan();
+  if (live_bytes_max(node) > plan.disk_limit) return true;
+  // If the file system itself is nearly full, a compaction or the cleaner may need the room. Plain
+  // segments and staged files are never a cause.
+  std::uint64_t excluded = node.host()->disk_limit().ledger()->reserved_bytes();
+  for (const server::Replica* replica : node.host()->replicas())
+    excluded += replica->log().compressible_bytes(replica->applied().index);
+  const std::uint64_t kept_free =
+      SimNode::kReserveBytes + plan.segments.free_bytes_min + 2 * plan.segments.segment_bytes_max;
+  const bool full = node.disk().free_bytes() < kept_free;
+  const std::uint64_t usable = full ? 0 : (plan.disk.capacity_bytes - kept_free) / 8 * 7;
+  return measure_logs(node.disk()).bytes > excluded + std::max(plan.disk_limit, usable);
+}
+
+void SpaceChecker::check_horizon(SimNode& node, GroupId group) {
+  const auto horizon = node.host()->disk_limit().horizon(group);
+  if (!horizon || horizon <= horizon_) return;
+  horizon_ = horizon;
+  if (nodes_[node.number()].cause_at >= world_.now() - kCauseLifetime || has_cause(node)) return;
+  world_.violate(
+      Verdict::kSafety,
+      fmt::format(
+          "cause: node {} evicts records that fit: they need at most {} bytes, and its limit is {}",
+          node.number(), live_bytes_max(node), node.plan().disk_limit));
+}
+
+void SpaceChecker::check_start(ShardKey shard, Offset start) {
+  Offset& known = starts_[shard];
+  if (start <= known) return;
+  known = start;
+  if (start <= requested_[shard]) return;
+  const auto& age = streams_[shard.stream].evict_after;
+  const auto last = appended_[shard].find(Offset(start.value() - 1));
+  if (age && horizon_) {
+    // The client may not have received the acknowledgement.
+    if (last == appended_[shard].end()) return;
+    if (last->second.append_time <= *horizon_ && last->second.sent + *age <= world_.now()) return;
+  }
+  world_.violate(Verdict::kSafety,
+                 fmt::format("cause: nothing permits the deletion of shard {}/{} below offset {}",
+                             shard.stream.value(), shard.shard.value(), start.value()));
+}
+
+// The summary of a run shows these counts, and so whether the features have really met.
+void SpaceChecker::count_job_pairs(SimNode& node) {
+  auto& jobs = nodes_[node.number()].jobs;
+  const auto note = [&](const char* job, bool at_work) {
+    if (at_work) jobs[job] = world_.now();
+  };
+  for (const server::Replica* replica : node.host()->replicas()) {
+    const server::ReplicaStatus status = replica->status();
+    note("compaction", status.usage.accounts.temporary > 0);
+    note("compression", status.usage.accounts.backlog > 0);
+    note("eviction", node.host()->disk_limit().horizon(replica->group()).has_value());
+    note("pacing", !replica->admits_records());
+    note("purge", status.usage.unpurged_segments > 0);
+    note("snapshot", status.received > Index());
+  }
+  for (const auto& [first, first_at] : jobs) {
+    for (const auto& [second, second_at] : jobs) {
+      if (first >= second || std::min(first_at, second_at) + kSecond < world_.now()) continue;
+      // The keys are views, which must outlive the world.
+      static std::set<std::string> names;
+      world_.faults[*names.insert(fmt::format("{} meets {}", first, second)).first] = 1;
+    }
+  }
+}
+
+std::string SpaceChecker::audit(SimNode& node) {
+  const server::DiskLimit& limit = node.host()->disk_limit();
+  storage::SpaceAccounts accounts{.temporary = limit.ledger()->reserved_bytes()};
+  std::uint64_t waiting = 0;
+  for (const server::Replica* replica : node.host()->replicas()) {
+    if (replica->group() == kMetaGroup) continue;
+    const storage::Log::Usage usage = replica->log().usage();
+    accounts += usage.accounts;
+    waiting += usage.waiting_segments;
+  }
+  const std::uint64_t files = measure_logs(node.disk()).bytes;
+  if (accounts.total() != files || waiting + accounts.temporary > 0) {
+    return fmt::format(
+        "ledger: the files of node {} have {} bytes, but {} are live, {} backlog, {} reclaimable "
+        "and {} temporary",
+        node.number(), files, accounts.live, accounts.backlog, accounts.reclaimable,
+        accounts.temporary);
+  }
+  if (files > node.plan().disk_limit && limit.status().warning.empty()) {
+    return fmt::format(
+        "ledger: node {} stays at {} bytes, above its limit of {}, without a warning",
+        node.number(), files, node.plan().disk_limit);
+  }
+  return {};
+}
+
+}  // namespace lignum::jepsen

@@ -1,0 +1,75 @@
+#pragma once
+
+// Checks how the nodes of a LifecycleScenario use their disks (invariant E5).
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+
+#include "jepsen/sim/env/sim_network.h"
+#include "jepsen/sim/env/sim_node.h"
+#include "jepsen/sim/env/world.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+
+namespace lignum::jepsen {
+
+// Checks that every deletion has a cause, and that a node's accounts match its files.
+//
+// It does not trust the node's accounts to justify an eviction. The records of a stream all have
+// the same number of random bytes, so their count bounds the space that they need once compressed.
+class SpaceChecker {
+ public:
+  struct Stream {
+    // An upper bound for the compressed size of one record.
+    std::uint64_t record_bytes = 0;
+    // Nullopt if the stream is never evicted.
+    std::optional<Duration> evict_after{};
+  };
+
+  explicit SpaceChecker(World& world) : world_(world) {}
+
+  void add_stream(StreamId id, const Stream& stream) { streams_[id] = stream; }
+  // Call before the request is sent.
+  void on_trim_requested(ShardKey shard, Offset before);
+  // `sent` is the true time at which the client began the append.
+  void on_appended(ShardKey shard, Offset offset, WallTime append_time, MonotonicTime sent);
+  // Call after every event on a node.
+  void observe(SimNode& node);
+
+  // Returns the highest start offset that a replica has applied.
+  [[nodiscard]] Offset start_of(ShardKey shard) const;
+  // Returns what is wrong with the accounts of a node on which no job runs, or an empty text.
+  [[nodiscard]] static std::string audit(SimNode& node);
+
+ private:
+  struct Appended {
+    WallTime append_time{};
+    MonotonicTime sent{};
+  };
+  struct Node {
+    MonotonicTime next_sample{};
+    // When the node last had a cause to evict.
+    std::optional<MonotonicTime> cause_at{};
+    // When each kind of job was last seen at work.
+    std::map<std::string, MonotonicTime> jobs{};
+  };
+
+  [[nodiscard]] std::uint64_t live_bytes_max(SimNode& node) const;
+  [[nodiscard]] bool has_cause(SimNode& node) const;
+  void check_horizon(SimNode& node, GroupId group);
+  void check_start(ShardKey shard, Offset start);
+  void count_job_pairs(SimNode& node);
+
+  World& world_;
+  std::map<StreamId, Stream> streams_;
+  std::map<ShardKey, std::map<Offset, Appended>> appended_;
+  std::map<ShardKey, Offset> requested_;
+  std::map<ShardKey, Offset> starts_;
+  std::map<HostNumber, Node> nodes_;
+  // The latest append time up to which a node has rightly requested an eviction.
+  std::optional<WallTime> horizon_;
+};
+
+}  // namespace lignum::jepsen

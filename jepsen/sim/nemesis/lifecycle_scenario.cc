@@ -1,0 +1,437 @@
+#include "jepsen/sim/nemesis/lifecycle_scenario.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <iterator>
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "jepsen/sim/checker/replica_log.h"
+#include "jepsen/sim/checker/space_checker.h"
+#include "jepsen/sim/env/sim_client.h"
+#include "jepsen/sim/env/sim_network.h"
+#include "jepsen/sim/env/sim_node.h"
+#include "jepsen/sim/env/world.h"
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/random.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "server/replica/replica.h"
+#include "storage/columns/column_cache.h"
+
+namespace lignum::jepsen {
+
+namespace {
+
+constexpr HostNumber kLifecycleNodes = 3;
+constexpr std::size_t kLifecycleRecordBytes = 4000;
+// Each record begins with a marker such as "<<00000042>>".
+constexpr std::size_t kMarkerBytes = 12;
+constexpr std::size_t kOpenAppendsMax = 32;
+
+enum class Change : std::uint8_t { kErase, kTrim, kMove, kGrow, kPowerCut, kCount };
+
+// The sizes are those of production, divided by about 500.
+NodePlan draw_small_node(Random& random) {
+  constexpr std::size_t kSegmentBytes = std::size_t{128} << 10;
+  // The reserve, the margins, the work space, the hard state file of 1 MiB, and the metadata group.
+  constexpr std::uint64_t kFixedBytes = 17 * kSegmentBytes;
+  NodePlan plan{.data_groups = static_cast<std::uint32_t>(1 + random.below(2)),
+                .members = kLifecycleNodes};
+  plan.segments = {.segment_bytes_min = kSegmentBytes,
+                   .segment_bytes_max = kSegmentBytes,
+                   .tail_cache_bytes = kSegmentBytes,
+                   .column_cache = std::make_shared<columns::ColumnCache>(8 << 20),
+                   .compress = true,
+                   .free_bytes_min = 2 * kSegmentBytes};
+  plan.disk_limit = (std::uint64_t{2} * plan.data_groups + 8 + random.below(6)) * kSegmentBytes;
+  plan.disk.capacity_bytes = kFixedBytes + plan.disk_limit * (12 + random.below(19)) / 10;
+  plan.pace.idle_job = draw_between(random, 1, random.chance(1, 2) ? 30 : 300) * kMillisecond;
+  // With slow flushes, a compaction lasts long enough to meet the other jobs.
+  plan.pace.most = draw_between(random, 1, 20) * kMillisecond;
+  plan.snapshot_chunk_bytes = kSegmentBytes / 8;
+  plan.raft.append_bytes_max = kSegmentBytes / 8;
+  plan.replace_after = 3 * kSecond;
+  if (random.chance(1, 2)) plan.purge_interval = draw_between(random, 3, 10) * kSecond;
+  return plan;
+}
+
+std::string_view characters_of(Bytes bytes) {
+  return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
+}
+
+}  // namespace
+
+LifecycleScenario::LifecycleScenario(World& world, const NodePlan& /*unused*/)
+    : world_(world),
+      random_(world.stream("lifecycle")),
+      // The nodes, a reader for each of them, and the client.
+      network_(world, 2 * kLifecycleNodes + 1),
+      plan_(draw_small_node(random_)),
+      client_(
+          make_client(2 * kLifecycleNodes, {node_address(0), node_address(1), node_address(2)})),
+      features_(random_.chance(1, 2) ? UINT64_MAX : random_.next()) {
+  draw_streams();
+}
+
+std::vector<SimNode*> LifecycleScenario::make_nodes() {
+  std::vector<SimNode*> nodes;
+  for (HostNumber number = 0; number < kLifecycleNodes; ++number) {
+    owned_nodes_.push_back(std::make_unique<SimNode>(world_, network_, number, plan_, *this));
+    nodes.push_back(owned_nodes_.back().get());
+  }
+  return nodes;
+}
+
+std::unique_ptr<SimClient> LifecycleScenario::make_client(HostNumber host,
+                                                          std::vector<std::string> endpoints) {
+  return std::make_unique<SimClient>(
+      world_, network_,
+      SimClientOptions{.host = host,
+                       .endpoints = std::move(endpoints),
+                       .name = "lifecycle",
+                       .seed = random_.next(),
+                       .producer = {.batch_bytes = 3 * kLifecycleRecordBytes},
+                       .on_acknowledged = [] {}});
+}
+
+void LifecycleScenario::draw_streams() {
+  constexpr std::array<std::size_t, 4> kRatios = {1, 2, 10, 20};
+  constexpr std::size_t kTableRandomBytes = kLifecycleRecordBytes * 6 / 10;
+  constexpr std::uint64_t kRecordsMax = 1000;
+  const std::uint64_t room =
+      plan_.disk_limit - 2 * plan_.segments.segment_bytes_max * plan_.data_groups;
+  const std::size_t random_bytes =
+      (kLifecycleRecordBytes - kMarkerBytes) / kRatios.at(random_.below(kRatios.size()));
+  const auto records_in = [&](std::uint64_t percent) {
+    return std::min(room * percent / 100 / (random_bytes + 300), kRecordsMax);
+  };
+  // Half of the runs write too little to reach the limit, so that any eviction is a violation.
+  const std::uint64_t logs_percent = random_.chance(1, 2) ? 25 : 150;
+  const std::uint64_t keys = 1 + room * (random_.chance(1, 2) ? 45 : 3) / 100 / kTableRandomBytes;
+  streams_ = {
+      {.name = "logs",
+       .random_bytes = random_bytes,
+       .evict_after = random_.chance(1, 2) ? Duration() : 15 * kSecond,
+       .planned = records_in(logs_percent)},
+      {.name = "orders", .random_bytes = random_bytes, .planned = records_in(5)},
+      {.name = "table", .random_bytes = kTableRandomBytes, .keys = keys, .planned = keys + 20}};
+}
+
+void LifecycleScenario::on_down(SimNode& node) {
+  world_.queue.after(draw_between(random_, 100, 3000) * kMillisecond, [&node, life = node.lives()] {
+    if (node.lives() == life && node.state() == SimNode::State::kDown) node.start();
+  });
+}
+
+void LifecycleScenario::on_refused(SimNode& node, const std::string& why) {
+  world_.violate(Verdict::kSafety,
+                 fmt::format("recovers: node {} does not start: {}", node.number(), why));
+}
+
+void LifecycleScenario::run_for(Duration span) {
+  const auto passed = std::make_shared<bool>(false);
+  world_.queue.after(span, [passed] { *passed = true; });
+  while (!*passed && !world_.violation()) world_.queue.step();
+}
+
+bool LifecycleScenario::wait_for(const std::function<std::string()>& missing) {
+  const MonotonicTime until = world_.now() + 3 * kMinute;
+  while (!world_.violation()) {
+    const std::string what = missing();
+    if (what.empty()) break;
+    if (world_.now() >= until) world_.violate(Verdict::kLiveness, what);
+    wipe_stuck_node();
+    run_for(200 * kMillisecond);
+  }
+  return !world_.violation();
+}
+
+// ---------------------------------------------------------------- the workload
+
+void LifecycleScenario::send(net::Call call,
+                             std::function<void(const net::CallResult&)> succeeded) {
+  call.deadline = world_.now() + 10 * kSecond;
+  call.retry = net::Retry::kIdempotent;
+  call.done = [succeeded = std::move(succeeded)](const net::CallResult& result) {
+    if (!result.error && succeeded) succeeded(result);
+  };
+  client_->call(std::move(call));
+}
+
+bool LifecycleScenario::create(Stream& stream) {
+  net::Call call;
+  wire::CreateStreamRequest& request = *call.request.mutable_create_stream();
+  request.set_name(stream.name);
+  request.set_shards(stream.keys > 0 ? 1 : 2);
+  if (stream.evict_after) request.set_evict_after_ms(to_millis(*stream.evict_after));
+  const auto set = [&request](const char* name, const char* value) {
+    wire::ConfigEntry& entry = *request.add_config();
+    entry.set_name(name);
+    entry.set_value(value);
+  };
+  if (stream.keys > 0) {
+    set("cleanup.policy", "compact");
+    set("max.compaction.lag.ms", "6000");
+    set("segment.bytes", "4096");
+  }
+  send(std::move(call), [this, &stream](const net::CallResult& result) {
+    stream.id = StreamId(result.response.create_stream().stream().id());
+    // A segment stays plain unless compression saves a fifth of it.
+    const bool may_stay_plain = streams_.front().random_bytes > kLifecycleRecordBytes / 2;
+    constexpr std::size_t kFrameBytes = 300;
+    checker_.add_stream(stream.id,
+                        {.record_bytes = may_stay_plain ? kLifecycleRecordBytes + kFrameBytes
+                                                        : stream.random_bytes + kFrameBytes / 2,
+                         .evict_after = stream.evict_after});
+  });
+  return wait_for(
+      [&stream] { return stream.id == StreamId() ? "recovers: a stream cannot be created" : ""; });
+}
+
+void LifecycleScenario::append(Stream& stream) {
+  const std::string marker = fmt::format("<<{:08}>>", next_record_++);
+  std::string text = marker;
+  for (std::size_t i = 0; i < stream.random_bytes; ++i) text += static_cast<char>(random_.next());
+  text.resize(kLifecycleRecordBytes, 'x');
+  Record record;
+  record.value = to_bytes(text);
+  record.key = to_bytes(std::to_string(stream.keys > 0 ? stream.sent % stream.keys : stream.sent));
+  const bool superseded = stream.keys > 0 && stream.sent + stream.keys < stream.planned;
+  ++stream.sent;
+  const auto queued = client_->append(
+      stream.name, record,
+      [this, superseded, marker, sent = world_.now()](const Result<AppendAck>& ack) {
+        --open_appends_;
+        if (!ack || superseded) return;
+        const ShardKey shard{.stream = ack->stream, .shard = ack->shard};
+        acked_[{shard, ack->offset}] = marker;
+        checker_.on_appended(shard, ack->offset, ack->append_time, sent);
+      });
+  if (queued) ++open_appends_;
+}
+
+void LifecycleScenario::load(Duration duration, std::uint64_t until_percent) {
+  constexpr Duration kStep = 50 * kMillisecond;
+  for (auto steps = static_cast<std::uint64_t>(duration / kStep); steps > 0; --steps) {
+    for (Stream& stream : streams_) {
+      const std::uint64_t left = stream.planned * until_percent / 100 - stream.sent;
+      for (std::uint64_t count = (left + random_.below(steps)) / steps;
+           count > 0 && open_appends_ < kOpenAppendsMax; --count)
+        append(stream);
+    }
+    if (random_.chance(1, 8)) change_stream();
+    run_for(kStep);
+  }
+}
+
+void LifecycleScenario::change_stream() {
+  const std::uint64_t bit = random_.below(std::to_underlying(Change::kCount));
+  if ((features_ >> bit & 1U) == 0 || acked_.empty()) return;
+  const auto change = static_cast<Change>(bit);
+  const auto& [position, marker] =
+      *std::next(acked_.begin(), static_cast<std::ptrdiff_t>(random_.below(acked_.size())));
+  const auto& [shard, offset] = position;
+  const Stream& stream = *std::ranges::find(streams_, shard.stream, &Stream::id);
+  if (stream.keys > 0 && change != Change::kPowerCut) return;
+  net::Call call;
+  const auto address = [&](auto& request) {
+    call.shard = shard;
+    request.set_stream(shard.stream.value());
+    request.set_shard(shard.shard.value());
+  };
+  if (change == Change::kErase) {
+    wire::EraseRequest& erase = *call.request.mutable_erase();
+    address(erase);
+    erase.add_offsets(offset.value());
+    erase.add_offsets(1);
+    erasing_.insert(position);
+    return send(std::move(call), [this, position, marker](const net::CallResult& /*result*/) {
+      // The section of a trimmed record may be forgotten, and its bytes then wait for the daily
+      // purge.
+      if (position.second >= checker_.start_of(position.first)) erased_.insert(marker);
+    });
+  }
+  if (change == Change::kTrim) {
+    address(*call.request.mutable_trim());
+    call.request.mutable_trim()->set_before_offset(offset.value() / 4);
+    checker_.on_trim_requested(shard, Offset(offset.value() / 4));
+  } else if (change == Change::kMove) {
+    auto& move = *call.request.mutable_shards()->mutable_move();
+    move.set_stream(stream.name);
+    move.set_shard(shard.shard.value());
+    move.set_group(static_cast<std::uint32_t>(1 + random_.below(plan_.data_groups)));
+  } else if (change == Change::kGrow) {
+    call.request.mutable_change_stream()->set_name(stream.name);
+    call.request.mutable_change_stream()->set_shards(3);
+  } else {
+    return cut_power();
+  }
+  send(std::move(call));
+}
+
+void LifecycleScenario::cut_power() {
+  const bool all_up =
+      std::ranges::all_of(nodes_, [](const SimNode* node) { return is_responsive(*node); });
+  if (!all_up || random_.chance(1, 2)) return;
+  SimNode& node = *nodes_[random_.below(nodes_.size())];
+  node.disk().crash_at(node.disk().operations() + 1 + random_.below(40));
+}
+
+bool LifecycleScenario::replace_node() {
+  if (!wait_for([this] { return unreplicated(); })) return false;
+  SimNode& node = *nodes_[random_.below(nodes_.size())];
+  node.wipe(SimNode::RejoinMode::kAnotherNode);
+  node.start();
+  return true;
+}
+
+// A known limit (docs/operating/disk-limit.md, "Replacing a node"): a replica keeps its old records
+// until a snapshot is installed, and may lack room for both. An empty replica has no such excuse.
+void LifecycleScenario::wipe_stuck_node() {
+  for (SimNode* node : nodes_) {
+    if (!is_responsive(*node) || node->disk().free_bytes() > 4 * plan_.segments.free_bytes_min)
+      continue;
+    for (const server::Replica* replica : node->host()->replicas()) {
+      const Index applied = replica->applied().index;
+      if (applied == Index() || replica->status().received == Index()) continue;
+      const auto since =
+          receiving_.try_emplace({replica->core().self(), replica->group(), applied}, world_.now())
+              .first->second;
+      if (world_.now() < since + kMinute || !losses_.may_lose(*node)) continue;
+      ++world_.faults["node wiped because it cannot hold two logs"];
+      node->wipe(SimNode::RejoinMode::kAnotherNode);
+      return node->start();
+    }
+  }
+}
+
+// ---------------------------------------------------------------- the final checks
+
+std::string LifecycleScenario::unreplicated() const {
+  if (const std::string what = placement_.unfinished(); !what.empty()) return "recovers: " + what;
+  std::map<GroupId, Index> applied;
+  for (SimNode* node : nodes_) {
+    for (const server::Replica* replica : node->host()->replicas()) {
+      const Index index = replica->applied().index;
+      if (applied.try_emplace(replica->group(), index).first->second == index) continue;
+      return fmt::format("recovers: a replica of group {} stays behind", replica->group().value());
+    }
+  }
+  return {};
+}
+
+std::string LifecycleScenario::still_writing() {
+  const auto operations = [this] {
+    std::uint64_t sum = 0;
+    for (const SimNode* node : nodes_) sum += node->disk().operations();
+    return sum;
+  };
+  const std::uint64_t before = operations();
+  run_for(7 * kSecond);
+  if (std::string what = unreplicated(); !what.empty()) return what;
+  return operations() == before ? "" : "rests: the nodes keep writing without any appends";
+}
+
+std::string LifecycleScenario::unpurged(const SimNode& node) const {
+  if (erased_.empty()) return {};
+  for (const auto& file : node.disk().files()) {
+    auto bytes = decompressed_segment(node.disk(), file.path);
+    if (!bytes) return "recovers: " + bytes.error().message();
+    if (bytes->empty()) bytes = node.disk().contents(file.path);
+    const std::string_view text = characters_of(*bytes);
+    if (std::ranges::none_of(erased_,
+                             [text](const std::string& marker) { return text.contains(marker); }))
+      continue;
+    return fmt::format("recovers: node {}: {} still has an erased record", node.number(),
+                       file.path);
+  }
+  return {};
+}
+
+std::string LifecycleScenario::unsettled() {
+  std::string what = still_writing();
+  for (SimNode* node : nodes_) {
+    if (what.empty()) what = SpaceChecker::audit(*node);
+    if (what.empty()) what = unpurged(*node);
+  }
+  return what;
+}
+
+bool LifecycleScenario::verify_records(const SimNode& node) {
+  std::map<Position, std::string> found;
+  std::string missing = "recovers: the streams are not read to their end";
+  const auto reader = make_client(kLifecycleNodes + node.number(), {node_address(node.number())});
+  const auto on_update = [&](SimTail& tail) {
+    while (!tail.closed) {
+      const auto next = tail.reader.next();
+      if (!next) {
+        missing = "recovers: " + next.error().describe();
+        tail.closed = true;
+        return;
+      }
+      const auto& item = *next;
+      if (!item) return;
+      if (const auto* const record = std::get_if<ReadRecord>(&*item)) {
+        found[{{.stream = record->stream_id, .shard = record->shard}, record->offset}] =
+            characters_of(record->value).substr(0, kMarkerBytes);
+      } else if (std::holds_alternative<lignum::Tail::End>(*item)) {
+        missing.clear();
+        tail.closed = true;
+      }
+    }
+  };
+  reader->open_tail(
+      {.streams = {"logs", "orders", "table"}, .start = {.kind = TailStart::Kind::kEarliest}},
+      on_update, TailRoute::kAnyNode);
+  if (!wait_for([&missing] { return missing; })) return false;
+  for (const auto& [position, marker] : acked_) {
+    const bool deleted =
+        position.second < checker_.start_of(position.first) || erasing_.contains(position);
+    if (deleted || found[position] == marker) continue;
+    world_.violate(Verdict::kSafety,
+                   fmt::format("recovers: node {} lacks the record {}", node.number(), marker));
+    return false;
+  }
+  return true;
+}
+
+void LifecycleScenario::play() {
+  for (SimNode* node : nodes_) node->start();
+  placement_.begin();
+  for (Stream& stream : streams_) {
+    if (!create(stream)) return;
+  }
+  load(draw_between(random_, 3, 12) * kSecond, 80);
+  if (!replace_node()) return;
+  load(draw_between(random_, 3, 8) * kSecond, 100);
+  for (SimNode* node : nodes_) node->disk().crash_at(UINT64_MAX);
+  if (!wait_for([this] {
+        return open_appends_ > 0 ? "recovers: an append has no outcome" : unreplicated();
+      }))
+    return;
+  const bool appends = wait_for([this, wanted = acked_.size() + 8] {
+    if (open_appends_ == 0) append(streams_.front());
+    return acked_.size() < wanted ? "recovers: appends are still refused" : "";
+  });
+  if (!appends || !wait_for([this] { return unsettled(); })) return;
+  for (const SimNode* node : nodes_) {
+    if (!verify_records(*node)) return;
+  }
+}
+
+}  // namespace lignum::jepsen

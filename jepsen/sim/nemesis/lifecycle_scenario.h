@@ -1,0 +1,123 @@
+#pragma once
+
+// A simulator scenario in which the features that share a node's disk work on the same streams. It
+// runs after the main simulation if RunPlan::lifecycle is set.
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+#include "jepsen/sim/checker/space_checker.h"
+#include "jepsen/sim/env/sim_client.h"
+#include "jepsen/sim/env/sim_network.h"
+#include "jepsen/sim/env/sim_node.h"
+#include "jepsen/sim/env/world.h"
+#include "jepsen/sim/nemesis/membership_churn.h"
+#include "jepsen/sim/workload/placement_workload.h"
+#include "jepsen/sim/workload/shard_move_workload.h"
+#include "net/client/call.h"
+#include "net/peer/peer_message.h"
+#include "raft/base/random.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+
+namespace lignum::jepsen {
+
+// Three nodes with small disks and a disk limit store an evictable stream, a protected one and a
+// compacted one. Their records compress 1 to 20 times, sometimes more slowly than they arrive. A
+// client erases, trims, moves and grows the streams, nodes lose power in the middle of writes, and
+// one node is replaced by an empty one of the same size. Each violation names its check:
+//
+//   cause     every deletion was requested, or is an eviction of records that did not fit
+//   recovers  afterwards all replicas are complete, appends succeed, and erased bytes are gone
+//   rests     without appends, the nodes stop writing
+//   ledger    the accounts then match the files, and a node above its limit warns
+class LifecycleScenario final : public NodeObserver {
+ public:
+  // The world must outlive this object, and must run no events after play(). The scenario draws its
+  // own settings, because those of the main simulation can make replication arbitrarily slow.
+  LifecycleScenario(World& world, const NodePlan& unused);
+
+  // Runs the scenario to its end or to the first violation.
+  void play();
+
+  void on_settled(SimNode& node) override { checker_.observe(node); }
+  void on_send(SimNode& /*node*/, const net::PeerMessage& /*message*/) override {}
+  void on_down(SimNode& node) override;
+  void on_refused(SimNode& node, const std::string& why) override;
+  void on_repairing(SimNode& node, std::size_t /*groups*/) override {
+    on_refused(node, "a log is corrupt");
+  }
+  void on_joining(SimNode& node) override { placement_.join(node); }
+
+ private:
+  struct Stream {
+    std::string name;
+    // How many bytes of each record do not compress.
+    std::size_t random_bytes = 0;
+    // The number of distinct keys if the stream is compacted, and otherwise 0.
+    std::uint64_t keys = 0;
+    std::optional<Duration> evict_after{};
+    // The number of records to append during the faults, and how many were appended.
+    std::uint64_t planned = 0;
+    std::uint64_t sent = 0;
+    StreamId id{};
+  };
+  using Position = std::pair<ShardKey, Offset>;
+
+  [[nodiscard]] std::vector<SimNode*> make_nodes();
+  [[nodiscard]] std::unique_ptr<SimClient> make_client(HostNumber host,
+                                                       std::vector<std::string> endpoints);
+  void draw_streams();
+  void run_for(Duration span);
+  // Runs until `missing` returns an empty text. After a few minutes, that text is a violation.
+  bool wait_for(const std::function<std::string()>& missing);
+  void send(net::Call call, std::function<void(const net::CallResult&)> succeeded = {});
+  bool create(Stream& stream);
+  void append(Stream& stream);
+  void load(Duration duration, std::uint64_t until_percent);
+  void change_stream();
+  void cut_power();
+  bool replace_node();
+  void wipe_stuck_node();
+  // Each of these describes what has yet to happen, or returns an empty text.
+  [[nodiscard]] std::string unreplicated() const;
+  [[nodiscard]] std::string still_writing();
+  [[nodiscard]] std::string unpurged(const SimNode& node) const;
+  [[nodiscard]] std::string unsettled();
+  bool verify_records(const SimNode& node);
+
+  World& world_;
+  Random random_;
+  SimNetwork network_;
+  SpaceChecker checker_{world_};
+  const NodePlan plan_;
+  std::vector<std::unique_ptr<SimNode>> owned_nodes_;
+  const std::vector<SimNode*> nodes_ = make_nodes();
+  SimInternalClient internal_client_{world_, network_, nodes_};
+  DiskLosses losses_{world_, nodes_};
+  PlacementWorkload placement_{world_, network_, nodes_, losses_};
+  std::unique_ptr<SimClient> client_;
+  std::vector<Stream> streams_;
+  // Which of the changes and faults this run uses, one bit each.
+  std::uint64_t features_ = 0;
+  std::uint64_t next_record_ = 0;
+  std::size_t open_appends_ = 0;
+  // The marker of each acknowledged record that compaction must not remove.
+  std::map<Position, std::string> acked_;
+  // The records whose erasure was requested, and the markers of those where it was acknowledged.
+  std::set<Position> erasing_;
+  std::set<std::string> erased_;
+  // When a replica was first seen to receive a snapshot, by its applied index.
+  std::map<std::tuple<ReplicaId, GroupId, Index>, MonotonicTime> receiving_;
+};
+
+}  // namespace lignum::jepsen
