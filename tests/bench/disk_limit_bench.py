@@ -42,7 +42,7 @@ def parse_arguments():
 
 
 class Cluster:
-    def __init__(self, arguments, stack):
+    def __init__(self, arguments, stack, flags):
         self.directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
         token = self.directory / "token"
         token.write_text(secrets.token_hex(32))
@@ -50,20 +50,24 @@ class Cluster:
         self.peers = [f"127.{os.getpid() % 200 + 20}.240.{number}:7400" for number in (1, 2, 3)]
         self.disks = [self.directory / f"disk{number}" for number in (1, 2, 3)]
         self.client = [arguments.programs / "logctl", "--token-file", token, "--timeout", "60s"]
-        for disk, address in zip(self.disks, self.peers):
+        self.server = [arguments.programs / "logd", "--http", "off", "--peers", ",".join(self.peers),
+                       "--token-file", token, "--groups", str(arguments.groups), *flags]
+        self.stack = stack
+        for disk in self.disks:
             disk.mkdir()
             subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={arguments.disk_mib}m", "none", disk],
                            check=True)
             stack.callback(subprocess.run, ["umount", disk], check=False)
-            with disk.with_suffix(".log").open("w") as log:
-                node = subprocess.Popen(
-                    [arguments.programs / "logd", "--data", disk / "data", "--listen", address,
-                     "--http", "off", "--peers", ",".join(self.peers), "--token-file", token,
-                     "--groups", str(arguments.groups), "--limits-disk", "80%",
-                     f"--search-index={arguments.search_index}",
-                     "--streams-evict", f"after:{arguments.min_age}"], stderr=log)
-            stack.callback(node.wait)
-            stack.callback(node.kill)
+        self.nodes = [self.start(number) for number in range(3)]
+
+    def start(self, number):
+        disk = self.disks[number]
+        with disk.with_suffix(".log").open("a") as log:
+            node = subprocess.Popen([*self.server, "--data", disk / "data", "--listen", self.peers[number]],
+                                    stderr=log)
+        self.stack.callback(node.wait)
+        self.stack.callback(node.kill)
+        return node
 
     def command(self, *words):
         return [*self.client, "--endpoints", ",".join(self.peers), *words]
@@ -157,7 +161,8 @@ def evicted_by_foreign_files(cluster):
 
 
 def run(arguments, stack):
-    cluster = Cluster(arguments, stack)
+    cluster = Cluster(arguments, stack, ["--limits-disk", "80%", f"--search-index={arguments.search_index}",
+                                         "--streams-evict", f"after:{arguments.min_age}"])
     cluster.wait_until_formed()
     digest, samples = write(cluster, arguments, stack)
     # A node logs this as soon as it finds no room for a segment, before it refuses an append.
@@ -178,8 +183,7 @@ def run(arguments, stack):
         sys.exit(cluster.logs())
 
 
-def main():
-    arguments = parse_arguments()
+def run_in_namespace(arguments, work):
     if not arguments.in_namespace:
         probe = [*UNSHARE, "mount", "-t", "tmpfs", "none", tempfile.gettempdir()]
         if not shutil.which("unshare") or subprocess.run(probe, check=False).returncode != 0:
@@ -187,8 +191,8 @@ def main():
             sys.exit(77)
         os.execvp("unshare", [*UNSHARE, sys.executable, "-B", *sys.argv, "--in-namespace"])
     with contextlib.ExitStack() as stack:
-        run(arguments, stack)
+        work(arguments, stack)
 
 
 if __name__ == "__main__":
-    main()
+    run_in_namespace(parse_arguments(), run)
