@@ -303,6 +303,7 @@ MutantResult search_for(const MutantDescription& line, std::vector<std::uint64_t
   options.mutant = line.mutant;
   options.last = shows;
   options.quiet = true;
+  options.only_lifecycle = line.lifecycle;
   if (line.seed != 0) seeds.insert(seeds.begin(), line.seed);
   MutantResult result{.report = run_seeds(seeds, options)};
   for (const FailedSeed& failed : result.report.failed) {

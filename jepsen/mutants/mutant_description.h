@@ -26,6 +26,8 @@ struct MutantDescription {
   std::uint64_t seed = 0;
   // For a bug that the simulator practically never reaches: the directed test that detects it.
   std::string_view test{};
+  // The search runs only the scenario with small disks, as `jepsen sim --lifecycle` does.
+  bool lifecycle = false;
 };
 
 // Each constant is a substring of a failure message, with "#" in place of each number.
