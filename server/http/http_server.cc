@@ -514,8 +514,10 @@ class HttpSession {
     const Clock::time_point deadline = Clock::now() + kSilenceMax;
     const bool has_body = exchange_->request().method != "HEAD";
     std::string head = exchange_->head_of(reply);
+    // NOLINTBEGIN(clang-analyzer-core.CallAndMessage): it does not model the coroutine frame.
     if (has_body) head += reply.body;
     bool sent = co_await connection_->send(head, deadline);
+    // NOLINTEND(clang-analyzer-core.CallAndMessage)
     if (sent && has_body) sent = co_await connection_->send(reply.static_body, deadline);
     co_return sent && exchange_->options().keep_alive;
   }

@@ -242,7 +242,7 @@ void KafkaSession::start(Waiting request) {
   const Api* const api = find_api(header.key);
   const bool known =
       api != nullptr && header.version >= api->lowest && header.version <= api->highest;
-  if (!known && header.key != kApiVersionsKey) {
+  if (api == nullptr || (!known && header.key != kApiVersionsKey)) {
     open_bytes_ -= bytes;
     return refuse_unknown(header);
   }
