@@ -50,6 +50,7 @@ Column decode_column(PartDecoder& in, DecodeBudget& budget) {
   for (std::size_t left = in.count(kColumnListsMax - 1); left > 0; --left) {
     const auto kind = in.bounded<std::uint8_t>(static_cast<std::uint8_t>(kVariableKindLast) - 1);
     in.require(kind != 0);
+    // NOLINTNEXTLINE(clang-analyzer-optin.core.EnumCastOutOfRange): checked above.
     column.lists.push_back(VariableKind{kind});
   }
   for (std::size_t left = in.count(kDictionaryBytesMax); left > 0 && in.ok(); --left) {
@@ -86,6 +87,7 @@ Shape decode_shape(PartDecoder& in, std::size_t columns) {
   shape.slots.resize(in.count(kShapeSlotsMax));
   const Slot* previous = nullptr;
   for (Slot& slot : shape.slots) {
+    // NOLINTNEXTLINE(clang-analyzer-optin.core.EnumCastOutOfRange): it is bounded.
     slot.kind = SlotKind{in.bounded<std::uint8_t>(static_cast<std::uint8_t>(kSlotKindLast))};
     slot.column = in.bounded<std::uint16_t>();
     slot.name = in.text();

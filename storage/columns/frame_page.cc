@@ -179,6 +179,7 @@ class PageDecoder {
  private:
   template <class T>
   T take_as(FrameField field) {
+    // NOLINTNEXTLINE(clang-analyzer-optin.core.EnumCastOutOfRange): the type is fixed.
     return static_cast<T>(table_.take(field));
   }
   EntryHeader next_entry(GroupIncarnation group) {

@@ -29,6 +29,7 @@ std::size_t width_of(std::span<const std::uint64_t> values) {
 // same on every platform.
 std::uint64_t scaled_log2(std::uint64_t value) {
   const auto whole = static_cast<std::uint64_t>(std::bit_width(value)) - 1;
+  // NOLINTNEXTLINE(clang-analyzer-core.BitwiseShift): no caller passes 0.
   return whole * 256 + ((value << 8U) >> whole) - 256;
 }
 

@@ -107,8 +107,10 @@ std::span<const std::int32_t> decompose(std::int32_t code, Case letters, Decompo
   if (compatible) options |= UTF8PROC_COMPAT;
   if (letters == Case::kFolded) options |= UTF8PROC_CASEFOLD;
   int unused = 0;
+  // NOLINTBEGIN(clang-analyzer-optin.core.EnumCastOutOfRange): a set of flags.
   const auto count = utf8proc_decompose_char(code, buffer.data(), std::ssize(buffer),
                                              static_cast<utf8proc_option_t>(options), &unused);
+  // NOLINTEND(clang-analyzer-optin.core.EnumCastOutOfRange)
   CHECK(count > 0 && count <= std::ssize(buffer));
   const auto codes = std::span(buffer).first(static_cast<std::size_t>(count));
   if (letters == Case::kFolded) std::ranges::replace(codes, kDotlessI, std::int32_t{'i'});
@@ -178,6 +180,7 @@ class Normalizer {
     }
     const auto count = utf8proc_normalize_utf32(
         cluster_.data(), std::ssize(cluster_),
+        // NOLINTNEXTLINE(clang-analyzer-optin.core.EnumCastOutOfRange): a set of flags.
         static_cast<utf8proc_option_t>(UTF8PROC_COMPOSE | UTF8PROC_STABLE));
     CHECK(count > 0);
     cluster_.resize(static_cast<std::size_t>(count));
