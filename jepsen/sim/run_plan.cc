@@ -29,6 +29,7 @@
 #include "storage/columns/column_cache.h"
 #include "storage/columns/search/filter_keys.h"
 #include "storage/format/compression.h"
+#include "storage/format/feature_level.h"
 #include "storage/io/data_layout.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/manifest.h"
@@ -424,6 +425,16 @@ void draw_kafka(std::uint64_t seed, RunPlan& plan) {
       plan.faults.quorum > Duration::zero();
 }
 
+void draw_feature_level(std::uint64_t seed, RunPlan& plan) {
+  plan.upgrades =
+      plan.faults.placement > Duration::zero() && Random(seed, "makes upgrades").chance(2, 3);
+  // This build would refuse to back up a cluster of the next release.
+  if ((plan.upgrades && plan.backups) ||
+      Random(seed, "feature level").chance(1, plan.upgrades ? 2 : 6)) {
+    plan.node.feature_level = kFirstFeatureLevel;
+  }
+}
+
 }  // namespace
 
 RunPlan draw_plan(std::uint64_t seed) {
@@ -492,9 +503,7 @@ RunPlan draw_plan(std::uint64_t seed) {
                            Random(seed, "compacts").chance(1, plan.backups ? 2 : 4);
   draw_added_shards(seed, plan);
   draw_kafka(seed, plan);
-  // This build would refuse to back up a cluster of the next release.
-  plan.upgrades = plan.faults.placement > Duration::zero() && !plan.backups &&
-                  Random(seed, "makes upgrades").chance(2, 3);
+  draw_feature_level(seed, plan);
   return plan;
 }
 
@@ -503,13 +512,14 @@ std::string RunPlan::describe() const {
       "seed {}: {} node{}, ticks of {} ms, window {} x {} bytes, {}+1 groups, segments {}..{} KiB, "
       "{} users, {} streams x {} shards, {} producers remembered, "
       "pauses up to {} ms, bursts of {}, {} in flight, batches of {} bytes, values of {} bytes, {} "
-      "s of faults{}",
+      "s of faults, feature level {}{}",
       seed, nodes, nodes == 1 ? "" : "s", node.tick / kMillisecond, node.raft.inflight_messages_max,
       node.raft.append_bytes_max, node.data_groups, node.segments.segment_bytes_min >> 10,
       node.segments.segment_bytes_max >> 10, workload.users, workload.streams, workload.shards,
       node.producer_sessions_max, workload.pause_max / kMillisecond, workload.burst_max,
       workload.in_flight_max, workload.producer.batch_bytes, workload.value_bytes_max,
-      fault_duration / kSecond, workload.kafka ? ", Kafka clients" : "");
+      fault_duration / kSecond, node.feature_level.value(),
+      workload.kafka ? ", Kafka clients" : "");
 }
 
 }  // namespace lignum::jepsen

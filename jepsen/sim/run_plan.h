@@ -40,7 +40,8 @@ struct RunPlan {
   bool backups = false;
   // Mean time between two moves of a shard to another Raft group; 0: there are none.
   Duration moves{};
-  // Nodes are upgraded and rolled back, and the cluster is finalized. Needs `faults.placement`.
+  // Nodes are upgraded and rolled back, and the cluster is finalized to the level after
+  // `node.feature_level`. Needs `faults.placement`.
   bool upgrades = false;
 
   // After the run, also runs a separate simulation in which a node's data directory is replaced by

@@ -22,6 +22,7 @@
 #include "raft/base/types.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
+#include "storage/format/feature_level.h"
 #include "storage/io/data_layout.h"
 #include "storage/io/file.h"
 #include "storage/io/sleep.h"
@@ -114,8 +115,9 @@ Result<Joined> join_cluster(storage::Directory& root, const JoinOptions& how) {
   const wire::JoinReply& reply = response->join();
   Joined joined;
   storage::ClusterId& cluster = joined.bootstrap.cluster;
+  joined.bootstrap.feature_level = stored_feature_level(reply.feature_level());
   if (reply.cluster_id().size() != cluster.bytes.size() || reply.node() == 0 ||
-      reply.first_members().empty()) {
+      reply.first_members().empty() || joined.bootstrap.feature_level > how.max_feature_level) {
     return fail(Errc::kProtocol,
                 fmt::format("{}: the reply to the join request is invalid", how.endpoint));
   }

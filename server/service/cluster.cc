@@ -191,6 +191,7 @@ void serve_join(const ServiceContext& context, const Call& call, Respond respond
           if (!joined) return respond(failure(joined.error()));
           ServiceReply result;
           wire::JoinReply& reply = *result.response.mutable_join();
+          reply.set_feature_level(joined->feature_level.value());
           reply.set_cluster_id(joined->cluster.bytes.data(), joined->cluster.bytes.size());
           reply.set_node(joined->node.value());
           if (!has_token) {

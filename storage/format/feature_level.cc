@@ -12,7 +12,8 @@
 namespace lignum {
 
 std::string_view first_version_with(FeatureLevel level) {
-  static constexpr auto kVersions = std::to_array<std::string_view>({"1.0.0", "next (test)"});
+  static constexpr auto kVersions =
+      std::to_array<std::string_view>({"1.0.0", "1.1.0", "next (test)"});
   static_assert(kVersions.size() == kTestFeatureLevel.value());
   CHECK(level >= kFirstFeatureLevel && level <= kTestFeatureLevel);
   return kVersions.at(level.value() - 1);

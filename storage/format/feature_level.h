@@ -21,8 +21,11 @@ using FeatureLevel = Id<struct FeatureLevelTag, std::uint32_t>;
 
 // The level of version 1.0.
 inline constexpr FeatureLevel kFirstFeatureLevel{1};
-// The highest level that this build supports.
-inline constexpr FeatureLevel kMaxFeatureLevel{1};
+// Since version 1.1, a snapshot may send column files without expanding them.
+inline constexpr FeatureLevel kColumnSnapshotsLevel{2};
+// The highest level that this build supports. It rises with later releases, so a feature must check
+// its own constant instead.
+inline constexpr FeatureLevel kMaxFeatureLevel{2};
 // Tests let a node support this level, so that it stands in for the next release.
 inline constexpr FeatureLevel kTestFeatureLevel{kMaxFeatureLevel.value() + 1};
 

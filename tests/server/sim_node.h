@@ -76,6 +76,8 @@ struct Cell {
   std::string cluster_key;
   Duration clock_stability_period = ConfirmedClock::kProof;
   Duration replace_after = 10 * kMinute;
+  // The level of a new data directory, and the highest one that the node supports.
+  FeatureLevel feature_level = kMaxFeatureLevel;
   FeatureLevel max_feature_level = kMaxFeatureLevel;
   ReplicaId self{.node = NodeId(1), .incarnation = NodeIncarnation(5)};
   // The members of a multi-node cluster, including this node.
@@ -106,7 +108,8 @@ class SimNode {
                       .cluster = cluster,
                       .incarnation = cell.self.incarnation,
                       .node = cell.self.node,
-                      .members = cell.members},
+                      .members = cell.members,
+                      .feature_level = cell.feature_level},
         .make_log = cell.logs.make,
         .open_log = cell.logs.open,
         .store = *cell.store,

@@ -136,6 +136,7 @@ SimNode::SimNode(World& world, SimNetwork& network, HostNumber number, const Nod
       pace_(plan.pace) {
   if (number >= plan.members) return;
   bootstrap_ = {.groups = plan.data_groups, .cluster = {}, .incarnation = {}, .members = {}};
+  bootstrap_->feature_level = plan.feature_level;
   bootstrap_->cluster.bytes[0] = std::byte{7};
   // Every log starts with these members; later ones are added by configuration entries.
   for (HostNumber node = 0; plan.members > 1 && node < plan.members; ++node) {
@@ -220,13 +221,17 @@ void SimNode::join(const server::JoinOutcome& joined) {
   CHECK(state_ == State::kBooting && !bootstrap_);
   bootstrap_ = {
       .groups = 0, .cluster = joined.cluster, .incarnation = {}, .members = joined.first_members};
+  bootstrap_->feature_level = joined.feature_level;
   self_.node = joined.node;
   (*hosts_)[self_.node] = number_;
   later(Duration::zero(), [this] { boot(); });
 }
 
 void SimNode::create_cluster(const storage::ClusterId& cluster, std::vector<std::string> founders) {
-  join({.cluster = cluster, .node = NodeId(1), .first_members = {}});
+  join({.cluster = cluster,
+        .node = NodeId(1),
+        .first_members = {},
+        .feature_level = plan_.feature_level});
   CHECK(bootstrap_.has_value());
   bootstrap_->groups = plan_.data_groups;
   bootstrap_->founders = std::move(founders);

@@ -93,6 +93,8 @@ struct NodePlan {
   bool serves_kafka = false;
   // The session timeout of consumers that use the protocol of KIP-848.
   Duration consumer_session_timeout = 2 * kSecond;
+  // The level at which the cluster is created.
+  FeatureLevel feature_level = kMaxFeatureLevel;
 };
 
 class SimNode;

@@ -277,10 +277,12 @@ void BootstrapScenario::join_cluster(Host& host, const std::string& through) {
     host.node->join(*joined);
   };
   leader->node->host()->router().on_meta(
-      [on_reply, request = server::AddNodeRequest{.incarnation = host.node->self().incarnation,
-                                                  .address = peers_[slot_of(host)],
-                                                  .deadline = leader->node->clocks().monotonic +
-                                                              kJoinTimeout}](
+      [on_reply,
+       request =
+           server::AddNodeRequest{.incarnation = host.node->self().incarnation,
+                                  .address = peers_[slot_of(host)],
+                                  .max_feature_level = host.node->installed_version(),
+                                  .deadline = leader->node->clocks().monotonic + kJoinTimeout}](
           server::MetaGroup& meta) { meta.add_node(request, on_reply); });
 }
 
@@ -302,8 +304,10 @@ void BootstrapScenario::tick() {
 }
 
 void BootstrapScenario::greet_members(const Host& from) {
-  const net::NodeRoute hello{
-      .replica = from.node->self(), .address = peers_[slot_of(from)], .start = from.node->lives()};
+  const net::NodeRoute hello{.replica = from.node->self(),
+                             .address = peers_[slot_of(from)],
+                             .start = from.node->lives(),
+                             .max_feature_level = from.node->installed_version()};
   for (const Host& to : hosts_) {
     if (to.cluster != from.cluster || !is_responsive(*to.node)) continue;
     to.node->host()->router().on_meta([hello](server::MetaGroup& meta) { meta.note_node(hello); });

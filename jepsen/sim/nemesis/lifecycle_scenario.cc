@@ -22,6 +22,7 @@
 #include "jepsen/sim/env/sim_network.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
+#include "jepsen/sim/workload/upgrade_workload.h"
 #include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
@@ -32,6 +33,7 @@
 #include "raft/base/types.h"
 #include "server/replica/replica.h"
 #include "storage/columns/column_cache.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::jepsen {
 
@@ -70,6 +72,11 @@ NodePlan draw_small_node(Random& random) {
   return plan;
 }
 
+NodePlan with_drawn_level(NodePlan plan, Random random) {
+  if (random.chance(1, 3)) plan.feature_level = kFirstFeatureLevel;
+  return plan;
+}
+
 std::string_view characters_of(Bytes bytes) {
   return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
 }
@@ -81,7 +88,7 @@ LifecycleScenario::LifecycleScenario(World& world, const NodePlan& /*unused*/)
       random_(world.stream("lifecycle")),
       // The nodes, a reader for each of them, and the client.
       network_(world, 2 * kLifecycleNodes + 1),
-      plan_(draw_small_node(random_)),
+      plan_(with_drawn_level(draw_small_node(random_), world.stream("lifecycle level"))),
       client_(
           make_client(2 * kLifecycleNodes, {node_address(0), node_address(1), node_address(2)})),
       features_(random_.chance(1, 2) ? UINT64_MAX : random_.next()) {
@@ -413,6 +420,11 @@ bool LifecycleScenario::verify_records(const SimNode& node) {
 void LifecycleScenario::play() {
   for (SimNode* node : nodes_) node->start();
   placement_.begin();
+  if (Random random = world_.stream("finalization");
+      plan_.feature_level < kMaxFeatureLevel && random.chance(1, 2)) {
+    // This period includes the replacement of a node, so the level can rise during a snapshot.
+    finalize_later(world_, nodes_, draw_between(random, 2 * kSecond, 20 * kSecond));
+  }
   for (Stream& stream : streams_) {
     if (!create(stream)) return;
   }

@@ -55,15 +55,11 @@ Entry next_release_command(GroupId group) {
   return entry;
 }
 
-bool runs_next_release(SimNode& node) {
-  return node.host()->router().max_feature_level() == kTestFeatureLevel;
-}
-
-bool has_level_durably(const SimNode& node) {
+bool has_level_durably(const SimNode& node, FeatureLevel level) {
   const auto disk = node.disk().crash(0, {.data = Survival::kNone, .names = Survival::kNone});
   const auto read = storage::read_identity(*disk->root(), kTestFeatureLevel).value_or(std::nullopt);
   // Without a readable identity, no version would start.
-  return !read || read->identity.feature_level == kTestFeatureLevel;
+  return !read || read->identity.feature_level == level;
 }
 
 }  // namespace
@@ -73,7 +69,14 @@ UpgradeWorkload::UpgradeWorkload(World& world, std::vector<SimNode*> nodes,
     : world_(world),
       nodes_(std::move(nodes)),
       restart_(std::move(restart)),
-      random_(world.stream("upgrades")) {}
+      random_(world.stream("upgrades")) {
+  for (SimNode* node : nodes_) node->install_version(previous_);
+}
+
+// A node that was too old for the cluster gets the newest version, which may be a later one.
+bool UpgradeWorkload::runs_next_release(SimNode& node) const {
+  return node.host()->router().max_feature_level() >= next_;
+}
 
 void UpgradeWorkload::begin() {
   active_ = true;
@@ -93,7 +96,7 @@ void UpgradeWorkload::act() {
 }
 
 void UpgradeWorkload::change_version(SimNode& node, bool upgrade) {
-  node.install_version(upgrade ? kTestFeatureLevel : kMaxFeatureLevel);
+  node.install_version(upgrade ? next_ : previous_);
   if (!is_responsive(node) || runs_next_release(node) == upgrade) return;
   ++world_.faults[upgrade ? "node upgraded" : "node rolled back"];
   node.kill();
@@ -107,7 +110,7 @@ void UpgradeWorkload::finalize() {
       continue;
     }
     node->host()->router().on_meta([this, node](server::MetaGroup& meta) {
-      meta.finalize(kTestFeatureLevel, node->clocks().monotonic + kFinalizeTimeout,
+      meta.finalize(next_, node->clocks().monotonic + kFinalizeTimeout,
                     [this, node](const std::expected<server::Done, server::Refusal>& outcome) {
                       if (outcome) on_finalized(*node);
                     });
@@ -115,7 +118,7 @@ void UpgradeWorkload::finalize() {
     // A rollback races with the command.
     const bool may_succeed = std::ranges::all_of(
         node->host()->router().table()->nodes(),
-        [](const net::NodeRoute& each) { return each.max_feature_level == kTestFeatureLevel; });
+        [this](const net::NodeRoute& each) { return each.max_feature_level >= next_; });
     if (!active_ || !may_succeed || random_.chance(1, 3)) continue;
     world_.queue.after(draw_between(random_, Duration(1), 30 * kMillisecond), [this] {
       if (active_) change_version(*nodes_[random_.below(nodes_.size())], false);
@@ -138,7 +141,7 @@ void UpgradeWorkload::on_finalized(SimNode& leader) {
 
 void UpgradeWorkload::use_feature(SimNode& node) {
   if (!is_responsive(node)) return;
-  if (!node.host()->router().require_feature_level(kTestFeatureLevel, "the test feature")) return;
+  if (!node.host()->router().require_feature_level(next_, "the test feature")) return;
   for (server::Replica* replica : node.host()->replicas()) {
     Entry entry = next_release_command(replica->group());
     if (!replica->admitting() ||
@@ -168,9 +171,9 @@ bool UpgradeWorkload::holds_new_command(SimNode& node) const {
 void UpgradeWorkload::observe(SimNode& node) {
   if (node.host() == nullptr || verified_[&node] == node.lives()) return;
   if (runs_next_release(node)) upgraded_.insert(node.self());
-  const bool uses_level = node.host()->router().feature_level() == kTestFeatureLevel;
+  const bool uses_level = node.host()->router().feature_level() == next_;
   if (!uses_level && !holds_new_command(node)) return;
-  if (!runs_next_release(node) || !has_level_durably(node)) {
+  if (!runs_next_release(node) || !has_level_durably(node, next_)) {
     return world_.violate(
         Verdict::kSafety,
         fmt::format("feature level: node {} {}, but the previous release could open its directory",
@@ -185,17 +188,34 @@ void UpgradeWorkload::observe(SimNode& node) {
 std::string UpgradeWorkload::complete() {
   std::string missing;
   for (SimNode* node : nodes_) {
-    node->install_version(kTestFeatureLevel);
+    node->install_version(next_);
     if (is_responsive(*node) && !runs_next_release(*node)) {
       node->kill();
       node->start();
     }
-    if (is_responsive(*node) && node->host()->router().feature_level() == kTestFeatureLevel)
-      continue;
+    if (is_responsive(*node) && node->host()->router().feature_level() == next_) continue;
     missing = fmt::format("node {} does not reach the next feature level", node->number());
   }
   finalize();
   return missing;
+}
+
+void finalize_later(World& world, const std::vector<SimNode*>& nodes, Duration delay) {
+  world.queue.after(delay, [&world, &nodes] {
+    for (SimNode* node : nodes) {
+      if (!is_responsive(*node)) continue;
+      if (node->host()->router().feature_level() == kMaxFeatureLevel) {
+        ++world.faults["cluster finalized without restarts"];
+        return;
+      }
+      // Every node but the metadata leader refuses.
+      node->host()->router().on_meta([node](server::MetaGroup& meta) {
+        meta.finalize(kMaxFeatureLevel, node->clocks().monotonic + kFinalizeTimeout,
+                      [](const std::expected<server::Done, server::Refusal>& /*outcome*/) {});
+      });
+    }
+    finalize_later(world, nodes, kUpgradeStepMax);
+  });
 }
 
 }  // namespace lignum::jepsen

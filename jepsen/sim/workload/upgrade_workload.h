@@ -1,9 +1,9 @@
 #pragma once
 
 // The workload of the cluster simulator that upgrades nodes, rolls them back and finalizes the
-// cluster (docs/design/0050-feature-levels.md). The next release is a node that supports
-// kTestFeatureLevel. Its only feature is a command with a field that the current release would
-// silently ignore.
+// cluster (docs/design/0050-feature-levels.md). The next release is a node that supports one level
+// more than the cluster was created with. Besides the real features of that level, if any, it has a
+// command with a field that the previous release would silently ignore.
 
 #include <cstdint>
 #include <functional>
@@ -15,7 +15,9 @@
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
 #include "raft/base/random.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::jepsen {
 
@@ -30,7 +32,8 @@ namespace lignum::jepsen {
 // Owned by a Run. Needs a PlacementWorkload, which distributes the hellos of the nodes.
 class UpgradeWorkload {
  public:
-  // `restart` starts a node that is down, after a delay. The nodes must outlive this object.
+  // `restart` starts a node that is down, after a delay. The nodes must outlive this object, and
+  // must not have started, because this installs the previous release on them.
   UpgradeWorkload(World& world, std::vector<SimNode*> nodes, std::function<void(SimNode&)> restart);
 
   // Start and end the random actions.
@@ -49,12 +52,15 @@ class UpgradeWorkload {
   void finalize();
   void on_finalized(SimNode& leader);
   void use_feature(SimNode& node);
+  [[nodiscard]] bool runs_next_release(SimNode& node) const;
   // True if a log of the node has the new command.
   [[nodiscard]] bool holds_new_command(SimNode& node) const;
 
   World& world_;
   const std::vector<SimNode*> nodes_;
   const std::function<void(SimNode&)> restart_;
+  const FeatureLevel previous_ = nodes_.front()->plan().feature_level;
+  const FeatureLevel next_{previous_.value() + 1};
   Random random_;
   bool active_ = false;
   bool finalized_ = false;
@@ -65,5 +71,9 @@ class UpgradeWorkload {
   // For each node, the last process (SimNode::lives()) that was found to have the level on disk.
   std::map<const SimNode*, std::uint64_t> verified_;
 };
+
+// After `delay`, requests kMaxFeatureLevel repeatedly until a node has it. No node restarts. Needs
+// a PlacementWorkload; `nodes` must be valid for as long as the world runs events.
+void finalize_later(World& world, const std::vector<SimNode*>& nodes, Duration delay);
 
 }  // namespace lignum::jepsen

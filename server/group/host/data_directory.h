@@ -69,7 +69,7 @@ struct BootstrapOptions {
   // host:port of the nodes that must join a new cluster before it serves clients (--peers). Used
   // until the first command of the cluster is committed.
   std::vector<std::string> founders{};
-  // The level of a new cluster. A node that joins starts at the first, and follows its peers.
+  // The level of the new cluster, or of the one that this node joins.
   FeatureLevel feature_level = kFirstFeatureLevel;
 };
 

@@ -659,7 +659,8 @@ void MetaGroup::add_node(const AddNodeRequest& request, Reply<JoinOutcome> reply
             if (const auto* error = std::get_if<Error>(&became)) return reply(refuse(*error));
             JoinOutcome joined{.cluster = identity_.cluster,
                                .node = std::get<NodeAdded>(became).id,
-                               .first_members = identity_.members};
+                               .first_members = identity_.members,
+                               .feature_level = state_->table()->feature_level()};
             // The identity of a node that started a cluster alone lists no members.
             if (joined.first_members.empty()) joined.first_members = {replica_.core().self()};
             reply(std::move(joined));

@@ -120,6 +120,7 @@ struct JoinOutcome {
   NodeId node;
   // The initial voters of the cluster's Raft groups.
   std::vector<ReplicaId> first_members;
+  FeatureLevel feature_level = kFirstFeatureLevel;
 };
 
 // The Raft group that stores the streams, the placement of their shards, blocks of producer ids,

@@ -211,13 +211,13 @@ TEST(ClusterView, WarnsAboutInsecureNodes) {
 TEST(ClusterView, DescribesEachStageOfAnUpgrade) {
   std::vector<NodeView> nodes = {node(1, {}), node(2, {})};
   EXPECT_EQ(upgrade_notice(nodes), "");
-  nodes[0].stat->max_feature_level = kTestFeatureLevel;
+  nodes[0].stat->max_feature_level = FeatureLevel(2);
   EXPECT_EQ(upgrade_notice(nodes), "an upgrade is in progress: node 2 is not upgraded, or down");
-  nodes[1].stat->max_feature_level = kTestFeatureLevel;
+  nodes[1].stat->max_feature_level = FeatureLevel(2);
   EXPECT_TRUE(upgrade_notice(nodes).starts_with("the upgrade can still be rolled back"));
-  nodes[0].stat->feature_level = kTestFeatureLevel;
+  nodes[0].stat->feature_level = FeatureLevel(2);
   EXPECT_TRUE(upgrade_notice(nodes).starts_with("node 2 has not stored feature level 2"));
-  nodes[1].stat->feature_level = kTestFeatureLevel;
+  nodes[1].stat->feature_level = FeatureLevel(2);
   EXPECT_EQ(upgrade_notice(nodes), "");
 }
 

@@ -1,5 +1,5 @@
-// Tests of finalization, and of how nodes follow the cluster's feature level. Level 1 is this
-// release, and level 2 stands in for the next.
+// Tests of finalization, and of how nodes follow the cluster's feature level. Each test upgrades
+// from the level of one release to the next; the last of these levels exists only in tests.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -27,9 +27,12 @@ namespace {
 
 using ::testing::HasSubstr;
 
-class FeatureLevelTest : public ::testing::Test {
+class FeatureLevelTest : public ::testing::TestWithParam<std::uint32_t> {
  protected:
   void SetUp() override {
+    for (std::size_t node = 0; node < cluster_.size(); ++node) {
+      cluster_.cell(node).feature_level = cluster_.cell(node).max_feature_level = previous_;
+    }
     ASSERT_TRUE(cluster_.start_all());
     greet();
   }
@@ -64,14 +67,14 @@ class FeatureLevelTest : public ::testing::Test {
   }
   void upgrade_all() {
     for (std::size_t node = 0; node < cluster_.size(); ++node) {
-      ASSERT_TRUE(restart(node, kTestFeatureLevel));
+      ASSERT_TRUE(restart(node, next_));
     }
     greet();
   }
 
   std::optional<ServiceReply> finalize() {
     wire::Request request;
-    request.mutable_finalize()->set_feature_level(kTestFeatureLevel.value());
+    request.mutable_finalize()->set_feature_level(next_.value());
     auto reply = cluster_.call(leader(), request);
     cluster_.advance(kSecond);
     return reply;
@@ -84,70 +87,79 @@ class FeatureLevelTest : public ::testing::Test {
     return cluster_.call(leader(), request);
   }
   FeatureLevel stored(std::size_t node) {
-    const auto read = storage::read_identity(*cluster_.cell(node).disk->root(), kTestFeatureLevel);
+    const auto read = storage::read_identity(*cluster_.cell(node).disk->root(), next_);
     return read.value().value_or(storage::IdentityRead()).identity.feature_level;
   }
 
+  const FeatureLevel previous_{GetParam()};
+  const FeatureLevel next_{previous_.value() + 1};
   testing::SimCluster cluster_{3};
   std::uint64_t start_ = 0;
 };
 
-TEST_F(FeatureLevelTest, UpgradedNodesKeepTheLevelAndCanGoBack) {
+INSTANTIATE_TEST_SUITE_P(From, FeatureLevelTest,
+                         ::testing::Range(kFirstFeatureLevel.value(), kTestFeatureLevel.value()),
+                         ::testing::PrintToStringParamName());
+
+TEST_P(FeatureLevelTest, UpgradedNodesKeepTheLevelAndCanGoBack) {
   upgrade_all();
   for (std::size_t node = 0; node < cluster_.size(); ++node) {
-    EXPECT_THAT(router(node).require_feature_level(kTestFeatureLevel, "tiering").error().message(),
+    EXPECT_THAT(router(node).require_feature_level(next_, "tiering").error().message(),
                 HasSubstr("logctl cluster finalize"));
-    EXPECT_TRUE(restart(node, kMaxFeatureLevel)) << cluster_.node(node).error;
+    EXPECT_TRUE(restart(node, previous_)) << cluster_.node(node).error;
   }
 }
 
-TEST_F(FeatureLevelTest, OlderBuildRefusesTheDirectoryAfterFinalization) {
+TEST_P(FeatureLevelTest, OlderBuildRefusesTheDirectoryAfterFinalization) {
   upgrade_all();
   ASSERT_EQ(refusal(), "");
   EXPECT_EQ(refusal(), "") << "it can be repeated";
   for (std::size_t node = 0; node < cluster_.size(); ++node) {
-    EXPECT_TRUE(router(node).require_feature_level(kTestFeatureLevel, "tiering"));
-    EXPECT_EQ(stored(node), kTestFeatureLevel);
+    EXPECT_TRUE(router(node).require_feature_level(next_, "tiering"));
+    EXPECT_EQ(stored(node), next_);
   }
-  ASSERT_FALSE(restart(0, kMaxFeatureLevel));
-  EXPECT_THAT(cluster_.node(0).error, HasSubstr("install Lignum next (test) or later"));
-  ASSERT_TRUE(restart(0, kTestFeatureLevel));
-  EXPECT_EQ(router(0).feature_level(), kTestFeatureLevel);
+  ASSERT_FALSE(restart(0, previous_));
+  EXPECT_THAT(cluster_.node(0).error,
+              HasSubstr("install Lignum " + std::string(first_version_with(next_)) + " or later"));
+  ASSERT_TRUE(restart(0, next_));
+  EXPECT_EQ(router(0).feature_level(), next_);
 }
 
-TEST_F(FeatureLevelTest, FinalizationIsRefusedAfterARollback) {
+TEST_P(FeatureLevelTest, FinalizationIsRefusedAfterARollback) {
   upgrade_all();
-  ASSERT_TRUE(restart(1, kMaxFeatureLevel));
+  ASSERT_TRUE(restart(1, previous_));
   greet();
-  EXPECT_THAT(refusal(), HasSubstr("node 2 does not support feature level 2"));
-  EXPECT_EQ(stored(0), kFirstFeatureLevel);
+  EXPECT_THAT(refusal(),
+              HasSubstr("node 2 does not support feature level " + std::to_string(next_.value())));
+  EXPECT_EQ(stored(0), previous_);
 }
 
-TEST_F(FeatureLevelTest, FinalizationIsRefusedWhileANodeIsDown) {
+TEST_P(FeatureLevelTest, FinalizationIsRefusedWhileANodeIsDown) {
   upgrade_all();
   cluster_.kill(2);
   cluster_.advance(5 * kSecond);
   EXPECT_THAT(refusal(), HasSubstr("node 3 does not respond"));
 }
 
-TEST_F(FeatureLevelTest, NodeThatWasRolledBackUnnoticedIsToldToExit) {
+TEST_P(FeatureLevelTest, NodeThatWasRolledBackUnnoticedIsToldToExit) {
   upgrade_all();
   const std::size_t old = follower();
-  ASSERT_TRUE(restart(old, kMaxFeatureLevel));
+  ASSERT_TRUE(restart(old, previous_));
   ASSERT_EQ(refusal(), "");
-  EXPECT_THAT(cluster_.node(old).unsupported, HasSubstr("the cluster has feature level 2"));
-  EXPECT_EQ(stored(old), kFirstFeatureLevel);
-  ASSERT_TRUE(restart(old, kTestFeatureLevel));
-  EXPECT_TRUE(cluster_.wait([&] { return stored(old) == kTestFeatureLevel; }));
+  EXPECT_THAT(cluster_.node(old).unsupported,
+              HasSubstr("the cluster has feature level " + std::to_string(next_.value())));
+  EXPECT_EQ(stored(old), previous_);
+  ASSERT_TRUE(restart(old, next_));
+  EXPECT_TRUE(cluster_.wait([&] { return stored(old) == next_; }));
 }
 
-TEST_F(FeatureLevelTest, NodeStoresNothingUntilItsIdentityIsWritten) {
+TEST_P(FeatureLevelTest, NodeStoresNothingUntilItsIdentityIsWritten) {
   upgrade_all();
   const std::size_t full = follower();
   jepsen::SimDisk& disk = *cluster_.cell(full).disk;
   disk.set_capacity(disk.used_bytes());
   ASSERT_EQ(refusal(), "");
-  ASSERT_EQ(router(full).feature_level(), kFirstFeatureLevel);
+  ASSERT_EQ(router(full).feature_level(), previous_);
   const Index last = cluster_.status_of(full, kMetaGroup).log_last;
   greet();
   EXPECT_GT(cluster_.status_of(leader(), kMetaGroup).log_last, last);
@@ -155,20 +167,20 @@ TEST_F(FeatureLevelTest, NodeStoresNothingUntilItsIdentityIsWritten) {
 
   disk.set_capacity(std::uint64_t{1} << 40);
   EXPECT_TRUE(cluster_.wait([&] { return cluster_.status_of(full, kMetaGroup).log_last > last; }));
-  EXPECT_EQ(stored(full), kTestFeatureLevel);
+  EXPECT_EQ(stored(full), next_);
 }
 
-TEST_F(FeatureLevelTest, NodeJoinsOnlyIfItSupportsTheLevel) {
+TEST_P(FeatureLevelTest, NodeJoinsOnlyIfItSupportsTheLevel) {
   EXPECT_EQ(testing::code_of(join(FeatureLevel(0))), Errc::kUnsupported) << "before version 1.0";
   upgrade_all();
   ASSERT_EQ(refusal(), "");
-  EXPECT_EQ(testing::code_of(join(kMaxFeatureLevel)), Errc::kUnsupported);
-  EXPECT_TRUE(join(kTestFeatureLevel).value_or(ServiceReply()).response.has_join());
+  EXPECT_EQ(testing::code_of(join(previous_)), Errc::kUnsupported);
+  EXPECT_EQ(join(next_).value_or(ServiceReply()).response.join().feature_level(), next_.value());
 }
 
-TEST_F(FeatureLevelTest, RequestForALaterReleaseIsRefusedInsteadOfHalfUnderstood) {
+TEST_P(FeatureLevelTest, RequestForALaterReleaseIsRefusedInsteadOfHalfUnderstood) {
   wire::Request request = testing::create_request("app");
-  request.set_min_feature_level(kTestFeatureLevel.value());
+  request.set_min_feature_level(next_.value());
   EXPECT_EQ(testing::code_of(cluster_.call(leader(), request)), Errc::kUnsupported);
   EXPECT_EQ(router(leader()).table()->find("app"), nullptr);
 }
