@@ -127,6 +127,12 @@ class BatchMemory {
 
 // ---------------------------------------------------------------- filtering
 
+bool matches_none_until(const query::Query& query, TimeMs latest) {
+  return query.match_extent_of({.earliest = std::numeric_limits<TimeMs>::min(),
+                                .latest = latest,
+                                .levels = kLevelMaskAll}) == MatchExtent::kNone;
+}
+
 RecordFilter::Selection RecordFilter::select(const RunRange& range) {
   Selection selection{.offsets = index_.find(range)};
   selection.bytes = index_.take_decoded_bytes();

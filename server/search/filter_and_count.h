@@ -38,6 +38,9 @@
 
 namespace lignum::server {
 
+// True if `query` rejects every record whose event time is `latest` or earlier.
+[[nodiscard]] bool matches_none_until(const query::Query& query, TimeMs latest);
+
 // Selects the batches that have a matching record, and those that cannot be decoded, so that the
 // client reports the error. From a compressed segment, it rebuilds only the matching records.
 class RecordFilter final : public storage::BatchCollector {
@@ -51,6 +54,9 @@ class RecordFilter final : public storage::BatchCollector {
   [[nodiscard]] bool end() override { return index_.end(); }
   [[nodiscard]] Selection select(const RunRange& range) override;
   [[nodiscard]] Verdict collect(const Entry& batch) override;
+  [[nodiscard]] bool ignores_until(TimeMs latest) const override {
+    return matches_none_until(query_, latest);
+  }
 
  private:
   const query::Query query_;
@@ -97,6 +103,9 @@ class RecordCounter final : public storage::BatchCollector {
   [[nodiscard]] bool end() override { return index_.end(); }
   [[nodiscard]] Selection select(const RunRange& range) override;
   [[nodiscard]] Verdict collect(const Entry& batch) override;
+  [[nodiscard]] bool ignores_until(TimeMs latest) const override {
+    return matches_none_until(query_, latest);
+  }
   // True if the search must stop, because the counts fill a reply.
   [[nodiscard]] bool full() const override;
 
@@ -145,6 +154,9 @@ class RecordAggregator final : public storage::BatchCollector {
   [[nodiscard]] bool end() override { return index_.end(); }
   [[nodiscard]] Selection select(const RunRange& range) override;
   [[nodiscard]] Verdict collect(const Entry& batch) override;
+  [[nodiscard]] bool ignores_until(TimeMs latest) const override {
+    return matches_none_until(query_, latest);
+  }
   [[nodiscard]] bool full() const override;
 
   // Returns the state. The result is empty if no record has matched.

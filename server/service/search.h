@@ -135,6 +135,9 @@ class PooledSearchStep final : public SearchStep {
     return collector_->select(range);
   }
   [[nodiscard]] Verdict collect(const Entry& batch) override { return collector_->collect(batch); }
+  [[nodiscard]] bool ignores_until(TimeMs latest) const override {
+    return collector_->ignores_until(latest);
+  }
   [[nodiscard]] bool full() const override;
 
  private:

@@ -107,6 +107,46 @@ class ShardSearch {
     shard_ = shard;
     index_.reset();
     file_.reset();
+    skip_old_records();
+    const Offset end = searched.batches ? options_.below : searched.segment->shards().at(shard).end;
+    if (next_ >= end) return true;
+    const bool continues = use_indexes(searched, metadata) && walk(end);
+    if (old_) searched.segment->add_event_time_bound(shard, *old_);
+    return continues;
+  }
+
+ private:
+  // After one record with a timestamp far in the future, every search by event time starts at the
+  // beginning of the shard (storage/format/event_time_lead.h). Only the first of them has to open
+  // the old segments.
+  void skip_old_records() {
+    old_.reset();
+    extends_old_ = true;
+    const auto known = searched_->segment->event_time_bound(shard_);
+    if (!known || next_ < known->from || next_ >= known->end || known->end > options_.below ||
+        !collector_.ignores_until(known->latest)) {
+      return;
+    }
+    old_ = known;
+    next_ = known->end;
+    result_.last = {.end = next_, .append_time = known->last_append};
+  }
+
+  // Adds the records from `from` to `last` to old_, if they continue it and are too old as well.
+  void note_event_times(Offset from, const SearchResult::Last& last, TimeMs latest) {
+    if (!extends_old_ || (old_ && last.end <= old_->end)) return;
+    // The event times of a batch that was skipped for its levels are unknown, so a gap ends the
+    // range.
+    extends_old_ = (!old_ || from <= old_->end) && collector_.ignores_until(latest);
+    if (!extends_old_) return;
+    old_ = {.from = old_ ? old_->from : from,
+            .end = last.end,
+            .last_append = last.append_time,
+            .latest = old_ ? std::max(old_->latest, latest) : latest};
+  }
+
+  bool use_indexes(const SearchedSegment& searched,
+                   const std::shared_ptr<columns::ColumnCache>& metadata) {
     if (searched.search_index) {
       const auto reader =
           open_once(*searched.search_index, [&] { return open_search_index(metadata); });
@@ -123,11 +163,9 @@ class ShardSearch {
       });
       if (reader && !use(*reader)) return false;
     }
-    const Offset end = searched.batches ? options_.below : searched.segment->shards().at(shard).end;
-    return walk(end);
+    return true;
   }
 
- private:
   [[nodiscard]] bool has_capacity() const {
     const std::size_t most = result_.wanted.empty() ? kSearchBytesMax : options_.bytes_max;
     const bool few = result_.wanted.size() < kSearchBatchesMax;
@@ -176,6 +214,7 @@ class ShardSearch {
     if (!run.searchable) return walk(run.end);
     const std::optional<SearchResult::Last> last = last_of(run);
     if (!last) return false;
+    note_event_times(next_, *last, run.latest);
     BatchCollector::Selection selection{.offsets = std::vector<Offset>()};
     if ((run.levels & options_.level_mask) != 0) {
       const std::uint64_t divisor = searched_->batches ? kActiveRunDivisor : kSealedRunDivisor;
@@ -297,6 +336,7 @@ class ShardSearch {
     work_ += kPassedBatchBytes + std::max(verdict.bytes, entry.payload.size());
     result_.last = {.end = header.base_offset + header.record_count,
                     .append_time = header.append_time};
+    note_event_times(header.base_offset, *result_.last, header.event_time_max);
     if (verdict.wanted) result_.wanted.push_back(std::move(entry));
     return has_capacity();
   }
@@ -314,6 +354,9 @@ class ShardSearch {
   ShardKey shard_;
   std::shared_ptr<const SegmentIndex> index_;
   std::shared_ptr<const File> file_;
+  // Its first records, as far as all of them are too old for the collector.
+  std::optional<EventTimeBound> old_;
+  bool extends_old_ = false;
   std::vector<Location> gathered_;
   std::size_t gathered_bytes_ = 0;
   // The last batch that was skipped while others were gathered.

@@ -32,8 +32,9 @@ namespace lignum::storage {
 
 // Decides what a search does with each batch. Serves one read; used by one thread at a time.
 //
-// Every batch up to SearchResult::last is skipped for its levels, settled by select(), or passed to
-// collect(). No later batch is settled or passed, so a collector can count records exactly.
+// Every batch up to SearchResult::last is skipped for its levels or event times, settled by
+// select(), or passed to collect(). No later batch is settled or passed, so a collector can count
+// records exactly.
 class BatchCollector {
  public:
   virtual ~BatchCollector() = default;
@@ -83,6 +84,8 @@ class BatchCollector {
   };
   // Examines the records of a batch that was read.
   [[nodiscard]] virtual Verdict collect(const Entry& batch) = 0;
+  // True if the collector ignores every record whose event time is `latest` or earlier.
+  [[nodiscard]] virtual bool ignores_until(TimeMs /*latest*/) const { return false; }
   // True if the search should stop.
   [[nodiscard]] virtual bool full() const { return false; }
 };

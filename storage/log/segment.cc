@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <expected>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string_view>
 #include <utility>
@@ -93,6 +94,18 @@ void Segment::seal(const SegmentRecord& record, std::shared_ptr<const SegmentInd
   }
   const MutexLock lock(mutex_);
   resident_ = std::move(index);
+}
+
+void Segment::add_event_time_bound(ShardKey shard, const EventTimeBound& bound) {
+  const MutexLock lock(mutex_);
+  EventTimeBound& known = event_time_bounds_[shard];
+  if (bound.end - bound.from > known.end - known.from) known = bound;
+}
+
+std::optional<EventTimeBound> Segment::event_time_bound(ShardKey shard) const {
+  const MutexLock lock(mutex_);
+  const auto found = event_time_bounds_.find(shard);
+  return found == event_time_bounds_.end() ? std::nullopt : std::optional(found->second);
 }
 
 void Segment::release() {

@@ -60,6 +60,15 @@ struct ShardSummary {
   WallTime last_time{};
 };
 
+// What a search has learned about a shard's committed records [from, end): none has an event time
+// after `latest`. `end` is the end of a batch, which was appended at `last_append`.
+struct EventTimeBound {
+  Offset from;
+  Offset end;
+  WallTime last_append{};
+  TimeMs latest = 0;
+};
+
 // The byte range of a frame in the segment file.
 struct Location {
   std::uint32_t position = 0;
@@ -150,6 +159,12 @@ class Segment {
   // Flags the search index as missing or corrupt, so that it is rebuilt.
   void lose_search_index() { search_index_lost_ = true; }
 
+  // Footers lack event times, so searches leave their findings here, in memory only. The segment
+  // keeps the bound that covers the most records of each shard.
+  void add_event_time_bound(ShardKey shard, const EventTimeBound& bound) EXCLUDES(mutex_);
+  [[nodiscard]] std::optional<EventTimeBound> event_time_bound(ShardKey shard) const
+      EXCLUDES(mutex_);
+
   // Marks the segment as sealed, with its final manifest entry and segment index. Called on the
   // reactor thread before other threads see the segment as sealed. The footer may not be on disk
   // yet, so `index` stays in memory until release().
@@ -216,6 +231,7 @@ class Segment {
   std::shared_ptr<const SegmentIndex> resident_ GUARDED_BY(mutex_);
   std::shared_ptr<const File> file_ GUARDED_BY(mutex_);
   std::shared_ptr<columns::ColumnCache> cache_ GUARDED_BY(mutex_);
+  std::map<ShardKey, EventTimeBound> event_time_bounds_ GUARDED_BY(mutex_);
 };
 
 using SegmentPtr = std::shared_ptr<Segment>;

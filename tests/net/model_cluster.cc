@@ -324,6 +324,7 @@ wire::Response ModelCluster::offsets(Shard& shard, const wire::Request& request)
   reply.set_closed_time_us(to_micros(closed_[shard.group]));
   if (const auto after = time_before(shard, shard.next))
     reply.set_watermark_after_us(to_micros(*after));
+  reply.set_event_lead_us(to_micros(shard.event_time_lead));
   if (request.offsets().with_splits()) {
     constexpr std::size_t kBatchesPerRange = 3;
     for (std::size_t i = kBatchesPerRange; i < shard.batches.size(); i += kBatchesPerRange) {

@@ -66,6 +66,8 @@ class ModelCluster {
     std::map<ProducerId, Session> sessions;
     // The highest evicted producer ID.
     std::optional<ProducerId> evicted;
+    // Reported in replies; appends do not change it.
+    Duration event_time_lead{};
   };
 
   StreamId create(const std::string& name, std::uint32_t shards, std::uint32_t groups);

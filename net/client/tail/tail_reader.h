@@ -187,6 +187,8 @@ class TailReader {
   // Moves a start by event time back, so that it includes records whose timestamp was `lead` ahead
   // of their append time. True if it moved.
   bool allow_event_lead(Duration lead);
+  // Applies the leads in bounds_. True if the start of any shard may have moved.
+  bool allow_reported_leads();
   void on_all_located(MonotonicTime now);
   void follow_up(MonotonicTime now);
   // Sends the reads of one shard of a narrow tail.
@@ -229,6 +231,8 @@ class TailReader {
   Options options_;
   // Set if the tail starts by event time. The start in options_ is then an append time before it.
   std::optional<WallTime> event_since_;
+  // The shards whose timestamps have been unusually far ahead. Only these begin at that start.
+  std::set<std::size_t> leading_;
   TailShard::Settings settings_;
   Phase phase_ = Phase::kStart;
   bool resolving_ = false;

@@ -318,6 +318,10 @@ void TailReader::regroup() {
 
 std::optional<WallTime> TailReader::start_time(const TailShard& shard) const {
   const TailStart& start = options_.tail.start;
+  if (event_since_ && !leading_.contains(shard.index()) &&
+      *event_since_ > WallTime(kUsualEventLead)) {
+    return *event_since_ - kUsualEventLead;
+  }
   if (start.kind == TailStart::Kind::kTime) return start.time;
   if (!time_cursor_ || time_cursor_->positions.contains(shard.key())) return std::nullopt;
   return cursor_times_.at(shard.index()) + Duration(1);
@@ -458,6 +462,19 @@ bool TailReader::allow_event_lead(Duration lead) {
   return true;
 }
 
+// The leading shards share the earliest start, so that a group can still locate them in one
+// request.
+bool TailReader::allow_reported_leads() {
+  bool moved = false;
+  for (std::size_t index = 0; event_since_ && index < bounds_.size(); ++index) {
+    const Duration lead = bounds_[index].event_time_lead;
+    if (lead <= kUsualEventLead) continue;
+    if (leading_.insert(index).second) moved = true;
+    if (allow_event_lead(lead)) moved = true;
+  }
+  return moved;
+}
+
 void TailReader::on_all_located(MonotonicTime now) {
   const auto added = add_announced_shards();
   if (!added) return fail(added.error());
@@ -467,9 +484,7 @@ void TailReader::on_all_located(MonotonicTime now) {
     confirms_names_ = locates_again_ = true;
     return send_resolve(now);
   }
-  Duration lead{};
-  for (const TailBounds& bounds : bounds_) lead = std::max(lead, bounds.event_time_lead);
-  if (allow_event_lead(lead)) return locate(now);
+  if (allow_reported_leads()) return locate(now);
   if (options_.tail.start.kind == TailStart::Kind::kLast) {
     search_last(now);
     return;

@@ -3,6 +3,7 @@
 #include <memory>
 #include <utility>
 
+#include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/offset_set.h"
 #include "storage/format/record_erasure.h"
@@ -30,6 +31,9 @@ class ErasingCollector final : public storage::BatchCollector {
     // The caller meets the same error in the returned batch, and reports it.
     if (!erase_records(visible, erased_)) return {.wanted = true};
     return inner_->collect(visible);
+  }
+  [[nodiscard]] bool ignores_until(TimeMs latest) const override {
+    return inner_->ignores_until(latest);
   }
   [[nodiscard]] bool full() const override { return inner_->full(); }
 

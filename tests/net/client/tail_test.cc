@@ -175,6 +175,20 @@ TEST_P(TailTest, TimeRangeBoundsMergedOrder) {
   EXPECT_THAT(world.read_all(rest), ElementsAre("7", "8", "9"));
 }
 
+TEST_P(TailTest, TimestampFromTheFutureMovesOnlyTheStartOfItsOwnShard) {
+  TailFixture world(3);
+  world.append(world.app, 0, "outlier");
+  world.world.cluster.shard(world.app, 0).event_time_lead = 1000 * kHour;
+  world.append(world.app, 1, "old");
+  world.append(world.web, 0, "old");
+  world.world.cluster.set_wall(kStart + kHour);
+  world.append(world.app, 1, "new");
+  TailOptions options = from(TailStart::Kind::kTime);
+  options.start.time = kStart + kHour + kSecond;
+  options.start.by_event_time = true;
+  EXPECT_THAT(world.read_all(options), ElementsAre("outlier", "new"));
+}
+
 TEST_P(TailTest, CursorOfLastBeforeUntilResumesInEveryShard) {
   TailFixture world(3);
   for (int i = 0; i < 10; ++i) {

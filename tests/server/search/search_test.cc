@@ -209,6 +209,9 @@ class Watched final : public storage::BatchCollector {
     ++looked_;
     return judge.collect(batch);
   }
+  [[nodiscard]] bool ignores_until(TimeMs latest) const override {
+    return judge.ignores_until(latest);
+  }
   [[nodiscard]] bool full() const override { return judge.full(); }
 
   Judge judge;
@@ -634,6 +637,28 @@ TEST_F(SearchedLog, SearchesOfOneJobShareOpenIndexes) {
     }
   }
   EXPECT_GT(kept_bytes, 0U);
+}
+
+TEST_F(SearchedLog, RepeatedSearchByEventTimeReadsOnlyTheBatchesNearAnOutlier) {
+  constexpr TimeMs kYear = TimeMs{366} * 86'400'000;
+  // Batch N is from the year 1970 + N, but the last one of the second segment is from 2099.
+  for (int i = 0; i < 12; ++i) {
+    Made made{.text = "a"};
+    made.time = (i == 5 ? 129 : i) * kYear;
+    append(batch_of({made}, end));
+    if (i % 3 == 2) seal();
+  }
+  EXPECT_GE(expect_truth("_time:>=@1700000000"), 12U);
+  EXPECT_EQ(expect_truth("_time:>=@1700000060"), 2U) << "one search and one count";
+  // The second round learns the event times from search indexes.
+  for (int round = 0; round < 2; ++round) {
+    for (const int year : {50, 10, 130, 4, 50}) {
+      for (const char* start : {"_time:>=", "_time:<", "a OR _time:>=", "NOT _time:<"})
+        expect_truth(fmt::format("{}@{}", start, year * kYear / 1000));
+    }
+    run_idle_jobs();
+    ASSERT_TRUE(world.open());
+  }
 }
 
 TEST_F(SearchedLog, TypicalQueriesReadFewBatches) {
