@@ -89,6 +89,11 @@ std::vector<std::string> LiveCluster::flags(std::optional<std::uint32_t> join) c
   std::vector<std::string> flags = {"--token-file", token_file()};
   if (network_ && !secure()) flags.emplace_back("--insecure");
   if (options_.webhooks) flags.insert(flags.end(), {"--outbound-allow", harness_address()});
+  if (options_.disk_limit) {
+    // Each group requires 16 MiB of the limit, and a short run could not fill that of eight.
+    flags.insert(flags.end(),
+                 {"--groups", "4", "--limits-disk", fmt::format("{}MiB", kDiskLimitBytes >> 20)});
+  }
   // Ignored by a node that has its data.
   if (join) flags.insert(flags.end(), {"--join", slots_.at(*join - 1).node->endpoint()});
   return flags;

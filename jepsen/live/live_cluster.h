@@ -36,7 +36,11 @@ class LiveCluster {
     bool secure = false;
     // The nodes may send notifications to harness_address().
     bool webhooks = false;
+    // The nodes run with limits.disk set to kDiskLimitBytes.
+    bool disk_limit = false;
   };
+  static constexpr std::uint64_t kDiskLimitBytes = std::uint64_t{64} << 20;
+
   LiveCluster(const Sandbox& sandbox, const Options& options);
 
   // Starts all nodes as one new cluster, and waits until the cluster can tolerate the loss of a

@@ -103,7 +103,8 @@ class Run {
         sandbox_(sandbox),
         cluster_(sandbox, {.nodes = options.nodes,
                            .secure = uses(options, "users"),
-                           .webhooks = uses(options, "alerts")}) {}
+                           .webhooks = uses(options, "alerts"),
+                           .disk_limit = uses(options, "disk-limit")}) {}
 
   int run() {
     cluster_.begin();

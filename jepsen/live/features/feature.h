@@ -63,6 +63,7 @@ class Feature {
 [[nodiscard]] std::unique_ptr<Feature> make_kafka(const FeatureContext& context);
 [[nodiscard]] std::unique_ptr<Feature> make_compaction(const FeatureContext& context);
 [[nodiscard]] std::unique_ptr<Feature> make_erasure(const FeatureContext& context);
+[[nodiscard]] std::unique_ptr<Feature> make_disk_limit(const FeatureContext& context);
 [[nodiscard]] std::unique_ptr<Feature> make_backups(const FeatureContext& context);
 [[nodiscard]] std::unique_ptr<Feature> make_alerts(const FeatureContext& context);
 
