@@ -55,6 +55,7 @@ lignum_library(lignum_columns
     columns/block_writer.cc
     columns/bloom_filter.cc
     columns/column_chunk.cc
+    columns/column_copy.cc
     columns/column_file.cc
     columns/column_reader.cc
     columns/column_writer.cc
@@ -91,6 +92,7 @@ lignum_library(lignum_log
     log/space_ledger.cc
     log/segment_preallocator.cc
     log/segment_remover.cc
+    log/segment_transfer.cc
     log/segment_writer.cc
     log/segmented_log.cc
     log/segment_frame_scanner.cc

@@ -51,6 +51,12 @@ class SnapshotEncoder {
     out.set_want(static_cast<std::uint32_t>(body.want));
     for (const storage::LogPosition& each : body.known) put(each, *out.add_known());
     out.set_snapshot_file_from(body.snapshot_file_from);
+    if (body.column_files.work_space == 0) return;
+    peer::ColumnFileRequest& files = *out.mutable_column_files();
+    files.set_work_space(body.column_files.work_space);
+    files.set_declined_through(body.column_files.declined_through.value());
+    files.set_fingerprint(body.column_files.fingerprint);
+    files.set_from(body.column_files.from_byte);
   }
   void operator()(const SnapshotLogChunk& body) {
     auto& out = *out_.mutable_snapshot_log_chunk();
@@ -58,6 +64,13 @@ class SnapshotEncoder {
     put(body.snapshot, *out.mutable_snapshot());
     put(body.after, *out.mutable_after());
     put_items(body.items, out);
+    if (!body.file) return;
+    peer::ColumnFilePart& file = *out.mutable_file();
+    file.set_last(body.file->last.value());
+    file.set_fingerprint(body.file->fingerprint);
+    file.set_file_bytes(body.file->file_bytes);
+    file.set_from(body.file->from_byte);
+    if (!body.file->bytes.empty()) payload_.push_back(body.file->bytes);
   }
   void operator()(const SnapshotFileChunk& body) {
     auto& out = *out_.mutable_snapshot_file_chunk();
@@ -198,6 +211,11 @@ Result<void> decode(const peer::SnapshotPull& in, SnapshotPull& out) {
     return broken("a log pull needs exactly one position");
   }
   out.snapshot_file_from = in.snapshot_file_from();
+  const peer::ColumnFileRequest& files = in.column_files();
+  out.column_files = {.work_space = files.work_space(),
+                      .declined_through = Index(files.declined_through()),
+                      .fingerprint = files.fingerprint(),
+                      .from_byte = files.from()};
   return {};
 }
 
@@ -239,6 +257,20 @@ Result<void> decode(const peer::SnapshotLogChunk& in, GroupIncarnation group,
   out.snapshot = log_id_of(in.snapshot());
   out.after = log_position_of(in.after());
   if (!bounded(out.after)) return broken("an index out of bounds");
+  if (in.has_file()) {
+    const peer::ColumnFilePart& file = in.file();
+    if (in.items_size() > 0 || file.last() <= out.after.id.index.value() || payload.empty() ||
+        payload.size() > kSnapshotChunkBytes || file.from() > file.file_bytes() ||
+        payload.size() > file.file_bytes() - file.from()) {
+      return broken("invalid part of a column file");
+    }
+    out.file = {.last = Index(file.last()),
+                .fingerprint = file.fingerprint(),
+                .file_bytes = file.file_bytes(),
+                .from_byte = file.from(),
+                .bytes = payload};
+    return {};
+  }
   TRY_ASSIGN(items, items_of(in, {.group = group, .before = out.after.id}, payload));
   out.items = std::move(items);
   return {};

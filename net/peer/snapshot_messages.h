@@ -3,7 +3,8 @@
 // The messages that transfer a snapshot from a leader to a follower, as plain values. A snapshot
 // has two parts: the snapshot file, which is the group's state at index I, and the retained log up
 // to I, which holds the records. The log is sent as items: each is an entry, or a hole where the
-// log cleaner removed entries. The follower pulls the chunks.
+// log cleaner removed entries. From feature level 2 on, a compressed segment is sent as its file
+// instead. The follower pulls the chunks.
 //
 //     leader                                     follower
 //       offer (snapshot file and log up to I) -->
@@ -22,6 +23,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "raft/base/payload.h"
@@ -71,6 +73,8 @@ struct SnapshotPull {
   Want want = Want::kNothing;
   std::vector<storage::LogPosition> known;
   std::uint64_t snapshot_file_from = 0;
+  // For kLog. Since feature level 2.
+  storage::ColumnFileRequest column_files{};
 };
 
 struct SnapshotLogChunk {
@@ -82,6 +86,8 @@ struct SnapshotLogChunk {
   // kLog: the position before `items`.
   storage::LogPosition after;
   std::vector<storage::RetainedItem> items;
+  // Set instead of `items`: a part of the segment that begins at `after`. Since feature level 2.
+  std::optional<storage::ColumnFilePart> file{};
 };
 
 struct SnapshotFileChunk {

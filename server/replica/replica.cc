@@ -184,7 +184,13 @@ void Replica::execute(raft::Output& output) {
   if (output.role_change) on_role_change(*output.role_change);
   if (output.persist) stage(std::move(*output.persist));
   if (!corruption_.empty()) return;
-  for (const raft::Fetch& fetch : output.fetch) catch_up_.fetch(fetch);
+  for (const raft::Fetch& fetch : output.fetch) {
+    if (sender_.takes_over(fetch)) {
+      core_.on_fetch_failed(fetch);
+    } else {
+      catch_up_.fetch(fetch);
+    }
+  }
   for (const raft::SendSnapshot& each : output.send_snapshot) {
     if (buggify(Buggify::kServerFreshSnapshotFile)) housekeeper_.checkpoint();
     sender_.want(each);
@@ -467,13 +473,15 @@ Replica::Replica(ReplicaDeps deps, AppliedPosition applied, StateMachine& machin
                    [this](const raft::SendSnapshot& request) {
                      core_.on_snapshot_sent(request, std::nullopt);
                    },
-               .on_corruption = [this](const Error& error) { halt_unreadable(error); }}),
+               .on_corruption = [this](const Error& error) { halt_unreadable(error); },
+               .feature_level = deps.feature_level}),
       receiver_({.group = group_,
                  .incarnation = incarnation_,
                  .env = env_,
                  .log = *log_,
                  .checkpoints = housekeeper_.checkpoints(),
-                 .ready = [this](const net::SnapshotOffer& offer) { on_snapshot_ready(offer); }}),
+                 .ready = [this](const net::SnapshotOffer& offer) { on_snapshot_ready(offer); },
+                 .feature_level = deps.feature_level}),
       repair_source_({.group = group_,
                       .incarnation = incarnation_,
                       .env = env_,

@@ -48,6 +48,7 @@
 #include "server/replica/snapshot/checkpoints.h"
 #include "server/replica/snapshot/snapshot_receiver.h"
 #include "server/replica/snapshot/snapshot_sender.h"
+#include "storage/format/feature_level.h"
 #include "storage/log/log.h"
 #include "storage/log/staged_log.h"
 
@@ -109,6 +110,8 @@ struct ReplicaDeps {
   bool repaired = false;
   // How fast the log is reread in the background to find corruption.
   ScrubRate scrub;
+  // Returns the feature level that this node may write.
+  std::function<FeatureLevel()> feature_level = [] { return kFirstFeatureLevel; };
 };
 
 // The state of a replica, as shown to operators.

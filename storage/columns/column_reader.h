@@ -46,6 +46,8 @@ class ColumnReader {
   // with the segment's key, because a repair may have replaced the segment.
   [[nodiscard]] const Hash128& key() const { return header_.key; }
   [[nodiscard]] const FileHeader& header() const { return header_; }
+  // The column file as it is stored.
+  [[nodiscard]] const storage::File& file() const { return *file_; }
   // May be null.
   [[nodiscard]] ColumnCache* cache() const { return cache_.get(); }
   [[nodiscard]] const Head& head() const { return metadata_->head; }

@@ -132,14 +132,7 @@ Result<void> FileWriter::assemble(const FileHeader& header) {
     TRY_ASSIGN(bytes, read_range(out_, {.position = spilled, .bytes = length}));
     TRY(out_.write_at(body + spilled, bytes.bytes()));
   }
-  const auto encoded = encode_file_header(header);
-  const Bytes metadata = builder_.metadata().bytes();
-  std::vector<std::byte> front(encoded.begin(), encoded.end());
-  front.insert(front.end(), metadata.begin(), metadata.end());
-  front.resize(body);
-  TRY(out_.write_at(0, front));
-  TRY(out_.write_at(header.second_metadata().position, metadata));
-  return out_.write_at(header.second_metadata().end(), encoded);
+  return write_around_body(header, builder_.metadata().bytes(), out_);
 }
 
 Result<Bytes> FileWriter::scan(FileRange range) {

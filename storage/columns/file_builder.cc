@@ -13,6 +13,7 @@
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/payload.h"
 #include "raft/entry.h"
 #include "storage/columns/block_header.h"
 #include "storage/columns/block_writer.h"
@@ -25,6 +26,7 @@
 #include "storage/format/compacted_chunk.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_reader.h"
+#include "storage/io/file.h"
 
 namespace lignum::columns {
 
@@ -41,6 +43,16 @@ bool is_worth_indexing(std::size_t input_bytes, std::uint64_t stored_bytes) {
 
 std::unexpected<Error> differs_when_read_back(std::string_view what) {
   return fail(Errc::kInternal, fmt::format("column file: {} differs when it is read back", what));
+}
+
+Result<void> write_around_body(const FileHeader& header, Bytes metadata, storage::File& out) {
+  const auto encoded = encode_file_header(header);
+  std::vector<std::byte> front(encoded.begin(), encoded.end());
+  front.insert(front.end(), metadata.begin(), metadata.end());
+  front.resize(header.body().position);
+  TRY(out.write_at(0, front));
+  TRY(out.write_at(header.second_metadata().position, metadata));
+  return out.write_at(header.second_metadata().end(), encoded);
 }
 
 FileBuilder::FileBuilder(ColumnWriterOptions options, FileContent content)

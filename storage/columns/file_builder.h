@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/columns/block_writer.h"
@@ -19,11 +20,16 @@
 #include "storage/columns/file_head.h"
 #include "storage/columns/part_codec.h"
 #include "storage/columns/run_counts.h"
+#include "storage/io/file.h"
 
 namespace lignum::columns {
 
 // Returns the kInternal error for a structure, such as "the head", that was not written correctly.
 [[nodiscard]] std::unexpected<Error> differs_when_read_back(std::string_view what);
+
+// Writes both copies of the header and of the metadata region. Fails like File::write_at().
+[[nodiscard]] Result<void> write_around_body(const FileHeader& header, Bytes metadata,
+                                             storage::File& out);
 
 // Methods fail as BlockWriter::finish(), and with the error of
 // ColumnWriterOptions::check_cancelled. Not thread-safe.

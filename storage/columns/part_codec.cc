@@ -189,9 +189,9 @@ Result<Payload> RegionWriter::read_stored(std::uint64_t position, std::size_t by
   return Payload(nullptr, Bytes(bytes_).subspan(position - spilled_bytes_, bytes));
 }
 
-Result<void> RegionWriter::spill(storage::File& file) {
+Result<void> RegionWriter::spill(storage::File& file, std::uint64_t origin) {
   if (bytes_.empty()) return {};
-  TRY(file.write_at(spilled_bytes_, bytes_));
+  TRY(file.write_at(origin + spilled_bytes_, bytes_));
   spilled_crc_ = crc();
   spilled_bytes_ = size();
   bytes_.clear();

@@ -150,9 +150,9 @@ class RegionWriter final : public PartSource {
   void reserve(std::size_t bytes) { bytes_.reserve(bytes); }
   // Returns the parts that are in memory, and removes them.
   [[nodiscard]] std::vector<std::byte> take() { return std::exchange(bytes_, {}); }
-  // Moves the parts that are in memory to `file`, at their positions in the region. They can then
-  // be neither read nor truncated. Fails with the errors of File::write_at().
-  [[nodiscard]] Result<void> spill(storage::File& file);
+  // Moves the parts that are in memory to `file`, in which the region begins at `origin`. They can
+  // then be neither read nor truncated. Fails with the errors of File::write_at().
+  [[nodiscard]] Result<void> spill(storage::File& file, std::uint64_t origin = 0);
 
   // The parts that are in memory.
   [[nodiscard]] Bytes bytes() const { return bytes_; }

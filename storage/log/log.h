@@ -119,6 +119,12 @@ struct ShardSegment {
 // hole. A LogPosition identifies a point in the log by the entry before it and the hash chain
 // there.
 using RetainedRead = std::move_only_function<Result<std::vector<RetainedItem>>()>;
+// The same for Log::read_for_snapshot(), which returns either items or a part of a file.
+struct LogChunk {
+  std::vector<RetainedItem> items{};
+  std::optional<ColumnFilePart> file{};
+};
+using LogChunkRead = std::move_only_function<Result<LogChunk>()>;
 // The same for Log::scrub().
 struct Scrubbed {
   // The last index that was verified, and the bytes that were read for it.
@@ -427,6 +433,16 @@ class Log {
   // other. `to` must be durable, above `after`, and not inside a hole.
   [[nodiscard]] virtual RetainedRead read_retained(Index after, Index to,
                                                    std::size_t bytes_max) = 0;
+  // Like read_retained(), but returns a part of a column file if a compressed segment that
+  // `request` allows begins at `after` and ends by `to`. Otherwise the items end where the next
+  // such segment begins.
+  [[nodiscard]] virtual LogChunkRead read_for_snapshot(Index after, Index to, std::size_t bytes_max,
+                                                       const ColumnFileRequest& request) = 0;
+  // Returns how many full segments the compressed segments within (after, to] amount to, by their
+  // plain size. Takes constant time if `after` is near the end of the log.
+  [[nodiscard]] virtual double compressed_segments(Index /*after*/, Index /*to*/) const {
+    return 0;
+  }
   // Verifies the start of the range (after, to] as it is on the disk. The arguments are those of
   // read_retained(), but a compressed segment is always verified whole.
   [[nodiscard]] virtual ScrubStep scrub(Index after, Index to, std::size_t bytes_max) {

@@ -9,6 +9,7 @@
 #include <iterator>
 #include <memory>
 #include <optional>
+#include <ranges>
 #include <set>
 #include <span>
 #include <utility>
@@ -26,6 +27,7 @@
 #include "storage/log/retained_entry_reader.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_index.h"
+#include "storage/log/segment_transfer.h"
 
 namespace lignum::storage {
 
@@ -492,6 +494,50 @@ RetainedRead LogContents::read_retained(Index after, Index to, std::size_t bytes
   return [source = std::move(source), after, to, bytes_max] {
     return read_retained_items(source, after, to, bytes_max);
   };
+}
+
+LogChunkRead LogContents::read_for_snapshot(Index after, Index to, std::size_t bytes_max,
+                                            const ColumnFileRequest& request) const {
+  const auto next = std::ranges::find_if(segments, [&](const SegmentPtr& segment) {
+    const SegmentRecord& record = segment->record();
+    const auto& stored_bytes = segment->extras().compressed_bytes;
+    const Index last = record.after.id.index;
+    return stored_bytes && !record.cut && record.before.id.index >= after && last <= to &&
+           last > std::max(record.before.id.index, request.declined_through) &&
+           record.frames_end + *stored_bytes <= request.work_space;
+  });
+  SegmentPtr file;
+  std::optional<LogPosition> stop;
+  if (next != segments.end() && (*next)->record().before.id.index == after) {
+    file = *next;
+    to = file->record().after.id.index;
+  } else if (next != segments.end()) {
+    stop = (*next)->record().before;
+    to = stop->id.index;
+  }
+  return [file, stop, request, bytes_max,
+          read = read_retained(after, to, bytes_max)] mutable -> Result<LogChunk> {
+    // If the file cannot be read, its entries either can, or show where the log is corrupt.
+    if (file != nullptr) {
+      auto part = read_column_file_part(*file, request, bytes_max);
+      if (part) return LogChunk{.file = std::move(*part)};
+    }
+    TRY_ASSIGN(items, read());
+    // Only deleted segments lie before the next file.
+    if (items.empty() && stop) items.push_back({.skip_to = stop, .entry = {}});
+    return LogChunk{.items = std::move(items)};
+  };
+}
+
+std::uint64_t LogContents::plain_bytes_compressed(Index after, Index to) const {
+  std::uint64_t bytes = 0;
+  for (const SegmentPtr& segment : std::views::reverse(segments)) {
+    const SegmentRecord& record = segment->record();
+    if (record.before.id.index < after) break;
+    if (segment->extras().compressed_bytes && record.after.id.index <= to)
+      bytes += record.frames_end;
+  }
+  return bytes;
 }
 
 ScrubStep LogContents::scrub(Index after, Index to, std::size_t bytes_max) const {

@@ -6,6 +6,7 @@
 // thread is the event loop thread that owns the log.
 
 #include <cstddef>
+#include <cstdint>
 #include <deque>
 #include <map>
 #include <memory>
@@ -91,7 +92,11 @@ struct LogContents {
   [[nodiscard]] std::vector<LogPosition> boundaries(std::size_t count_max) const;
   [[nodiscard]] PositionSearch find_position(std::vector<LogPosition> known) const;
   [[nodiscard]] RetainedRead read_retained(Index after, Index to, std::size_t bytes_max) const;
+  [[nodiscard]] LogChunkRead read_for_snapshot(Index after, Index to, std::size_t bytes_max,
+                                               const ColumnFileRequest& request) const;
   [[nodiscard]] ScrubStep scrub(Index after, Index to, std::size_t bytes_max) const;
+  // Returns the plain size of the compressed segments that lie within (after, to].
+  [[nodiscard]] std::uint64_t plain_bytes_compressed(Index after, Index to) const;
 
   // In log order; the last one is active.
   std::vector<SegmentPtr> segments;

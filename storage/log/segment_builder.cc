@@ -73,31 +73,34 @@ std::size_t frame_bytes_of(const RetainedItem& item) {
                       : frame_bytes(kEntryHeaderBytes, item.entry.payload.size());
 }
 
-Result<void> check_continues(const LogPosition& at, GroupIncarnation group,
+std::unexpected<Error> invalid_entry(Index index, const char* what) {
+  return fail(Errc::kCorrupt, fmt::format("entry {} {}", index.value(), what));
+}
+
+}  // namespace
+
+Result<void> advance_segment(SegmentRecord& record, GroupIncarnation group,
                              const RetainedItem& item) {
-  const auto refuse = [](Index index, const char* what) {
-    return fail(Errc::kCorrupt, fmt::format("entry {} {}", index.value(), what));
-  };
+  const LogPosition& at = record.after;
   if (const auto& to = item.skip_to) {
     if (to->id.index <= at.id.index || to->id.term < at.id.term ||
         to->append_time < at.append_time) {
-      return refuse(to->id.index, "ends a hole that goes backwards");
+      return invalid_entry(to->id.index, "ends a hole that goes backwards");
     }
+    record.holes = true;
+    record.after = *to;
     return {};
   }
   const EntryHeader& header = item.entry.header;
   if (header.group != group || header.index != at.id.index.next() || header.term < at.id.term ||
       header.append_time <= at.append_time || header.previous_chain != at.chain) {
-    return refuse(header.index, "does not continue the hash chain");
+    return invalid_entry(header.index, "does not continue the hash chain");
   }
-  if (header.payload_bytes != item.entry.payload.size() ||
-      !payload_intact(header, item.entry.payload.bytes())) {
-    return refuse(header.index, "fails its checksum");
-  }
+  // Like a hole, a rewritten entry must never be replayed or replicated (invariant E2).
+  if (header.original) record.holes = true;
+  record.after = position_after(header);
   return {};
 }
-
-}  // namespace
 
 Result<std::optional<std::uint64_t>> compress_segment(Directory& directory,
                                                       const SegmentedLogOptions& options,
@@ -165,7 +168,8 @@ Result<void> SegmentBuilder::create_scratch_file() {
 }
 
 Result<void> SegmentBuilder::encode(const RetainedItem& item, std::vector<std::byte>& frames) {
-  TRY(check_continues(record_.after, options_.incarnation, item));
+  const LogPosition before = record_.after;
+  TRY(advance_segment(record_, options_.incarnation, item));
   const Envelope envelope{.kind = item.skip_to ? FrameKind::kSkip : FrameKind::kEntry,
                           .node = options_.node,
                           .segment = record_.id,
@@ -178,23 +182,21 @@ Result<void> SegmentBuilder::encode(const RetainedItem& item, std::vector<std::b
   if (const auto& to = item.skip_to) {
     encode_skip(envelope,
                 {.group = options_.incarnation,
-                 .first = record_.after.id.index.next(),
+                 .first = before.id.index.next(),
                  .last = to->id,
-                 .chain_before = record_.after.chain,
+                 .chain_before = before.chain,
                  .chain_after = to->chain,
                  .append_time = to->append_time},
                 frame);
-    record_.holes = true;
-    record_.after = *to;
     return {};
   }
   const EntryHeader& header = item.entry.header;
+  if (!payload_intact(header, item.entry.payload.bytes())) {
+    return invalid_entry(header.index, "fails its checksum");
+  }
   encode_entry(envelope, item.entry, frame);
   index_.add(header, static_cast<std::uint32_t>(envelope.position),
              static_cast<std::uint32_t>(bytes));
-  // Like a hole, a rewritten entry must never be replayed or replicated (invariant E2).
-  if (header.original) record_.holes = true;
-  record_.after = position_after(header);
   return {};
 }
 

@@ -44,6 +44,12 @@ struct PlainSegment {
     Directory& directory, const SegmentedLogOptions& options, const PlainSegment& source,
     const CancellationCheck& check_cancelled);
 
+// Moves `record.after` past an entry or a hole, and sets `record.holes` if necessary. Fails with
+// kCorrupt unless the item continues the hash chain, the terms and the append times. Ignores the
+// payload.
+[[nodiscard]] Result<void> advance_segment(SegmentRecord& record, GroupIncarnation group,
+                                           const RetainedItem& item);
+
 // Builds one sealed segment: add() ... finish(), publish(). The frames first go to a plain scratch
 // file, because compression reads its input twice. Until publish(), all files have temporary names,
 // which every version removes when it opens the log.

@@ -1,6 +1,7 @@
 #include "storage/log/staged_log.h"
 
 #include <algorithm>
+#include <cstdint>
 #include <memory>
 #include <span>
 #include <utility>
@@ -12,6 +13,7 @@
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_builder.h"
+#include "storage/log/segment_transfer.h"
 
 namespace lignum::storage {
 
@@ -25,6 +27,7 @@ bool StagedLog::compresses() const {
 
 Result<void> StagedLog::add(std::span<const RetainedItem> items) {
   if (items.empty()) return {};
+  discard_import();
   if (full()) TRY(end_segment());
   if (!builder_) {
     CHECK(number_.has_value());
@@ -36,6 +39,55 @@ Result<void> StagedLog::add(std::span<const RetainedItem> items) {
   TRY(builder_->add(items));
   log_position_ = builder_->record().after;
   return {};
+}
+
+ColumnFileRequest StagedLog::column_file_request() const {
+  return {.work_space = deps_.options.compress ? 2 * std::uint64_t{deps_.segment_bytes} : 0,
+          .declined_through = declined_through_,
+          .fingerprint = import_ ? import_->fingerprint() : 0,
+          .from_byte = import_ ? import_->received() : 0};
+}
+
+bool StagedLog::expects(const ColumnFilePart& part) const {
+  const ColumnFileRequest request = column_file_request();
+  return part.last > request.declined_through && part.file_bytes <= request.work_space &&
+         part.from_byte == (part.fingerprint == request.fingerprint ? request.from_byte : 0);
+}
+
+Result<void> StagedLog::add(const ColumnFilePart& part) {
+  CHECK(expects(part));
+  if (has_items()) TRY(end_segment());
+  // A builder without items has found no space for them, and has no file.
+  if (builder_) number_ = std::exchange(builder_, nullptr)->record().id;
+  Result<void> outcome = import_part(part);
+  if (outcome) return {};
+  discard_import();
+  const Errc code = outcome.error().code();
+  if (code == Errc::kCorrupt || code == Errc::kUnsupported) declined_through_ = part.last;
+  return outcome;
+}
+
+Result<void> StagedLog::import_part(const ColumnFilePart& part) {
+  if (part.from_byte == 0) {
+    discard_import();
+    CHECK(number_.has_value());
+    import_ =
+        std::make_unique<SegmentImport>(deps_.directory, deps_.options, *number_, part, deps_.use);
+    number_.reset();
+  }
+  TRY(import_->add(part.bytes.bytes()));
+  if (!import_->complete()) return {};
+  TRY_ASSIGN(segment, import_->finish(log_position_));
+  log_position_ = segment->record().after;
+  space_.on_written(segment->disk_bytes());
+  segments_.push_back(std::move(segment));
+  import_.reset();
+  return {};
+}
+
+void StagedLog::discard_import() {
+  if (import_) deps_.remover->remove(import_->id());
+  import_.reset();
 }
 
 Result<void> StagedLog::finish_segment() {
@@ -58,6 +110,7 @@ Result<void> StagedLog::end_segment() {
 }
 
 Result<void> StagedLog::finish() {
+  discard_import();
   if (has_items()) TRY(end_segment());
   return deps_.directory.sync();
 }
@@ -69,6 +122,7 @@ std::vector<SegmentRecord> StagedLog::records() const {
 }
 
 void StagedLog::discard() {
+  discard_import();
   if (builder_) deps_.remover->remove(builder_->record().id);
   builder_.reset();
   discard_finished();

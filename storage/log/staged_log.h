@@ -10,7 +10,7 @@
 //
 // An item is an entry, or a hole where trimmed entries were removed. A SegmentBuilder validates the
 // items, and compresses each segment before the next one begins, so the stage needs about as much
-// disk space as the log that it copies.
+// disk space as the log that it copies. A whole segment may also arrive as a column file.
 //
 // Created by Log::begin_stage and extended on the log's reactor (event loop) thread. add(),
 // finish_segment(), finish() and discard() write to disk and may run on any thread, one at a time.
@@ -33,6 +33,7 @@
 #include "storage/log/segment_builder.h"
 #include "storage/log/segment_preallocator.h"
 #include "storage/log/segment_remover.h"
+#include "storage/log/segment_transfer.h"
 #include "storage/log/space_ledger.h"
 
 namespace lignum::storage {
@@ -71,6 +72,14 @@ class StagedLog {
   // Writes items that follow position(). Errors: kCorrupt if they do not continue it, kNoSpace,
   // kIo. The call may be repeated, unless the stage is broken().
   [[nodiscard]] Result<void> add(std::span<const RetainedItem> items);
+  // Describes the column files that may follow position().
+  [[nodiscard]] ColumnFileRequest column_file_request() const;
+  // True if `part` continues the file that is being received, or begins another one.
+  [[nodiscard]] bool expects(const ColumnFilePart& part) const;
+  // Writes an expected part of the segment that follows position(), after close_segment(). With the
+  // last part, position() moves to the end of that segment. After an error the file is discarded.
+  // If the error is kCorrupt or kUnsupported, it is also declined from then on.
+  [[nodiscard]] Result<void> add(const ColumnFilePart& part);
   // True after a failed write or an invalid item. Only discard() may then be called.
   [[nodiscard]] bool broken() const { return builder_ && builder_->broken(); }
   // True if the next add() or finish() would first compress a segment, which takes seconds. The
@@ -98,6 +107,8 @@ class StagedLog {
   [[nodiscard]] bool full() const;
   [[nodiscard]] bool compresses() const;
   Result<void> end_segment();
+  Result<void> import_part(const ColumnFilePart& part);
+  void discard_import();
 
   const Deps deps_;
   const LogPosition after_;
@@ -108,6 +119,9 @@ class StagedLog {
   std::optional<SegmentId> number_;
   // The segment that is being written.
   std::unique_ptr<SegmentBuilder> builder_;
+  // The column file that is being received. It never exists together with a builder.
+  std::unique_ptr<SegmentImport> import_;
+  Index declined_through_;
   bool closed_ = false;
   std::atomic<bool> cancelled_ = false;
 };

@@ -173,6 +173,11 @@ class MemoryLog final : public storage::Log {
       std::vector<storage::LogPosition> /*known*/) override {
     return nullptr;
   }
+  [[nodiscard]] storage::LogChunkRead read_for_snapshot(
+      Index /*after*/, Index /*to*/, std::size_t /*bytes_max*/,
+      const storage::ColumnFileRequest& /*request*/) override {
+    return []() -> Result<storage::LogChunk> { return fail(Errc::kUnsupported, "no snapshots"); };
+  }
   [[nodiscard]] storage::RetainedRead read_retained(Index /*after*/, Index /*to*/,
                                                     std::size_t /*bytes_max*/) override {
     return nullptr;

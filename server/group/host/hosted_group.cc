@@ -162,7 +162,8 @@ ReplicaDeps HostedGroup::replica_deps(OpenedGroup& opened) {
           .max_append_time = shared_.max_append_time,
           .clock_stability_period = host.clock_stability_period,
           .repaired = repaired_,
-          .scrub = host.scrub};
+          .scrub = host.scrub,
+          .feature_level = [&router = shared_.router] { return router.feature_level(); }};
 }
 
 DataGroupHooks HostedGroup::hooks() {

@@ -22,6 +22,7 @@
 #include "server/base/state_machine.h"
 #include "server/replica/log_writer.h"
 #include "server/replica/snapshot/checkpoints.h"
+#include "storage/format/feature_level.h"
 #include "storage/io/file.h"
 #include "storage/log/log.h"
 #include "storage/log/log_position.h"
@@ -116,6 +117,9 @@ void SnapshotReceiver::pull() {
   } else if (received_ = staged_->log->position().id.index; received_ < last) {
     pull.want = net::SnapshotPull::Want::kLog;
     pull.known = {staged_->log->position()};
+    if (deps_.feature_level() >= kColumnSnapshotsLevel) {
+      pull.column_files = staged_->log->column_file_request();
+    }
   } else if (staged_->snapshot_file_bytes == offer_->snapshot_file_bytes) {
     return verify();
   } else {
@@ -128,15 +132,46 @@ void SnapshotReceiver::pull() {
 void SnapshotReceiver::on_log(net::SnapshotLogChunk chunk) {
   if (!matches_offer(chunk.from, chunk.session, chunk.snapshot)) return;
   if (!positioned_) {
-    if (chunk.items.empty()) begin_at(chunk.after);
+    if (chunk.items.empty() && !chunk.file) begin_at(chunk.after);
     return;
   }
-  if (chunk.items.empty() || chunk.after != staged_->log->position()) return;
+  if (chunk.after != staged_->log->position()) return;
   CHECK(offer_.has_value());
-  if (end_of(chunk.items.back()) > offer_->last.id.index) return;
+  if (chunk.file && chunk.file->last <= offer_->last.id.index) return on_column_file(*chunk.file);
+  if (chunk.items.empty() || end_of(chunk.items.back()) > offer_->last.id.index) return;
   deps_.log.extend(*staged_->log);
   auto items = std::make_shared<std::vector<storage::RetainedItem>>(std::move(chunk.items));
   run([staged = staged_, items] { return staged->log->add(*items); }, [this] { pull(); });
+}
+
+void SnapshotReceiver::on_column_file(const storage::ColumnFilePart& part) {
+  storage::StagedLog& stage = *staged_->log;
+  if (!stage.expects(part)) return;
+  stage.close_segment();
+  if (stage.needs_compression()) {
+    return run([staged = staged_] { return staged->log->finish_segment(); },
+               [this, part] { on_column_file(part); }, Pool::kIdle);
+  }
+  deps_.log.extend(stage);
+  auto added = std::make_shared<Result<void>>();
+  run(
+      [staged = staged_, part, added] {
+        *added = staged->log->add(part);
+        // If the stage declines the file, the transfer continues with its entries. The leader
+        // verifies those as it reads them, and so finds out if its own copy is corrupt.
+        const bool declined = staged->log->column_file_request().declined_through == part.last;
+        return declined ? Result<void>() : *added;
+      },
+      [this, added, last = part.last] {
+        if (!*added && added->error().code() == Errc::kCorrupt) {
+          deps_.env.report(
+              Severity::kWarn,
+              fmt::format("group {}: the segment that ends with entry {} arrived corrupt, so it is "
+                          "requested again entry by entry: {}",
+                          deps_.group.value(), last.value(), added->error().message()));
+        }
+        pull();
+      });
 }
 
 void SnapshotReceiver::begin_at(const storage::LogPosition& after) {

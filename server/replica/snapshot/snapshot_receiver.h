@@ -26,6 +26,7 @@
 #include "server/base/state_machine.h"
 #include "server/replica/log_writer.h"
 #include "server/replica/snapshot/checkpoints.h"
+#include "storage/format/feature_level.h"
 #include "storage/log/log.h"
 #include "storage/log/log_position.h"
 #include "storage/log/staged_log.h"
@@ -75,6 +76,8 @@ class SnapshotReceiver {
     // Called on the reactor when the whole snapshot has been received and verified. During this
     // call the replica may call accept(); otherwise the staged log is kept.
     std::function<void(const net::SnapshotOffer&)> ready;
+    // Returns the feature level that this node may write.
+    std::function<FeatureLevel()> feature_level;
   };
   explicit SnapshotReceiver(Deps deps);
 
@@ -127,6 +130,7 @@ class SnapshotReceiver {
 
   void on_offer(const net::SnapshotOffer& offer, Index commit);
   void on_log(net::SnapshotLogChunk chunk);
+  void on_column_file(const storage::ColumnFilePart& part);
   void on_snapshot_file(const net::SnapshotFileChunk& chunk);
   void offer_to_core(const net::SnapshotOffer& offer);
   [[nodiscard]] bool matches_offer(const ReplicaId& from, std::uint64_t session,

@@ -25,6 +25,7 @@
 #include "server/base/env.h"
 #include "server/base/state_machine.h"
 #include "server/replica/snapshot/checkpoints.h"
+#include "storage/format/feature_level.h"
 #include "storage/io/file.h"
 #include "storage/log/log.h"
 #include "storage/log/log_position.h"
@@ -77,7 +78,8 @@ SnapshotSender::SnapshotSender(Deps deps)
       pace_(deps.pace),
       need_snapshot_file_(std::move(deps.need_snapshot_file)),
       failed_(std::move(deps.failed)),
-      corrupt_(std::move(deps.on_corruption)) {}
+      corrupt_(std::move(deps.on_corruption)),
+      feature_level_(std::move(deps.feature_level)) {}
 
 template <class Body>
 void SnapshotSender::send(Body body) {
@@ -89,7 +91,24 @@ SnapshotSender::Transfer* SnapshotSender::find(const ReplicaId& to, std::uint64_
   return found == transfers_.end() || found->second.number != number ? nullptr : &found->second;
 }
 
+bool SnapshotSender::takes_over(const raft::Fetch& fetch) {
+  const auto lacks_segments = [&](Index to) {
+    return log_.compressed_segments(Index(fetch.first.value() - 1), to) >= kSegmentsForSnapshot;
+  };
+  if (feature_level_() < kColumnSnapshotsLevel || !lacks_segments(fetch.last)) return false;
+  const auto paused = paused_until_.find(fetch.to);
+  if (paused != paused_until_.end() && env_.now().monotonic < paused->second) return false;
+  if (lacks_segments(checkpoints_.newest_snapshot_file())) return true;
+  need_snapshot_file_();
+  return false;
+}
+
 void SnapshotSender::want(const raft::SendSnapshot& request) {
+  // What follows the snapshot file has to be sent as entries. open() runs after this write.
+  if (feature_level_() >= kColumnSnapshotsLevel &&
+      log_.compressed_segments(checkpoints_.newest_snapshot_file(), log_.last().index) > 0) {
+    need_snapshot_file_();
+  }
   Transfer& transfer = transfers_[request.to];
   transfer = {.request = request, .number = ++last_number_};
   open(transfer);
@@ -123,6 +142,8 @@ void SnapshotSender::opened(Transfer& transfer,
                             const raft::Membership& membership) {
   const LogId applied = snapshot_file->info().applied;
   if (applied.index.next() < log_.first_index()) return need_snapshot_file_();
+  // The newest file is corrupt, and takes_over() would keep counting on it.
+  if (applied.index < checkpoints_.newest_snapshot_file()) need_snapshot_file_();
   transfer.snapshot_file = std::move(snapshot_file);
   transfer.snapshot = {.id = applied, .membership = membership};
   env_.report(Severity::kInfo,
@@ -177,6 +198,7 @@ void SnapshotSender::tick(const raft::Core& core) {
     if (advance_transfer(transfer, core)) {
       ++at;
     } else {
+      if (transfer.pulled) paused_until_[at->first] = env_.now().monotonic + kPauseAfterFailure;
       failed.push_back(transfer.request);
       at = transfers_.erase(at);
     }
@@ -262,11 +284,12 @@ void SnapshotSender::send_log(Transfer& transfer, const net::SnapshotPull& pull)
   auto body = std::make_shared<net::SnapshotLogChunk>();
   body->after = pull.known.front();
   if (body->after.id.index >= last) return;
-  auto read = std::make_shared<storage::RetainedRead>(
-      log_.read_retained(body->after.id.index, last, chunk_bytes_));
+  auto read = std::make_shared<storage::LogChunkRead>(
+      log_.read_for_snapshot(body->after.id.index, last, chunk_bytes_, pull.column_files));
   send_later(transfer, body, [body, read]() -> Result<void> {
-    TRY_ASSIGN(items, (*read)());
-    body->items = std::move(items);
+    TRY_ASSIGN(chunk, (*read)());
+    body->items = std::move(chunk.items);
+    body->file = std::move(chunk.file);
     return {};
   });
 }

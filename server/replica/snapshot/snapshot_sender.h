@@ -26,6 +26,7 @@
 #include "raft/output.h"
 #include "server/base/env.h"
 #include "server/replica/snapshot/checkpoints.h"
+#include "storage/format/feature_level.h"
 #include "storage/log/log.h"
 #include "storage/node/snapshot_file_transfer.h"
 
@@ -72,6 +73,11 @@ class SnapshotSender {
   static constexpr std::uint32_t kIdleTicks = 60;
   // The number of ticks between offers until the first pull.
   static constexpr std::uint32_t kOfferTicks = 5;
+  // A follower that lacks this many compressed segments gets a snapshot instead of their entries.
+  static constexpr double kSegmentsForSnapshot = 2;
+  // After a failed transfer, the follower gets entries for this long, if the log still has them.
+  // Whatever keeps snapshots from succeeding then only slows the follower down.
+  static constexpr Duration kPauseAfterFailure = 30 * kSecond;
 
   struct Deps {
     GroupId group;
@@ -92,9 +98,14 @@ class SnapshotSender {
     std::function<void(const raft::SendSnapshot&)> failed;
     // Called if the log is corrupt, in which case this replica must not lead any longer.
     std::function<void(const Error&)> on_corruption;
+    // Returns the feature level that this node may write.
+    std::function<FeatureLevel()> feature_level;
   };
   explicit SnapshotSender(Deps deps);
 
+  // Returns true if a snapshot serves the follower faster than the entries of `fetch`, because it
+  // sends column files as they are. If only a newer snapshot file would, requests one.
+  [[nodiscard]] bool takes_over(const raft::Fetch& fetch);
   // Starts the transfer that the Raft core has requested for a follower.
   void want(const raft::SendSnapshot& request);
   // Handles a follower's request for the next chunk.
@@ -103,7 +114,10 @@ class SnapshotSender {
   // for the rate limit, and ends the transfers that have finished or timed out.
   void tick(const raft::Core& core);
   // Ends all transfers. Called when this replica stops leading.
-  void clear() { transfers_.clear(); }
+  void clear() {
+    transfers_.clear();
+    paused_until_.clear();
+  }
   // True if no transfer is in progress.
   [[nodiscard]] bool idle() const { return transfers_.empty(); }
 
@@ -159,7 +173,10 @@ class SnapshotSender {
   std::function<void()> need_snapshot_file_;
   std::function<void(const raft::SendSnapshot&)> failed_;
   std::function<void(const Error&)> corrupt_;
+  std::function<FeatureLevel()> feature_level_;
   ReplicaId self_;
+  // See kPauseAfterFailure.
+  std::map<ReplicaId, MonotonicTime> paused_until_;
   std::map<ReplicaId, Transfer> transfers_;
   std::uint64_t last_number_ = 0;
   std::uint64_t sent_ = 0;

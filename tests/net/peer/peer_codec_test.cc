@@ -325,6 +325,20 @@ TEST(RaftCodecTest, SnapshotTransferMessagesRoundTrip) {
   EXPECT_TRUE(std::ranges::equal(snapshot_file->bytes.bytes(), std::as_bytes(std::span("abc", 3))));
 }
 
+TEST(RaftCodecTest, ColumnFilePartMustLieWithinItsFile) {
+  const auto with = [](std::uint64_t last, std::uint64_t from_byte) {
+    return snapshot_back(SnapshotLogChunk{.after = mark(10),
+                                          .file = {{.last = Index(last),
+                                                    .file_bytes = 10,
+                                                    .from_byte = from_byte,
+                                                    .bytes = entry(11, 3, "one").payload}}});
+  };
+  EXPECT_TRUE(with(11, 7));
+  EXPECT_FALSE(with(11, 8));
+  EXPECT_FALSE(with(11, UINT64_MAX));
+  EXPECT_FALSE(with(10, 7));
+}
+
 TEST(RaftCodecTest, SnapshotLogChunkRoundTripsAndIsValidated) {
   SnapshotLogChunk sent{.session = 5, .snapshot = mark(90).id, .after = mark(10), .items = {}};
   sent.items.push_back({.skip_to = std::nullopt, .entry = entry(11, 3, "one")});

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -27,6 +28,7 @@
 #include "server/base/env.h"
 #include "server/replica/replica.h"
 #include "server/service/call.h"
+#include "storage/format/feature_level.h"
 #include "storage/format/record_batch.h"
 #include "storage/log/log_position.h"
 #include "tests/server/batches.h"
@@ -48,7 +50,10 @@ constexpr std::size_t kSegment = std::size_t{64} << 10;
 
 class SnapshotScenario {
  public:
-  explicit SnapshotScenario(std::uint64_t bytes_per_second = 0) {
+  explicit SnapshotScenario(std::uint64_t bytes_per_second = 0, bool compress = false)
+      : cluster(
+            3,
+            {.segment_bytes_min = kSegment, .segment_bytes_max = kSegment, .compress = compress}) {
     for (std::size_t i = 0; i < cluster.size(); ++i) {
       cluster.cell(i).snapshot_chunk_bytes = 20'000;
       cluster.cell(i).snapshot_bytes_per_second = bytes_per_second;
@@ -172,7 +177,7 @@ class SnapshotScenario {
     }
   }
 
-  SimCluster cluster{3, {.segment_bytes_min = kSegment, .segment_bytes_max = kSegment}};
+  SimCluster cluster;
   // Shards of another stream, which enlarge the snapshot file.
   std::uint32_t more_shards = 0;
   std::uint64_t stream = 0;
@@ -361,6 +366,78 @@ TEST(SnapshotTest, NewLeaderResumesTransfer) {
   EXPECT_GT(reached, Index(0));
   EXPECT_EQ(resumed_at, reached);
   ASSERT_TRUE(trial.cluster.start(trial.leader));
+  ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
+}
+
+// A follower has missed many segments, which the others have compressed but not cleaned.
+struct ColumnScenario : SnapshotScenario {
+  explicit ColumnScenario(FeatureLevel level = kColumnSnapshotsLevel) : SnapshotScenario(0, true) {
+    for (std::size_t i = 0; i < cluster.size(); ++i) {
+      cluster.cell(i).max_feature_level = level;
+      cluster.cell(i).snapshot_chunk_bytes = 4096;
+    }
+    serve();
+    fill(5);
+    cluster.kill(away);
+    fill(60);
+    cluster.advance(5 * kSecond);
+    cluster.on_deliver([this](net::PeerMessage& message) {
+      auto* const log = std::get_if<net::SnapshotLogChunk>(&message.body);
+      if (log == nullptr || !log->file) return true;
+      if (!delivers(*log->file)) return false;
+      if (log->file->from_byte == 0) files.push_back(log->file->last);
+      return true;
+    });
+  }
+
+  std::function<bool(storage::ColumnFilePart&)> delivers = [](auto&) { return true; };
+  // The last index of each file that has begun to arrive.
+  std::vector<Index> files;
+};
+
+TEST(SnapshotTest, SendsColumnFilesFromLevel2On) {
+  for (const FeatureLevel level : {kFirstFeatureLevel, kColumnSnapshotsLevel}) {
+    ColumnScenario trial(level);
+    ASSERT_TRUE(trial.cluster.start(trial.away));
+    ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
+    EXPECT_TRUE(level == kFirstFeatureLevel ? trial.files.empty() : trial.files.size() > 8)
+        << trial.files.size();
+    trial.cluster.kill(trial.away);
+    ASSERT_TRUE(trial.cluster.start(trial.away));
+    ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
+  }
+}
+
+TEST(SnapshotTest, ColumnFilesResumeAfterLossesAndAFailover) {
+  ColumnScenario trial;
+  int lost = 0;
+  trial.delivers = [&](const auto& part) { return part.from_byte == 0 || ++lost % 2 == 0; };
+  ASSERT_TRUE(trial.cluster.start(trial.away));
+  ASSERT_TRUE(trial.cluster.wait([&] { return trial.files.size() == 4; }));
+  EXPECT_EQ(std::ranges::adjacent_find(trial.files), trial.files.end()) << "a file began again";
+  trial.cluster.kill(trial.leader);
+  ASSERT_TRUE(trial.cluster.wait([&] { return trial.sent() > 0; }));
+  EXPECT_GT(trial.files.size(), 8U);
+  EXPECT_TRUE(std::ranges::is_sorted(trial.files)) << "the transfer began again";
+  ASSERT_TRUE(trial.cluster.start(trial.leader));
+  ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
+}
+
+TEST(SnapshotTest, CorruptColumnFileIsReplacedByItsEntries) {
+  ColumnScenario trial;
+  trial.delivers = [](storage::ColumnFilePart& part) {
+    if (part.from_byte > 0) part.bytes = Payload(std::vector<std::byte>(part.bytes.size()));
+    return true;
+  };
+  ASSERT_TRUE(trial.cluster.start(trial.away));
+  ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
+  EXPECT_GT(trial.files.size(), 8U);
+}
+
+TEST(SnapshotTest, LogIsReplayedIfColumnFilesNeverArrive) {
+  ColumnScenario trial;
+  trial.delivers = [](auto&) { return false; };
+  ASSERT_TRUE(trial.cluster.start(trial.away));
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
 }
 
