@@ -83,6 +83,7 @@ void Housekeeper::make_snapshot_file() {
 
 void Housekeeper::restored() {
   held_ = false;
+  awaited_snapshot_ = Index();
   bytes_since_checkpoint_ = 0;
   bytes_unsaved_ = 0;
   bytes_being_saved_ = 0;
@@ -112,9 +113,17 @@ void Housekeeper::begin(Checkpoints::SnapshotFile snapshot_file) {
       }));
 }
 
+void Housekeeper::make_room(Index snapshot) {
+  awaited_snapshot_ = snapshot;
+  checkpoint();
+  clean();
+}
+
 void Housekeeper::clean() {
   if (clean_job_ != nullptr || stopping_ || halted_ || held_) return;
-  const Index snapshot_file = checkpoints_->durable_snapshot_file();
+  const Index snapshot_file = applied_.id.index < awaited_snapshot_
+                                  ? checkpoints_->newest_snapshot_file()
+                                  : checkpoints_->durable_snapshot_file();
   clean_job_ = log_.take_clean(std::min(snapshot_file, pinned_().value_or(snapshot_file)));
   if (clean_job_ == nullptr) return;
   env_.run(

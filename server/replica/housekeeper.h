@@ -91,6 +91,10 @@ class Housekeeper {
   void restored();
   // Starts cleaning the log, unless a cleaning is already running.
   void clean();
+  // Cleans all that is applied, because a snapshot up to index `snapshot` does not fit on the disk.
+  // A replica that receives no entries cannot write two new snapshot files, so until it has reached
+  // that index, it gives up the ability to start from its older one.
+  void make_room(Index snapshot);
   // Has the log retry the removals that have failed, and reports a new failure. Call it
   // periodically. Returns the time of the next attempt, or nullopt if no removal has failed.
   std::optional<MonotonicTime> retry_removals(MonotonicTime now);
@@ -136,6 +140,8 @@ class Housekeeper {
   int checkpoints_without_snapshot_file_ = 0;
   std::optional<Error> error_;
   MonotonicTime next_try_;
+  // The argument of make_room().
+  Index awaited_snapshot_;
   // Set while the files of a former segment cannot be removed.
   std::optional<MonotonicTime> next_removal_;
   // Set while a cleaning is running.

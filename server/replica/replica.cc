@@ -138,6 +138,20 @@ void Replica::on_snapshot_ready(const net::SnapshotOffer& offer) {
             .term = offer.term, .session = offer.session, .snapshot = offer.snapshot}});
 }
 
+// The trims in this state are committed. This replica cannot be elected without them, and applies
+// them before it serves as leader, so only a stale read can ask for the records again.
+void Replica::make_room(const StatePairs& pairs, Index at) {
+  const auto starts = owner_.starts_in(pairs);
+  // The installation reports a state that cannot be decoded.
+  if (!starts || at <= applied_.id.index) return;
+  env_.report(Severity::kInfo, fmt::format("group {}: the disk has no room for the snapshot; first "
+                                           "freeing the records that were deleted up to entry {}",
+                                           group_.value(), at.value()));
+  made_room_for_ = std::max(made_room_for_, at);
+  log_->set_future_starts(*starts, at);
+  housekeeper_.make_room(at);
+}
+
 // ---------------------------------------------------------------- the order of durability
 
 void Replica::schedule_pump() {
@@ -481,7 +495,8 @@ Replica::Replica(ReplicaDeps deps, AppliedPosition applied, StateMachine& machin
                  .log = *log_,
                  .checkpoints = housekeeper_.checkpoints(),
                  .ready = [this](const net::SnapshotOffer& offer) { on_snapshot_ready(offer); },
-                 .feature_level = deps.feature_level}),
+                 .feature_level = deps.feature_level,
+                 .make_room = [this](const StatePairs& pairs, Index at) { make_room(pairs, at); }}),
       repair_source_({.group = group_,
                       .incarnation = incarnation_,
                       .env = env_,

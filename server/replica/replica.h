@@ -15,6 +15,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <span>
@@ -73,6 +74,12 @@ class ReplicaOwner {
   virtual void on_applied(const Entry& entry) = 0;
   // A snapshot replaced state and log, up to Replica::applied().
   virtual void on_restored() = 0;
+  // Returns, for each shard in the log, the offset below which the state `pairs` has no records.
+  // Fails with kCorrupt.
+  [[nodiscard]] virtual Result<std::map<ShardKey, Offset>> starts_in(
+      const StatePairs& /*pairs*/) const {
+    return {};
+  }
   // The cleaner has examined the log, and may have found segments to rewrite.
   virtual void on_cleaned() {}
   // The replica's timer, which the owner shares (Replica::wake_by()), has fired. Returns when to
@@ -261,8 +268,11 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   void halt_unreadable(const Error& error);
   // The replica has halted because its log could not be read.
   [[nodiscard]] bool log_corrupt() const { return log_corrupt_; }
-  // True if the log was repaired from other members before this replica was created.
-  [[nodiscard]] bool repaired() const { return repaired_; }
+  // True if the log may lack records whose trim this replica has not applied yet, because it was
+  // repaired from other members or has made room for a snapshot.
+  [[nodiscard]] bool may_lack_trimmed_records() const {
+    return repaired_ || applied_.id.index < made_room_for_;
+  }
   // Closes the log and its files and frees the state. Called after a stop, when another Replica has
   // taken over. Only retired() and admitting() may be called afterwards.
   void retire();
@@ -377,6 +387,8 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   void on_leave_request(const net::LeaveRequest& request);
   // The whole snapshot has been received and verified, but is not installed yet.
   void on_snapshot_ready(const net::SnapshotOffer& offer);
+  // Frees the records that the committed state `pairs`, at index `at`, no longer has.
+  void make_room(const StatePairs& pairs, Index at);
 
   void on_timer();
   // All groups of a node tick at the same moments, so that their messages to another node leave in
@@ -469,6 +481,8 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   std::string corruption_;
   bool log_corrupt_ = false;
   const bool repaired_;
+  // The highest index that was passed to make_room().
+  Index made_room_for_;
   // The state that note_left_behind() reported last.
   std::optional<bool> reported_left_behind_;
 

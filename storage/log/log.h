@@ -25,6 +25,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <span>
@@ -344,6 +345,10 @@ class Log {
   // `start` is retained in full.) `at` is the index of the entry that made this change, and must
   // never decrease. For a dropped shard, `start` is the highest offset.
   virtual void set_shard_start(ShardKey shard, Offset start, Index at) = 0;
+  // Lets the cleaner use the start offsets of the committed state at index `at`, which this replica
+  // has not reached yet. They hold until its own snapshot files reach `at`, or until
+  // take_restore(). The log then lacks records that the replica's state still lists.
+  virtual void set_future_starts(const std::map<ShardKey, Offset>& /*starts*/, Index /*at*/) {}
   // Declares the entries of `shard` from the offset `from` on as a copy that will replace other
   // entries, or with nullopt, no longer. It affects only SpaceAccounts, and is not stored.
   virtual void set_temporary(ShardKey /*shard*/, std::optional<Offset> /*from*/) {}

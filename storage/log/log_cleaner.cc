@@ -430,6 +430,7 @@ std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_snapshot_file) {
     Offset& known = snapshot_starts_[update.shard];
     known = std::max(known, update.start);
   }
+  if (durable_snapshot_file >= future_starts_at_) future_starts_.reset();
   auto job = std::make_unique<CleanJob>(files_);
   if (auto copy = std::exchange(copy_, nullptr)) {
     // Since the rewrite began, a snapshot may have replaced the segment or the snapshot files.
@@ -459,7 +460,7 @@ std::vector<SegmentPtr> LogCleaner::find_due_segments(Index durable_snapshot_fil
   due_.clear();
   for (const SegmentPtr& segment : contents_.segments) {
     if (!is_cleanable(*segment, durable_snapshot_file)) break;
-    const std::uint64_t live = live_bytes(*segment, snapshot_starts_);
+    const std::uint64_t live = live_bytes(*segment, cleanable_starts());
     if (live == 0) {
       dead.push_back(segment);
       continue;
@@ -519,7 +520,7 @@ std::unique_ptr<IdleJob> LogCleaner::take_rewrite(MonotonicTime now) {
   if (now < segment->extras().rewrite.retry_at) return nullptr;
   return std::make_unique<RewriteJob>(files_, *segment,
                                       RewriteJob::Plan{.copy = spares_.take_id(),
-                                                       .starts = snapshot_starts_,
+                                                       .starts = cleanable_starts(),
                                                        .erased = erased_,
                                                        .only_erasures = best->only_erasures});
 }

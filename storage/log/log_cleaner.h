@@ -62,7 +62,14 @@ class LogCleaner {
   [[nodiscard]] Segment* complete_rewrite(IdleJob& job, bool ok);
   [[nodiscard]] bool has_rewrite_to_install() const { return copy_ != nullptr; }
   // Starts no rewrite until the next take_clean(), because a snapshot replaces the log.
-  void suspend() { due_.clear(); }
+  void suspend() {
+    due_.clear();
+    future_starts_.reset();
+  }
+  void set_future_starts(const std::map<ShardKey, Offset>& starts, Index at) {
+    future_starts_ = starts;
+    future_starts_at_ = at;
+  }
   void set_temporary(ShardKey shard, std::optional<Offset> from);
   // The accounts in these two results cover only the sealed segments.
   [[nodiscard]] Log::Usage usage() const;
@@ -86,6 +93,11 @@ class LogCleaner {
     ShardKey shard;
     Offset start;
   };
+
+  // The start offsets below which the cleaner may remove records now.
+  [[nodiscard]] const Starts& cleanable_starts() const {
+    return future_starts_ ? *future_starts_ : snapshot_starts_;
+  }
 
   // A segment that is due for a rewrite.
   struct DueSegment {
@@ -139,6 +151,10 @@ class LogCleaner {
   Starts starts_;
   Starts snapshot_starts_;
   std::deque<StartUpdate> start_updates_;
+  // See Log::set_future_starts(). These must not enter the other maps, because a shard that is
+  // absent at that index may be created after it.
+  std::optional<Starts> future_starts_;
+  Index future_starts_at_;
   // The erased offsets of each shard that has some.
   std::map<ShardKey, OffsetSet> erased_;
   // For each shard of a sealed segment: how many of its offsets were erased when they were last

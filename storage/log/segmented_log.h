@@ -48,6 +48,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <span>
@@ -221,6 +222,9 @@ class SegmentedLog final : public Log {
   // space.
   void set_shard_start(ShardKey shard, Offset start, Index at) override {
     cleaner_.set_shard_start(shard, start, at);
+  }
+  void set_future_starts(const std::map<ShardKey, Offset>& starts, Index at) override {
+    cleaner_.set_future_starts(starts, at);
   }
   [[nodiscard]] std::unique_ptr<FlushJob> take_clean(Index durable_snapshot_file) override {
     return cleaner_.take_clean(durable_snapshot_file);

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include <cstddef>
+#include <map>
 #include "net/peer/peer_message.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
@@ -42,6 +43,7 @@
 #include "server/replica/housekeeper.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/checkpoints.h"
+#include "server/replica/snapshot/snapshot_receiver.h"
 #include "server/state/meta/stream_config.h"
 #include "server/state/shard/append_admission.h"
 #include "server/state/shard/producer_table.h"
@@ -100,6 +102,12 @@ AppendOutcome duplicate_of(const ProducedBatch& original, std::optional<Offset> 
           .shard_chain = original.chain,
           .duplicate = true,
           .start = start};
+}
+
+// Returns the offset from which the log must keep a shard. `shard` is null if it was dropped.
+Offset first_needed(const Shard* shard) {
+  return shard == nullptr ? Offset(std::numeric_limits<std::uint64_t>::max())
+                          : shard->stored_from();
 }
 
 }  // namespace
@@ -899,6 +907,14 @@ void DataGroup::on_restored() {
   mover_.on_restored();
 }
 
+Result<std::map<ShardKey, Offset>> DataGroup::starts_in(const StatePairs& pairs) const {
+  ShardState state;
+  for (const auto& [key, value] : pairs) TRY(state.restore(key, value));
+  std::map<ShardKey, Offset> starts;
+  for (const ShardKey key : replica_.log().shards()) starts[key] = first_needed(state.find(key));
+  return starts;
+}
+
 void DataGroup::forget_sizes() {
   for (const auto& [key, shard] : state_->shards()) sizes_.forget(key);
   evictor_.stop();
@@ -917,10 +933,7 @@ void DataGroup::forget_below_start(ShardKey key) {
   if (shard == nullptr) sizes_.forget(key);
   if (shard != nullptr && shard->compaction) forget_below_start(net::compacted_log_of(key));
   if (shard != nullptr && shard->stored_from() == Offset(0)) return;
-  replica_.log().set_shard_start(
-      key,
-      shard == nullptr ? Offset(std::numeric_limits<std::uint64_t>::max()) : shard->stored_from(),
-      replica_.applied().index);
+  replica_.log().set_shard_start(key, first_needed(shard), replica_.applied().index);
   maintenance_.on_deleted();
 }
 

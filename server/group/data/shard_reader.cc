@@ -545,7 +545,7 @@ Result<void> ShardReader::charge(const ReadRequest& request, Fetched& fetched) {
 
 void ShardReader::finish(const ReadRequest& request, const ShardBounds& planned, Fetched fetched,
                          Reply<ReadOutcome> reply) {
-  if (fetched.error && fetched.error->missing && replica_.repaired()) {
+  if (fetched.error && fetched.error->missing && replica_.may_lack_trimmed_records()) {
     // The records were trimmed on other replicas, and this one has not applied the trim yet.
     return reply(
         refuse(Errc::kUnavailable, "the records are temporarily unavailable on this node; retry"));

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <expected>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -43,6 +44,11 @@ Index end_of(const storage::RetainedItem& item) {
   return item.skip_to ? item.skip_to->id.index : item.entry.header.index;
 }
 
+std::unexpected<Error> snapshot_mismatch() {
+  return fail(Errc::kCorrupt,
+              "the received snapshot file does not match the log that came with it");
+}
+
 }  // namespace
 
 SnapshotReceiver::SnapshotReceiver(Deps deps) : deps_(std::move(deps)) {}
@@ -71,6 +77,8 @@ void SnapshotReceiver::on_offer(const net::SnapshotOffer& offer, Index commit) {
     return;
   }
   offer_ = offer;
+  room_ = Room::kEnough;
+  space_retries_ = 0;
   positioned_ = false;
   idle_ticks_ = 0;
   drop_snapshot_file();
@@ -95,10 +103,15 @@ void SnapshotReceiver::send(net::SnapshotPull pull) {
 
 void SnapshotReceiver::pull_nothing() { send({.want = net::SnapshotPull::Want::kNothing}); }
 
+bool SnapshotReceiver::wants_snapshot_file() const {
+  CHECK(offer_.has_value());
+  return room_ == Room::kNeeded || staged_->log->position().id.index == offer_->last.id.index;
+}
+
 void SnapshotReceiver::pull() {
   if (!offer_) return;
   const Index last = offer_->last.id.index;
-  if (positioned_) {
+  if (positioned_ && room_ != Room::kNeeded) {
     if (staged_->log->position().id.index == last) staged_->log->close_segment();
     // The next chunk waits for this, so that only one segment is plain at a time.
     if (staged_->log->needs_compression()) {
@@ -114,14 +127,14 @@ void SnapshotReceiver::pull() {
          deps_.log.boundaries(net::kSnapshotKnownMax - pull.known.size())) {
       if (position.id.index <= last) pull.known.push_back(position);
     }
-  } else if (received_ = staged_->log->position().id.index; received_ < last) {
+  } else if (received_ = staged_->log->position().id.index; !wants_snapshot_file()) {
     pull.want = net::SnapshotPull::Want::kLog;
     pull.known = {staged_->log->position()};
     if (deps_.feature_level() >= kColumnSnapshotsLevel) {
       pull.column_files = staged_->log->column_file_request();
     }
   } else if (staged_->snapshot_file_bytes == offer_->snapshot_file_bytes) {
-    return verify();
+    return room_ == Room::kNeeded ? make_room() : verify();
   } else {
     pull.want = net::SnapshotPull::Want::kSnapshotFile;
     pull.snapshot_file_from = staged_->snapshot_file_bytes;
@@ -135,7 +148,7 @@ void SnapshotReceiver::on_log(net::SnapshotLogChunk chunk) {
     if (chunk.items.empty() && !chunk.file) begin_at(chunk.after);
     return;
   }
-  if (chunk.after != staged_->log->position()) return;
+  if (wants_snapshot_file() || chunk.after != staged_->log->position()) return;
   CHECK(offer_.has_value());
   if (chunk.file && chunk.file->last <= offer_->last.id.index) return on_column_file(*chunk.file);
   if (chunk.items.empty() || end_of(chunk.items.back()) > offer_->last.id.index) return;
@@ -182,6 +195,7 @@ void SnapshotReceiver::begin_at(const storage::LogPosition& after) {
     if (after != storage::LogPosition{} && std::ranges::find(ours, after) == ours.end()) return;
     drop_log();
     staged_->log = deps_.log.begin_stage(after);
+    commit_at_begin_ = commit_;
   }
   positioned_ = true;
   pull();
@@ -190,8 +204,7 @@ void SnapshotReceiver::begin_at(const storage::LogPosition& after) {
 void SnapshotReceiver::on_snapshot_file(const net::SnapshotFileChunk& chunk) {
   if (!matches_offer(chunk.from, chunk.session, chunk.snapshot) || !positioned_) return;
   CHECK(offer_.has_value());
-  const bool log_is_here = staged_->log->position().id.index == offer_->last.id.index;
-  if (!log_is_here || chunk.from_byte != staged_->snapshot_file_bytes) return;
+  if (!wants_snapshot_file() || chunk.from_byte != staged_->snapshot_file_bytes) return;
   const std::uint64_t left = offer_->snapshot_file_bytes - staged_->snapshot_file_bytes;
   if (chunk.bytes.empty() || chunk.bytes.size() > left) return;
   run(
@@ -215,6 +228,7 @@ bool SnapshotReceiver::retries(const Error& error) {
     return false;
   // Compressing the unfinished segment may free enough.
   staged_->log->close_segment();
+  if (room_ == Room::kEnough && !deps_.log.shards().empty()) room_ = Room::kNeeded;
   return ++space_retries_ <= kSpaceRetriesMax;
 }
 
@@ -239,30 +253,49 @@ void SnapshotReceiver::run(Work work, std::function<void()> then, Pool pool) {
                 }));
 }
 
+void SnapshotReceiver::make_room() {
+  CHECK(offer_.has_value());
+  auto pairs = std::make_shared<StatePairs>();
+  run([this, staged = staged_, offer = *offer_,
+       pairs] { return check_snapshot_file(*staged, deps_, offer, pairs.get()); },
+      [this, pairs, at = offer_->last.id.index] {
+        room_ = Room::kMade;
+        drop_snapshot_file();
+        deps_.make_room(*pairs, at);
+        pull();
+      });
+}
+
 void SnapshotReceiver::verify() {
   CHECK(offer_.has_value());
-  run([this, staged = staged_, offer = *offer_] { return check(*staged, deps_, offer); },
+  run(
+      [this, staged = staged_, offer = *offer_]() -> Result<void> {
+        TRY(staged->log->finish());
+        if (staged->log->position() != offer.last) return snapshot_mismatch();
+        return check_snapshot_file(*staged, deps_, offer, nullptr);
+      },
       [this] { verified(); });
 }
 
-// Makes the staged files durable, and verifies that they match the offer.
-Result<void> SnapshotReceiver::check(Staged& staged, const Deps& deps,
-                                     const net::SnapshotOffer& offer) {
-  TRY(staged.log->finish());
+Result<void> SnapshotReceiver::check_snapshot_file(Staged& staged, const Deps& deps,
+                                                   const net::SnapshotOffer& offer,
+                                                   StatePairs* pairs) {
   std::optional<raft::ConfigAt> config;
-  TRY_ASSIGN(info, staged.snapshot_file->finish(
-                       [&config](std::string_view key, std::string_view value) -> Result<void> {
-                         if (key != ConfiguredState::kKey) return {};
-                         TRY_ASSIGN(decoded, ConfiguredState::decode(value));
-                         config = std::move(decoded);
-                         return {};
-                       }));
+  const auto visit = [&](std::string_view key, std::string_view value) -> Result<void> {
+    if (key == ConfiguredState::kKey) {
+      TRY_ASSIGN(decoded, ConfiguredState::decode(value));
+      config = std::move(decoded);
+    } else if (pairs != nullptr) {
+      pairs->emplace_back(key, value);
+    }
+    return {};
+  };
+  TRY_ASSIGN(info, staged.snapshot_file->finish(visit));
   const storage::LogPosition end{
       .id = info.applied, .chain = info.chain, .append_time = info.append_time};
   if (info.group != deps.group || info.incarnation != deps.incarnation || end != offer.last ||
-      end != staged.log->position() || !config || config->membership != offer.snapshot.membership) {
-    return fail(Errc::kCorrupt,
-                "the received snapshot file does not match the log that came with it");
+      !config || config->membership != offer.snapshot.membership) {
+    return snapshot_mismatch();
   }
   return {};
 }
@@ -275,10 +308,11 @@ void SnapshotReceiver::verified() {
   next_offer_.reset();
   positioned_ = false;
   drop_snapshot_file();
-  // The cleaner may meanwhile have freed the segment after which the staged log begins.
+  // A truncation may meanwhile have removed the segment after which the staged log begins. A
+  // committed one can only have been freed by the cleaner, which leaves an ordinary hole.
   const storage::LogPosition& after = staged_->log->after();
   const std::vector<storage::LogPosition> ours = deps_.log.boundaries(SIZE_MAX);
-  if (after != storage::LogPosition{} && std::ranges::find(ours, after) == ours.end()) {
+  if (after.id.index > commit_at_begin_ && std::ranges::find(ours, after) == ours.end()) {
     return drop_log();
   }
   offer_to_core(offer);
@@ -315,6 +349,7 @@ void SnapshotReceiver::drop_log() {
 }
 
 void SnapshotReceiver::tick(Index commit) {
+  commit_ = commit;
   if (stopped_ || installing()) return;
   if (busy_) {
     if (offer_ && ++idle_ticks_ % kRetryTicks == 0) pull_nothing();

@@ -34,6 +34,9 @@
 
 namespace lignum::server {
 
+// The key-value pairs of a group's state, in the order of its snapshot file.
+using StatePairs = std::vector<std::pair<std::string, std::string>>;
+
 // Receives a snapshot on a follower: requests it in chunks, then stages, verifies and installs it
 // (invariant D3).
 //
@@ -50,6 +53,9 @@ namespace lignum::server {
 // calls these in order:
 //
 //     accept() ── restore_work(), whose result the LogWriter runs ── finish()
+//
+// If the log does not fit on the disk, the receiver fetches the snapshot file ahead of it, so that
+// the replica can remove the records that were deleted while it was away (Deps::make_room).
 //
 // Owned by a replica; called on its reactor (event-loop thread). A failed write to the staged files
 // ends the transfer.
@@ -78,6 +84,8 @@ class SnapshotReceiver {
     std::function<void(const net::SnapshotOffer&)> ready;
     // Returns the feature level that this node may write.
     std::function<FeatureLevel()> feature_level;
+    // Called with the snapshot's state and index, at most once for an offer, if the disk is full.
+    std::function<void(const StatePairs&, Index)> make_room;
   };
   explicit SnapshotReceiver(Deps deps);
 
@@ -125,7 +133,7 @@ class SnapshotReceiver {
     std::unique_ptr<storage::StagedLog> stage;
     AppliedPosition position;
     bool accepted = false;
-    std::vector<std::pair<std::string, std::string>> pairs;
+    StatePairs pairs;
   };
 
   void on_offer(const net::SnapshotOffer& offer, Index commit);
@@ -143,9 +151,14 @@ class SnapshotReceiver {
   void run(Work work, std::function<void()> then, Pool pool = Pool::kBackground);
   // Returns true if the step that has failed with `error` is to be repeated by tick().
   [[nodiscard]] bool retries(const Error& error);
+  void make_room();
   void verify();
-  [[nodiscard]] static Result<void> check(Staged& staged, const Deps& deps,
-                                          const net::SnapshotOffer& offer);
+  // Makes the staged snapshot file durable, and verifies that it matches the offer. Adds its pairs
+  // to `pairs`, unless that is null.
+  [[nodiscard]] static Result<void> check_snapshot_file(Staged& staged, const Deps& deps,
+                                                        const net::SnapshotOffer& offer,
+                                                        StatePairs* pairs);
+  [[nodiscard]] bool wants_snapshot_file() const;
   void give_up(const Error& why);
   void drop_snapshot_file();
   void drop_log();
@@ -160,6 +173,12 @@ class SnapshotReceiver {
   // The leader has specified where the staged log begins or continues.
   bool positioned_ = false;
   Index received_;
+  // The replica's commit index at the last tick, and when the staged log was begun.
+  Index commit_;
+  Index commit_at_begin_;
+  // The progress of Deps::make_room for the current offer.
+  enum class Room : std::uint8_t { kEnough, kNeeded, kMade };
+  Room room_ = Room::kEnough;
   bool busy_ = false;
   // True if the running work, or else the last, is on the idle pool.
   bool compressing_ = false;

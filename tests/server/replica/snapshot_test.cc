@@ -31,6 +31,7 @@
 #include "storage/format/feature_level.h"
 #include "storage/format/record_batch.h"
 #include "storage/log/log_position.h"
+#include "storage/log/space_ledger.h"
 #include "tests/server/batches.h"
 #include "tests/server/manual_env.h"
 #include "tests/server/sim_cluster.h"
@@ -366,6 +367,28 @@ TEST(SnapshotTest, NewLeaderResumesTransfer) {
   EXPECT_GT(reached, Index(0));
   EXPECT_EQ(resumed_at, reached);
   ASSERT_TRUE(trial.cluster.start(trial.leader));
+  ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
+}
+
+TEST(SnapshotTest, ReturningFollowerNeedsNoRoomForBothLogs) {
+  SnapshotScenario trial;
+  ASSERT_NO_FATAL_FAILURE(trial.serve());
+  ASSERT_NO_FATAL_FAILURE(trial.fill(150));
+  const Index had = trial.cluster.status_of(trial.away, kData).log_last;
+  ASSERT_TRUE(trial.cluster.stop(trial.away));
+  ASSERT_NO_FATAL_FAILURE(trial.fill(120));
+  ASSERT_NO_FATAL_FAILURE(trial.trim(0, 170));
+  ASSERT_NO_FATAL_FAILURE(trial.let_clean(had));
+  // This leaves a third of what the new records need, above the margins for staged logs.
+  jepsen::SimDisk& disk = *trial.cluster.cell(trial.away).disk;
+  disk.set_capacity(disk.used_bytes() + 2 * storage::SpaceOptions().free_bytes_min + 7 * kSegment);
+  ASSERT_TRUE(trial.cluster.start(trial.away));
+  // A power failure after the first records are freed must leave a log that can be opened.
+  ASSERT_TRUE(trial.cluster.wait(
+      [&] { return trial.cluster.status_of(trial.away, kData).log_first > Index(50); }));
+  EXPECT_LE(trial.cluster.status_of(trial.away, kData).applied, had);
+  trial.cluster.kill(trial.away);
+  ASSERT_TRUE(trial.cluster.start(trial.away));
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
 }
 
