@@ -79,6 +79,7 @@ lignum_library(lignum_group
     replica/append_time_clocks.cc
     replica/disk_space_guard.cc
     replica/disk_watchdog.cc
+    replica/follower_space.cc
     replica/housekeeper.cc
     replica/initial_state.cc
     replica/leadership_transfer.cc

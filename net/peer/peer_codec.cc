@@ -270,6 +270,7 @@ EncodedPeerMessage encode_peer_message(const PeerMessage& message) {
   if (message.wall_ahead) header.set_wall_ahead_us(to_micros(*message.wall_ahead));
   if (message.feature_level > kFirstFeatureLevel) {
     header.set_feature_level(message.feature_level.value());
+    if (message.space_left) header.set_space_left(*message.space_left);
   }
   put(message.from(), *header.mutable_from());
   put(message.to(), *header.mutable_to());
@@ -302,6 +303,7 @@ Result<PeerMessage> decode_peer_message(Bytes bytes, const Payload& payload) {
                       .body = {}};
   if (header.has_confirmed_us()) message.confirmed = wall_time(header.confirmed_us());
   if (header.has_wall_ahead_us()) message.wall_ahead = Duration(header.wall_ahead_us());
+  if (header.has_space_left()) message.space_left = header.space_left();
   if (is_non_raft_message(header)) {
     TRY(decode_non_raft_message(header, payload, message));
     return message;

@@ -194,6 +194,9 @@ struct PeerMessage {
   // How far the sender's wall clock is ahead of the confirmed time. Set only if that difference has
   // been stable for long enough to be trusted.
   std::optional<Duration> wall_ahead{};
+  // Set in Raft messages while the sender's disk is full: the bytes of entries that its log can
+  // still store (server/replica/follower_space.h). Not transmitted at feature level 1.
+  std::optional<std::uint64_t> space_left{};
   // The sender's feature level, set by the transport. The receiver must reach it before it uses the
   // message (server/group/host/feature_level_gate.h).
   FeatureLevel feature_level = kFirstFeatureLevel;

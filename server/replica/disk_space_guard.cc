@@ -70,6 +70,15 @@ Error DiskSpaceGuard::error() const {
           fmt::format("the disk is full: {}; trim or delete streams, or free disk space", why)};
 }
 
+std::optional<std::uint64_t> DiskSpaceGuard::space_left() const {
+  const auto stall = housekeeper_.stall();
+  if (overrun() || (stall && stall->code() == Errc::kNoSpace)) return 0;
+  const auto& error = log_.prepare_error();
+  if (!error || error->code() != Errc::kNoSpace) return std::nullopt;
+  // space() adds the overhead once more to each message.
+  return std::max(log_.space_in_segment(), kLogEntryOverheadBytes) - kLogEntryOverheadBytes;
+}
+
 bool DiskSpaceGuard::awaited() {
   if (!missed_) return false;
   const std::uint64_t steps = log_.preparation_steps();
@@ -96,12 +105,18 @@ bool DiskSpaceGuard::is_paced(const raft::Message& message) const {
 }
 
 void DiskSpaceGuard::receive(raft::Message message) {
+  // A segment from the followers' margin clears the error, although the disk is still full. Find
+  // that out before the pause ends, or the leader would use up the margin batch by batch.
+  if (overrun() && !log_.prepare_error()) (void)log_.space(0);
   const std::size_t bytes = space_needed(message);
   if (bytes == 0) return host_.step(std::move(message));
   if (buggify(Buggify::kServerEntriesDropped)) return;
   if (incoming_.empty() && !is_paced(message)) {
     log_.expect_replicated(bytes + kLogEntryOverheadBytes);
-    switch (space(bytes)) {
+    const storage::SpaceStatus found = space(bytes);
+    if (found == storage::SpaceStatus::kNoSpace)
+      overrun_until_ = env_.now().monotonic + kOverrunPause;
+    switch (found) {
       case storage::SpaceStatus::kReady:
         return host_.step(std::move(message));
       case storage::SpaceStatus::kPreparing:

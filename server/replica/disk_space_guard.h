@@ -43,6 +43,8 @@ class DiskSpaceGuard {
   static constexpr Duration kPacingPoll = 10 * kMillisecond;
   // Pause before a failed preparation of a segment is repeated.
   static constexpr Duration kPrepareRetry = kSecond;
+  // How long space_left() stays 0 after entries from the leader have found the disk full.
+  static constexpr Duration kOverrunPause = kSecond;
   // How often a lasting failure is reported again.
   static constexpr Duration kErrorReportInterval = kMinute;
 
@@ -80,6 +82,9 @@ class DiskSpaceGuard {
   [[nodiscard]] std::size_t unstaged_bytes() const { return unstaged_bytes_; }
   // The error for requests refused because space() returned kNoSpace or kFailed.
   [[nodiscard]] Error error() const;
+  // If the disk is full, returns the bytes of entries that the leader may still send, counting
+  // kLogEntryOverheadBytes for each. Otherwise returns nullopt.
+  [[nodiscard]] std::optional<std::uint64_t> space_left() const;
 
   // True from the time that space() returns anything but kReady until awaited() finds that the
   // space has become available or has been refused.
@@ -110,6 +115,9 @@ class DiskSpaceGuard {
   [[nodiscard]] std::optional<MonotonicTime> retry_preparation(const Now& now);
 
  private:
+  [[nodiscard]] bool overrun() const {
+    return overrun_until_ && env_.now().monotonic < *overrun_until_;
+  }
   // True if `message` has records that must wait for compression. This is not part of space(),
   // whose waits the disk watchdog would take for a hung disk.
   [[nodiscard]] bool is_paced(const raft::Message& message) const;
@@ -132,6 +140,8 @@ class DiskSpaceGuard {
 
   std::deque<raft::Message> incoming_;
   std::size_t incoming_bytes_ = 0;
+  // The end of the current kOverrunPause.
+  std::optional<MonotonicTime> overrun_until_;
 
   // The last reported reason why the log cannot grow.
   struct ReportedError {

@@ -55,6 +55,7 @@ void Replica::receive(net::PeerMessage received) {
   if (quiet() || !corruption_.empty() || received.incarnation != incarnation_) return;
   observe_time(received);
   if (auto* const message = std::get_if<raft::Message>(&received.body)) {
+    follower_space_.observe(message->from, received.space_left);
     space_guard_.receive(std::move(*message));
   } else if (const auto* const entries = std::get_if<net::RepairRequest>(&received.body)) {
     repair_source_.on_request(*entries);
@@ -77,6 +78,14 @@ void Replica::step(raft::Message message) {
   drain();
   note_left_behind();
   schedule_pump();
+}
+
+storage::SpaceStatus Replica::space(std::size_t bytes, EntryUse use) {
+  follower_refusal_.reset();
+  const storage::SpaceStatus own = space_guard_.space(bytes, use);
+  if (own != storage::SpaceStatus::kReady || use == EntryUse::kFreesSpace) return own;
+  follower_refusal_ = follower_space_.refusal(bytes + kLogEntryOverheadBytes);
+  return follower_refusal_ ? storage::SpaceStatus::kNoSpace : own;
 }
 
 Result<LogId> Replica::propose(Entry entry) {
@@ -242,6 +251,7 @@ void Replica::stage(raft::PersistOp operation) {
 void Replica::send(raft::Message message) {
   net::PeerMessage sent{.group = group_, .incarnation = incarnation_, .body = std::move(message)};
   attach_time(sent);
+  sent.space_left = space_guard_.space_left();
   env_.send(std::move(sent));
 }
 
@@ -334,6 +344,7 @@ void Replica::on_role_change(const raft::RoleChange& change) {
   }
   sender_.clear();
   confirmed_clock_.forget_others();
+  follower_space_.clear();
   if (!leads) return;
   led_ = change.term;
   timestamped_ = Index();
@@ -473,6 +484,7 @@ Replica::Replica(ReplicaDeps deps, AppliedPosition applied, StateMachine& machin
                     .ended = [this] { on_housekeeping_ended(); }}),
       space_guard_({.group = group_, .env = env_, .log = *log_, .housekeeper = housekeeper_},
                    *this),
+      follower_space_(group_, env_, core_, deps.raft.election_ticks),
       leadership_({.group = group_, .tick = tick_, .env = env_, .core = core_, .disk = deps.disk},
                   *this),
       sender_({.group = group_,
@@ -588,6 +600,8 @@ void Replica::tick(MonotonicTime now) {
   // peers.
   tick_at_ = next_tick(now);
   drain();
+  // This may resume campaigning, which watch_disk() suspends again if the disk is stuck.
+  follower_space_.tick(space_guard_.space_left().has_value());
   leadership_.watch_disk();
   // Any snapshot recipient is no longer a member.
   if (leads_alone()) return sender_.clear();

@@ -41,6 +41,7 @@
 #include "server/replica/catch_up_reader.h"
 #include "server/replica/disk_space_guard.h"
 #include "server/replica/disk_watchdog.h"
+#include "server/replica/follower_space.h"
 #include "server/replica/housekeeper.h"
 #include "server/replica/leadership_transfer.h"
 #include "server/replica/log_writer.h"
@@ -157,8 +158,8 @@ struct ReplicaStatus {
 //     flushed ─ on_persisted ─ commit ─ apply ─ waiters
 //
 // This class implements that path and the replica's lifecycle from start to stop or halt.
-// Everything else is delegated to DiskSpaceGuard, Leadership, Housekeeper, SnapshotSender,
-// SnapshotReceiver, RepairSource and LogScrubber.
+// Everything else is delegated to DiskSpaceGuard, FollowerSpace, Leadership, Housekeeper,
+// SnapshotSender, SnapshotReceiver, RepairSource and LogScrubber.
 //
 // An entry is applied and acknowledged only after the flush that contains it has completed. The
 // flush starts from a posted task, so all appends that are already queued on the reactor share it.
@@ -220,11 +221,8 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   // entries that are not staged yet. Returns kPreparing (retry soon) while the next log segment is
   // being preallocated, and while too much log waits for a checkpoint (kCheckpointBacklogMax).
   // `use` says whether the entry eventually frees space, as a trim does; such an entry may fit even
-  // on a full disk.
-  [[nodiscard]] storage::SpaceStatus space(std::size_t bytes,
-                                           EntryUse use = EntryUse::kTakesSpace) {
-    return space_guard_.space(bytes, use);
-  }
+  // on a full disk. Any other entry also gets kNoSpace if too many followers have no space for it.
+  [[nodiscard]] storage::SpaceStatus space(std::size_t bytes, EntryUse use = EntryUse::kTakesSpace);
   // Returns the error of the last checkpoint (kNoSpace or kUnavailable) if it failed and too much
   // log waits for a checkpoint; otherwise nullopt. The next attempt follows within a second.
   [[nodiscard]] std::optional<Error> checkpoint_stall() const { return housekeeper_.stall(); }
@@ -234,8 +232,10 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   }
   // The last checkpoint failed.
   [[nodiscard]] bool checkpoint_failed() const { return housekeeper_.failed(); }
-  // The error for requests refused because space() returned kNoSpace or kFailed.
-  [[nodiscard]] Error space_error() const { return space_guard_.error(); }
+  // The error for requests refused because the last space() returned kNoSpace or kFailed.
+  [[nodiscard]] Error space_error() const {
+    return follower_refusal_ ? *follower_refusal_ : space_guard_.error();
+  }
   // False if there are so many waiters that wait_for() would fail.
   [[nodiscard]] bool can_wait() const { return !waiters_.full(); }
 
@@ -446,6 +446,9 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   CatchUpReader catch_up_;
   Housekeeper housekeeper_;
   DiskSpaceGuard space_guard_;
+  FollowerSpace follower_space_;
+  // Set if the last space() refused its entry because of the followers.
+  std::optional<Error> follower_refusal_;
   Leadership leadership_;
   SnapshotSender sender_;
   SnapshotReceiver receiver_;

@@ -269,6 +269,8 @@ class Log {
   // follower that could not store the leader's last batches would never receive the trims behind
   // them.
   virtual void expect_replicated(std::size_t /*bytes*/) {}
+  // Returns the most bytes that space() accepts without another segment.
+  [[nodiscard]] virtual std::size_t space_in_segment() const { return 0; }
   // Stages entries. Their indexes must continue last(), and each header's previous_chain must equal
   // the current hash chain value (CHECKed). The caller must have called space().
   virtual void append(std::span<const Entry> entries) = 0;

@@ -209,6 +209,10 @@ void SegmentedLog::expect_replicated(std::size_t bytes) {
   (void)spares_.space(bytes + kEntryOverhead, {.use = SpaceUse::kReplicated});
 }
 
+std::size_t SegmentedLog::space_in_segment() const {
+  return active_space(kSegmentReserve + kEntryOverhead);
+}
+
 Envelope SegmentedLog::envelope(FrameKind kind) const {
   return {.kind = kind,
           .node = files_.options.node,

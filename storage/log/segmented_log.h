@@ -127,6 +127,7 @@ class SegmentedLog final : public Log {
   [[nodiscard]] SpaceStatus space(std::size_t bytes) override;
   [[nodiscard]] SpaceStatus housekeeping_space(std::size_t bytes) override;
   void expect_replicated(std::size_t bytes) override;
+  [[nodiscard]] std::size_t space_in_segment() const override;
   void append(std::span<const Entry> entries) override;
   [[nodiscard]] std::unique_ptr<FlushJob> take_flush() override;
   void complete_flush(std::unique_ptr<FlushJob> job) override;

@@ -24,6 +24,7 @@
 #include "raft/entry.h"
 #include "raft/messages.h"
 #include "storage/format/checksums.h"
+#include "storage/format/feature_level.h"
 #include "storage/log/log_position.h"
 
 namespace lignum::net {
@@ -136,6 +137,16 @@ TEST(RaftCodecTest, ClockFieldsRoundTrip) {
   EXPECT_EQ(received->max_append_time, sent.max_append_time);
   EXPECT_EQ(received->confirmed, wall_time(7));
   EXPECT_EQ(received->wall_ahead, Duration(-9));
+}
+
+TEST(RaftCodecTest, SpaceLeftIsSentFromFeatureLevel2) {
+  PeerMessage sent = message(raft::TimeoutNow{.term = Term(7)});
+  sent.space_left = 0;
+  EXPECT_EQ(through(sent).value().space_left, std::nullopt);
+  sent.feature_level = FeatureLevel(2);
+  EXPECT_EQ(through(sent).value().space_left, 0U);
+  sent.space_left.reset();
+  EXPECT_EQ(through(sent).value().space_left, std::nullopt);
 }
 
 TEST(RaftCodecTest, VotesRoundTrip) {

@@ -1,4 +1,4 @@
-// Tests groups whose disks all fill at once, as equally sized disks do. Also covers membership
+// Tests groups in which all disks are full, or those of the followers. Also covers membership
 // changes between appends, and readers that wait on a follower.
 
 #include <gtest/gtest.h>
@@ -67,6 +67,107 @@ TEST_F(ClusterTest, FullDisksAllowElectionAndTrims) {
     ASSERT_TRUE(answer && answer->response.has_trim()) << before << ": " << message_of(answer);
   }
   EXPECT_TRUE(settle());
+}
+
+class FullFollowersTest : public ClusterTest {
+ protected:
+  void SetUp() override {
+    ASSERT_NO_FATAL_FAILURE(serve());
+    ASSERT_TRUE(settle());
+    leader_ = *cluster.leader(kData);
+    first_ = (leader_ + 1) % cluster.size();
+    second_ = (leader_ + 2) % cluster.size();
+  }
+  void set_free(std::size_t node, std::uint64_t bytes) {
+    cluster.cell(node).disk->set_capacity(cluster.cell(node).disk->used_bytes() + bytes);
+  }
+  std::optional<ServiceReply> append_bytes(std::size_t bytes) {
+    return cluster.call(*cluster.leader(kData), append_request(stream, 0),
+                        make_batch(1, {}, std::string(bytes, 'x')));
+  }
+  // Appends until that fails, and returns the last reply.
+  std::optional<ServiceReply> append_until_refused(std::size_t bytes) {
+    for (int i = 0; i < 500; ++i) {
+      auto reply = append_bytes(bytes);
+      if (!reply || !reply->response.has_append()) return reply;
+    }
+    return std::nullopt;
+  }
+  static void expect_names(const std::optional<ServiceReply>& reply, std::size_t node) {
+    ASSERT_TRUE(reply);
+    EXPECT_EQ(code_of(reply), Errc::kNoSpace);
+    EXPECT_TRUE(message_of(reply).contains("node " + std::to_string(node + 1)))
+        << message_of(reply);
+  }
+  void expect_trim_commits() {
+    wire::Request request;
+    request.mutable_trim()->set_stream(stream);
+    request.mutable_trim()->set_before_offset(1);
+    const auto reply = cluster.call(*cluster.leader(kData), request);
+    EXPECT_TRUE(reply && reply->response.has_trim()) << message_of(reply);
+  }
+
+  static constexpr std::uint64_t kAmple = std::uint64_t{1} << 40U;
+  static constexpr std::size_t kSmall = 2000;
+  // Larger than a segment, so the followers cannot report in time that it will not fit.
+  static constexpr std::size_t kLarge = 400'000;
+  std::size_t leader_ = 0;
+  std::size_t first_ = 0;
+  std::size_t second_ = 0;
+};
+
+TEST_F(FullFollowersTest, LeaderRefusesAppendsAndCommitsTrimsUntilSpaceIsFreed) {
+  set_free(first_, 0);
+  set_free(second_, 0);
+  const auto refused = append_until_refused(kSmall);
+  expect_names(refused, first_);
+  expect_names(refused, second_);
+  expect_trim_commits();
+  EXPECT_EQ(cluster.leader(kData), leader_);
+  set_free(first_, kAmple);
+  cluster.advance(2 * kSecond);
+  const auto reply = append_bytes(kLarge);
+  EXPECT_TRUE(reply && reply->response.has_append()) << message_of(reply);
+}
+
+TEST_F(FullFollowersTest, OneFullFollowerStopsAppendsOnlyWhileTheOtherIsDown) {
+  set_free(first_, 0);
+  cluster.cut_off(second_);
+  cluster.advance(3 * kElection);
+  expect_names(append_until_refused(kSmall), first_);
+  expect_trim_commits();
+  cluster.heal();
+  cluster.advance(kElection);
+  const auto reply = append_bytes(kLarge);
+  EXPECT_TRUE(reply && reply->response.has_append()) << message_of(reply);
+}
+
+TEST_F(FullFollowersTest, MarginStoresTheBatchInFlightButNoFurtherOnes) {
+  // A leader leaves 16 MiB free, and a follower 8 MiB.
+  set_free(first_, 14U << 20U);
+  set_free(second_, 14U << 20U);
+  const auto reply = append_bytes(kLarge);
+  ASSERT_TRUE(reply && reply->response.has_append()) << message_of(reply);
+  expect_names(append_bytes(kLarge), first_);
+  cluster.advance(2 * kSecond);
+  expect_names(append_bytes(kLarge), first_);
+  expect_trim_commits();
+}
+
+TEST_F(FullFollowersTest, LeaderStepsDownIfNoFollowerCanStoreAnAcceptedBatch) {
+  set_free(first_, 0);
+  set_free(second_, 0);
+  ASSERT_EQ(code_of(append_bytes(kLarge)), Errc::kNotLeader);
+  cluster.advance(kElection);
+  ASSERT_NE(cluster.leader(kData).value_or(leader_), leader_);
+  EXPECT_EQ(code_of(append_bytes(kLarge)), Errc::kNoSpace);
+  expect_trim_commits();
+
+  // The former leader can lead again, and now knows that the batch does not fit.
+  ASSERT_TRUE(leading_replica().transfer_leadership(cluster.cell(leader_).self));
+  cluster.advance(kElection);
+  ASSERT_EQ(cluster.leader(kData), leader_);
+  expect_names(append_bytes(kLarge), first_);
 }
 
 // Truncating the log needs a new segment.

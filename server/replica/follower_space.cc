@@ -1,0 +1,108 @@
+#include "server/replica/follower_space.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "raft/core.h"
+#include "raft/output.h"
+#include "raft/progress.h"
+#include "raft/quorum.h"
+#include "server/base/env.h"
+
+namespace lignum::server {
+
+namespace {
+
+bool form_quorum(const raft::Core& core, const std::vector<ReplicaId>& replicas) {
+  const auto result = raft::vote_result(core.membership(), [&](const ReplicaId& voter) {
+    return std::optional<bool>(std::ranges::find(replicas, voter) != replicas.end());
+  });
+  return result == raft::VoteResult::kWon;
+}
+
+std::string full_nodes_text(const std::vector<std::uint32_t>& nodes) {
+  return fmt::format("the disk is full on node {}", fmt::join(nodes, " and node "));
+}
+
+}  // namespace
+
+void FollowerSpace::observe(ReplicaId from, std::optional<std::uint64_t> space_left) {
+  if (space_left && core_.role() == raft::Role::kLeader) {
+    space_left_[from] = *space_left;
+  } else {
+    space_left_.erase(from);
+  }
+}
+
+std::vector<std::uint32_t> FollowerSpace::blocking_nodes(std::uint64_t bytes) const {
+  if (space_left_.empty()) return {};
+  std::vector<std::uint32_t> full;
+  std::vector<ReplicaId> storing = {core_.self()};
+  for (const raft::PeerStatus& peer : core_.peers()) {
+    if (!peer.recently_active || !core_.membership().is_voter(peer.replica)) continue;
+    const auto left = space_left_.find(peer.replica);
+    if (left != space_left_.end() && left->second < bytes) {
+      full.push_back(peer.replica.node.value());
+    } else if (peer.state != raft::ProgressState::kSnapshot) {
+      storing.push_back(peer.replica);
+    }
+  }
+  if (form_quorum(core_, storing)) full.clear();
+  return full;
+}
+
+std::optional<Error> FollowerSpace::refusal(std::size_t bytes) const {
+  if (space_left_.empty()) return std::nullopt;
+  // A report may predate all uncommitted entries. They count twice, because the core assumes less
+  // overhead for each entry than the log does.
+  const auto nodes = blocking_nodes(bytes + 2 * core_.load().uncommitted_bytes);
+  if (nodes.empty()) return std::nullopt;
+  return Error(Errc::kNoSpace,
+               fmt::format("{}, so no quorum of group {} can store more; trim or delete streams, "
+                           "or free disk space",
+                           full_nodes_text(nodes), group_.value()));
+}
+
+// This replica will not vote for a shorter log, so the others need a quorum of their own.
+bool FollowerSpace::others_can_elect() const {
+  std::vector<ReplicaId> active;
+  for (const raft::PeerStatus& peer : core_.peers()) {
+    if (peer.recently_active) active.push_back(peer.replica);
+  }
+  return form_quorum(core_, active);
+}
+
+void FollowerSpace::tick(bool own_disk_full) {
+  const bool advanced = std::exchange(commit_, core_.commit()) != core_.commit();
+  if (suspended_ticks_left_ > 0) {
+    suspended_ticks_left_ = advanced ? 0 : suspended_ticks_left_ - 1;
+    if (suspended_ticks_left_ == 0) core_.resume_campaigning();
+    return;
+  }
+  // A leader whose own disk is full stays. Otherwise leadership could circulate forever, and each
+  // election would use up space that is reserved for trims.
+  const bool waits = !advanced && core_.last().index > commit_ && !own_disk_full;
+  const auto nodes = waits ? blocking_nodes(1) : std::vector<std::uint32_t>();
+  blocked_ticks_ = nodes.empty() || !others_can_elect() ? 0 : blocked_ticks_ + 1;
+  if (blocked_ticks_ < kBlockedTimeouts * election_ticks_) return;
+  env_.report(Severity::kWarn,
+              fmt::format("group {}: entry {} cannot be committed because {}; stepping down, so "
+                          "that another leader can discard it and commit trims",
+                          group_.value(), commit_.next().value(), full_nodes_text(nodes)));
+  blocked_ticks_ = 0;
+  // A leadership transfer would wait until the successor has the whole log.
+  suspended_ticks_left_ = kSuspendedTimeouts * election_ticks_;
+  core_.suspend_campaigning();
+}
+
+}  // namespace lignum::server

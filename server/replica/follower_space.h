@@ -1,0 +1,64 @@
+#pragma once
+
+// What a leader does about the full disks of its followers
+// (docs/design/0052-disk-space.md#full-followers).
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "raft/core.h"
+#include "raft/options.h"
+#include "server/base/env.h"
+
+namespace lignum::server {
+
+// Entries commit in order, so a batch that no quorum can store blocks the trims that would make
+// room for it. This class lets the leader refuse such a batch. If it was accepted before the
+// followers knew that their disks were full, the leader steps down, and its successor discards it.
+//
+// Part of a replica; called on its reactor. The references must outlive this object.
+class FollowerSpace {
+ public:
+  // A blocked leader steps down after this many election timeouts.
+  static constexpr raft::Ticks kBlockedTimeouts = 4;
+  // It then does not campaign until an entry commits, or for this many. That leaves time for a
+  // successor with the same entries to step down too.
+  static constexpr raft::Ticks kSuspendedTimeouts = 20;
+
+  FollowerSpace(GroupId group, Env& env, raft::Core& core, raft::Ticks election_ticks)
+      : group_(group), env_(env), core_(core), election_ticks_(election_ticks) {}
+
+  // Records the PeerMessage::space_left of a Raft message.
+  void observe(ReplicaId from, std::optional<std::uint64_t> space_left);
+  // Forgets all reports. Called when the replica's role changes.
+  void clear() { space_left_.clear(); }
+  // Returns kNoSpace, naming the nodes, if full disks would keep a quorum from storing an entry of
+  // `bytes` after the uncommitted ones.
+  [[nodiscard]] std::optional<Error> refusal(std::size_t bytes) const;
+  // Called at every tick, before the core's. `own_disk_full` refers to this replica's disk.
+  void tick(bool own_disk_full);
+
+ private:
+  // Returns the nodes of the voters that lack space for `bytes`, or none if the remaining voters
+  // can commit without them.
+  [[nodiscard]] std::vector<std::uint32_t> blocking_nodes(std::uint64_t bytes) const;
+  [[nodiscard]] bool others_can_elect() const;
+
+  const GroupId group_;
+  Env& env_;
+  raft::Core& core_;
+  const raft::Ticks election_ticks_;
+  // Contains only the followers whose disks are full.
+  std::map<ReplicaId, std::uint64_t> space_left_;
+  // The commit index at the previous tick.
+  Index commit_;
+  raft::Ticks blocked_ticks_ = 0;
+  raft::Ticks suspended_ticks_left_ = 0;
+};
+
+}  // namespace lignum::server
