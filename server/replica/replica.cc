@@ -156,7 +156,6 @@ void Replica::make_room(const StatePairs& pairs, Index at) {
   env_.report(Severity::kInfo, fmt::format("group {}: the disk has no room for the snapshot; first "
                                            "freeing the records that were deleted up to entry {}",
                                            group_.value(), at.value()));
-  made_room_for_ = std::max(made_room_for_, at);
   log_->set_future_starts(*starts, at);
   housekeeper_.make_room(at);
 }

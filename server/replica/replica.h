@@ -268,10 +268,10 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   void halt_unreadable(const Error& error);
   // The replica has halted because its log could not be read.
   [[nodiscard]] bool log_corrupt() const { return log_corrupt_; }
-  // True if the log may lack records whose trim this replica has not applied yet, because it was
-  // repaired from other members or has made room for a snapshot.
+  // True if the log may lack records whose trim this replica has not applied yet. A repair can
+  // cause that, and so can a follower's make_room(), of which nothing is known after a restart.
   [[nodiscard]] bool may_lack_trimmed_records() const {
-    return repaired_ || applied_.id.index < made_room_for_;
+    return repaired_ || (!alone() && !admitting_);
   }
   // Closes the log and its files and frees the state. Called after a stop, when another Replica has
   // taken over. Only retired() and admitting() may be called afterwards.
@@ -484,8 +484,6 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   std::string corruption_;
   bool log_corrupt_ = false;
   const bool repaired_;
-  // The highest index that was passed to make_room().
-  Index made_room_for_;
   // The state that note_left_behind() reported last.
   std::optional<bool> reported_left_behind_;
 

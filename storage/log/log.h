@@ -445,10 +445,15 @@ class Log {
   // such segment begins.
   [[nodiscard]] virtual LogChunkRead read_for_snapshot(Index after, Index to, std::size_t bytes_max,
                                                        const ColumnFileRequest& request) = 0;
-  // Returns how many full segments the compressed segments within (after, to] amount to, by their
-  // plain size. Takes constant time if `after` is near the end of the log.
-  [[nodiscard]] virtual double compressed_segments(Index /*after*/, Index /*to*/) const {
-    return 0;
+  // Measures the sealed segments within (after, to] by their plain size, in units of a full
+  // segment. Takes constant time if `after` is near the end of the log.
+  struct SegmentCounts {
+    double compressed = 0;
+    // Those that await compression.
+    double backlog = 0;
+  };
+  [[nodiscard]] virtual SegmentCounts count_segments(Index /*after*/, Index /*to*/) const {
+    return {};
   }
   // Verifies the start of the range (after, to] as it is on the disk. The arguments are those of
   // read_retained(), but a compressed segment is always verified whole.

@@ -418,8 +418,9 @@ std::uint64_t LogCleaner::live_bytes(const Segment& segment, const Starts& start
 }
 
 std::uint64_t LogCleaner::sparse_percent() const {
-  return files_.disk_limit && files_.disk_limit->above_limit ? kSparsePercentAboveLimit
-                                                             : kSparsePercent;
+  const bool short_of_space =
+      future_starts_ || (files_.disk_limit && files_.disk_limit->above_limit);
+  return short_of_space ? kSparsePercentAboveLimit : kSparsePercent;
 }
 
 std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_snapshot_file) {

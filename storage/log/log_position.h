@@ -35,8 +35,8 @@ struct RetainedItem {
 // Says which compressed segments the receiver of a snapshot takes as column files, and how much of
 // the next one it already has. The default value takes none.
 struct ColumnFileRequest {
-  // The limit for a segment's plain size plus its stored size. The receiver needs that much space
-  // to rewrite it, so a small disk takes the entries of a large segment and cuts its own segments.
+  // The bytes that the receiver keeps free for rewrites. A rewrite reserves 9/5 of a segment's
+  // plain size, so a small disk takes the entries of a large segment and cuts its own segments.
   std::uint64_t work_space = 0;
   // The segments up to this index are sent as entries, because the receiver could not use a file.
   Index declined_through{};

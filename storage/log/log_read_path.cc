@@ -9,7 +9,6 @@
 #include <iterator>
 #include <memory>
 #include <optional>
-#include <ranges>
 #include <set>
 #include <span>
 #include <utility>
@@ -504,7 +503,7 @@ LogChunkRead LogContents::read_for_snapshot(Index after, Index to, std::size_t b
     const Index last = record.after.id.index;
     return stored_bytes && !record.cut && record.before.id.index >= after && last <= to &&
            last > std::max(record.before.id.index, request.declined_through) &&
-           record.frames_end + *stored_bytes <= request.work_space;
+           record.frames_end * 9 / 5 <= request.work_space && *stored_bytes <= request.work_space;
   });
   SegmentPtr file;
   std::optional<LogPosition> stop;
@@ -527,17 +526,6 @@ LogChunkRead LogContents::read_for_snapshot(Index after, Index to, std::size_t b
     if (items.empty() && stop) items.push_back({.skip_to = stop, .entry = {}});
     return LogChunk{.items = std::move(items)};
   };
-}
-
-std::uint64_t LogContents::plain_bytes_compressed(Index after, Index to) const {
-  std::uint64_t bytes = 0;
-  for (const SegmentPtr& segment : std::views::reverse(segments)) {
-    const SegmentRecord& record = segment->record();
-    if (record.before.id.index < after) break;
-    if (segment->extras().compressed_bytes && record.after.id.index <= to)
-      bytes += record.frames_end;
-  }
-  return bytes;
 }
 
 ScrubStep LogContents::scrub(Index after, Index to, std::size_t bytes_max) const {

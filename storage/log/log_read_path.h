@@ -6,7 +6,6 @@
 // thread is the event loop thread that owns the log.
 
 #include <cstddef>
-#include <cstdint>
 #include <deque>
 #include <map>
 #include <memory>
@@ -95,8 +94,6 @@ struct LogContents {
   [[nodiscard]] LogChunkRead read_for_snapshot(Index after, Index to, std::size_t bytes_max,
                                                const ColumnFileRequest& request) const;
   [[nodiscard]] ScrubStep scrub(Index after, Index to, std::size_t bytes_max) const;
-  // Returns the plain size of the compressed segments that lie within (after, to].
-  [[nodiscard]] std::uint64_t plain_bytes_compressed(Index after, Index to) const;
 
   // In log order; the last one is active.
   std::vector<SegmentPtr> segments;

@@ -6,6 +6,7 @@
 #include <iterator>
 #include <memory>
 #include <optional>
+#include <ranges>
 #include <string>
 #include <utility>
 #include <vector>
@@ -15,6 +16,7 @@
 #include "raft/base/types.h"
 #include "storage/io/file.h"
 #include "storage/log/frame_codec.h"
+#include "storage/log/idle_jobs.h"
 #include "storage/log/log.h"
 #include "storage/log/log_position.h"
 #include "storage/log/manifest.h"
@@ -190,6 +192,20 @@ Result<void> SegmentedLog::truncate_after(Index last_kept) {
   });
   for (SegmentPtr& segment : removed) staged_->remove(std::move(segment));
   return {};
+}
+
+Log::SegmentCounts SegmentedLog::count_segments(Index after, Index to) const {
+  SegmentCounts counts;
+  for (const SegmentPtr& segment : std::views::reverse(contents_.segments)) {
+    const SegmentRecord& record = segment->record();
+    if (record.before.id.index < after) break;
+    if (record.after.id.index > to) continue;
+    const double share =
+        static_cast<double>(record.frames_end) / static_cast<double>(files_.segment_bytes_max());
+    if (segment->extras().compressed_bytes) counts.compressed += share;
+    if (is_backlog(*segment, files_.options)) counts.backlog += share;
+  }
+  return counts;
 }
 
 std::unique_ptr<StagedLog> SegmentedLog::begin_stage(const LogPosition& after) {

@@ -211,10 +211,7 @@ class SegmentedLog final : public Log {
                                                const ColumnFileRequest& request) override {
     return contents_.read_for_snapshot(after, to, bytes_max, request);
   }
-  [[nodiscard]] double compressed_segments(Index after, Index to) const override {
-    return static_cast<double>(contents_.plain_bytes_compressed(after, to)) /
-           static_cast<double>(files_.segment_bytes_max());
-  }
+  [[nodiscard]] SegmentCounts count_segments(Index after, Index to) const override;
   [[nodiscard]] ScrubStep scrub(Index after, Index to, std::size_t bytes_max) override {
     return contents_.scrub(after, to, bytes_max);
   }

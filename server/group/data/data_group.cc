@@ -911,7 +911,16 @@ Result<std::map<ShardKey, Offset>> DataGroup::starts_in(const StatePairs& pairs)
   ShardState state;
   for (const auto& [key, value] : pairs) TRY(state.restore(key, value));
   std::map<ShardKey, Offset> starts;
-  for (const ShardKey key : replica_.log().shards()) starts[key] = first_needed(state.find(key));
+  for (const ShardKey key : replica_.log().shards()) {
+    // A compaction moves live records into a copy, which this replica has yet to receive.
+    const Shard* const owner =
+        state.find(net::is_compacted_log(key) ? net::owner_of_compacted_log(key) : key);
+    if (owner == nullptr || (!owner->compaction && !net::is_compacted_log(key))) {
+      starts[key] = first_needed(owner);
+    } else if (const Shard* const applied = state_->find(key)) {
+      starts[key] = first_needed(applied);
+    }
+  }
   return starts;
 }
 

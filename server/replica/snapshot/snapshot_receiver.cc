@@ -228,7 +228,11 @@ bool SnapshotReceiver::retries(const Error& error) {
     return false;
   // Compressing the unfinished segment may free enough.
   staged_->log->close_segment();
-  if (room_ == Room::kEnough && !deps_.log.shards().empty()) room_ = Room::kNeeded;
+  // Version 1.0 would take the freed records for corruption, so this waits for the finalization.
+  if (room_ == Room::kEnough && deps_.feature_level() >= kColumnSnapshotsLevel &&
+      !deps_.log.shards().empty()) {
+    room_ = Room::kNeeded;
+  }
   return ++space_retries_ <= kSpaceRetriesMax;
 }
 

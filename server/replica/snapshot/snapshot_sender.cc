@@ -93,7 +93,10 @@ SnapshotSender::Transfer* SnapshotSender::find(const ReplicaId& to, std::uint64_
 
 bool SnapshotSender::takes_over(const raft::Fetch& fetch) {
   const auto lacks_segments = [&](Index to) {
-    return log_.compressed_segments(Index(fetch.first.value() - 1), to) >= kSegmentsForSnapshot;
+    // The receiver of a snapshot compresses plain segments as they arrive. If they are the
+    // majority, records may be coming in faster than that, and only replication can catch up.
+    const auto lacked = log_.count_segments(Index(fetch.first.value() - 1), to);
+    return lacked.compressed >= std::max(kSegmentsForSnapshot, lacked.backlog);
   };
   if (feature_level_() < kColumnSnapshotsLevel || !lacks_segments(fetch.last)) return false;
   const auto paused = paused_until_.find(fetch.to);
@@ -104,9 +107,15 @@ bool SnapshotSender::takes_over(const raft::Fetch& fetch) {
 }
 
 void SnapshotSender::want(const raft::SendSnapshot& request) {
+  // After takes_over(), each late acknowledgement of entries makes the core ask again.
+  if (const auto begun = transfers_.find(request.to);
+      begun != transfers_.end() && !begun->second.pulled && begun->second.idle_ticks == 0) {
+    begun->second.request = request;
+    return;
+  }
   // What follows the snapshot file has to be sent as entries. open() runs after this write.
   if (feature_level_() >= kColumnSnapshotsLevel &&
-      log_.compressed_segments(checkpoints_.newest_snapshot_file(), log_.last().index) > 0) {
+      log_.count_segments(checkpoints_.newest_snapshot_file(), log_.last().index).compressed > 0) {
     need_snapshot_file_();
   }
   Transfer& transfer = transfers_[request.to];
@@ -144,6 +153,7 @@ void SnapshotSender::opened(Transfer& transfer,
   if (applied.index.next() < log_.first_index()) return need_snapshot_file_();
   // The newest file is corrupt, and takes_over() would keep counting on it.
   if (applied.index < checkpoints_.newest_snapshot_file()) need_snapshot_file_();
+  transfer.idle_ticks = 0;
   transfer.snapshot_file = std::move(snapshot_file);
   transfer.snapshot = {.id = applied, .membership = membership};
   env_.report(Severity::kInfo,
@@ -166,7 +176,9 @@ void SnapshotSender::offer(const Transfer& transfer, const raft::Core& core) {
 
 bool SnapshotSender::advance_transfer(Transfer& transfer, const raft::Core& core) {
   if (!transfer.snapshot_file) {
-    if (!transfer.busy) open(transfer);
+    if (transfer.busy) return true;
+    if (++transfer.idle_ticks > kIdleTicks) return false;
+    open(transfer);
   } else if (transfer.held) {
     transfer.idle_ticks = 0;
     if (transfer.busy) return true;
@@ -184,6 +196,7 @@ bool SnapshotSender::advance_transfer(Transfer& transfer, const raft::Core& core
 void SnapshotSender::tick(const raft::Core& core) {
   self_ = core.self();
   const std::vector<raft::PeerStatus> peers = core.peers();
+  const MonotonicTime pause_end = env_.now().monotonic + kPauseAfterTransfer;
   std::vector<raft::SendSnapshot> failed;
   for (auto at = transfers_.begin(); at != transfers_.end();) {
     Transfer& transfer = at->second;
@@ -192,13 +205,15 @@ void SnapshotSender::tick(const raft::Core& core) {
       const bool has_it = transfer.snapshot_file && peer != peers.end() &&
                           peer->match >= transfer.snapshot.id.index;
       if (has_it) ++sent_;
+      if (has_it) paused_until_[at->first] = pause_end;
       at = transfers_.erase(at);
       continue;
     }
     if (advance_transfer(transfer, core)) {
       ++at;
     } else {
-      if (transfer.pulled) paused_until_[at->first] = env_.now().monotonic + kPauseAfterFailure;
+      // A follower that was merely down may have a snapshot as soon as it returns.
+      if (transfer.pulled || !transfer.snapshot_file) paused_until_[at->first] = pause_end;
       failed.push_back(transfer.request);
       at = transfers_.erase(at);
     }

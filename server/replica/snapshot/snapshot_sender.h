@@ -75,9 +75,9 @@ class SnapshotSender {
   static constexpr std::uint32_t kOfferTicks = 5;
   // A follower that lacks this many compressed segments gets a snapshot instead of their entries.
   static constexpr double kSegmentsForSnapshot = 2;
-  // After a failed transfer, the follower gets entries for this long, if the log still has them.
-  // Whatever keeps snapshots from succeeding then only slows the follower down.
-  static constexpr Duration kPauseAfterFailure = 30 * kSecond;
+  // After a transfer, the follower gets entries for this long, if the log still has them. Whatever
+  // keeps snapshots from succeeding or from catching up then only slows the follower down.
+  static constexpr Duration kPauseAfterTransfer = 30 * kSecond;
 
   struct Deps {
     GroupId group;
@@ -175,7 +175,7 @@ class SnapshotSender {
   std::function<void(const Error&)> corrupt_;
   std::function<FeatureLevel()> feature_level_;
   ReplicaId self_;
-  // See kPauseAfterFailure.
+  // See kPauseAfterTransfer.
   std::map<ReplicaId, MonotonicTime> paused_until_;
   std::map<ReplicaId, Transfer> transfers_;
   std::uint64_t last_number_ = 0;

@@ -388,7 +388,14 @@ TEST(SnapshotTest, ReturningFollowerNeedsNoRoomForBothLogs) {
       [&] { return trial.cluster.status_of(trial.away, kData).log_first > Index(50); }));
   EXPECT_LE(trial.cluster.status_of(trial.away, kData).applied, had);
   trial.cluster.kill(trial.away);
+  trial.cluster.on_deliver([](const net::PeerMessage& message) {
+    return !std::holds_alternative<net::SnapshotOffer>(message.body);
+  });
   ASSERT_TRUE(trial.cluster.start(trial.away));
+  trial.cluster.advance(kSecond);
+  EXPECT_TRUE(trial.read(trial.away, 0).empty());
+  EXPECT_EQ(trial.cluster.status_of(trial.away, kData).corruption, "");
+  trial.cluster.on_deliver([](const net::PeerMessage&) { return true; });
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
 }
 
@@ -423,7 +430,7 @@ TEST(SnapshotTest, SendsColumnFilesFromLevel2On) {
     ColumnScenario trial(level);
     ASSERT_TRUE(trial.cluster.start(trial.away));
     ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
-    EXPECT_TRUE(level == kFirstFeatureLevel ? trial.files.empty() : trial.files.size() > 8)
+    EXPECT_TRUE(level == kFirstFeatureLevel ? trial.files.empty() : trial.files.size() > 5)
         << trial.files.size();
     trial.cluster.kill(trial.away);
     ASSERT_TRUE(trial.cluster.start(trial.away));
@@ -440,7 +447,7 @@ TEST(SnapshotTest, ColumnFilesResumeAfterLossesAndAFailover) {
   EXPECT_EQ(std::ranges::adjacent_find(trial.files), trial.files.end()) << "a file began again";
   trial.cluster.kill(trial.leader);
   ASSERT_TRUE(trial.cluster.wait([&] { return trial.sent() > 0; }));
-  EXPECT_GT(trial.files.size(), 8U);
+  EXPECT_GT(trial.files.size(), 5U);
   EXPECT_TRUE(std::ranges::is_sorted(trial.files)) << "the transfer began again";
   ASSERT_TRUE(trial.cluster.start(trial.leader));
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
@@ -454,7 +461,7 @@ TEST(SnapshotTest, CorruptColumnFileIsReplacedByItsEntries) {
   };
   ASSERT_TRUE(trial.cluster.start(trial.away));
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
-  EXPECT_GT(trial.files.size(), 8U);
+  EXPECT_GT(trial.files.size(), 5U);
 }
 
 TEST(SnapshotTest, LogIsReplayedIfColumnFilesNeverArrive) {
