@@ -480,7 +480,7 @@ class Log {
 
   struct Usage {
     std::uint64_t bytes = 0;       // uncompressed size of the segments
-    std::uint64_t live_bytes = 0;  // size of the entries that are still needed
+    std::uint64_t live_bytes = 0;  // size of the entries that are still needed; a lower bound
     std::uint64_t segments = 0;
     // Segments that the cleaner would delete or rewrite, given a snapshot file that covers every
     // set_shard_start() so far.

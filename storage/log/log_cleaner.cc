@@ -323,9 +323,7 @@ bool LogCleaner::has_dead_to_purge(const Segment& segment) const {
   if (purge_starts_.empty()) return false;
   return std::ranges::any_of(segment.shards(), [&](const auto& each) {
     const auto start = purge_starts_.find(each.first);
-    // If the footer cannot be read, assume the worst. The copy reports the error.
-    return start != purge_starts_.end() &&
-           bytes_below(segment, each.first, start->second).value_or(1) > 0;
+    return start != purge_starts_.end() && segment.bytes_below(each.first, start->second).least > 0;
   });
 }
 
@@ -406,13 +404,14 @@ std::optional<std::uint64_t> LogCleaner::bytes_below(const Segment& segment, Sha
   return bytes;
 }
 
-std::uint64_t LogCleaner::live_bytes(const Segment& segment, const Starts& starts) const {
+// The exact figure would require the footer. Too high a figure could evict records that fit,
+// whereas too low a figure only brings a rewrite forward, after which it is exact.
+std::uint64_t LogCleaner::live_bytes(const Segment& segment, const Starts& starts) {
   std::uint64_t bytes = 0;
   for (const auto& [shard, summary] : segment.shards()) {
     const auto start = starts.find(shard);
     bytes += summary.bytes;
-    // If the footer cannot be read, count the data as live. Reads report the error.
-    if (start != starts.end()) bytes -= bytes_below(segment, shard, start->second).value_or(0);
+    if (start != starts.end()) bytes -= segment.bytes_below(shard, start->second).most;
   }
   return bytes;
 }
@@ -562,7 +561,7 @@ SpaceAccounts LogCleaner::accounts_of(const Segment& segment, std::uint64_t live
   for (const auto& [shard, from] : temporary_) {
     const auto summary = segment.shards().find(shard);
     if (summary == segment.shards().end()) continue;
-    copied += summary->second.bytes - bytes_below(segment, shard, from).value_or(0);
+    copied += summary->second.bytes - segment.bytes_below(shard, from).least;
   }
   // A copy may compress far worse than the records around it. Its proportional share could then be
   // too low, and the rest would count as live and cause an eviction. So assume the worst.
@@ -620,7 +619,7 @@ LogCleaner::LiveBytes LogCleaner::classify(const Segment& segment,
   for (const auto& [shard, summary] : segment.shards()) {
     std::uint64_t bytes = summary.bytes;
     const auto start = starts_.find(shard);
-    if (start != starts_.end()) bytes -= bytes_below(segment, shard, start->second).value_or(0);
+    if (start != starts_.end()) bytes -= segment.bytes_below(shard, start->second).most;
     if (bytes == 0) continue;
     const auto until = evictable_until(shard);
     if (!until) {

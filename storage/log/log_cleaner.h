@@ -114,7 +114,8 @@ class LogCleaner {
   [[nodiscard]] SegmentPtr find(SegmentId id) const;
   // `live` is the size of the live entries of the sealed segment.
   [[nodiscard]] SpaceAccounts accounts_of(const Segment& segment, std::uint64_t live) const;
-  [[nodiscard]] std::uint64_t live_bytes(const Segment& segment, const Starts& starts) const;
+  // Returns a lower bound, which is 0 only if the segment has no live batch.
+  [[nodiscard]] static std::uint64_t live_bytes(const Segment& segment, const Starts& starts);
   // The live bytes of a sealed segment, by what the eviction policies allow.
   struct LiveBytes {
     std::uint64_t evictable = 0;

@@ -343,12 +343,8 @@ std::optional<LogId> LogContents::id_at(Index index) const {
   }
   CHECK(after != segments.begin());
   const SegmentPtr& segment = *std::prev(after);
-  std::optional<Term> term;
-  if (!segment->record().sealed) {
-    term = active_index.term_at(index);
-  } else if (const auto sealed = index_of(segment)) {
-    term = sealed->term_at(index);
-  }
+  const auto term =
+      term_in(segment->record().sealed ? segment->terms() : active_index.terms(), index);
   if (!term) return std::nullopt;
   return LogId{.term = *term, .index = index};
 }

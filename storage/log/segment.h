@@ -58,6 +58,18 @@ struct ShardSummary {
   // When the leader accepted the first and the last batch.
   WallTime first_time{};
   WallTime last_time{};
+  // For Segment::bytes_below(): where the shard's batches are among the samples of the segment, and
+  // the largest error, in bytes, of an interpolation between two of them.
+  std::uint32_t first_sample = 0;
+  std::uint32_t sample_count = 0;
+  std::uint32_t error = 0;
+};
+
+// A size that is known only approximately. The true value is between `least` and `most`.
+struct ByteEstimate {
+  std::uint64_t least = 0;
+  std::uint64_t likely = 0;
+  std::uint64_t most = 0;
 };
 
 // What a search has learned about a shard's committed records [from, end): none has an event time
@@ -137,6 +149,12 @@ class Segment {
   [[nodiscard]] const std::map<ShardKey, ShardSummary>& shards() const { return shards_; }
   // The total size of the frames that hold entries; 0 until seal().
   [[nodiscard]] std::uint64_t entry_bytes() const { return entry_bytes_; }
+  // Returns the size of the shard's batches that end at or below `offset`. Reads no file. The
+  // bounds differ by at most 1/256 of the segment, and they are equal if none or all of the batches
+  // count.
+  [[nodiscard]] ByteEstimate bytes_below(ShardKey shard, Offset offset) const;
+  // The terms of the entries. Empty until seal().
+  [[nodiscard]] std::span<const TermRun> terms() const { return terms_; }
 
   // The next six methods are for the reactor thread only.
   [[nodiscard]] Extras& extras() { return extras_; }
@@ -213,6 +231,19 @@ class Segment {
   [[nodiscard]] Result<std::uint64_t> verify_compressed();
 
  private:
+  // A batch that ends at the offset `end`, and the size of its shard in this segment before and
+  // after it.
+  struct Sample {
+    Offset end;
+    std::uint32_t before = 0;
+    std::uint32_t after = 0;
+  };
+  // Estimates bytes_below() for an offset in [low.end, high.end).
+  [[nodiscard]] static std::uint32_t interpolate(const Sample& low, const Sample& high,
+                                                 Offset offset);
+  // Summarizes the batches of one shard, and appends some of them to samples_.
+  [[nodiscard]] ShardSummary summarize(std::span<const ShardEntry> batches);
+
   [[nodiscard]] Result<void> read_exactly(const File& file, std::uint64_t position,
                                           std::span<std::byte> out) const;
   [[nodiscard]] Result<Entry> entry_in(const Payload& block, std::uint64_t begin,
@@ -224,6 +255,8 @@ class Segment {
   const std::string path_;
   SegmentRecord record_;
   std::map<ShardKey, ShardSummary> shards_;
+  std::vector<Sample> samples_;
+  std::vector<TermRun> terms_;
   std::uint64_t entry_bytes_ = 0;
   Extras extras_;
   std::atomic<bool> search_index_lost_ = false;

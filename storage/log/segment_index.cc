@@ -115,11 +115,9 @@ std::optional<Index> SegmentIndex::first_after(WallTime time) const {
   return entry == entries_.end() ? std::nullopt : std::optional(entry->index);
 }
 
-std::optional<Term> SegmentIndex::term_at(Index index) const {
-  const auto after =
-      std::upper_bound(terms_.begin(), terms_.end(), index,
-                       [](Index wanted, const TermRun& run) { return wanted < run.first; });
-  if (after == terms_.begin()) return std::nullopt;
+std::optional<Term> term_in(std::span<const TermRun> runs, Index index) {
+  const auto after = std::ranges::upper_bound(runs, index, {}, &TermRun::first);
+  if (after == runs.begin()) return std::nullopt;
   return std::prev(after)->term;
 }
 

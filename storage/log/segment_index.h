@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -45,6 +46,9 @@ struct TermRun {
   Term term;
 };
 
+// Returns nullopt if `index` precedes the first run.
+[[nodiscard]] std::optional<Term> term_in(std::span<const TermRun> runs, Index index);
+
 class SegmentIndex {
  public:
   // Adds the next entry, whose frame of `bytes` begins at `position`.
@@ -63,7 +67,7 @@ class SegmentIndex {
     const auto found = shards_.find(shard);
     return found == shards_.end() ? nullptr : &found->second;
   }
-  [[nodiscard]] std::optional<Term> term_at(Index index) const;
+  [[nodiscard]] const std::vector<TermRun>& terms() const { return terms_; }
   // The first batch appended after `time`.
   [[nodiscard]] std::optional<Index> first_after(WallTime time) const;
 

@@ -190,6 +190,31 @@ TEST_F(Segmented, SkipFrameRecordsExactLogPosition) {
   }
 }
 
+// Most batches are too small to be sampled, and their sizes and record counts vary.
+TEST_F(Segmented, AccountsReadNoFileAndNeverOverstateLiveBytes) {
+  const ShardKey shard = shard_key(0);
+  Log& log = world_.log();
+  for (std::size_t i = 0; log.usage().segments < 2; ++i) {
+    ASSERT_TRUE(world_.append_to(shard, i % 50 == 0 ? 3000 : 64 + i % 90));
+    flush();
+  }
+  disk_.fail({.op = jepsen::DiskOp::kRead, .span = jepsen::FaultSpan::kUntilCleared});
+  std::uint64_t live = log.usage().live_bytes;
+  for (const auto& [index, entry] : world_.model.entries) {
+    EXPECT_EQ(log.id_at(index), entry.header.id());
+    for (std::uint32_t record = 0; record < entry.header.record_count; ++record) {
+      trim(shard, entry.header.base_offset + record);
+      log.purge_dead();
+      const Log::Usage usage = log.usage();
+      ASSERT_LE(usage.live_bytes, live);
+      ASSERT_GE(usage.live_bytes + log_options().segment_bytes_max / 256, live);
+      ASSERT_EQ(usage.unpurged_segments > 0, index > Index(1));
+    }
+    live -= frame_bytes(kEntryHeaderBytes, entry.payload.size());
+  }
+  EXPECT_EQ(disk_.faults_injected(), 0U);
+}
+
 class Cleaning : public Segmented {
  protected:
   void SetUp() override {
